@@ -35,7 +35,11 @@ pub(crate) fn ports(normal: &mut Normal<'_>, node: Node, path: &str) -> Option<N
             return normal.wrong(&item, &here, "a port, a string such as \"8080:80\", or a mapping");
         }
         if out.len() > PORTS_MAX {
-            normal.report.error(node.pos, path, format!("more than {PORTS_MAX} ports"));
+            normal.report.error(
+                node.pos,
+                path,
+                format!("more than {PORTS_MAX} ports; for so many use network_mode: host"),
+            );
             return None;
         }
     }

@@ -1,7 +1,8 @@
 //! `include` at the top of a file: other compose files become part of the stack (Compose specification, "Include").
 //!
 //! Each item is read by itself, from its own directory and with variables of its own below the caller's, and then put
-//! in. Nothing is merged: what is in two places is an error, unless it is the same in both.
+//! in. What two included files have, or one and the file that includes it, is an error unless it is the same in both.
+//! Later files of the command line change what is included as they change all else.
 
 use super::interpolate::{Environment, join};
 use super::normal::{normal, single};
@@ -10,7 +11,8 @@ use super::parse::brief;
 use super::read::Reader;
 use super::schema::{INCLUDE, Kind};
 use super::value::{Map, Node, Value};
-use super::{SourceFile, Variables, variables};
+use super::{SourceFile, Variables, marks, merge, variables};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Deepest chain of files that include one another; people write one or two.
@@ -36,9 +38,25 @@ impl Trail {
 }
 
 impl Reader<'_> {
-    /// Puts all that `list`, the value of `include`, names into the tree `into`. `trail`: the files that led here, the
-    /// one with this list last.
-    pub(super) fn include(&mut self, list: Node, around: &Arc<Surroundings>, trail: &Trail, into: &mut Node) {
+    /// Puts all that `lists`, the values of `include` in a set of files, name into the tree `into`. The files of the set
+    /// have numbers below `end`. `trail`: the files that led here, the set last.
+    pub(super) fn include(
+        &mut self,
+        lists: Vec<Node>,
+        end: usize,
+        around: &Arc<Surroundings>,
+        trail: &Trail,
+        into: &mut Node,
+    ) {
+        let Some(first) = lists.first().map(|list| list.pos) else { return };
+        let mut all = Node::new(first, Value::Map(Map::default()));
+        for list in lists {
+            self.include_list(list, around, trail, &mut all);
+        }
+        self.put_in(all, into, first.file + 1..end);
+    }
+
+    fn include_list(&mut self, list: Node, around: &Arc<Surroundings>, trail: &Trail, into: &mut Node) {
         let Some(list) = self.expanded(list, "include") else { return };
         let kind = list.kind();
         let Value::List(items) = list.value else {
@@ -52,7 +70,7 @@ impl Reader<'_> {
             };
             let item = normal(&Kind::Object(INCLUDE), item, &path, self.report);
             if let Some(included) = item.and_then(|item| self.included(&item, around, trail, &path)) {
-                self.put_in(included, into);
+                self.put_in(included, into, 0..0);
             }
         }
     }
@@ -135,8 +153,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Puts what `included` has into `into`.
-    fn put_in(&mut self, mut included: Node, into: &mut Node) {
+    /// Puts what `included` has into `into`, below what the files with the numbers `later` say.
+    fn put_in(&mut self, mut included: Node, into: &mut Node, later: Range<usize>) {
         if let Some(name) = included.get("name").filter(|name| !name.is_zero()) {
             let words = "ignored; the stack has the name of the file that includes this one";
             self.report.warn(name.pos, "name", words);
@@ -151,10 +169,19 @@ impl Reader<'_> {
             let (Value::Map(from), Some(to)) = (from.value, into.get_mut(section).and_then(Node::as_map_mut)) else {
                 continue;
             };
-            for entry in from.0 {
+            for mut entry in from.0 {
                 match to.entry(&entry.key) {
                     None => to.0.push(entry),
                     Some(there) if there.node.same(&entry.node) => {}
+                    Some(there) if later.contains(&there.pos.file) => {
+                        // As it is written: a service in canonical form has lost some of its marks.
+                        let written = self.written.get_mut(later.clone()).filter(|_| section == "services");
+                        for over in written.into_iter().flatten().filter_map(|services| services.get_mut(&entry.key)) {
+                            marks::take_away(&mut [&mut entry.node, over]);
+                        }
+                        let changed = merge::member_of(section, entry.node, there.node.clone());
+                        to.put(&entry.key, entry.pos, changed);
+                    }
                     Some(there) => {
                         let message = format!(
                             "is at {} as well, and what is included is not merged; rename one of them, or name a file that changes it beside this one: path: [this, that]",

@@ -19,6 +19,15 @@ pub(crate) fn merge(keys: &[Key], base: Node, over: Node) -> Node {
     }
 }
 
+/// The same for one service, network or other member of the top's `section`.
+pub(super) fn member_of(section: &str, base: Node, over: Node) -> Node {
+    let kind = super::schema::TOP.iter().find(|key| key.name == section).map(|key| &key.kind);
+    match kind {
+        Some(Kind::Members(member)) if !apart(&base, &over) => value(member, Merge::Deep, base, over),
+        Some(_) | None => over,
+    }
+}
+
 fn members(keys: &[Key], mut base: Map, over: Map) -> Map {
     for entry in over.0 {
         let key = keys.iter().find(|key| key.name == entry.key);
@@ -49,6 +58,8 @@ fn value(kind: &Kind, how: Merge, mut base: Node, over: Node) -> Node {
     match how {
         Merge::Replace => return over,
         Merge::Ports => return lists(base, over, Some(port_key)),
+        Merge::Devices => return lists(base, over, Some(device_key)),
+        Merge::Tmpfs => return lists(base, over, Some(tmpfs_key)),
         Merge::By(member) => return lists(base, over, Some(|node: &Node| identity(node, member))),
         Merge::Logging => {
             let driver =
@@ -158,4 +169,17 @@ fn port_key(node: &Node) -> String {
     let target = if published == 0 { number("target") } else { 0 };
     let protocol = node.get("protocol").and_then(Node::as_text).unwrap_or("tcp");
     format!("{published:05} {target:05} {protocol} {}", identity(node, "host_ip"))
+}
+
+/// `SOURCE[:TARGET][:PERMISSIONS]`, or a mapping of them.
+fn device_key(node: &Node) -> String {
+    match node.as_text() {
+        Some(text) => text.rsplit(':').find(|part| part.starts_with('/')).unwrap_or(text).to_owned(),
+        None => identity(node, if node.get("target").is_some() { "target" } else { "source" }),
+    }
+}
+
+/// `PATH[:OPTIONS]`.
+fn tmpfs_key(node: &Node) -> String {
+    node.as_text().and_then(|text| text.split(':').next()).unwrap_or_default().to_owned()
 }

@@ -9,7 +9,6 @@
 //! `extends` and `include` bring in more files, `profiles` leaves services out. Then `emit` (canonical text) or `stack`
 //! (specifications) and `rehearse` (would an empty cluster take them).
 
-mod brackets;
 mod container;
 mod depends;
 mod dotenv;
@@ -19,6 +18,7 @@ mod forms;
 mod gpus;
 mod host;
 mod include;
+mod indent;
 mod interpolate;
 mod marks;
 mod merge;

@@ -4,7 +4,7 @@
 //! Called by `compose::load`. Never follows a text beyond the bounds below, so that aliases cannot
 //! blow it up and depth cannot exhaust the stack.
 
-use super::brackets;
+use super::indent;
 use super::report::Report;
 use super::value::{Entry, Map, Mark, Node, Pos, Value};
 use saphyr_parser::{Event, Parser, ScalarStyle, Tag};
@@ -58,7 +58,7 @@ pub(crate) fn parse(text: &str, file: usize, report: &mut Report) -> Option<Node
     }
     // Editors put a byte order mark there; it is no part of the first key.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let (text, moved) = brackets::moved(text);
+    let (text, moved) = indent::moved(text);
     let (stack, anchors) = (Vec::new(), BTreeMap::new());
     let mut builder = Builder { report, file, moved, stack, anchors, nodes: 0, root: None };
     let mut parser = Parser::new_from_str(&text);

@@ -156,6 +156,7 @@ impl<'a> Reader<'a> {
     /// `None`, or anything at all in the errors of the report: do not use it.
     pub fn set(&mut self, files: &[SourceFile], around: &Arc<Surroundings>, trail: &Trail) -> Option<Node> {
         let mut roots: Vec<Node> = files.iter().filter_map(|file| self.parsed(file, around)).collect();
+        let end = self.written.len();
         let mut parts = Parts::default();
         for root in &mut roots {
             self.take_apart(root, &mut parts);
@@ -183,9 +184,7 @@ impl<'a> Reader<'a> {
             let pos = map.get("services").map_or(pos, |node| node.pos);
             map.put("services", pos, Node::new(pos, Value::Map(Map(services))));
         }
-        for item in parts.includes {
-            self.include(item, around, trail, &mut merged);
-        }
+        self.include(parts.includes, end, around, trail, &mut merged);
         marks::strip(&mut merged);
         let services = merged.as_map_mut().and_then(|map| map.get_mut("services")?.as_map_mut());
         services.into_iter().flat_map(|map| &mut map.0).for_each(|service| depends::tidy(&mut service.node));

@@ -160,6 +160,12 @@ impl Resolver<'_> {
     fn env_file(&mut self, file: &Node, path: &str, all: &mut Map) {
         let around = self.origins.of(file.pos).clone();
         for (name, value) in self.pairs(file, path) {
+            // Compose would take them away, `docker stack` does not: whoever comes from the one is told.
+            if file.get("format").is_none() && value.as_deref().is_some_and(is_quoted) {
+                let name = brief(&name);
+                let words = "are a part of it, as with docker stack; remove them, or say format: raw beside path";
+                self.report.warn(file.pos, path, format!("the quotes around the value of {name} {words}"));
+            }
             if let Some(value) = value.or_else(|| around.env.get(&name).cloned()) {
                 all.put(&name, file.pos, Node::text(file.pos, value));
             }
@@ -202,4 +208,8 @@ impl Resolver<'_> {
             Vec::new()
         })
     }
+}
+
+fn is_quoted(value: &str) -> bool {
+    ['"', '\''].into_iter().any(|quote| value.strip_prefix(quote).is_some_and(|rest| rest.ends_with(quote)))
 }

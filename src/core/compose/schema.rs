@@ -43,6 +43,10 @@ pub(crate) enum Merge {
     Ports,
     /// Items of a list are mappings, told apart by this member; the later replaces the earlier.
     By(&'static str),
+    /// By the path in the container.
+    Devices,
+    /// By the path, whatever the options.
+    Tmpfs,
     /// Options merge when the driver stays.
     Logging,
     /// One that is turned off has no test.
@@ -171,7 +175,7 @@ pub(crate) static SERVICE: &[Key] = &[
     key("depends_on", DependsOn),
     key("deploy", ObjectOrNull(DEPLOY)),
     key("cpus", Scalar),
-    key("devices", List(&TextOr(DEVICE))),
+    merged("devices", List(&TextOr(DEVICE)), Merge::Devices),
     key("dns", TextOrTexts),
     key("dns_opt", TextOrTexts),
     key("dns_search", TextOrTexts),
@@ -217,7 +221,7 @@ pub(crate) static SERVICE: &[Key] = &[
     kept("stop_grace_period", Duration),
     key("stop_signal", Text),
     key("sysctls", Pairs { nulls: false }),
-    key("tmpfs", TextOrTexts),
+    merged("tmpfs", TextOrTexts, Merge::Tmpfs),
     key("tty", Bool),
     key("ulimits", Ulimits),
     key("user", Text),

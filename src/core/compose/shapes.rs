@@ -68,14 +68,13 @@ impl Normal<'_> {
                 out.push(self.text(item, &here)?);
                 continue;
             }
-            let mut item = self.object(schema::ENV_FILE, item, &here)?;
-            // Lines are taken as they are, as docker takes them, whether that is asked for or not.
-            item.as_map_mut().and_then(|map| map.remove("format"));
+            let item = self.object(schema::ENV_FILE, item, &here)?;
             let Some(file) = item.get("path").cloned() else {
                 self.report.error(item.pos, &here, "path is missing");
                 return None;
             };
-            out.push(if item.get("required").and_then(Node::as_bool) == Some(false) { item } else { file });
+            let optional = item.get("required").and_then(Node::as_bool) == Some(false);
+            out.push(if optional || item.get("format").is_some() { item } else { file });
         }
         Some(Node::new(pos, Value::List(out)))
     }

@@ -52,7 +52,7 @@ fn double_quoted(chars: &mut std::str::Chars<'_>, word: &mut String) -> Result<(
 pub(crate) type Variable = (String, Option<String>);
 
 /// Reads `KEY=value` lines as docker does: no quoting, no expansion; blank lines and lines that begin with # are skipped.
-/// The error has the line's number and what is wrong.
+/// `export` may stand before a name. The error has the line's number and what is wrong.
 pub(crate) fn env_file(text: &str) -> Result<Vec<Variable>, (usize, String)> {
     let mut variables = Vec::new();
     for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
@@ -60,6 +60,7 @@ pub(crate) fn env_file(text: &str) -> Result<Vec<Variable>, (usize, String)> {
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
+        let line = line.strip_prefix("export ").map_or(line, str::trim_start);
         let (key, value) = line.split_once('=').map_or((line, None), |(key, value)| (key, Some(value.to_owned())));
         // Blanks before the equals sign are part of no name.
         if key.is_empty() || key.contains([' ', '\t']) {

@@ -138,8 +138,8 @@ fn files_of_labels_come_before_the_labels_of_the_service() {
 
 #[test]
 fn an_environment_file_is_raw_whether_it_is_said_or_not() {
-    let said = canonical(&[&service("env_file: [{path: web.env, format: raw}]")]);
-    assert_eq!(said, canonical(&[&service("env_file: web.env")]));
+    let env = |line| loaded(&[&service(line)]).stack.services[0].spec.task.container.env.clone();
+    assert_eq!(env("env_file: [{path: web.env, format: raw}]"), env("env_file: web.env"));
     assert!(errors(&service("env_file: [{path: web.env, format: json}]"))[0].contains("format: must be one of raw"));
 }
 

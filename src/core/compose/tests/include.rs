@@ -207,3 +207,23 @@ fn the_name_of_an_included_file_is_not_used_and_that_is_said() {
     let said: Vec<_> = loaded.warnings.iter().map(ToString::to_string).collect();
     assert_eq!(said, ["a.yml:1:7: name: ignored; the stack has the name of the file that includes this one"]);
 }
+
+#[test]
+fn a_later_file_changes_what_an_earlier_one_includes() {
+    let included = "services:
+  db: {image: d, user: a, ports: ['1:1'], environment: {A: a}}
+  gone: {image: g}
+  other: {image: o, tty: true}
+networks: {n: {internal: true}}
+";
+    let later = "services:
+  db: {user: b, ports: !reset [], environment: {B: b}}
+  gone: !reset null
+  other: !override {image: p}
+networks: {n: {attachable: true}}
+";
+    let memory = project(&[("/project/db.yml", included)]);
+    assert_eq!(text(&["include: [db.yml, db.yml]\n", later], &memory), text(&[included, later], &memory));
+    let later = "services: {db: {environment: !override {B: b}}}";
+    assert_eq!(text(&["include: [db.yml]\n", later], &memory), text(&[included, later], &memory));
+}

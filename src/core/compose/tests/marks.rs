@@ -111,10 +111,10 @@ fn tags_go_with_aliases() {
 fn a_tag_where_it_means_nothing_is_refused_at_its_place() {
     let words = "the tags !reset and !override stand before the value of a key, as in ports: !reset []";
     for (text, place) in [
-        (service("ports: [!reset '80:80']"), "4:20"),
-        ("!override {services: {}}\n".to_owned(), "1:11"),
-        (service("<<: !override {tty: true}"), "4:19"),
-        (service("!reset tty: true"), "4:12"),
+        (service("ports: [!reset '80:80']"), "4:13"),
+        ("!override {services: {}}\n".to_owned(), "1:1"),
+        (service("<<: !override {tty: true}"), "4:9"),
+        (service("!reset tty: true"), "4:5"),
     ] {
         let said = errors(&text);
         assert_eq!(said, [format!("stack.yml:{place}: {words}")], "{text}");

@@ -86,3 +86,13 @@ fn an_error_names_the_file_it_is_in() {
     let said = config(&files, &environment(), &memory()).unwrap_err();
     assert_eq!(said[0].to_string(), "stack2.yml:2:9: services.web.imag: unknown key (did you mean image?)");
 }
+
+#[test]
+fn devices_and_tmpfs_are_told_apart_by_their_path_in_the_container() {
+    let text = merged(
+        "{devices: [{source: /dev/c, target: /dev/x}, '/dev/b:r'], tmpfs: '/run:size=2m'}",
+        "devices: ['/dev/a:/dev/x:rw', /dev/b]\ntmpfs: ['/run:size=1m', /tmp]",
+    );
+    let plain = "devices: ['/dev/b:r', {source: /dev/c, target: /dev/x}]\ntmpfs: ['/run:size=2m', /tmp]";
+    assert_eq!(text, canonical(&[&service(plain)]));
+}

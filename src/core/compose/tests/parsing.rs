@@ -138,3 +138,30 @@ fn brackets_that_close_at_the_depth_of_their_key_are_taken() {
         |labels: &str| canonical(&[&service(&format!("environment:\n  S: |\n    if {{\n    }}\nlabels: {labels}"))]);
     assert_eq!(script("{A: b\n}"), script("{A: b}"));
 }
+
+#[test]
+fn what_only_dockers_parser_takes_means_the_same_here() {
+    for (lax, strict) in [
+        ("hostname:\tbox", "hostname: box"),
+        ("command: [\na,\n\"b\"\n]", "command: [a, b]"),
+        ("command: \"é \\\"a\nb\\\" c\nd\"\ntty: true", "command: [é, a b, c, d]\ntty: true"),
+        ("user: 'it''s\nme'", "user: it's me"),
+    ] {
+        assert_eq!(canonical(&[&service(lax)]), canonical(&[&service(strict)]), "{lax}");
+    }
+    let said = errors(&service("user: \"open\nhostname: \"box\""));
+    assert!(said[0].starts_with("stack.yml:4:11: not valid YAML"), "{said:?}");
+    let said = errors(&service("deploy: {\nreplica: 1}"));
+    assert!(said[0].starts_with("stack.yml:5:5: services.web.deploy.replica: unknown key"), "{said:?}");
+}
+
+#[test]
+fn an_environment_file_may_export_and_is_told_that_its_quotes_stay() {
+    let memory = Memory([("/project/a.env".to_owned(), b"export A=1\nB=\"hidden\"\n".to_vec())].into());
+    let read = |file| config(&sources(&[&service(&format!("env_file: [{file}]"))]), &environment(), &memory).unwrap();
+    let plain = read("a.env");
+    assert!(plain.yaml.contains("A: \"1\"\n") && plain.yaml.contains(r#"B: "\"hidden\"""#), "{}", plain.yaml);
+    let said = plain.warnings[0].to_string();
+    assert!(said.contains("the quotes around the value of B") && !said.contains("hidden"), "{said}");
+    assert_eq!(read("{path: a.env, format: raw}").warnings, []);
+}

@@ -4,6 +4,8 @@ use std::io::{self, BufReader, Read};
 
 /// Bytes read from the source at a time.
 const BUFFER_BYTES: usize = 128 << 10;
+/// Memory that an xz stream may ask for; `xz -9` needs 65 MiB.
+const XZ_KIB_MAX: u32 = 256 << 10;
 
 /// A reader of the plain bytes.
 pub(crate) fn decompress<'a>(mut source: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
@@ -11,17 +13,13 @@ pub(crate) fn decompress<'a>(mut source: impl Read + 'a) -> io::Result<Box<dyn R
     (&mut source).take(6).read_to_end(&mut magic)?;
     let kind = magic.clone();
     let whole = BufReader::with_capacity(BUFFER_BYTES, io::Cursor::new(magic).chain(source));
-    let unsupported = |name: &str| {
-        Err(io::Error::new(
-            io::ErrorKind::Unsupported,
-            format!("{name} compression is not supported, use gzip or zstd"),
-        ))
-    };
     match kind.as_slice() {
         [0x1f, 0x8b, ..] => Ok(Box::new(flate2::bufread::MultiGzDecoder::new(whole))),
         [0x28, 0xb5, 0x2f, 0xfd, ..] => Ok(Box::new(zstd::stream::read::Decoder::with_buffer(whole)?)),
-        [0xfd, b'7', b'z', b'X', b'Z', 0] => unsupported("xz"),
-        [b'B', b'Z', b'h', ..] => unsupported("bzip2"),
+        [0xfd, b'7', b'z', b'X', b'Z', 0] => Ok(Box::new(lzma_rust2::XzReader::new_mem_limit(whole, true, XZ_KIB_MAX))),
+        [b'B', b'Z', b'h', ..] => {
+            Err(io::Error::new(io::ErrorKind::Unsupported, "bzip2 compression is not supported, use gzip, zstd or xz"))
+        }
         _ => Ok(Box::new(whole)),
     }
 }
@@ -58,7 +56,7 @@ mod tests {
     use std::io::Write;
 
     #[test]
-    fn gzip_zstd_and_plain_streams_give_the_same_bytes() {
+    fn compressed_and_plain_streams_give_the_same_bytes() {
         let plain = b"hello hello hello".repeat(1000);
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         gzip.write_all(&plain).expect("compress");
@@ -77,6 +75,12 @@ mod tests {
         assert_eq!(read(&zstd).expect("zstd"), plain);
         assert_eq!(read(&plain).expect("plain"), plain);
         assert_eq!(read(b"").expect("empty"), b"");
+        let xz = hex::decode(concat!(
+            "fd377a585a000004e6d6b4460200210116000000742fe5a301000468656c6c6f",
+            "00000000b137b9dbe5da1e9b00011d05b82d80af1fb6f37d010000000004595a"
+        ))
+        .expect("hex");
+        assert_eq!(read(&xz).expect("xz"), b"hello");
         assert!(read(b"\xfd7zXZ\x00rest").is_err());
         assert!(read(&zstd[..zstd.len() / 2]).is_err());
     }
