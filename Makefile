@@ -70,12 +70,13 @@ soak: ## a minute for each fuzz target, then virtual clusters with faults until 
 	$(CARGO) run --locked --quiet -p sim --profile sim -- $(if $(SEEDS),--seeds 1000..$$((1000 + $(SEEDS))),--soak 1000)
 
 # cargo-fuzz asks for a nightly compiler; the pinned one does it when it is told so. What is found is kept in
-# target/fuzz/found, and what leads to new places in target/fuzz/corpus.
+# target/fuzz/found, and what leads to new places in target/fuzz/corpus. No sanitizer: the crates that are fuzzed
+# forbid unsafe code.
 fuzz: ## the fuzz targets, a minute each; FUZZ_SECONDS=n, FUZZ_TARGETS="compose bodies"
 	scripts/setup.sh fuzz
 	@for target in $(FUZZ_TARGETS); do \
 	  mkdir -p target/fuzz/corpus/$$target target/fuzz/found; \
-	  RUSTC_BOOTSTRAP=1 $(CARGO) fuzz run --fuzz-dir fuzz --target-dir target/fuzz $$target target/fuzz/corpus/$$target fuzz/seeds/$$target \
+	  RUSTC_BOOTSTRAP=1 $(CARGO) fuzz run --sanitizer none --fuzz-dir fuzz --target-dir target/fuzz $$target target/fuzz/corpus/$$target fuzz/seeds/$$target \
 	    -- -max_total_time=$(FUZZ_SECONDS) -artifact_prefix=target/fuzz/found/$$target- -print_final_stats=1 -verbosity=0; \
 	done
 

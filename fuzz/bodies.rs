@@ -15,6 +15,8 @@ fuzz_target!(|data: &[u8]| {
         assert!(again.as_ref().is_ok_and(|again| *again == reading.spec), "{again:?} {:?}", reading.spec);
     }
     let _ = object().and_then(read_network_spec);
+    let _ = object().and_then(api::json::read_standalone);
+    let _ = object().and_then(|object| api::json::read_endpoint("net".to_owned(), object));
     let _ = object().and_then(read_content);
     let _ = object().and_then(read_node_spec);
     let _ = object().and_then(|object| api::json::merge_cluster_spec(object, Default::default()));

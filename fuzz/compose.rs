@@ -1,4 +1,4 @@
-//! Compose files: whatever they say, they are read or refused with a reason, and what is printed can be read again.
+//! Compose files: whatever they say, they are read or refused with a reason, and what can be deployed can be printed.
 //!
 //! The input is several files with `---8<---` lines between them: the first is given, the others are `a.yml`, `b.yml`
 //! and so on beside it, for `extends`, `include` and `env_file`.
