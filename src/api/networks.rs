@@ -9,7 +9,9 @@ use crate::call::{Call, Outcome, created, empty, ok};
 use crate::compat::{Answer, Request};
 use crate::error::ApiError;
 use crate::filters::Filters;
-use crate::json::{Fields, parse_moment_ns, read_network_spec, scope_name, write_network};
+use crate::json::{
+    Fields, parse_moment_ns, read_network_spec, scope_name, write_endpoint_id, write_mac, write_network,
+};
 use crate::ports::{ContainerNetwork, ContainerRecord, ContainerState, SwarmState};
 use crate::routes::unknown_below;
 use crate::{lookup, services};
@@ -193,7 +195,8 @@ fn containers_on(network: &Network, containers: &[ContainerRecord]) -> Value {
         let addr = format!("{}/{}", place.addr, place.prefix_len);
         let (v4, v6) = if place.addr.is_ipv4() { (addr, String::new()) } else { (String::new(), addr) };
         let written = json!({
-            "Name": container.name, "EndpointID": "", "MacAddress": "", "IPv4Address": v4, "IPv6Address": v6,
+            "Name": container.name, "EndpointID": write_endpoint_id(&container.id, place),
+            "MacAddress": write_mac(place.addr), "IPv4Address": v4, "IPv6Address": v6,
         });
         Some((container.id.clone(), written))
     });

@@ -10,7 +10,7 @@ use crate::record::{Leg, Record};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::net::Ipv4Addr;
-use swarm_core::model::HOST_GATEWAY;
+use swarm_core::model::{HOST_GATEWAY, mac_address};
 
 const MAIN_TABLE: u32 = 254;
 
@@ -78,6 +78,7 @@ async fn link(id: &str, leg: &Leg, network: &Network, place: &Netns, netlink: &N
     let outer = network.netlink.link(&outer).await?;
     network.admit(&outer, leg.addr).await?;
     let inner = netlink.link(&inner).await?;
+    netlink.set_mac(&inner, mac_address(leg.addr)).await?;
     netlink.add_address(&inner, leg.addr).await?;
     netlink.set_up(&inner, network.mtu).await?;
     let gateway = leg.net.gateway;

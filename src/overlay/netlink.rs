@@ -117,6 +117,12 @@ impl Netlink {
         unless(self.handle.link().set(message).execute().await, &[], || format!("set the link {} up", link.name))
     }
 
+    /// Gives `link` the hardware address `mac`.
+    pub async fn set_mac(&self, link: &Link, mac: [u8; 6]) -> Result<()> {
+        let message = LinkUnspec::new_with_index(link.index).address(mac.to_vec()).build();
+        unless(self.handle.link().set(message).execute().await, &[], || format!("give {} its MAC address", link.name))
+    }
+
     /// Removes the link `name`; none is fine.
     pub async fn remove(&self, name: &str) -> Result<()> {
         let Some(link) = self.find(name).await? else { return Ok(()) };

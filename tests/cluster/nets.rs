@@ -47,6 +47,8 @@ fn containers_find_each_other_on_a_network_of_their_host_and_nobody_else_does() 
     assert!(host.docker("run --rm --network back app:1 ping -c 1 web").contains("1 packets received"));
     let address = host.docker("inspect -f {{.NetworkSettings.Networks.back.IPAddress}} web");
     assert_eq!((host.fetch("stranger", "web"), host.fetch("stranger", &address)), (String::new(), String::new()));
+    let mac = host.docker("inspect -f {{.NetworkSettings.Networks.back.MacAddress}} web");
+    assert_eq!(host.docker("exec web cat /sys/class/net/eth0/address"), mac);
     let inside: Ipv4Addr = address.parse().expect("an address");
     let direct = host.0.within(1, || get(inside, 8080, "/")).expect("the host reaches it at its address");
     assert_eq!(direct.text(), "app 1\n");

@@ -3,7 +3,7 @@
 use super::{find, is_active, protocol_word, state_word, write_mount, write_networks};
 use crate::Server;
 use crate::call::{Call, Outcome, ok};
-use crate::json::{Fields, rfc3339_ns, strings, write_health, write_ulimit};
+use crate::json::{Fields, rfc3339_ns, strings, write_endpoint_id, write_health, write_mac, write_ulimit};
 use crate::ports::{ContainerMount, ContainerRecord, ContainerState, HealthRun, HostSettings};
 use crate::version::ApiVersion;
 use serde_json::{Map, Value, json};
@@ -297,14 +297,14 @@ fn write_network_settings(container: &ContainerRecord, version: ApiVersion) -> V
         .set("LinkLocalIPv6PrefixLen", 0)
         .set("SecondaryIPAddresses", Value::Null)
         .set("SecondaryIPv6Addresses", Value::Null)
-        .set("EndpointID", "")
+        .set("EndpointID", bridge.map(|network| write_endpoint_id(&container.id, network)).unwrap_or_default())
         .set("Gateway", gateway)
         .set("GlobalIPv6Address", "")
         .set("GlobalIPv6PrefixLen", 0)
         .set("IPAddress", bridge.map(|network| network.addr.to_string()).unwrap_or_default())
         .set("IPPrefixLen", bridge.map_or(0, |network| network.prefix_len))
         .set("IPv6Gateway", "")
-        .set("MacAddress", "")
+        .set("MacAddress", bridge.map(|network| write_mac(network.addr)).unwrap_or_default())
         .into()
 }
 

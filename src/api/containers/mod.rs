@@ -19,7 +19,7 @@ pub use list::write_summary;
 use crate::call::{Call, Outcome};
 use crate::carry;
 use crate::error::ApiError;
-use crate::json::Fields;
+use crate::json::{Fields, write_endpoint_id, write_mac};
 use crate::ports::{ContainerMount, ContainerNetwork, ContainerRecord, ContainerState};
 use crate::routes::unknown_below;
 use crate::{Server, exec};
@@ -108,11 +108,11 @@ fn write_network(container: &ContainerRecord, network: &ContainerNetwork) -> Val
         "IPAMConfig": asked.map(|addr| json!({ "IPv4Address": addr.to_string() })),
         "Links": null,
         "Aliases": network.aliases,
-        "MacAddress": "",
+        "MacAddress": write_mac(network.addr),
         "DriverOpts": null,
         "GwPriority": 0,
         "NetworkID": network.id,
-        "EndpointID": "",
+        "EndpointID": write_endpoint_id(&container.id, network),
         "Gateway": network.gateway.map(|gateway| gateway.to_string()).unwrap_or_default(),
         "IPAddress": addr,
         "IPPrefixLen": network.prefix_len,

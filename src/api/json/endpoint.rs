@@ -2,7 +2,9 @@
 
 use super::object::Object;
 use crate::error::ApiError;
-use swarm_core::model::NetworkWish;
+use crate::ports::ContainerNetwork;
+use std::net::IpAddr;
+use swarm_core::model::{NetworkWish, mac_address};
 
 type Read<T> = Result<T, ApiError>;
 
@@ -34,11 +36,10 @@ pub(super) fn read_networks(networking: Option<Object>, mode: &str) -> Read<Vec<
 }
 
 /// What is only told of a container's place, and comes back from clients that make it anew.
-const TOLD: [&str; 9] = [
+const TOLD: [&str; 8] = [
     "NetworkID",
     "EndpointID",
     "Gateway",
-    "IPAddress",
     "IPPrefixLen",
     "IPv6Gateway",
     "GlobalIPv6Address",
@@ -48,6 +49,12 @@ const TOLD: [&str; 9] = [
 
 /// API `EndpointSettings`: what a container asks of a network.
 pub fn read_endpoint(network: String, mut endpoint: Object) -> Read<NetworkWish> {
+    let told = endpoint.string("IPAddress")?.parse().map(write_mac).unwrap_or_default();
+    let mac = endpoint.string("MacAddress")?;
+    if !mac.is_empty() && mac != told {
+        let path = endpoint.path("MacAddress");
+        return Err(ApiError::bad(format!("{path} is not supported: it is made of the IP address; leave it out")));
+    }
     TOLD.into_iter().try_for_each(|name| endpoint.take(name).map(drop))?;
     let aliases = endpoint.strings("Aliases")?;
     let mut address = None;
@@ -62,4 +69,17 @@ pub fn read_endpoint(network: String, mut endpoint: Object) -> Read<NetworkWish>
         return Err(ApiError::bad("network-scoped aliases are only supported for user-defined networks"));
     }
     Ok(NetworkWish { network, aliases, address })
+}
+
+/// API `MacAddress` of the link that has `addr`; empty where there is none.
+pub fn write_mac(addr: IpAddr) -> String {
+    match addr {
+        IpAddr::V4(addr) if !addr.is_unspecified() => mac_address(addr).map(|byte| format!("{byte:02x}")).join(":"),
+        IpAddr::V4(_) | IpAddr::V6(_) => String::new(),
+    }
+}
+
+/// API `EndpointID`: of one container on one network, while it has an address there.
+pub fn write_endpoint_id(container: &str, place: &ContainerNetwork) -> String {
+    if place.addr.is_unspecified() { String::new() } else { format!("{container:.32}{:.32}", place.id) }
 }

@@ -19,7 +19,7 @@ mod time;
 pub use cluster::{cluster_info, merge_cluster_spec, pem, write_cluster, write_cluster_spec};
 pub use container::{write_health, write_ulimit};
 pub use content::{read_content, write_config, write_secret};
-pub use endpoint::read_endpoint;
+pub use endpoint::{read_endpoint, write_endpoint_id, write_mac};
 pub use fields::{Fields, Written, strings};
 pub use network::{read_network_spec, scope_name, write_network, write_subnet};
 pub use node::{parse_availability, read_node_spec, role_name, state_name, write_node};

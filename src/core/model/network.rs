@@ -100,3 +100,10 @@ pub struct Network {
     /// Removed by its user, and there only until the tasks that stop have left it.
     pub removing: bool,
 }
+
+/// The hardware address of a container's link: locally administered, and made of its IP address as Docker's engine long
+/// did, so that it is known without asking the container's host.
+pub fn mac_address(addr: Ipv4Addr) -> [u8; 6] {
+    let [a, b, c, d] = addr.octets();
+    [0x02, 0x42, a, b, c, d]
+}
