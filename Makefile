@@ -25,7 +25,7 @@ ONLY ?=
 FUZZ_TARGETS ?= compose template filters bodies
 FUZZ_SECONDS ?= 60
 
-.PHONY: help install demo demo-down test test-unit test-sim test-cluster test-vm soak fuzz check tidy deny bench build clean
+.PHONY: help install demo demo-down test test-unit test-sim test-cluster test-vm soak fuzz check tidy deny bench bench-network build clean
 
 help: ## what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -64,9 +64,11 @@ test-sim: ## 500 virtual clusters with faults, and that what is broken on purpos
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..500
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --mutations
 
-soak: ## a minute for each fuzz target, then virtual clusters with faults until it is stopped or something is found; SEEDS=n: that many
+soak: ## a minute for each fuzz target, five for the overlay's timers, then virtual clusters with faults until it is stopped or something is found; SEEDS=n: that many
 	@if scripts/setup.sh fuzz; then $(MAKE) fuzz; \
 	else echo "soak: NOTHING WAS FUZZED: cargo-fuzz cannot be had here, see above" >&2; fi
+	scripts/setup.sh test
+	$(CARGO) nextest run --locked --workspace --profile soak --run-ignored only
 	$(CARGO) run --locked --quiet -p sim --profile sim -- $(if $(SEEDS),--seeds 1000..$$((1000 + $(SEEDS))),--soak 1000)
 
 # cargo-fuzz asks for a nightly compiler; the pinned one does it when it is told so. What is found is kept in
@@ -112,6 +114,11 @@ bench: ## time the leader's decisions; measure start rate, failover and memory b
 	scripts/setup.sh bench
 	$(if $(ONLY),,$(CARGO) bench --locked -p core --bench speed --bench memory)
 	$(CARGO) bench --locked -p swarm --bench figures -- $(ONLY:%=--only %) $(if $(WRITE),--write $(CURDIR)/BENCHMARKS.md)
+	$(if $(ONLY),,$(MAKE) bench-network)
+
+bench-network: ## the overlay beside wireguard-go and boringtun-cli; ONLY="tcp udp flood dns" is a part of it
+	scripts/setup.sh bench-network
+	$(CARGO) bench --locked -p overlay --bench network -- $(ONLY)
 
 clean: ## remove what was built
 	$(CARGO) clean

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs what building, testing and the demo need and the machine lacks. Debian 12, Ubuntu 24.04.
-# usage: scripts/setup.sh build|test|check|demo|bench|fuzz|vm ...
+# usage: scripts/setup.sh build|test|check|demo|bench|bench-network|fuzz|vm ...
 # Prints nothing when nothing is missing. Run as root, or as a user who may use sudo.
 set -euo pipefail
 
@@ -95,7 +95,7 @@ take_peer() {
 
 top=$(cd "$(dirname "$0")/.." && pwd)
 command -v cargo >/dev/null || die "no cargo in PATH; install Rust first: https://rustup.rs"
-[ $# -gt 0 ] || die "usage: scripts/setup.sh build|test|check|demo|bench|fuzz|vm ..."
+[ $# -gt 0 ] || die "usage: scripts/setup.sh build|test|check|demo|bench|bench-network|fuzz|vm ..."
 # A C linker for Rust; nft, which the daemon drives; ip and iptables, with which tests make hosts and
 # their firewalls; busybox and redis, of which the images of the demo and of the tests are made
 # (redis-tools holds the server too and starts no service).
@@ -104,7 +104,7 @@ for part in "$@"; do
         build) packages cc=gcc ;;
         demo) packages cc=gcc nft=nftables busybox=busybox-static redis-check-rdb=redis-tools ;;
         test) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static redis-check-rdb=redis-tools \
-                python3=python3 pip3=python3-pip
+                ethtool=ethtool python3=python3 pip3=python3-pip
             take_docker_py
             # The command line as a client, a registry to pull from. The former is in docker.io in older releases.
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
@@ -114,12 +114,20 @@ for part in "$@"; do
         bench) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
             take_peer ;;
+        # A newer wireguard-go than the distribution's is much faster: put it into target/tools to measure beside that.
+        bench-network) packages cc=gcc nft=nftables ip=iproute2 sysctl=procps iperf3=iperf3 ping=iputils-ping wg=wireguard-tools
+            take_out wireguard-go wireguard-go
+            [ -x "$top/target/tools/boringtun-cli" ] || {
+                say "building boringtun-cli into target/tools (once, a minute)"
+                cargo install --quiet --root "$top/target/tools" boringtun-cli@0.7.1
+                ln -s bin/boringtun-cli "$top/target/tools/boringtun-cli"
+            } ;;
         # A machine to boot, what makes its disks, and what goes onto them.
         vm) packages cc=gcc qemu-system-x86_64=qemu-system-x86 mke2fs=e2fsprogs cpio=cpio depmod=kmod zstd=zstd strip=binutils \
             busybox=busybox-static ip=iproute2 nft=nftables ;;
         check) packages cc=gcc; cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build test check demo bench fuzz vm" ;;
+        *) die "unknown part '$part'; known: build test check demo bench bench-network fuzz vm" ;;
     esac
 done

@@ -18,6 +18,7 @@ use serde_json::Value;
 use std::sync::Mutex;
 use swarm_core::Sensitive;
 use swarm_core::access::Scope;
+use swarm_core::fabric::FabricStatus;
 use swarm_core::model::LABEL_NAMESPACE;
 use swarm_core::store::{Txn, View};
 use tokio_util::sync::CancellationToken;
@@ -177,6 +178,11 @@ impl Call {
         let mut volumes = self.ports.local.volumes().await?;
         volumes.retain(|volume| self.scope.has(volume.labels.get(LABEL_NAMESPACE).map(String::as_str)));
         Ok(volumes)
+    }
+
+    /// What the overlay counts. It counts all stacks together, so it is not for who may see only some.
+    pub async fn data_path(&self) -> Result<Option<FabricStatus>, ApiError> {
+        Ok(if self.scope.stacks().is_some() { None } else { self.ports.local.data_path().await? })
     }
 
     pub async fn submit(&self, txn: Txn) -> Result<(), ApiError> {

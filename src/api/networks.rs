@@ -11,6 +11,7 @@ use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::json::{
     Fields, parse_moment_ns, read_network_spec, scope_name, write_endpoint_id, write_mac, write_network,
+    write_network_data_path,
 };
 use crate::ports::{ContainerNetwork, ContainerRecord, ContainerState, SwarmState};
 use crate::routes::unknown_below;
@@ -180,6 +181,10 @@ async fn inspect(call: Call, name: &str) -> Outcome {
         fields = fields.filled("Peers", peers(network, &view)).opt("Status", status(network, &view));
         if verbose {
             fields = fields.set("Services", services_on(network, &view));
+            if let Some(status) = call.data_path().await? {
+                fields =
+                    fields.set("Swarm", Fields::new().set("DataPath", write_network_data_path(&status, network.id)));
+            }
         }
     }
     ok(call.write(Answer::Network, fields))

@@ -3,7 +3,7 @@
 use crate::call::{Call, Outcome, ok};
 use crate::compat::Answer;
 use crate::disk_usage;
-use crate::json::{Fields, cluster_info, rfc3339_ms};
+use crate::json::{Fields, cluster_info, rfc3339_ms, write_data_path};
 use crate::ports::{ContainerState, HostInfo, SwarmState, SwarmStatus, Unavailable};
 use crate::routes::unknown_below;
 use crate::version::ApiVersion;
@@ -100,7 +100,7 @@ async fn info(call: Call) -> Outcome {
         .set("ContainersStopped", stopped)
         .set("Images", images)
         .set("SystemTime", now)
-        .set("Swarm", swarm_info(&call).await);
+        .set("Swarm", swarm_info(&call).await.opt("DataPath", call.data_path().await?.as_ref().map(write_data_path)));
     ok(call.write(Answer::Info, answer))
 }
 
@@ -170,7 +170,7 @@ fn with_registries(mut registry: Value, host: &HostInfo) -> Value {
 }
 
 /// API `SwarmInfo`. Asks the store where this node can; says why where it can't.
-async fn swarm_info(call: &Call) -> Value {
+async fn swarm_info(call: &Call) -> Fields {
     let status = call.ports.cluster.status();
     let mut fields = Fields::new()
         .set("NodeID", status.node.map(|node| node.to_string()).unwrap_or_default())
@@ -193,7 +193,7 @@ async fn swarm_info(call: &Call) -> Value {
             Err(unavailable) => error = unavailable.0,
         }
     }
-    fields.set("Error", error).into()
+    fields.set("Error", error)
 }
 
 fn remote_managers(status: &SwarmStatus) -> Value {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use swarm_core::fabric::FabricNetwork;
+use swarm_core::fabric::{FabricNetwork, Offloads};
 use swarm_core::model::{DnsConfig, PortConfig, TaskAttachment};
 use swarm_core::{NetworkId, NodeId, Sensitive};
 
@@ -36,6 +36,8 @@ pub struct FabricOptions {
     /// Whether this host itself reaches containers at their own addresses. For networks that no other host has: the
     /// subnets must mean nothing else here.
     pub reached_by_host: bool,
+    /// Those that may be used, where the kernel has them.
+    pub offloads: Offloads,
     /// The namespace that is "the host"; `None` is the process's own. Other values are for tests.
     pub host_netns: Option<PathBuf>,
 }

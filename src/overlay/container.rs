@@ -64,6 +64,20 @@ pub(crate) async fn rewire(
     Ok(())
 }
 
+/// Brings the link that `record` has to `network`, if any, to the network's size of packets. Both ends: one that takes
+/// less than the other drops without a word.
+pub(crate) async fn follow_mtu(names: &Names, record: &Record, network: &Network) -> Result<()> {
+    for leg in record.legs()?.iter().filter(|leg| leg.net.overlay_id == network.net.overlay_id) {
+        let outer = network.netlink.find(&container_link(&record.id, leg.number)).await?;
+        if let Some(outer) = outer.filter(|outer| outer.mtu != network.mtu.link) {
+            let inside = Netlink::open(&Netns::At(names.task_netns(&record.id)))?;
+            inside.set_up(&inside.link(&inner_link(leg.number)).await?, network.mtu.link).await?;
+            network.netlink.set_up(&outer, network.mtu.link).await?;
+        }
+    }
+    Ok(())
+}
+
 fn inner_link(number: usize) -> String {
     format!("eth{number}")
 }
@@ -74,13 +88,13 @@ async fn link(id: &str, leg: &Leg, network: &Network, place: &Netns, netlink: &N
     let (outer, inner) = (container_link(id, leg.number), inner_link(leg.number));
     // Of an earlier run, whose namespace another container holds: it has lost its place here.
     network.netlink.remove(&outer).await?;
-    network.netlink.add_veth(&outer, &inner, &place.open()?, network.mtu).await?;
+    network.netlink.add_veth(&outer, &inner, &place.open()?, network.mtu.link).await?;
     let outer = network.netlink.link(&outer).await?;
     network.admit(&outer, leg.addr).await?;
     let inner = netlink.link(&inner).await?;
     netlink.set_mac(&inner, mac_address(leg.addr)).await?;
     netlink.add_address(&inner, leg.addr).await?;
-    netlink.set_up(&inner, network.mtu).await?;
+    netlink.set_up(&inner, network.mtu.link).await?;
     let gateway = leg.net.gateway;
     netlink.route_direct(gateway, 32, &inner, MAIN_TABLE).await?;
     let (subnet, prefix) = (leg.net.subnet.network(), leg.net.subnet.prefix_len());

@@ -9,12 +9,11 @@ use crate::manager::{Manager, purge};
 use crate::names::Names;
 use crate::netlink::Netlink;
 use crate::netns::Netns;
-use crate::status::FabricStatus;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::ServiceId;
-use swarm_core::fabric::FabricState;
+use swarm_core::fabric::{FabricState, FabricStatus};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -192,8 +191,12 @@ async fn run(
             manager.settle().await;
             unsettled = 0;
         }
+        let request = tokio::select! {
+            request = tokio::time::timeout_at(next_tick, inbox.recv()) => request,
+            () = manager.paths_changed() => continue,
+        };
         // Whoever asked and did not wait for the answer has lost nothing but the answer.
-        match tokio::time::timeout_at(next_tick, inbox.recv()).await {
+        match request {
             Err(_) => {}
             Ok(None) => return,
             Ok(Some(Request::Apply(state, answer))) => drop(answer.send(manager.apply(state).await)),

@@ -10,7 +10,7 @@
 //! device, whose reader (the shard) finds the peer that owns the address and sends the packet through
 //! WireGuard. Published ports enter by a veth between the host and the network's namespace.
 //!
-//! Limits of this version: IPv4 inside the networks (IPv6 is refused by name), one shard, no offloads;
+//! Limits of this version: IPv4 inside the networks (IPv6 is refused by name), one shard;
 //! UDP and TCP ports (SCTP is refused).
 //!
 //! [`FabricState`]: swarm_core::fabric::FabricState
@@ -37,11 +37,10 @@ mod resolver;
 mod rules;
 mod shard;
 mod stale;
-mod status;
 mod tun;
 
 pub use api::{AttachSpec, Attached, FabricOptions, PORT_DEFAULT};
 pub use error::{FabricError, Result, chain};
 pub use fabric::Fabric;
 pub use reach::connect;
-pub use status::{Drops, FabricStatus, NetworkStatus, PeerStatus};
+pub use shard::has_aes;

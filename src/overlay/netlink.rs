@@ -117,6 +117,13 @@ impl Netlink {
         unless(self.handle.link().set(message).execute().await, &[], || format!("set the link {} up", link.name))
     }
 
+    /// So many packets may wait at `link`.
+    pub async fn set_queue(&self, link: &Link, packets: u32) -> Result<()> {
+        let mut message = LinkUnspec::new_with_index(link.index).build();
+        message.attributes.push(LinkAttribute::TxQueueLen(packets));
+        unless(self.handle.link().set(message).execute().await, &[], || format!("set the queue of {}", link.name))
+    }
+
     /// Gives `link` the hardware address `mac`.
     pub async fn set_mac(&self, link: &Link, mac: [u8; 6]) -> Result<()> {
         let message = LinkUnspec::new_with_index(link.index).address(mac.to_vec()).build();

@@ -13,10 +13,11 @@ use crate::names::{Names, TUN, UPLINK, fnv};
 use crate::netlink::{Link, Netlink};
 use crate::netns::Netns;
 use crate::rules::{self, NetworkContent, REPLY_MARK, REPLY_TABLE};
+use crate::tun::Tun;
 use crate::{forwarding, nft, tun};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-use std::os::fd::OwnedFd;
+use swarm_core::fabric::Offloads;
 
 /// Addresses of uplinks, and the host's address on each of them. Link-local (RFC 3927): they mean
 /// nothing off this host. The range avoids the addresses clouds and their agents use.
@@ -26,6 +27,9 @@ const LINK_POOL_SIZE: u32 = 1 << 14;
 /// The host's end of every uplink.
 pub(crate) const LINK_HOST: Ipv4Addr = Ipv4Addr::new(169, 254, 192, 1);
 const MAIN_TABLE: u32 = 254;
+/// Packets that may wait for the shard: 20 ms of a gigabit of UDP. The kernel's 500 run over whenever another thread has
+/// the shard's core for one time slice.
+const TUN_QUEUE_PACKETS: u32 = 2048;
 
 /// A network that is built.
 pub(crate) struct Network {
@@ -38,7 +42,18 @@ pub(crate) struct Network {
     pub content: Option<NetworkContent>,
     /// What the shard knows: addresses and slots.
     pub routes: BTreeMap<Ipv4Addr, u32>,
-    pub mtu: u32,
+    pub mtu: Mtu,
+    /// What the links of all containers are known to have.
+    pub followed_mtu: Option<u32>,
+}
+
+/// Bytes of the largest packet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Mtu {
+    /// On the links of containers: by this host's own link, so that whatever a peer can send here fits them.
+    pub link: u32,
+    /// Into the tunnel: by the narrowest path to a peer. The kernel tells senders, or makes fragments.
+    pub tunnel: u32,
 }
 
 /// The host, as networks need it.
@@ -48,12 +63,13 @@ pub(crate) struct Host<'a> {
     pub names: &'a Names,
     /// It sends to containers at their own addresses.
     pub reaches: bool,
+    pub offloads: Offloads,
 }
 
 impl Network {
     /// Builds `net`, or takes over what an earlier daemon built, all but the rules. Also gives the
     /// tunnel's descriptor.
-    pub async fn build(host: &Host<'_>, net: Net4, mtu: u32) -> Result<(Self, OwnedFd)> {
+    pub async fn build(host: &Host<'_>, net: Net4, mtu: Mtu) -> Result<(Self, Tun)> {
         let path = host.names.network_netns(net.overlay_id);
         let place = if Netns::exists(&path) { Netns::At(path) } else { Netns::create(&path)? };
         let setting = |name: &str| format!("ipv4/conf/{name}");
@@ -71,10 +87,20 @@ impl Network {
         let lo = netlink.link("lo").await?;
         netlink.set_up(&lo, lo.mtu).await?;
         netlink.add_address(&lo, net.gateway).await?;
-        let tun = tun::open(&place, TUN)?;
-        let mut network = Self { net, place, netlink, link_addr: None, content: None, routes: BTreeMap::new(), mtu: 0 };
+        let tun = tun::open(&place, TUN, host.offloads)?;
+        let mut network = Self {
+            net,
+            place,
+            netlink,
+            link_addr: None,
+            content: None,
+            routes: BTreeMap::new(),
+            mtu: Mtu::default(),
+            followed_mtu: None,
+        };
         network.set_mtu(mtu).await?;
         let device = network.netlink.link(TUN).await?;
+        network.netlink.set_queue(&device, TUN_QUEUE_PACKETS).await?;
         let (subnet, prefix) = (network.net.subnet.network(), network.net.subnet.prefix_len());
         network.netlink.route_direct(subnet, prefix, &device, MAIN_TABLE).await?;
         if network.net.ingress {
@@ -87,13 +113,14 @@ impl Network {
         Ok((network, tun))
     }
 
-    /// Sets the size of the largest packet, of the tunnel and of what is already attached: `mtu`, or less where the
+    /// Sets the size of the largest packet, of the tunnel and of what is attached from now on: `mtu`, or less where the
     /// network is to have less.
-    pub async fn set_mtu(&mut self, mtu: u32) -> Result<()> {
-        let mtu = self.net.mtu_max.map_or(mtu, |max| max.min(mtu));
+    pub async fn set_mtu(&mut self, mtu: Mtu) -> Result<()> {
+        let max = self.net.mtu_max.unwrap_or(u32::MAX);
+        let mtu = Mtu { link: mtu.link.min(max), tunnel: mtu.tunnel.min(max) };
         if self.mtu != mtu {
             let device = self.netlink.link(TUN).await?;
-            self.netlink.set_up(&device, mtu).await?;
+            self.netlink.set_up(&device, mtu.tunnel).await?;
             self.mtu = mtu;
         }
         Ok(())
@@ -156,7 +183,7 @@ impl Network {
 
     /// The link of a container that was moved to its namespace: set up, and its address routed to it.
     pub async fn admit(&self, link: &Link, addr: Ipv4Addr) -> Result<()> {
-        self.netlink.set_up(link, self.mtu).await?;
+        self.netlink.set_up(link, link.mtu).await?;
         // Strict: a task sends from its own address only.
         self.place.sysctl(&[(format!("ipv4/conf/{}/rp_filter", link.name), "1")])?;
         self.netlink.route_direct(addr, 32, link, MAIN_TABLE).await

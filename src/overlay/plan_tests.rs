@@ -116,7 +116,7 @@ fn the_node_is_never_its_own_peer() {
     let mut state = state();
     for node in [ME, OTHER] {
         let endpoint = "192.0.2.1:4789".parse().expect("address");
-        state.peers.insert(node, FabricPeer { name: "n".into(), endpoint, wireguard_key: [0; 32] });
+        state.peers.insert(node, FabricPeer { name: "n".into(), endpoint, wireguard_key: [0; 32], aes_gcm: false });
     }
     let plan = Plan::new(&state, ME, [].iter());
     assert_eq!(plan.peers.keys().collect::<Vec<_>>(), [&OTHER]);

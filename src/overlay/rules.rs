@@ -87,6 +87,8 @@ pub(crate) fn network_base(net: &Net4, link_addr: Option<Ipv4Addr>) -> String {
     }
     line!(s, "}}");
     line!(s, "chain forward {{\ntype filter hook forward priority filter; policy accept;");
+    // The narrower of the routes there and back: neither end has to learn it from ICMP, which clients often never get.
+    line!(s, "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu");
     line!(s, "ct state established,related accept");
     line!(s, "iifname {TUN} oifname {{ {TUN}, {UPLINK} }} drop");
     line!(s, "iifname {UPLINK} ct status dnat accept");

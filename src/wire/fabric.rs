@@ -60,6 +60,7 @@ fn peer_to_wire((id, peer): (&NodeId, &FabricPeer)) -> pb::FabricPeer {
         name: peer.name.clone(),
         endpoint: peer.endpoint.to_wire(),
         wireguard_key: peer.wireguard_key.to_wire(),
+        aes_gcm: peer.aes_gcm,
     }
 }
 
@@ -68,6 +69,7 @@ fn peer_from_wire(pb: pb::FabricPeer) -> Result<(NodeId, FabricPeer), WireError>
         name: pb.name,
         endpoint: Wire::from_wire(pb.endpoint)?,
         wireguard_key: Wire::from_wire(pb.wireguard_key)?,
+        aes_gcm: pb.aes_gcm,
     };
     Ok((Wire::from_wire(pb.node)?, peer))
 }

@@ -10,7 +10,7 @@ message!(Meta => pb::Meta { version; created, updated });
 
 message!(ClusterSpec => pb::ClusterSpec {
     name, labels, task_history_limit, snapshot_interval, log_entries_for_slow_followers, heartbeat_period,
-    node_cert_expiry, autolock, address_pools, subnet_size, data_path_port, binpack, preemption,
+    node_cert_expiry, autolock, address_pools, subnet_size, data_path_port, aes_gcm, binpack, preemption,
     rebalance_moves_per_minute, spec_history_limit, force_rotate
 });
 message!(ClusterCa => pb::ClusterCa { certificate_der, sealed_key });

@@ -11,6 +11,7 @@ mod carry;
 mod compose;
 mod contents;
 mod daemon_kill;
+mod data_path;
 mod deploy;
 mod dev;
 mod docker;

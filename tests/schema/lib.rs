@@ -37,6 +37,7 @@ const OURS: &[&str] = &[
     ".PendingReason",
     ".Scaled",
     ".Swarm",
+    ".Swarm.DataPath",
     ".Waiting",
 ];
 

@@ -1,6 +1,7 @@
 //! The swarm's settings, both ways.
 
 use super::container::nanos;
+use super::data_path::cipher_name;
 use super::fields::{Fields, strings};
 use super::object::Object;
 use super::time::rfc3339_ms;
@@ -90,6 +91,9 @@ fn merge_extension(mut object: Object, spec: &mut ClusterSpec) -> Result<(), Api
             return Err(ApiError::bad(format!("{place}: \"{other}\" is neither spread nor binpack")));
         }
     }
+    // The first is what stays when none is named.
+    let ciphers = [spec.aes_gcm, !spec.aes_gcm].map(|aes_gcm| (cipher_name(aes_gcm), aes_gcm));
+    spec.aes_gcm = object.word("DataPathCipher", &ciphers)?;
     if let Some(preemption) = object.opt_bool("Preemption")? {
         spec.preemption = preemption;
     }
@@ -142,6 +146,7 @@ fn write_extension(spec: &ClusterSpec) -> Value {
     json!({
         "SpecHistoryLimit": spec.spec_history_limit,
         "Placement": if spec.binpack { "binpack" } else { "spread" },
+        "DataPathCipher": cipher_name(spec.aes_gcm),
         "Preemption": spec.preemption,
         "RebalanceMovesPerMinute": spec.rebalance_moves_per_minute,
     })

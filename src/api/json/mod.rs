@@ -6,6 +6,7 @@
 mod cluster;
 mod container;
 mod content;
+mod data_path;
 mod endpoint;
 mod fields;
 mod network;
@@ -19,6 +20,7 @@ mod time;
 pub use cluster::{cluster_info, merge_cluster_spec, pem, write_cluster, write_cluster_spec};
 pub use container::{write_health, write_ulimit};
 pub use content::{read_content, write_config, write_secret};
+pub use data_path::{write_data_path, write_network_data_path};
 pub use endpoint::{read_endpoint, write_endpoint_id, write_mac};
 pub use fields::{Fields, Written, strings};
 pub use network::{read_network_spec, scope_name, write_network, write_subnet};

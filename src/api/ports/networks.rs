@@ -3,6 +3,7 @@
 use super::{Answer, not_implemented};
 use std::sync::Arc;
 use swarm_core::NetworkId;
+use swarm_core::fabric::FabricStatus;
 use swarm_core::model::{Network, NetworkSpec, NetworkWish};
 use swarm_core::standalone::networks::Taken;
 
@@ -10,6 +11,11 @@ use swarm_core::standalone::networks::Taken;
 pub trait Networks: Send + Sync + 'static {
     /// All of them, `bridge` first.
     fn networks(&self) -> Answer<'_, Vec<Arc<Network>>>;
+
+    /// What the overlay between the hosts counts here; `None` outside a cluster, and while it is too busy to say.
+    fn data_path(&self) -> Answer<'_, Option<FabricStatus>> {
+        Box::pin(async { Ok(None) })
+    }
 
     /// Makes one with addresses that are free here and not `taken`.
     fn create_network(&self, spec: NetworkSpec, taken: Taken) -> Answer<'_, NetworkId> {

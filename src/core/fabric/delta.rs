@@ -120,7 +120,10 @@ mod tests {
     fn state(index: u64, peers: &BTreeMap<u8, u16>) -> FabricState {
         let peer = |(id, port): (&u8, &u16)| {
             let endpoint = std::net::SocketAddr::new("192.0.2.1".parse().expect("address"), *port);
-            (NodeId(u128::from(*id)), FabricPeer { name: String::new(), endpoint, wireguard_key: [0; 32] })
+            (
+                NodeId(u128::from(*id)),
+                FabricPeer { name: String::new(), endpoint, wireguard_key: [0; 32], aes_gcm: false },
+            )
         };
         FabricState { index, peers: peers.iter().map(peer).collect(), ..FabricState::default() }
     }

@@ -48,12 +48,13 @@ pub(super) fn peers(view: &View, me: NodeId) -> BTreeMap<NodeId, FabricPeer> {
             *kept = node;
         }
     }
+    let aes_gcm = view.cluster().is_some_and(|cluster| cluster.spec.aes_gcm);
     by_key
         .into_iter()
         .filter_map(|(wireguard_key, node)| {
             let port = node.description.as_ref()?.wireguard_port;
             let endpoint = SocketAddr::new(node.status.addr?, port);
-            Some((node.id, FabricPeer { name: node.display_name(), endpoint, wireguard_key }))
+            Some((node.id, FabricPeer { name: node.display_name(), endpoint, wireguard_key, aes_gcm }))
         })
         .collect()
 }

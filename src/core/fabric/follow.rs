@@ -21,7 +21,7 @@ pub fn follow(state: &mut FabricState, delta: &Delta, view: &View, me: NodeId) -
         return Some(told);
     }
     let mut told = FabricDelta { base: state.index, index: view.index(), ..FabricDelta::default() };
-    if !delta.nodes.is_empty() {
+    if delta.cluster || !delta.nodes.is_empty() {
         let now = peers(view, me);
         (told.peers, told.removed_peers) = part(&state.peers, &now);
         state.peers = now;

@@ -8,10 +8,14 @@ mod derive;
 mod follow;
 #[cfg(test)]
 mod follow_tests;
+mod status;
+mod unheard;
 
 pub use delta::{FabricDelta, diff};
 pub use derive::derive;
 pub use follow::follow;
+pub use status::{Drops, FabricStatus, NetworkStatus, Offloads, PeerStatus};
+pub use unheard::avoiding;
 
 use crate::model::{EndpointMode, NetworkAllocation, NetworkSpec, PortConfig, TaskAttachment, VirtualIp};
 use crate::{NetworkId, NodeId, ServiceId, TaskId};
@@ -27,6 +31,9 @@ pub struct FabricPeer {
     /// Where its overlay listens (UDP).
     pub endpoint: SocketAddr,
     pub wireguard_key: [u8; 32],
+    /// Data goes sealed with AES-256-GCM, if both processors have it.
+    #[serde(default)]
+    pub aes_gcm: bool,
 }
 
 /// A network, as allocated.

@@ -37,6 +37,8 @@ pub struct ClusterSpec {
     pub subnet_size: u8,
     /// UDP port of the encrypted overlay.
     pub data_path_port: u16,
+    /// Hosts whose processors have AES seal the overlay's data with AES-256-GCM.
+    pub aes_gcm: bool,
     /// Beyond the API: fill nodes before using emptier ones, instead of spreading.
     pub binpack: bool,
     /// Beyond the API: a waiting task may take the place of tasks of lower priority.
@@ -62,6 +64,7 @@ impl Default for ClusterSpec {
             address_pools: vec![Ipv4Net::new_assert(std::net::Ipv4Addr::new(10, 0, 0, 0), 8)],
             subnet_size: 24,
             data_path_port: 4789,
+            aes_gcm: false,
             binpack: false,
             preemption: false,
             rebalance_moves_per_minute: 0,

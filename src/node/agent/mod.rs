@@ -7,6 +7,7 @@
 
 pub mod engine;
 mod loads;
+mod network;
 pub mod probing;
 mod record;
 pub mod session;
@@ -15,6 +16,7 @@ pub use record::{RecordError, Records};
 pub use session::{ClusterInfo, Introduction};
 
 use crate::clock::Clock;
+use crate::gossip_view::GossipView;
 use crate::managers::Managers;
 use crate::transport::Endpoint;
 use engine::{Contents, Engine, EngineError, Fabric, Found, NotStarted, Prepared, Progress, Started};
@@ -51,13 +53,12 @@ const REPORT_TASKS_MAX: usize = 1000;
 const PROGRESS: usize = 8;
 /// Exit code of a container that nobody saw end (as Docker's of a container that could not be watched).
 const LOST_EXIT_CODE: i32 = 255;
-/// After a failed attempt to bring the network to its state, the next one.
-const FABRIC_RETRY: Duration = Duration::from_secs(2);
 
 /// The parts an agent works with.
 pub struct AgentParts {
     pub engine: Arc<dyn Engine>,
     pub fabric: Arc<dyn Fabric>,
+    pub gossip: watch::Receiver<GossipView>,
     pub records: Records,
     pub endpoint: Endpoint,
     pub managers: Managers,
@@ -124,7 +125,7 @@ impl Agent {
         // Before anything runs: a failure leaves nothing behind.
         shell.recover().await?;
         let tasks = TaskTracker::new();
-        tasks.spawn(apply_fabric(parts.fabric.clone(), fabric_seen, stop.clone()));
+        tasks.spawn(network::run(parts.fabric.clone(), fabric_seen, parts.gossip, stop.clone()));
         let (endpoint, managers, me, clock) = (parts.endpoint, parts.managers, parts.introduction, shell.clock.clone());
         let outgoing = session::Outgoing { reports: reports_seen, loads: loads_seen };
         let loads_run = loads::run(engine, parts.fabric, asked_seen, loads);
@@ -691,26 +692,4 @@ async fn tell_exit(engine: Arc<dyn Engine>, observations: mpsc::Sender<Seen>, id
     let exit = engine.wait(id).await;
     let what = Observation::Exited { code: exit.code, oom_killed: exit.oom_killed, error: exit.error };
     let _ = observations.send(Seen::Worker(id, what)).await;
-}
-
-/// Brings the network to the newest state; what fails is tried again.
-async fn apply_fabric(
-    fabric: Arc<dyn Fabric>,
-    mut states: watch::Receiver<Option<Arc<FabricState>>>,
-    stop: CancellationToken,
-) {
-    let mut retry = false;
-    loop {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            changed = states.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(FABRIC_RETRY), if retry => {}
-        }
-        let Some(state) = states.borrow_and_update().clone() else { continue };
-        let result = fabric.apply(state).await;
-        retry = result.is_err();
-        if let Err(error) = result {
-            tracing::warn!(%error, "the network is not as it should be; trying again");
-        }
-    }
 }

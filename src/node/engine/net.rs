@@ -7,7 +7,7 @@ use overlay::{Fabric, FabricOptions};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
-use swarm_core::fabric::FabricState;
+use swarm_core::fabric::{FabricState, Offloads};
 use swarm_core::{Sensitive, ServiceId};
 
 /// Handle of the overlay; clones see the same.
@@ -60,6 +60,7 @@ impl AgentFabric for Net {
                 wireguard_private_key: settings.wireguard_private_key.clone(),
                 resolv_conf: PathBuf::from("/etc/resolv.conf"),
                 reached_by_host: false,
+                offloads: Offloads::ALL,
                 host_netns: None,
             };
             let fabric = Fabric::start(options).await.map_err(|error| line(&error))?;

@@ -245,6 +245,7 @@ impl Member {
         let parts = AgentParts {
             engine: options.engine.clone(),
             fabric: options.fabric.clone(),
+            gossip: gossip_view.subscribe(),
             records: Records::open(&dir.agent())?,
             endpoint: endpoint.clone(),
             managers: managers.clone(),

@@ -11,6 +11,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use swarm_core::NodeId;
+use swarm_core::fabric::Offloads;
 use tokio::sync::OnceCell;
 
 /// Handle; clones are the same network.
@@ -43,6 +44,7 @@ impl Bridge {
                 wireguard_private_key: key,
                 resolv_conf: PathBuf::from("/etc/resolv.conf"),
                 reached_by_host: true,
+                offloads: Offloads::ALL,
                 host_netns: None,
             };
             Fabric::start(options).await.map_err(|error| format!("the network bridge did not start: {}", chain(&error)))

@@ -21,8 +21,7 @@ use crate::ports::Ports;
 use crate::record::Record;
 use crate::resolver::Resolver;
 use crate::rules::HostContent;
-use crate::shard::{ShardHandle, socket};
-use crate::status::{FabricStatus, NetworkStatus, PeerStatus};
+use crate::shard::{MTU_DEFAULT, ShardHandle, socket};
 use crate::{keys, nft};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -30,7 +29,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use swarm_core::NodeId;
 use swarm_core::dns::Zones;
-use swarm_core::fabric::{FabricPeer, FabricState};
+use swarm_core::fabric::{FabricPeer, FabricState, FabricStatus, NetworkStatus};
 use tokio::sync::watch;
 
 /// One attachment: its record, and its name server.
@@ -68,7 +67,8 @@ pub(crate) struct Manager {
     host_table_unknown: bool,
     /// What was said last about others' firewalls.
     firewalls_said: Vec<String>,
-    mtu: u32,
+    /// Bytes of the largest packet that fits this host's own links to its peers.
+    link_mtu: u16,
     /// The way to the peers is to be looked at (again).
     mtu_unknown: bool,
     /// Attachments came or went since the last pass.
@@ -90,7 +90,7 @@ impl Manager {
             what: format!("bind the overlay's port {}/udp", options.listen),
             source,
         })?;
-        let shard = ShardHandle::start(socket, *options.wireguard_private_key.expose())?;
+        let shard = ShardHandle::start(socket, *options.wireguard_private_key.expose(), options.offloads)?;
         let mut manager = Self {
             names,
             host,
@@ -106,7 +106,7 @@ impl Manager {
             host_content: None,
             host_table_unknown: true,
             firewalls_said: Vec::new(),
-            mtu: reconcile::MTU_DEFAULT,
+            link_mtu: MTU_DEFAULT,
             mtu_unknown: true,
             unsettled: false,
             pending_forget: BTreeMap::new(),
@@ -130,7 +130,13 @@ impl Manager {
 
     fn host(&self) -> Host<'_> {
         let reaches = self.options.reached_by_host;
-        Host { place: &self.host, netlink: &self.host_netlink, names: &self.names, reaches }
+        Host {
+            place: &self.host,
+            netlink: &self.host_netlink,
+            names: &self.names,
+            reaches,
+            offloads: self.options.offloads,
+        }
     }
 
     /// Finds attachments and the last state; removes what belongs to neither.
@@ -249,27 +255,19 @@ impl Manager {
 
     /// Counters, with the names people know.
     pub fn status(&self) -> Result<FabricStatus> {
-        let counters = self.shard.counters()?;
-        let mut status = FabricStatus { applied_index: self.state.index, drops: counters.drops, ..Default::default() };
-        let by_slot: BTreeMap<u32, (&NodeId, &FabricPeer)> =
-            self.peers.iter().map(|(id, (slot, peer))| (*slot, (id, peer))).collect();
-        for peer in counters.peers {
-            let Some((id, known)) = by_slot.get(&peer.slot) else { continue };
-            let entry = PeerStatus {
-                name: known.name.clone(),
-                endpoint: peer.endpoint,
-                last_handshake: peer.last_handshake,
-                rx_bytes: peer.rx_bytes,
-                tx_bytes: peer.tx_bytes,
-                handshake_rtt_ms: peer.handshake_rtt_ms,
-                drops: peer.drops,
-            };
-            status.peers.insert(**id, entry);
-        }
+        let mut counters = self.shard.counters()?;
+        let peers = self.peers.iter().filter_map(|(id, (slot, _))| Some((*id, counters.peers.remove(slot)?)));
+        let mut status = FabricStatus {
+            applied_index: self.state.index,
+            peers: peers.collect(),
+            networks: BTreeMap::new(),
+            offloads: counters.offloads,
+            drops: counters.drops,
+        };
         for (overlay_id, rx_packets, tx_packets) in counters.networks {
             let Some(network) = self.networks.get(&overlay_id) else { continue };
             let name = network.net.name.clone();
-            let entry = NetworkStatus { name, overlay_id, mtu: network.mtu, rx_packets, tx_packets };
+            let entry = NetworkStatus { name, overlay_id, mtu: network.mtu.tunnel, rx_packets, tx_packets };
             status.networks.insert(network.net.id, entry);
         }
         Ok(status)

@@ -7,23 +7,14 @@ use super::{Forget, Manager};
 use crate::api::Net4;
 use crate::conntrack::Tracked;
 use crate::error::{FabricError, Result};
-use crate::network::Network;
+use crate::network::{Mtu, Network};
 use crate::plan::{NetworkPlan, Plan};
 use crate::rules::{self, HostContent, NetworkContent};
-use crate::shard::Command;
-use crate::{conntrack, firewall, forwarding, nft};
+use crate::shard::{Command, MTU_MAX, MTU_MIN, OVERHEAD_V4, OVERHEAD_V6};
+use crate::{conntrack, container, firewall, forwarding, nft};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use swarm_core::NodeId;
-
-/// Bytes WireGuard and our header take from each packet, with the underlay's IP and UDP headers.
-const OVERHEAD_V4: u32 = 80;
-const OVERHEAD_V6: u32 = 100;
-/// What every host can carry at least (IPv6's minimum), and what our buffers take at most.
-const MTU_MIN: u32 = 1280;
-const MTU_MAX: u32 = 8920;
-/// When no peer says otherwise: Ethernet below.
-pub(super) const MTU_DEFAULT: u32 = 1500 - OVERHEAD_V4;
 
 impl Manager {
     /// One pass: from what is there to what is wanted.
@@ -59,8 +50,7 @@ impl Manager {
         errors
     }
 
-    /// Whether anything changed. Slots are small and reused, because they are the first 24 bits of
-    /// WireGuard's index.
+    /// Whether anything changed. A slot is what the shard knows a peer by; they are reused.
     fn sync_peers(&mut self, plan: &Plan) -> Result<bool> {
         let mut changed = false;
         let gone: Vec<NodeId> = self.peers.keys().filter(|id| !plan.peers.contains_key(id)).copied().collect();
@@ -88,7 +78,7 @@ impl Manager {
                     (0..).find(|slot| !used.contains(slot)).unwrap_or(0)
                 }
             };
-            self.shard.send(Command::Peer { slot, endpoint: peer.endpoint, key: peer.wireguard_key })?;
+            self.shard.send(Command::Peer { slot, peer: peer.clone() })?;
             self.peers.insert(*id, (slot, peer.clone()));
             changed = true;
         }
@@ -109,12 +99,25 @@ impl Manager {
         }
         // Without a way to any peer nothing is known: stay.
         let Some(mtu) = mtu else { return Ok(()) };
-        self.mtu = (mtu.saturating_sub(overhead)).clamp(MTU_MIN, MTU_MAX);
-        for network in self.networks.values_mut() {
-            network.set_mtu(self.mtu).await?;
-        }
+        self.link_mtu = u16::try_from(mtu).unwrap_or(u16::MAX).saturating_sub(overhead).clamp(MTU_MIN, MTU_MAX);
+        self.shard.send(Command::LinkMtu(self.link_mtu))?;
         self.mtu_unknown = false;
         Ok(())
+    }
+
+    fn mtu(&self) -> Mtu {
+        let narrowest = self.shard.narrowest.borrow().unwrap_or(u16::MAX);
+        Mtu { link: self.link_mtu.into(), tunnel: narrowest.min(self.link_mtu).into() }
+    }
+
+    /// Waits until probes have found the paths to be narrower or wider; the next `settle` follows them. May be cancelled.
+    pub async fn paths_changed(&mut self) {
+        if self.shard.narrowest.changed().await.is_err() {
+            // The data path has ended, and has said why.
+            std::future::pending::<()>().await;
+        }
+        tracing::info!(bytes = self.mtu().tunnel, "the largest packet that reaches all peers");
+        self.unsettled = true;
     }
 
     /// Builds `net` unless it is there as it should be.
@@ -126,7 +129,7 @@ impl Manager {
             None => {}
         }
         let (subnet, ingress) = (net.subnet, net.ingress);
-        let (network, tun) = Network::build(&self.host(), net, self.mtu).await?;
+        let (network, tun) = Network::build(&self.host(), net, self.mtu()).await?;
         self.shard.send(Command::Network { overlay_id, tun, subnet, ingress })?;
         let opens = network.link_addr.is_some();
         self.networks.insert(overlay_id, network);
@@ -161,7 +164,17 @@ impl Manager {
             .iter()
             .filter_map(|(addr, node)| self.peers.get(node).map(|(slot, _)| (*addr, *slot)))
             .collect();
+        let mtu = self.mtu();
         let Some(network) = self.networks.get_mut(&overlay_id) else { return Ok(()) };
+        network.set_mtu(mtu).await?;
+        if network.followed_mtu.replace(network.mtu.link) != Some(network.mtu.link) {
+            for (id, attachment) in &self.attachments {
+                if let Err(error) = container::follow_mtu(&self.names, &attachment.record, network).await {
+                    tracing::warn!(%id, error = %crate::error::chain(&error), "a container keeps its size of packets");
+                    network.followed_mtu = None;
+                }
+            }
+        }
         let pending = self.pending_forget.entry(overlay_id).or_default();
         // An address that moved to another node is another task's.
         pending.addrs.extend(network.routes.iter().filter(|(a, s)| wanted.get(a) != Some(s)).map(|(a, _)| *a));

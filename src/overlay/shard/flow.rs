@@ -31,7 +31,8 @@ impl<K: Eq + Hash, V: Copy> Generations<K, V> {
 
     fn put(&mut self, key: K, value: V) {
         if self.young.len() >= self.limit && !self.young.contains_key(&key) {
-            self.old = std::mem::take(&mut self.young);
+            std::mem::swap(&mut self.old, &mut self.young);
+            self.young.clear();
         }
         self.young.insert(key, value);
     }

@@ -1,7 +1,7 @@
 //! Packets inside the tunnel: our 20-byte header, and what the data path must know of the packet behind.
 //!
 //! The header is an IPv4 header (RFC 791) because the tunnel carries nothing else: its source address
-//! field holds the network id, its destination nothing. Both ends are authenticated by the tunnel.
+//! field holds the network id, its type of service our flags. Both ends are authenticated by the tunnel.
 
 use std::net::Ipv4Addr;
 
@@ -10,29 +10,42 @@ pub(crate) const HEADER_BYTES: usize = 20;
 /// Protocol number of a packet in a packet (IP in IP, RFC 2003).
 const PROTOCOL_IPIP: u8 = 4;
 const PROTOCOL_ICMP: u8 = 1;
-const PROTOCOL_TCP: u8 = 6;
-const PROTOCOL_UDP: u8 = 17;
+pub(super) const PROTOCOL_TCP: u8 = 6;
+pub(super) const PROTOCOL_UDP: u8 = 17;
+/// One of the two numbers that are free for private use (RFC 3692).
+const PROTOCOL_CONTROL: u8 = 253;
 
-/// Writes the header for a packet of `inner_bytes` of network `overlay_id` to the start of `out`.
-/// `inner_bytes` + 20 must fit 16 bits.
-pub(crate) fn write_header(out: &mut [u8; HEADER_BYTES], overlay_id: u32, inner_bytes: usize) {
-    let total = (HEADER_BYTES + inner_bytes) as u16;
-    *out = [0; HEADER_BYTES];
-    out[0] = 0x45;
-    out[2..4].copy_from_slice(&total.to_be_bytes());
-    out[8] = 64;
-    out[9] = PROTOCOL_IPIP;
-    out[12..16].copy_from_slice(&overlay_id.to_be_bytes());
+/// What follows our header.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Header {
+    /// A packet of a network. `partial`: so is its checksum, see `offload`.
+    Packet { overlay_id: u32, partial: bool },
+    /// A message of one data path to the other.
+    Control,
 }
 
-/// The network id and the packet behind the header; `None` if this is not our header.
-pub(crate) fn split(packet: &[u8]) -> Option<(u32, &[u8])> {
-    let (header, inner) = packet.split_at_checked(HEADER_BYTES)?;
-    // The type of service is where later versions will carry flags: what we cannot honour we drop.
-    if header[0] != 0x45 || header[1] != 0 || header[9] != PROTOCOL_IPIP {
-        return None;
+impl Header {
+    /// Writes itself over the first 20 bytes of `plain`, for all that follows there.
+    pub fn write(self, plain: &mut [u8]) {
+        let (flags, protocol, overlay_id) = match self {
+            Header::Packet { overlay_id, partial } => (u8::from(partial), PROTOCOL_IPIP, overlay_id),
+            Header::Control => (0, PROTOCOL_CONTROL, 0),
+        };
+        let ([high, low], [a, b, c, d]) = ((plain.len() as u16).to_be_bytes(), overlay_id.to_be_bytes());
+        let header = [0x45, flags, high, low, 0, 0, 0, 0, 64, protocol, 0, 0, a, b, c, d, 0, 0, 0, 0];
+        plain[..HEADER_BYTES].copy_from_slice(&header);
     }
-    Some((u32::from_be_bytes([header[12], header[13], header[14], header[15]]), inner))
+
+    /// The header and what is behind it; `None` if this is not ours, or has flags that we cannot honour.
+    pub fn split(plain: &[u8]) -> Option<(Self, &[u8])> {
+        let (header, rest) = plain.split_first_chunk::<HEADER_BYTES>()?;
+        let overlay_id = addr(header, 12)?.into();
+        match (header[0], header[1], header[9]) {
+            (0x45, flags @ (0 | 1), PROTOCOL_IPIP) => Some((Header::Packet { overlay_id, partial: flags == 1 }, rest)),
+            (0x45, 0, PROTOCOL_CONTROL) => Some((Header::Control, rest)),
+            _ => None,
+        }
+    }
 }
 
 fn be16(bytes: &[u8], at: usize) -> Option<u16> {
@@ -70,8 +83,8 @@ pub(crate) struct Inner<'a> {
     pub src: Ipv4Addr,
     pub dst: Ipv4Addr,
     pub fragment: Fragment,
-    protocol: u8,
-    body: &'a [u8],
+    pub protocol: u8,
+    pub body: &'a [u8],
 }
 
 impl<'a> Inner<'a> {
@@ -144,17 +157,18 @@ mod tests {
         let inner = udp([10, 0, 0, 1], [10, 0, 0, 2], (1, 2), 0);
         let mut packet = vec![0; HEADER_BYTES];
         packet.extend(&inner);
-        write_header(packet.first_chunk_mut().expect("20 bytes"), 0x00fe_0102, inner.len());
-        assert_eq!(split(&packet), Some((0x00fe_0102, inner.as_slice())));
+        let header = Header::Packet { overlay_id: 0x00fe_0102, partial: true };
+        header.write(&mut packet);
+        assert_eq!(Header::split(&packet), Some((header, inner.as_slice())));
     }
 
     #[test]
     fn a_header_with_unknown_flags_or_cut_short_is_refused() {
         let mut packet = vec![0; HEADER_BYTES];
-        write_header(packet.first_chunk_mut().expect("20 bytes"), 1, 0);
-        assert!(split(&packet[..19]).is_none());
-        packet[1] = 1;
-        assert!(split(&packet).is_none());
+        Header::Packet { overlay_id: 1, partial: false }.write(&mut packet);
+        assert!(Header::split(&packet[..19]).is_none());
+        packet[1] = 2;
+        assert!(Header::split(&packet).is_none());
     }
 
     #[test]
@@ -194,7 +208,7 @@ mod tests {
                 if let Some(inner) = Inner::parse(&packet) {
                     let _ = (inner.request(), inner.reply());
                 }
-                let _ = split(&packet);
+                let _ = Header::split(&packet);
             }
         }
     }

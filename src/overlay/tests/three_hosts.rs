@@ -6,7 +6,7 @@ mod lab;
 use lab::{INGRESS, Lab, greet, greet_udp, inside, serve, wait};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use swarm_core::TaskId;
@@ -43,22 +43,7 @@ async fn containers_on_different_hosts_talk_by_address() {
     }
     // A datagram in fragments, and a stream of some size.
     assert!(greet_udp(&tasks[0], (at(12).into(), 80), &[7; 1900]).is_ok());
-    let sum = inside(&tasks[0], || {
-        let mut stream = TcpStream::connect_timeout(&SocketAddr::from((at(13), 80)), lab::CONNECT).expect("connected");
-        let mut reader = stream.try_clone().expect("cloned");
-        let sent: Vec<u8> = (0..4 << 20).map(|i: u32| (i.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
-        let copy = sent.clone();
-        let writer = std::thread::spawn(move || {
-            stream.write_all(&copy).expect("written");
-            stream.shutdown(std::net::Shutdown::Write).expect("shut down");
-        });
-        let mut got = Vec::new();
-        reader.read_to_end(&mut got).expect("read");
-        writer.join().expect("written");
-        let greeting = got.iter().position(|b| *b == b'\n').expect("greeting") + 1;
-        got[greeting..] == sent
-    });
-    assert!(sum, "bytes were changed on the way");
+    lab::echo(&lab::connect(&tasks[0], at(13)), 4 << 20);
     let status = lab.host(1).fabric().status().await.expect("status");
     assert_eq!(status.peers.len(), 2);
     assert!(status.peers.values().all(|p| p.last_handshake.is_some() && p.rx_bytes > 0));

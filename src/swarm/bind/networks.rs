@@ -4,13 +4,25 @@ use super::BoundLocal;
 use super::containers::refused;
 use api::ports::{Answer, Networks};
 use std::sync::Arc;
+use std::time::Duration;
 use swarm_core::NetworkId;
+use swarm_core::fabric::FabricStatus;
 use swarm_core::model::{Network, NetworkSpec, NetworkWish};
 use swarm_core::standalone::networks::Taken;
+
+/// `/info` is asked by health checks, and must not wait for the networks of a hundred containers that start.
+const STATUS_WAIT: Duration = Duration::from_secs(1);
 
 impl Networks for BoundLocal {
     fn networks(&self) -> Answer<'_, Vec<Arc<Network>>> {
         Box::pin(async { Ok(self.standalone.networks().values().cloned().collect()) })
+    }
+
+    fn data_path(&self) -> Answer<'_, Option<FabricStatus>> {
+        Box::pin(async {
+            let Ok(fabric) = self.engine.net.fabric() else { return Ok(None) };
+            Ok(tokio::time::timeout(STATUS_WAIT, fabric.status()).await.ok().and_then(Result::ok))
+        })
     }
 
     fn create_network(&self, spec: NetworkSpec, taken: Taken) -> Answer<'_, NetworkId> {

@@ -193,6 +193,21 @@ impl Page {
         }
     }
 
+    fn data_path(&mut self, path: &Value) {
+        if path.is_null() {
+            return;
+        }
+        self.line(2, "Data Path:", "");
+        self.pair(3, "Peers", &int(path, "/Peers").to_string());
+        for name in ["Sessions", "Offloads", "Drops"] {
+            let words = path[name].as_object().into_iter().flatten().map(|(what, value)| match value.as_bool() {
+                Some(on) => format!("{what} {}", if on { "on" } else { "off" }),
+                None => format!("{value} {what}"),
+            });
+            self.some(3, name, &words.collect::<Vec<_>>().join(", "));
+        }
+    }
+
     fn swarm(&mut self, info: &Value) {
         let get = |path: &str| text(info, &format!("/Swarm/{path}"));
         if matches!(get("LocalNodeState"), "inactive" | "locked" | "") {
@@ -208,6 +223,7 @@ impl Page {
             self.pair(2, "Nodes", &int(info, "/Swarm/Nodes").to_string());
             self.cluster(&info["Swarm"]["Cluster"]);
         }
+        self.data_path(&info["Swarm"]["DataPath"]);
         self.pair(2, "Node Address", get("NodeAddr"));
         let managers = list(info, "/Swarm/RemoteManagers").iter();
         let mut managers: Vec<&str> = managers.map(|manager| text(manager, "/Addr")).collect();

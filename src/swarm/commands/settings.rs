@@ -15,6 +15,9 @@ pub struct ClusterSettings {
     /// How long the certificates of nodes are valid
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     cert_expiry: Option<i64>,
+    /// What seals the traffic of containers; aes-256-gcm is faster, and used between hosts whose processors have it
+    #[arg(long, value_name = "CIPHER", value_parser = ["chacha20-poly1305", "aes-256-gcm"])]
+    data_path_cipher: Option<String>,
     /// How often nodes tell the managers that they are there
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     dispatcher_heartbeat: Option<i64>,
@@ -35,15 +38,16 @@ pub struct ClusterSettings {
 impl ClusterSettings {
     /// Writes what is given into a specification of the API; whether anything was.
     pub fn apply(&self, spec: &mut Value) -> Result<bool> {
-        let numbers = [
+        let fields = [
             ("/CAConfig/NodeCertExpiry", self.cert_expiry.map(Value::from)),
+            ("/Swarm/DataPathCipher", self.data_path_cipher.clone().map(Value::from)),
             ("/Dispatcher/HeartbeatPeriod", self.dispatcher_heartbeat.map(Value::from)),
             ("/Raft/KeepOldSnapshots", self.max_snapshots.map(Value::from)),
             ("/Raft/SnapshotInterval", self.snapshot_interval.map(Value::from)),
             ("/Orchestration/TaskHistoryRetentionLimit", self.task_history_limit.map(Value::from)),
         ];
         let mut changed = false;
-        for (path, value) in numbers {
+        for (path, value) in fields {
             changed |= value.is_some();
             set_some(spec, path, value);
         }

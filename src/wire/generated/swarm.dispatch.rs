@@ -215,6 +215,8 @@ pub struct FabricPeer {
     pub endpoint: ::prost::alloc::string::String,
     #[prost(bytes = "vec", tag = "4")]
     pub wireguard_key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bool, tag = "5")]
+    pub aes_gcm: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FabricNetwork {

@@ -53,6 +53,8 @@ pub struct ClusterSpec {
     pub spec_history_limit: u32,
     #[prost(uint64, tag = "16")]
     pub force_rotate: u64,
+    #[prost(bool, tag = "17")]
+    pub aes_gcm: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClusterCa {

@@ -13,7 +13,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use swarm_core::fabric::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState};
+use swarm_core::fabric::{
+    FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, FabricStatus, Offloads,
+};
 use swarm_core::model::{EndpointMode, PortConfig, Protocol, PublishMode, TaskAttachment, VirtualIp};
 use swarm_core::{NetworkId, NodeId, Sensitive, ServiceId, TaskId};
 
@@ -23,6 +25,8 @@ pub const PATIENCE: Duration = Duration::from_secs(20);
 pub const CONNECT: Duration = Duration::from_secs(3);
 
 pub const INGRESS: u8 = 9;
+pub const NEAR: [u8; 4] = [10, 0, 1, 5];
+pub const FAR: [u8; 4] = [10, 0, 1, 6];
 
 /// Runs `work` in the namespace at `path`, on a thread of its own.
 pub fn inside<R: Send>(path: &Path, work: impl FnOnce() -> R + Send) -> R {
@@ -41,6 +45,11 @@ pub fn run(command: &str) -> String {
     let output = Command::new(words[0]).args(&words[1..]).output().expect(command);
     assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// The same in the namespace at `path`.
+pub fn run_in(path: &Path, command: &str) -> String {
+    inside(path, || run(command))
 }
 
 /// Asks again until `ready` gives something.
@@ -124,6 +133,7 @@ impl Lab {
                 name: format!("h{}", host.index),
                 endpoint: SocketAddr::from((host.addr(), 4789)),
                 wireguard_key: keys::public_key(&host.options.wireguard_private_key),
+                aes_gcm: false,
             };
             lab.state.peers.insert(host.node(), peer);
         }
@@ -157,6 +167,7 @@ impl Lab {
             wireguard_private_key: Sensitive::new(*keys::generate().expose()),
             resolv_conf: dir.join("resolv.conf"),
             reached_by_host: false,
+            offloads: Offloads::ALL,
             host_netns: Some(netns.clone()),
         };
         Host { index, netns, options, fabric: None }
@@ -178,6 +189,29 @@ impl Lab {
                 Err(error) => assert!(Instant::now() < end, "{error}"),
             }
         });
+    }
+
+    /// Waits until the status of a host is as `wanted`.
+    pub async fn status_when(&self, host: u8, wanted: impl Fn(&FabricStatus) -> bool) -> FabricStatus {
+        let end = Instant::now() + PATIENCE;
+        loop {
+            let status = self.host(host).fabric().status().await.expect("status");
+            if wanted(&status) {
+                return status;
+            }
+            assert!(Instant::now() < end, "not within {PATIENCE:?}: h{host} has {status:#?}");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    /// Asks for a cipher, and waits until all hosts use it as far as this processor lets them.
+    pub async fn use_aes_gcm(&mut self, wanted: bool) {
+        self.state.peers.values_mut().for_each(|peer| peer.aes_gcm = wanted);
+        self.apply().await;
+        let used = wanted && overlay::has_aes();
+        for host in &self.hosts {
+            self.status_when(host.index, |status| status.peers.values().all(|peer| peer.aes_gcm == used)).await;
+        }
     }
 
     /// Hands the state to every host; nothing may be left undone.
@@ -247,6 +281,14 @@ impl Lab {
 
     pub async fn attach(&self, host: u8, task: u128, at: &[(u8, [u8; 4])]) -> Attached {
         self.host(host).fabric().attach(TaskId(task), self.spec(at)).await.expect("attached")
+    }
+
+    /// Network 1 with a task at `NEAR` on host 1 and one at `FAR` on host 2, applied.
+    pub async fn two_tasks(&mut self) -> (PathBuf, PathBuf) {
+        self.network(1, false);
+        let tasks = (self.task(1, 1, &[(1, NEAR)]).await, self.task(2, 2, &[(1, FAR)]).await);
+        self.apply().await;
+        tasks
     }
 
     /// A task of service 1 in the state and in the kernel, with a server that says `name`.
@@ -336,6 +378,28 @@ pub fn greet(netns: &Path, to: (Ipv4Addr, u16)) -> io::Result<(String, Ipv4Addr)
         io::BufRead::read_line(&mut io::BufReader::new(stream), &mut line)?;
         words(&line)
     })
+}
+
+/// A connection to the server at port 80 of `to`, after its greeting.
+pub fn connect(netns: &Path, to: [u8; 4]) -> TcpStream {
+    let mut stream = inside(netns, || TcpStream::connect_timeout(&(to, 80).into(), PATIENCE)).expect("connected");
+    stream.set_read_timeout(Some(PATIENCE)).and(stream.set_write_timeout(Some(PATIENCE))).expect("set");
+    let mut byte = [0];
+    while byte != *b"\n" {
+        stream.read_exact(&mut byte).expect("greeted");
+    }
+    stream
+}
+
+/// Sends so many bytes, which must all come back as they were.
+pub fn echo(stream: &TcpStream, bytes: u32) {
+    let sent: Vec<u8> = (0..bytes).map(|i| (i.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
+    let (mut got, mut writer, mut reader) = (vec![0; sent.len()], stream, stream);
+    std::thread::scope(|scope| {
+        scope.spawn(|| writer.write_all(&sent).expect("written"));
+        reader.read_exact(&mut got).expect("read");
+    });
+    assert!(got == sent, "bytes were changed on the way");
 }
 
 /// The same over UDP.

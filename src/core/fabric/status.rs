@@ -1,0 +1,113 @@
+//! What the data path of a node counts, for people: per peer and per network.
+
+use crate::{NetworkId, NodeId};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// Packets dropped, by reason.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Drops {
+    /// No endpoint has the destination address.
+    pub no_route: u64,
+    /// The destination's node is not a known peer.
+    pub no_peer: u64,
+    /// A task's packet to the outside that answers no known flow, when too many were searched for.
+    pub no_flow: u64,
+    /// The source address does not belong to the peer it came from.
+    pub spoofed: u64,
+    /// Of a network that is not built here.
+    pub unknown_network: u64,
+    /// Not WireGuard, or of no peer of ours.
+    pub foreign: u64,
+    /// Not IPv4, not our header, or too long.
+    pub malformed: u64,
+    /// Seen before, or too late to tell.
+    pub replayed: u64,
+    /// Failed authentication, or no session.
+    pub undecryptable: u64,
+    /// The kernel refused it on its way in.
+    pub not_delivered: u64,
+    /// The kernel refused it on its way out.
+    pub not_sent: u64,
+}
+
+impl Drops {
+    /// The reasons that have occurred, in words, and how often.
+    pub fn by_reason(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let all = [
+            ("no route", self.no_route),
+            ("no peer", self.no_peer),
+            ("no flow", self.no_flow),
+            ("spoofed", self.spoofed),
+            ("unknown network", self.unknown_network),
+            ("foreign", self.foreign),
+            ("malformed", self.malformed),
+            ("replayed", self.replayed),
+            ("undecryptable", self.undecryptable),
+            ("not delivered", self.not_delivered),
+            ("not sent", self.not_sent),
+        ];
+        all.into_iter().filter(|(_, packets)| *packets > 0)
+    }
+}
+
+/// Ways to hand many packets to the kernel as one. None depends on another, or on what a peer has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Offloads {
+    /// The devices of networks hand over TCP in packets of up to 64 KiB.
+    pub tso: bool,
+    /// They hand over and take UDP in the same way.
+    pub uso: bool,
+    /// The socket takes rows of datagrams.
+    pub gso: bool,
+    /// It hands over rows of datagrams.
+    pub gro: bool,
+}
+
+impl Offloads {
+    pub const ALL: Self = Self { tso: true, uso: true, gso: true, gro: true };
+}
+
+/// One peer.
+#[derive(Clone, Debug)]
+pub struct PeerStatus {
+    pub name: String,
+    /// Where it was last heard from.
+    pub endpoint: SocketAddr,
+    /// Since the session in use was agreed on; `None` without a session.
+    pub last_handshake: Option<Duration>,
+    /// What is sent to it now is sealed with AES-256-GCM, not with ChaCha20-Poly1305.
+    pub aes_gcm: bool,
+    /// Bytes of the largest packet that probes have brought there; `None` until they have.
+    pub path_mtu: Option<u16>,
+    /// Bytes of containers' packets.
+    pub rx_bytes: u64,
+    pub tx_bytes: u64,
+    /// Of packets from or to this peer.
+    pub drops: Drops,
+}
+
+/// One network that is built here.
+#[derive(Clone, Debug)]
+pub struct NetworkStatus {
+    pub name: String,
+    pub overlay_id: u32,
+    /// Bytes of the largest packet.
+    pub mtu: u32,
+    pub rx_packets: u64,
+    pub tx_packets: u64,
+}
+
+/// The whole data path.
+#[derive(Clone, Debug, Default)]
+pub struct FabricStatus {
+    /// `FabricState::index` that was applied last.
+    pub applied_index: u64,
+    pub peers: BTreeMap<NodeId, PeerStatus>,
+    pub networks: BTreeMap<NetworkId, NetworkStatus>,
+    /// Those that are on; `tso` and `uso` are known once there is a network.
+    pub offloads: Offloads,
+    /// Of packets that could not be put down to a peer.
+    pub drops: Drops,
+}

@@ -1,0 +1,72 @@
+//! The overlay between containers of two hosts, beside other WireGuards in user space between the same two hosts.
+//!
+//! Every figure is the median of several runs, in each of which all take their turn. BENCHMARKS.md says how each is taken.
+//! usage: cargo bench -p overlay --bench network -- [RUNS] [tcp] [udp] [flood] [dns]
+
+mod dns;
+#[path = "../../tests/lab/mod.rs"]
+mod lab;
+mod peers;
+mod traffic;
+
+use lab::Lab;
+use traffic::Way;
+
+/// Odd, so that the median is a run.
+const RUNS: usize = 3;
+const PARTS: [&str; 4] = ["tcp", "udp", "flood", "dns"];
+
+/// What was measured, with its unit, and how much.
+type Figure = (&'static str, f64);
+
+#[tokio::main]
+async fn main() {
+    let (mut runs, mut parts) = (RUNS, Vec::new());
+    // cargo bench says --bench to every bench.
+    for arg in std::env::args().skip(1).filter(|arg| arg != "--bench") {
+        match PARTS.into_iter().find(|part| *part == arg) {
+            Some(part) => parts.push(part),
+            None => runs = arg.parse().unwrap_or_else(|_| panic!("{arg} is no number of runs, nor one of {PARTS:?}")),
+        }
+    }
+    let wanted = |part| parts.is_empty() || parts.contains(&part);
+    let mut lab = Lab::new(2).await;
+    // The bridge plays a switch, which costs the hosts no firewall.
+    lab::run_in(&lab.bridge, "sysctl -e net.bridge.bridge-nf-call-iptables=0");
+    let (from, to) = lab.two_tasks().await;
+    let ours = Way { from, to, addr: lab::FAR.into(), pids: vec![std::process::id()] };
+    let [from, to] = [1, 2].map(|host| lab.host(host).netns.clone());
+    let bare = Way { from, to, addr: lab.host(2).addr(), pids: Vec::new() };
+    let peers = peers::start(&lab);
+    let mut ways = vec![("swarm", &ours, Some(false))];
+    ways.extend(overlay::has_aes().then_some(("swarm, AES-GCM", &ours, Some(true))));
+    ways.extend(peers.iter().map(|peer| (peer.name.as_str(), &peer.way, None)));
+    ways.push(("no tunnel", &bare, None));
+    let mut columns = vec![Vec::new(); ways.len()];
+    for run in 1..=runs {
+        for ((name, way, aes_gcm), column) in ways.iter().zip(&mut columns) {
+            eprintln!("run {run} of {runs}: {name}");
+            lab.use_aes_gcm(*aes_gcm == Some(true)).await;
+            column.extend(wanted("tcp").then(|| way.tcp()).into_iter().flatten());
+            column.extend(wanted("udp").then(|| way.udp()));
+            if *aes_gcm == Some(false) {
+                column.extend(wanted("flood").then(|| way.flooded(&lab)).into_iter().flatten());
+                column.extend(wanted("dns").then(|| dns::measure(&way.from, "s1.2.")).into_iter().flatten());
+            }
+        }
+    }
+    let names: Vec<&str> = ways.iter().map(|(name, ..)| *name).collect();
+    println!("| what | {} |\n|---|{}", names.join(" | "), "---|".repeat(names.len()));
+    for (what, _) in &columns[0][..columns[0].len() / runs] {
+        let cells: Vec<String> = columns.iter().map(|column| cell(column, what)).collect();
+        println!("| {what} | {} |", cells.join(" | "));
+    }
+}
+
+/// The median, and in brackets the least and the most.
+fn cell(column: &[Figure], what: &str) -> String {
+    let mut values: Vec<f64> = column.iter().filter(|figure| figure.0 == what).map(|figure| figure.1).collect();
+    values.sort_by(f64::total_cmp);
+    let (Some(least), Some(most)) = (values.first(), values.last()) else { return String::new() };
+    format!("{:.2} ({least:.2}, {most:.2})", values[values.len() / 2])
+}

@@ -1,0 +1,127 @@
+//! iperf3 and ping along one way.
+
+use crate::Figure;
+use crate::lab::{Lab, inside, run_in, wait};
+use serde_json::Value;
+use std::net::{Ipv4Addr, UdpSocket};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+const TCP_SECONDS: u64 = 3;
+/// Mbit/s between which the rate without loss is searched, and the steps of the search: good to 8 %.
+const UDP_RATES: (f64, f64) = (50.0, 6400.0);
+const UDP_STEPS: usize = 6;
+const FLOOD_PER_SECOND: u32 = 50_000;
+/// `USER_HZ`, in which /proc counts time.
+const TICKS_PER_SECOND: f64 = 100.0;
+
+/// Ends with its owner.
+pub struct Process(pub Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Not killed: a WireGuard removes its socket file.
+        let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.0.id().cast_signed()), nix::sys::signal::SIGINT);
+        let _ = self.0.wait();
+    }
+}
+
+/// From one namespace to an address in another.
+pub struct Way {
+    pub from: PathBuf,
+    pub to: PathBuf,
+    pub addr: Ipv4Addr,
+    /// The processes of the tunnel's two ends.
+    pub pids: Vec<u32>,
+}
+
+fn number(value: &Value) -> f64 {
+    value.as_f64().expect("iperf3 tells it")
+}
+
+impl Way {
+    /// The summary of one run.
+    fn iperf(&self, args: &str) -> Value {
+        let server = || Command::new("iperf3").args(["-s", "-1"]).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+        let _server = Process(inside(&self.to, server).expect("iperf3"));
+        wait("iperf3 listens", || run_in(&self.to, "ss -ltn").contains(":5201").then_some(()));
+        let told = run_in(&self.from, &format!("timeout 30 iperf3 -J -c {} {args}", self.addr));
+        serde_json::from_str::<Value>(&told).expect("JSON")["end"].take()
+    }
+
+    fn gigabits(&self, streams: u8) -> f64 {
+        number(&self.iperf(&format!("-t {TCP_SECONDS} -P {streams}"))["sum_received"]["bits_per_second"]) / 1e9
+    }
+
+    /// User and system time: fields 14 and 15 of proc_pid_stat(5).
+    fn cpu_seconds(&self) -> f64 {
+        let ticks = self.pids.iter().map(|pid| {
+            let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("it runs");
+            let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
+            fields.skip(11).take(2).map(|ticks| ticks.parse::<u32>().expect("a number")).sum::<u32>()
+        });
+        ticks.sum::<u32>() as f64 / TICKS_PER_SECOND
+    }
+
+    fn mean_round_trip_ms(&self) -> f64 {
+        let told = run_in(&self.from, &format!("ping -q -i 0.02 -w {TCP_SECONDS} {}", self.addr));
+        told.split('/').nth(4).and_then(|mean| mean.parse().ok()).unwrap_or_else(|| panic!("no mean in {told}"))
+    }
+
+    pub fn tcp(&self) -> [Figure; 4] {
+        let before = self.cpu_seconds();
+        let (one, round_trip) = std::thread::scope(|scope| {
+            let ping = scope.spawn(|| self.mean_round_trip_ms());
+            (self.gigabits(1), ping.join().expect("pinged"))
+        });
+        let cores = (self.cpu_seconds() - before) / TCP_SECONDS as f64;
+        [
+            ("one TCP stream, Gbit/s", one),
+            ("8 TCP streams, Gbit/s", self.gigabits(8)),
+            ("CPU of both ends, % of a core per Gbit/s", 100.0 * cores / one),
+            ("mean round trip beside one stream, ms", round_trip),
+        ]
+    }
+
+    /// The highest rate at which all of one second arrives (as RFC 2544, section 26.1).
+    pub fn udp(&self) -> Figure {
+        let ((mut low, mut high), mut best) = (UDP_RATES, 0.0_f64);
+        for _ in 0..UDP_STEPS {
+            let rate = (low * high).sqrt();
+            let end = self.iperf(&format!("-u -l 1372 -w 2M -t 1 -b {rate:.0}M"));
+            if number(&end["sum_received"]["lost_packets"]) == 0.0 {
+                (low, best) = (rate, best.max(number(&end["sum_received"]["bits_per_second"]) / 1e9));
+            } else {
+                high = rate;
+            }
+        }
+        ("UDP, 1400-byte packets without loss, Gbit/s", best)
+    }
+
+    /// The flood's sender runs on the same cores. What that alone costs shows when it aims at a port that nobody reads.
+    pub fn flooded(&self, lab: &Lab) -> [Figure; 2] {
+        let _unread = inside(&lab.host(2).netns, || UdpSocket::bind("0.0.0.0:9").expect("bound"));
+        let socket = inside(&lab.outside, || UdpSocket::bind("0.0.0.0:0").expect("bound"));
+        // Each kind of datagram with the length that it has, and one of no kind.
+        let garbage = [(1u32, 148), (2, 92), (3, 64), (4, 1472), (99, 700)].map(|(kind, bytes)| {
+            kind.to_le_bytes().into_iter().chain(rand::random_iter()).take(bytes).collect::<Vec<u8>>()
+        });
+        let beside_flood = |port: u16| {
+            std::thread::scope(|scope| {
+                let (stream, begin) = (scope.spawn(|| self.gigabits(1)), Instant::now());
+                for (sent, datagram) in (0..).zip(garbage.iter().cycle()).take_while(|_| !stream.is_finished()) {
+                    if Duration::from_secs(1) * sent / FLOOD_PER_SECOND > begin.elapsed() {
+                        std::thread::sleep(Duration::from_millis(1));
+                    }
+                    socket.send_to(datagram, (lab.host(2).addr(), port)).expect("sent");
+                }
+                stream.join().expect("measured")
+            })
+        };
+        [
+            ("one stream beside 50,000 bad datagrams/s to another port, Gbit/s", beside_flood(9)),
+            ("the same to the data port, Gbit/s", beside_flood(overlay::PORT_DEFAULT)),
+        ]
+    }
+}

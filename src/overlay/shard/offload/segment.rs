@@ -1,0 +1,68 @@
+//! One packet of the device into those that fit the wire (TSO, USO), without a copy of the payload: the headers of each
+//! segment are written over the end of the one before, which has been sealed by then.
+
+use super::{CWR, FIN, GSO_ECN, GSO_NONE, Layout, NEEDS_CHECKSUM, PSH, TCP_FLAGS, TCP_SEQUENCE, VNET_BYTES, Vnet};
+use super::{checksum, get16, put16};
+use crate::shard::packet::{HEADER_BYTES, Header};
+
+/// Where in a buffer the device's frame is read to, so that its packet lies just behind the place of our header.
+pub(in crate::shard) const FRAME_AT: usize = HEADER_BYTES - VNET_BYTES;
+/// Bytes of an IPv4 and a TCP header with all options.
+const HEADERS_BYTES_MAX: usize = 120;
+/// Segments of one packet. TCP at its smallest segment size makes 1,365; a container that writes its own frames could
+/// ask for 65,000, and keep the shard from everybody else.
+const SEGMENTS_MAX: usize = 2048;
+
+/// Calls `send` for each packet of the frame in `buffer[FRAME_AT..]`, with our header for network `overlay_id` before it.
+/// Returns their number; `None`, and nothing was sent, when the frame's header is not true of its packet.
+pub(in crate::shard) fn segment(buffer: &mut [u8], overlay_id: u32, mut send: impl FnMut(&[u8])) -> Option<usize> {
+    let vnet = Vnet::read(buffer.get(FRAME_AT..)?.first_chunk()?);
+    let packet = &mut buffer[HEADER_BYTES..];
+    let needs_checksum = vnet.flags & NEEDS_CHECKSUM != 0;
+    let place = |vnet: Vnet| (vnet.checksum_start, vnet.checksum_offset);
+    let layout = Layout::of(packet).filter(|layout| needs_checksum && place(layout.vnet()) == place(vnet));
+    let header = Header::Packet { overlay_id, partial: layout.is_some() };
+    let mut send = |plain: &mut [u8]| {
+        header.write(plain);
+        send(plain);
+    };
+    if vnet.gso != GSO_NONE {
+        let layout = layout.filter(|layout| layout.gso() == vnet.gso & !GSO_ECN)?;
+        return cut(buffer, layout, vnet.segment_bytes.into(), send);
+    }
+    if needs_checksum && layout.is_none() {
+        // Of a packet inside this one, say: the other end could not tell where it is.
+        checksum::complete(packet.get_mut(vnet.checksum_start.into()..)?, vnet.checksum_offset.into())?;
+    }
+    send(buffer);
+    Some(1)
+}
+
+fn cut(buffer: &mut [u8], layout: Layout, size: usize, mut send: impl FnMut(&mut [u8])) -> Option<usize> {
+    let before_payload = HEADER_BYTES + layout.payload;
+    let payload = buffer.len() - before_payload;
+    let count = (size > 0).then(|| payload.div_ceil(size)).filter(|count| (1..=SEGMENTS_MAX).contains(count))?;
+    let headers = &mut [0; HEADERS_BYTES_MAX][..layout.payload];
+    headers.copy_from_slice(&buffer[HEADER_BYTES..before_payload]);
+    for index in 0..count {
+        let at = index * size;
+        let plain = &mut buffer[at..before_payload + payload.min(at + size)];
+        let packet = &mut plain[HEADER_BYTES..];
+        packet[..layout.payload].copy_from_slice(headers);
+        put16(packet, 4, get16(headers, 4).wrapping_add(index as u16));
+        if layout.tcp {
+            let tcp = &mut packet[layout.transport..];
+            let sequence = layout.sequence(headers).wrapping_add(at as u32);
+            tcp[TCP_SEQUENCE..][..4].copy_from_slice(&sequence.to_be_bytes());
+            if index > 0 {
+                tcp[TCP_FLAGS] &= !CWR;
+            }
+            if index + 1 < count {
+                tcp[TCP_FLAGS] &= !(FIN | PSH);
+            }
+        }
+        layout.resize(packet);
+        send(plain);
+    }
+    Some(count)
+}

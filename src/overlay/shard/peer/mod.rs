@@ -1,0 +1,256 @@
+//! One other host: where it is, the keys with it, what fits the path to it. Knows nothing of networks.
+
+mod control;
+mod gcm;
+mod mtu;
+mod window;
+mod wireguard;
+
+pub use gcm::has_aes;
+
+use super::packet::{HEADER_BYTES, Header};
+use super::socket::{DATAGRAM_BYTES_MAX, Outbox};
+use boringtun::noise::rate_limiter::RateLimiter;
+use control::Control;
+use gcm::Gcm;
+use mtu::PathMtu;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+use swarm_core::fabric::{Drops, FabricPeer, PeerStatus};
+use wireguard::WireGuard;
+use x25519_dalek::StaticSecret;
+
+/// Bytes that sealing adds, with either cipher.
+const SEAL_BYTES: usize = 32;
+
+/// The first four bytes of a datagram (WireGuard paper, section 5.4).
+pub(super) mod kind {
+    pub const INITIATION: u32 = 1;
+    pub const RESPONSE: u32 = 2;
+    pub const COOKIE: u32 = 3;
+    pub const DATA: u32 = 4;
+    /// Ours: as `DATA`, sealed with AES-256-GCM.
+    pub const GCM: u32 = 0x84;
+
+    /// 0, which is none, for a datagram that is too short.
+    pub fn of(datagram: &[u8]) -> u32 {
+        datagram.first_chunk().map_or(0, |kind| u32::from_le_bytes(*kind))
+    }
+}
+
+/// A way to protect data on the wire. `out` has room for the input and `SEAL_BYTES`.
+trait Seal {
+    /// Writes a datagram to `out` and returns its length; `None` without a key.
+    fn seal(&mut self, plain: &[u8], out: &mut [u8]) -> Option<usize>;
+
+    /// What the peer has sealed, once; empty for a keepalive.
+    fn open<'a>(&mut self, datagram: &[u8], out: &'a mut [u8]) -> Result<&'a [u8], Refusal>;
+}
+
+/// Why a datagram was not taken. Nothing has changed by it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Refusal {
+    /// Its counter was seen before, or is too old to tell.
+    Replayed,
+    /// No key opens it.
+    Undecryptable,
+}
+
+pub(super) struct Peer {
+    /// What the managers say of it.
+    pub known: FabricPeer,
+    pub drops: Drops,
+    pub mtu: PathMtu,
+    /// Where it was last heard from.
+    endpoint: SocketAddr,
+    wireguard: WireGuard,
+    gcm: Gcm,
+    rx_bytes: u64,
+    tx_bytes: u64,
+}
+
+impl Peer {
+    /// `index`: the 24 bits that its datagrams will name. `mtu`: see `set_ceiling`.
+    pub fn new(known: FabricPeer, index: u32, mtu: u16, private: &StaticSecret, limiter: &Arc<RateLimiter>) -> Self {
+        let mut peer = Self {
+            endpoint: known.endpoint,
+            wireguard: WireGuard::new(private, known.wireguard_key, index, limiter),
+            gcm: Gcm::new(index),
+            mtu: PathMtu::new(mtu, Instant::now()),
+            known: known.clone(),
+            drops: Drops::default(),
+            rx_bytes: 0,
+            tx_bytes: 0,
+        };
+        peer.update(known);
+        peer
+    }
+
+    /// Takes what the managers say now, of a peer with the same key. An address that it has left is not gone back to.
+    pub fn update(&mut self, known: FabricPeer) {
+        if known.endpoint != self.known.endpoint {
+            self.endpoint = known.endpoint;
+        }
+        self.gcm.want(known.aes_gcm && has_aes());
+        self.known = known;
+    }
+
+    /// Probes the path anew, up to packets of `mtu` bytes.
+    pub fn set_ceiling(&mut self, mtu: u16) {
+        self.mtu = PathMtu::new(mtu, Instant::now());
+    }
+
+    pub fn has_session(&self) -> bool {
+        self.wireguard.age().is_some()
+    }
+
+    pub fn initiate(&mut self, outbox: &mut Outbox) {
+        if let Some(bytes) = self.wireguard.initiate(outbox.space()) {
+            outbox.queue(bytes, self.endpoint);
+        }
+    }
+
+    /// Sends a packet that has our header before it.
+    pub fn send(&mut self, plain: &[u8], outbox: &mut Outbox) {
+        if plain.len() + SEAL_BYTES > DATAGRAM_BYTES_MAX {
+            self.drops.malformed += 1;
+            return;
+        }
+        self.tx_bytes += (plain.len() - HEADER_BYTES) as u64;
+        let cipher: &mut dyn Seal = if self.gcm.seals() { &mut self.gcm } else { &mut self.wireguard };
+        if let Some(bytes) = cipher.seal(plain, outbox.space()) {
+            outbox.queue(bytes, self.endpoint);
+        }
+    }
+
+    /// Takes a datagram that claims to be this peer's, no longer than `out`. If a packet is in it: its network, the
+    /// packet, and whether its checksum is partial.
+    pub fn receive<'a>(
+        &mut self,
+        datagram: &[u8],
+        from: SocketAddr,
+        out: &'a mut [u8],
+        outbox: &mut Outbox,
+    ) -> Option<(u32, &'a [u8], bool)> {
+        let kind = kind::of(datagram);
+        let opened = match kind {
+            kind::DATA => self.wireguard.open(datagram, out),
+            kind::GCM => self.gcm.open(datagram, out),
+            _ => {
+                self.handshake(datagram, from, outbox);
+                return None;
+            }
+        };
+        let plain = opened.map_err(|refusal| self.count(refusal)).ok()?;
+        self.endpoint = from;
+        if kind == kind::DATA {
+            self.send_backlog(outbox);
+        }
+        match Header::split(plain) {
+            Some((Header::Packet { overlay_id, partial }, packet)) => {
+                self.rx_bytes += packet.len() as u64;
+                return Some((overlay_id, packet, partial));
+            }
+            // Whoever has one key of AES-GCM must not get to choose the next.
+            Some((Header::Control, message)) if kind == kind::DATA => self.told(message, outbox),
+            None if plain.is_empty() => {}
+            Some((Header::Control, _)) | None => self.drops.malformed += 1,
+        }
+        None
+    }
+
+    fn count(&mut self, refusal: Refusal) {
+        match refusal {
+            Refusal::Replayed => self.drops.replayed += 1,
+            Refusal::Undecryptable => self.drops.undecryptable += 1,
+        }
+    }
+
+    fn handshake(&mut self, datagram: &[u8], from: SocketAddr, outbox: &mut Outbox) {
+        let space = outbox.space();
+        let bytes = match self.wireguard.handshake(datagram, from.ip(), space) {
+            Ok(Some(bytes)) => bytes,
+            Ok(None) => return,
+            Err(refusal) => return self.count(refusal),
+        };
+        let answer = kind::of(space);
+        outbox.queue(bytes, from);
+        if answer != kind::COOKIE {
+            // A new session has new keys; and the peer may be a new daemon that knows none of the old.
+            self.gcm.retire();
+        }
+        // Only a response proves where the peer is now: to a daemon that has just started, any old initiation looks new.
+        if answer == kind::DATA {
+            self.endpoint = from;
+            self.send_backlog(outbox);
+        }
+    }
+
+    fn send_backlog(&mut self, outbox: &mut Outbox) {
+        while self.wireguard.has_backlog()
+            && let Some(bytes) = self.wireguard.backlog(outbox.space())
+        {
+            outbox.queue(bytes, self.endpoint);
+        }
+    }
+
+    fn told(&mut self, message: &[u8], outbox: &mut Outbox) {
+        match Control::decode(message) {
+            Some(Control::Probe { bytes }) => self.tell(&Control::Arrived { bytes: self.mtu.answer(bytes) }, outbox),
+            Some(Control::Arrived { bytes }) => self.mtu.arrived(bytes),
+            Some(Control::Offer { id, key }) => {
+                if let Some(answer) = self.gcm.offered(id, &key, Instant::now()) {
+                    self.tell(&answer, outbox);
+                }
+            }
+            Some(Control::Accept { id, index }) => self.gcm.accepted(id, index),
+            None => self.drops.malformed += 1,
+        }
+    }
+
+    fn tell(&mut self, message: &Control, outbox: &mut Outbox) {
+        let mut plain = [&[0; HEADER_BYTES][..], &message.encode()].concat();
+        Header::Control.write(&mut plain);
+        let Some(bytes) = self.wireguard.seal(&plain, outbox.space()) else { return };
+        if matches!(message, Control::Probe { .. }) {
+            outbox.probe(bytes, self.endpoint);
+        } else {
+            outbox.queue(bytes, self.endpoint);
+        }
+    }
+
+    /// Does what is due. To be called four times a second.
+    pub fn tick(&mut self, now: Instant, outbox: &mut Outbox) {
+        let timed = self.wireguard.tick(now, outbox.space());
+        let has_session = self.has_session();
+        if !has_session {
+            // Long silent where it was last heard: the managers may know better.
+            self.endpoint = self.known.endpoint;
+            self.mtu.forget();
+        }
+        if let Some(bytes) = timed {
+            outbox.queue(bytes, self.endpoint);
+        }
+        self.gcm.expire(now);
+        if has_session {
+            let probes = self.mtu.round(now).into_iter().map(|bytes| Control::Probe { bytes });
+            for message in probes.chain(self.gcm.offer(now)) {
+                self.tell(&message, outbox);
+            }
+        }
+    }
+
+    pub fn status(&self) -> PeerStatus {
+        PeerStatus {
+            name: self.known.name.clone(),
+            endpoint: self.endpoint,
+            last_handshake: self.wireguard.age(),
+            aes_gcm: self.gcm.seals(),
+            path_mtu: self.mtu.found,
+            rx_bytes: self.rx_bytes,
+            tx_bytes: self.tx_bytes,
+            drops: self.drops,
+        }
+    }
+}

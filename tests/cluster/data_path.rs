@@ -1,0 +1,90 @@
+//! The overlay of real daemons: what people are told of it, and what it does while daemons and managers are away.
+
+use crate::harness::http::get;
+use crate::harness::{Cluster, Probe as _, SOON, wait_for, wait_until};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+/// One task on each host, which answers at port 8080 of any and at port 8090 of its own.
+fn shop(scenario: &str) -> Cluster {
+    let cluster = Cluster::up(scenario, 3).witnessed();
+    cluster.load_app(1);
+    let ports = "['8080:8080', {target: 8080, published: 8090, mode: host}]";
+    cluster.deploy(
+        1,
+        "shop",
+        &format!("services: {{web: {{image: 'app:1', ports: {ports}, deploy: {{mode: global}}}}}}"),
+    );
+    cluster.wait_running(1, "shop_web", 3, SOON);
+    wait_until("all three answer", SOON, || answering(&cluster) == Some(3));
+    cluster
+}
+
+/// How many tasks answer by host 1, to a client outside and to a container; `None` when a request fails.
+fn answering(cluster: &Cluster) -> Option<usize> {
+    let ways = [(8080, "/cgi-bin/who"), (8090, "/cgi-bin/fetch?web/cgi-bin/who")].repeat(3);
+    let names = ways.into_iter().map(|(port, path)| {
+        let name = get(cluster.host(1).address, port, path).ok()?.text();
+        (name.split_whitespace().count() == 1).then_some(name)
+    });
+    names.collect::<Option<BTreeSet<_>>>().map(|names| names.len())
+}
+
+#[test]
+fn the_cipher_is_changed_while_all_runs_and_info_and_inspect_tell_of_it() {
+    let cluster = shop("cipher");
+    let info = cluster.swarm(2, &["info"]);
+    assert!(info.contains("Sessions: 2 chacha20-poly1305") && info.contains("TSO on"), "{info}");
+    cluster.swarm(2, &["update", "--data-path-cipher", "aes-256-gcm"]);
+    let cipher = if overlay::has_aes() { "aes-256-gcm" } else { "chacha20-poly1305" };
+    for host in 1..=3 {
+        wait_until("it is in use", SOON, || cluster.swarm(host, &["info"]).contains(&format!("Sessions: 2 {cipher}")));
+    }
+    assert_eq!(answering(&cluster), Some(3));
+    let shown = cluster.docker(1, &["network", "inspect", "--verbose", "shop_default"]);
+    let shown: Value = serde_json::from_str(&shown).expect("JSON");
+    let path = &shown[0]["Swarm"]["DataPath"];
+    assert!(path["MTU"] == 1420 && path["TxPackets"].as_u64() > Some(0), "{shown}");
+    assert!(path["Peers"][1]["Session"] == cipher && path["Peers"][1]["RxBytes"].as_u64() > Some(0), "{shown}");
+    assert!(cluster.verdict() > 0);
+}
+
+#[test]
+fn without_a_quorum_traffic_and_names_go_on_and_leave_a_host_that_is_lost() {
+    let cluster = shop("noquorum");
+    cluster.swarm(1, &["node", "demote", &cluster.node_id(2)]);
+    wait_until("two managers are left", SOON, || cluster.swarm(2, &["info"]).contains("Is Manager: false"));
+    cluster.dev(&["partition", "3"]);
+    wait_until("the two others answer every request", SOON, || answering(&cluster) == Some(2));
+    let names = get(cluster.host(1).address, 8090, "/cgi-bin/resolve?tasks.web.").expect("it answers").text();
+    assert_eq!(names.matches("Name:").count(), 2, "{names}");
+    assert!(cluster.swarm(1, &["info"]).contains("Error: "), "managers may have done it");
+    cluster.dev(&["heal"]);
+    wait_until("all three answer again", SOON, || answering(&cluster) == Some(3));
+}
+
+#[test]
+fn a_connection_between_hosts_goes_on_as_soon_as_a_killed_daemon_is_back() {
+    let cluster = Cluster::up("stall", 3);
+    cluster.load_app(1);
+    let place = format!("{{placement: {{constraints: ['node.id=={}']}}}}", cluster.node_id(2));
+    let echo = format!("{{image: 'app:1', command: nc -ll -p 7 -e cat, ports: ['7007:7'], deploy: {place}}}");
+    cluster.deploy(1, "shop", &format!("services: {{echo: {echo}}}"));
+    let mut stream = wait_for("it listens", SOON, || TcpStream::connect((cluster.host(3).address, 7007)).ok());
+    stream.set_read_timeout(Some(SOON)).expect("set");
+    // That of the task, and that by which the client comes.
+    for host in ["2", "3"] {
+        let killed = Instant::now();
+        cluster.dev(&["kill", host]);
+        stream.write_all(b"x").expect("written");
+        cluster.dev(&["start", host]);
+        let away = killed.elapsed();
+        stream.read_exact(&mut [0]).expect("the connection lives");
+        println!("host {host}: away for {away:?}, answered after {:?}", killed.elapsed());
+        // TCP doubles its pauses. How long a daemon takes to start is the machine's affair.
+        assert!(killed.elapsed() < Duration::from_secs(2).max(3 * away));
+    }
+}
