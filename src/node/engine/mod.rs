@@ -68,7 +68,12 @@ pub struct LocalEngine {
 
 /// The container of a task: 64 hexadecimal digits.
 pub fn container_id(task: TaskId) -> String {
-    hex::encode(Sha256::digest(format!("swarm task {task}")))
+    let mut id = hex::encode(Sha256::digest(format!("swarm task {task}")));
+    // The first twelve are its hostname, and resolvers take a name without a letter for an address.
+    if id.bytes().take(12).all(|digit| digit.is_ascii_digit()) {
+        id.replace_range(..1, "a");
+    }
+    id
 }
 
 /// The task of a container. A label alone is the user's to set: a container of no task may have been given those of
@@ -353,4 +358,17 @@ fn stop_signal(containers: &Containers, id: &str) -> i32 {
 /// Ports a task opens on its own node.
 fn host_ports(task: &Task) -> Vec<swarm_core::model::PortConfig> {
     task.host_ports.iter().filter(|port| port.mode == PublishMode::Host).cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_container_has_a_number_for_its_hostname() {
+        // One digest in 281 begins with twelve decimal digits.
+        for id in (0..5000).map(|task| container_id(TaskId(task))) {
+            assert!(id.len() == 64 && id[..12].parse::<u64>().is_err(), "{id}");
+        }
+    }
 }
