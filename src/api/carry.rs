@@ -85,11 +85,11 @@ async fn serve_one(io: Io, server: Server) {
     }
 }
 
-/// What a manager may ask of a node for its clients: about containers that are there and what happens, nothing else.
+/// What a manager may ask of a node for its clients: about containers that are there, its network and what happens.
 /// Making and pruning containers is for the clients of the node itself.
 pub fn is_carried(method: &str, path: &[&str]) -> bool {
     match path {
-        ["containers", "json"] | ["events"] => method == "GET",
+        ["containers", "json"] | ["events"] | ["overlay", _] => method == "GET",
         ["containers", _] => method == "DELETE",
         ["containers", _, _, ..] | ["exec", _, ..] => true,
         _ => false,
@@ -115,6 +115,11 @@ impl Elsewhere {
     /// What happens on a node.
     pub fn events(node: NodeId, name: String) -> Self {
         Self { node, name, path: "/events".to_owned() }
+    }
+
+    /// The network of a node.
+    pub fn overlay(node: NodeId, name: String) -> Self {
+        Self { node, name, path: "/overlay".to_owned() }
     }
 
     pub fn path(&self) -> &str {

@@ -201,7 +201,7 @@ async fn ask(call: &Call, there: Elsewhere, query: &str) -> (NodeId, Result<Vec<
 }
 
 /// What a node answers at a path.
-async fn read(call: &Call, there: &Elsewhere, path: &str) -> Result<Value, ApiError> {
+pub async fn read(call: &Call, there: &Elsewhere, path: &str) -> Result<Value, ApiError> {
     let response = carry::send(&*call.ports.cluster, there, DEADLINE, |version| {
         let version = version.min(call.version);
         Request::builder().uri(format!("/v{version}{path}")).header("Host", "node").body(Body::empty())
@@ -254,6 +254,7 @@ fn record(view: &View, node: NodeId, task: &Task) -> ContainerRecord {
             addr: attachment.addr,
             prefix_len: 0,
             gateway: None,
+            addr6: attachment.addr6.and_then(|addr| Some((addr, network.subnet_of(addr)?))),
             aliases: attachment.aliases.clone(),
         })
     });

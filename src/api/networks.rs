@@ -3,7 +3,10 @@
 //! A node that is no manager answers with what it has itself, as Docker does: of the cluster's networks those that its
 //! containers are on.
 
+mod denied;
 mod local;
+pub mod overlay;
+mod trace;
 
 use crate::call::{Call, Outcome, created, empty, ok};
 use crate::compat::{Answer, Request};
@@ -22,7 +25,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use swarm_core::control;
-use swarm_core::model::{Network, NetworkAllocation, NetworkDriver, PublishMode, Service};
+use swarm_core::model::{Family, Network, NetworkAllocation, NetworkDriver, PublishMode, Service, Subnet};
 use swarm_core::standalone::networks::{BRIDGE, HOST, NONE};
 use swarm_core::store::View;
 use swarm_core::{NetworkId, WallTime, model};
@@ -34,6 +37,9 @@ pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
         ("GET", []) => list(call).await,
         ("POST", ["create"]) => create(call).await,
         ("POST", ["prune"]) => prune(call).await,
+        ("POST", ["ping"]) => trace::ping(call).await,
+        ("POST", ["trace"]) => trace::trace(call).await,
+        ("GET", [name, "denied"]) => denied::list(call, name).await,
         ("GET", [name]) => inspect(call, name).await,
         ("DELETE", [name]) => remove(call, name).await,
         ("POST", [name, "connect"]) => local::connect(call, name).await,
@@ -47,6 +53,7 @@ fn is_predefined(network: &Network) -> bool {
         NetworkDriver::Overlay => network.spec.ingress,
         NetworkDriver::Host | NetworkDriver::None => true,
         NetworkDriver::Bridge => network.id == BRIDGE,
+        NetworkDriver::Macvlan | NetworkDriver::LocalMacvlan => false,
     }
 }
 
@@ -57,15 +64,6 @@ fn is_used(network: &Network, view: &View) -> bool {
         || view
             .tasks()
             .any(|task| !task.status.state.is_terminal() && task.attachments.iter().any(|a| a.network == network.id))
-}
-
-fn driver_word(network: &Network) -> &'static str {
-    match network.spec.driver {
-        NetworkDriver::Overlay => "overlay",
-        NetworkDriver::Host => "host",
-        NetworkDriver::None => "null",
-        NetworkDriver::Bridge => "bridge",
-    }
 }
 
 /// The networks that can be seen from here, and the cluster's state on a manager.
@@ -107,9 +105,16 @@ fn of_containers(containers: &[ContainerRecord]) -> Vec<Arc<Network>> {
     let described = found.into_iter().map(|(id, network)| {
         let subnet = IpNet::new(network.addr, network.prefix_len).ok().map(|subnet| subnet.trunc());
         let (name, ingress) = (network.name.clone(), network.name == "ingress");
-        let spec = model::NetworkSpec { name, ingress, ..model::NetworkSpec::default() };
+        let (further, ipv6_only) = (Vec::from_iter(network.addr6.map(|(_, subnet)| subnet)), network.addr.is_ipv6());
+        let spec = model::NetworkSpec {
+            name,
+            ingress,
+            ipv6: ipv6_only || !further.is_empty(),
+            ipv6_only,
+            ..model::NetworkSpec::default()
+        };
         let known = subnet.zip(network.gateway);
-        let allocation = known.map(|(subnet, gateway)| NetworkAllocation { subnet, gateway, overlay_id: 0 });
+        let allocation = known.map(|(subnet, gateway)| NetworkAllocation { subnet, gateway, overlay_id: 0, further });
         let (meta, pending_reason) = (model::Meta::default(), String::new());
         Arc::new(Network { id, meta, spec, allocation, pending_reason, removing: false })
     });
@@ -125,24 +130,22 @@ async fn list(call: Call) -> Outcome {
     // Who is on a network was part of the list once.
     let has_containers = !call.version.has(28);
     let containers = if has_containers || dangling.is_some() { call.containers().await? } else { Vec::new() };
-    let in_use = |network: &Network| match network.spec.driver {
-        NetworkDriver::Bridge => local::is_used(network, &containers),
-        NetworkDriver::Overlay | NetworkDriver::Host | NetworkDriver::None => {
-            view.as_ref().is_none_or(|view| is_used(network, view))
-        }
+    let in_use = |network: &Network| match network.spec.driver.is_of_host() {
+        true => local::is_used(network, &containers),
+        false => view.as_ref().is_none_or(|view| is_used(network, view)),
     };
     let found = networks.iter().filter(|network| {
         let builtin = is_predefined(network);
         filters.any("id", |id| network.id.to_string().starts_with(id))
             && filters.any("name", |name| network.spec.name.contains(name))
-            && filters.any("driver", |driver| driver_word(network) == driver)
+            && filters.any("driver", |driver| network.spec.driver.name() == driver)
             && filters.any("scope", |scope| scope_name(network.spec.driver) == scope)
             && filters.any("type", |kind| (kind == "builtin") == builtin)
             && filters.labels("label", &network.spec.labels)
             && dangling.is_none_or(|wanted| (!builtin && !in_use(network)) == wanted)
     });
     let written = found.map(|network| {
-        let mut fields = write_network(network);
+        let mut fields = write_network(network, None);
         if has_containers {
             fields = fields.set("Containers", containers_on(network, &containers));
         }
@@ -153,7 +156,7 @@ async fn list(call: Call) -> Outcome {
 
 async fn create(mut call: Call) -> Outcome {
     let spec = read_network_spec(call.fitting(Request::NetworkCreate).await?)?;
-    if spec.driver == NetworkDriver::Bridge {
+    if spec.driver.is_of_host() {
         return local::create(call, spec).await;
     }
     if local::all(&call).await?.iter().any(|own| own.spec.name == spec.name && !is_predefined(own)) {
@@ -176,16 +179,13 @@ async fn inspect(call: Call, name: &str) -> Outcome {
         return Err(ApiError::not_found(format!("network {name} not found")));
     }
     let containers = call.containers().await?;
-    let mut fields = write_network(network).set("Containers", containers_on(network, &containers));
-    if let Some(view) = view.filter(|_| network.spec.driver == NetworkDriver::Overlay) {
+    let data_path =
+        if verbose && network.spec.driver == NetworkDriver::Overlay { call.data_path().await? } else { None };
+    let data_path = data_path.map(|status| write_network_data_path(&status, network.id));
+    let mut fields = write_network(network, data_path).set("Containers", containers_on(network, &containers));
+    if let Some(view) = view.filter(|_| network.spec.driver.is_of_cluster()) {
         fields = fields.filled("Peers", peers(network, &view)).opt("Status", status(network, &view));
-        if verbose {
-            fields = fields.set("Services", services_on(network, &view));
-            if let Some(status) = call.data_path().await? {
-                fields =
-                    fields.set("Swarm", Fields::new().set("DataPath", write_network_data_path(&status, network.id)));
-            }
-        }
+        fields = fields.opt("Services", verbose.then(|| services_on(network, &view)));
     }
     ok(call.write(Answer::Network, fields))
 }
@@ -197,8 +197,10 @@ fn containers_on(network: &Network, containers: &[ContainerRecord]) -> Value {
         |container: &&ContainerRecord| matches!(container.state, ContainerState::Exited | ContainerState::Restarting);
     let on_it = containers.iter().filter(|container| !gone(container)).filter_map(|container| {
         let place = container.networks.iter().find(|place| place.id == id && !place.addr.is_unspecified())?;
-        let addr = format!("{}/{}", place.addr, place.prefix_len);
-        let (v4, v6) = if place.addr.is_ipv4() { (addr, String::new()) } else { (String::new(), addr) };
+        let [v4, v6] = Family::BOTH.map(|family| {
+            let (addr, prefix_len, _) = place.of_family(family);
+            if addr.is_empty() { addr } else { format!("{addr}/{prefix_len}") }
+        });
         let written = json!({
             "Name": container.name, "EndpointID": write_endpoint_id(&container.id, place),
             "MacAddress": write_mac(place.addr), "IPv4Address": v4, "IPv6Address": v6,
@@ -221,19 +223,20 @@ fn peers(network: &Network, view: &View) -> Vec<Value> {
     written.collect()
 }
 
-/// API `NetworkStatus`: how full the subnet is. Its own address, the last one and the gateway's are not given out.
+/// API `NetworkStatus`: how full each subnet is. Its own address, the last one and the gateway's are not given out.
 fn status(network: &Network, view: &View) -> Option<Value> {
-    let subnet = network.allocation.as_ref()?.subnet;
-    let on_it = |addresses: usize| u64::try_from(addresses).unwrap_or(u64::MAX);
     let tasks = view.tasks().filter(|task| !task.status.state.is_terminal());
     let of_containers = view.attachments().flat_map(|container| &container.addresses);
     let places = tasks.flat_map(|task| &task.attachments).chain(of_containers);
-    let attached = places.filter(|place| place.network == network.id).count();
+    let attached = places.filter(|place| place.network == network.id).flat_map(|place| place.addrs());
     let vips = view.services().flat_map(|service| &service.endpoint.vips).filter(|vip| vip.network == network.id);
-    let used = on_it(attached).saturating_add(on_it(vips.count())).saturating_add(3);
-    let all = 1u64.checked_shl(u32::from(subnet.max_prefix_len() - subnet.prefix_len())).unwrap_or(u64::MAX);
-    let counts = json!({ "IPsInUse": used, "DynamicIPsAvailable": all.saturating_sub(used) });
-    Some(json!({ "IPAM": { "Subnets": { (subnet.to_string()): counts } } }))
+    let held: Vec<_> = attached.chain(vips.flat_map(|vip| vip.addrs())).collect();
+    let subnets = network.allocation.as_ref()?.subnets().map(|Subnet { net, .. }| {
+        let used = held.iter().filter(|addr| net.contains(*addr)).count() as u64 + 3;
+        let all = 1u64.checked_shl(u32::from(net.max_prefix_len() - net.prefix_len())).unwrap_or(u64::MAX);
+        (net.to_string(), json!({ "IPsInUse": used, "DynamicIPsAvailable": all.saturating_sub(used) }))
+    });
+    Some(json!({ "IPAM": { "Subnets": subnets.collect::<Value>() } }))
 }
 
 /// API `Network.Services`: each service on the network with its address and tasks.

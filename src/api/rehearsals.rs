@@ -195,7 +195,7 @@ fn spec(object: &store::Object) -> Value {
     let labelled = |name: &str, labels| json!({ "Name": name, "Labels": strings(labels) });
     match object {
         store::Object::Service(o) => write_service_spec(&o.spec),
-        store::Object::Network(o) => write_network(o).into(),
+        store::Object::Network(o) => write_network(o, None).into(),
         store::Object::Secret(o) => labelled(&o.spec.name, &o.spec.labels),
         store::Object::Config(o) => labelled(&o.spec.name, &o.spec.labels),
         store::Object::Cluster(_)

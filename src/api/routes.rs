@@ -86,6 +86,7 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>) -> O
         "stacks" => stacks::route(call, method, rest).await,
         "tasks" => tasks::route(call, method, rest).await,
         "networks" => networks::route(call, method, rest).await,
+        "overlay" if origin == Origin::Manager => networks::overlay::route(call, &rest.concat()).await,
         "secrets" => secrets::route(call, method, rest).await,
         "configs" => configs::route(call, method, rest).await,
         "images" | "distribution" => images::route(call, method, first, rest).await,

@@ -233,10 +233,11 @@ fn write_stack(stack: &Stack) -> Fields {
 
 /// Newest first in their stack. `Found`: it was not deployed as a whole.
 fn write_revision(revision: &StackRevision) -> Fields {
-    let networks = revision
-        .networks
-        .iter()
-        .map(|network| Fields::new().set("Name", network.name.as_str()).filled("External", network.own.is_none()));
+    let networks = revision.networks.iter().map(|network| {
+        let policy = network.own.as_ref().and_then(|spec| spec.policy.as_ref());
+        let ours = policy.map(|policy| Fields::new().set("Policy", crate::json::write_policy(policy)));
+        Fields::new().set("Name", network.name.as_str()).filled("External", network.own.is_none()).opt("Swarm", ours)
+    });
     let is_secret = |own: &&StackContent| matches!(own.content.content, ContentId::Secret(_));
     let (secrets, configs): (Vec<_>, Vec<_>) = revision.contents.iter().partition(is_secret);
     let write =

@@ -93,6 +93,7 @@ async fn info(call: Call) -> Outcome {
     let count = |state| containers.iter().filter(|container| container.state == state).count();
     let now = rfc3339_ms(call.ports.cluster.now());
     let stopped = count(ContainerState::Exited) + count(ContainerState::Created);
+    let (swarm, data_path) = tokio::join!(swarm_info(&call), call.data_path());
     let answer = write_host(&host)
         .set("Containers", containers.len())
         .set("ContainersRunning", count(ContainerState::Running))
@@ -100,14 +101,14 @@ async fn info(call: Call) -> Outcome {
         .set("ContainersStopped", stopped)
         .set("Images", images)
         .set("SystemTime", now)
-        .set("Swarm", swarm_info(&call).await.opt("DataPath", call.data_path().await?.as_ref().map(write_data_path)));
+        .set("Swarm", swarm.opt("DataPath", data_path?.as_ref().map(write_data_path)));
     ok(call.write(Answer::Info, answer))
 }
 
 fn write_host(host: &HostInfo) -> Fields {
     let labels: Vec<_> = host.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
     let plugins = json!({
-        "Volume": ["local"], "Network": ["host", "null", "overlay"], "Authorization": [], "Log": ["json-file", "local"],
+        "Volume": ["local"], "Network": ["bridge", "host", "macvlan", "null", "overlay"], "Authorization": [], "Log": ["json-file", "local"],
     });
     let registry = json!({
         "InsecureRegistryCIDRs": [], "IndexConfigs": {}, "Mirrors": [],

@@ -90,26 +90,30 @@ pub fn audit_settled(view: &View) -> Vec<Violation> {
 
 fn one_holder_per_address(view: &View, found: &mut Vec<String>) {
     let mut holders: BTreeMap<(NetworkId, IpAddr), String> = BTreeMap::new();
-    let mut hold = |network, addr, holder: String| {
-        if let Some(other) = holders.insert((network, addr), holder.clone()) {
-            found.push(format!("{addr} on network {network}: {other} and {holder}"));
+    let mut hold = |network, (addr, addr6): (IpAddr, Option<IpAddr>), holder: String| {
+        for addr in std::iter::once(addr).chain(addr6) {
+            if let Some(other) = holders.insert((network, addr), holder.clone()) {
+                found.push(format!("{addr} on network {network}: {other} and {holder}"));
+            }
         }
     };
     for network in view.networks() {
-        if let Some(allocation) = &network.allocation {
-            hold(network.id, allocation.gateway, "the gateway".to_owned());
-        }
+        network.subnets().for_each(|subnet| hold(network.id, (subnet.gateway, None), "the gateway".to_owned()));
     }
     for service in view.services() {
-        service.endpoint.vips.iter().for_each(|vip| hold(vip.network, vip.addr, format!("service {}", service.id)));
+        service
+            .endpoint
+            .vips
+            .iter()
+            .for_each(|a| hold(a.network, (a.addr, a.addr6), format!("service {}", service.id)));
     }
     // An address that a service has to itself goes over to its next task when the node of the last one is lost.
     let may_be_lost = |task: &Task| task.spec.has_own_address() && !task.is_wanted();
     for task in view.tasks().filter(|task| !task.status.state.is_terminal() && !may_be_lost(task)) {
-        task.attachments.iter().for_each(|a| hold(a.network, a.addr, format!("task {}", task.id)));
+        task.attachments.iter().for_each(|a| hold(a.network, (a.addr, a.addr6), format!("task {}", task.id)));
     }
     for one in view.attachments() {
-        one.addresses.iter().for_each(|a| hold(a.network, a.addr, format!("container {}", one.id)));
+        one.addresses.iter().for_each(|a| hold(a.network, (a.addr, a.addr6), format!("container {}", one.id)));
     }
 }
 
@@ -142,8 +146,11 @@ fn networks_apart(view: &View, found: &mut Vec<String>) {
         view.networks().filter_map(|network| Some((network, network.allocation.as_ref()?))).collect();
     for (n, (network, one)) in given.iter().enumerate() {
         for (other_network, other) in &given[n + 1..] {
-            let overlap = one.subnet.contains(&other.subnet) || other.subnet.contains(&one.subnet);
-            if overlap || one.overlay_id == other.overlay_id {
+            // What is drawn is apart from all that was there; what a user names later need not be.
+            let is_named = !(network.spec.ipam.is_empty() && other_network.spec.ipam.is_empty());
+            let is_meant = is_named && network.spec.may_overlap(&other_network.spec);
+            let overlap = one.subnets().any(|subnet| other_network.overlaps(&subnet.net));
+            if (overlap && !is_meant) || one.overlay_id == other.overlay_id {
                 found.push(format!("{} and {}: {one:?}, {other:?}", network.spec.name, other_network.spec.name));
             }
         }

@@ -99,6 +99,9 @@ pub struct MemberState {
     pub data_path_port: u16,
     pub managers: Vec<(NodeId, SocketAddr)>,
     pub gossip_keys: Vec<GossipKey>,
+    /// The links of the host that its own addresses were last seen on, and the address that each stands in for.
+    #[serde(default)]
+    pub links: std::collections::BTreeMap<IpAddr, (String, IpAddr)>,
 }
 
 fn data_path_port_default() -> u16 {
@@ -222,7 +225,6 @@ impl DataDir {
     /// Forgets the cluster.
     pub fn forget_cluster(&self) -> Result<(), DiskError> {
         remove(&self.log())?;
-        remove(&self.agent().join("fabric"))?;
         // Until the state is gone the node still knows that it has to leave. For that it needs its identity, and that
         // of a manager may be sealed with its keys.
         remove(&self.state())?;

@@ -31,7 +31,11 @@ pub struct NodeOptions {
 impl NodeOptions {
     /// What this host is as a member of a cluster whose overlay has this port.
     pub(crate) fn description_at(&self, data_path_port: u16) -> NodeDescription {
-        NodeDescription { wireguard_port: data_path_port, ..self.description.clone() }
+        NodeDescription {
+            wireguard_key: self.fabric.public_key(),
+            wireguard_port: data_path_port,
+            ..self.description.clone()
+        }
     }
 }
 

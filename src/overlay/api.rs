@@ -1,12 +1,11 @@
 //! What callers hand in and get back.
 
-use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use swarm_core::fabric::{FabricNetwork, Offloads};
-use swarm_core::model::{DnsConfig, PortConfig, TaskAttachment};
+use swarm_core::model::{DnsConfig, Family, PortConfig, Subnet, TaskAttachment};
 use swarm_core::{NetworkId, NodeId, Sensitive};
 
 /// Default UDP port of the overlay.
@@ -27,7 +26,7 @@ pub struct FabricOptions {
     /// Where WireGuard listens (UDP).
     pub listen: SocketAddr,
     /// This node's address as other nodes know it: what tasks see as the client when the client is
-    /// on this node (loopback, another container). `None`: the listen address, or the state's.
+    /// on this node (loopback, another container). The state's comes first; `None`: the listen address.
     pub advertise: Option<IpAddr>,
     /// See [`crate::keys`].
     pub wireguard_private_key: Sensitive<[u8; 32]>,
@@ -38,6 +37,8 @@ pub struct FabricOptions {
     pub reached_by_host: bool,
     /// Those that may be used, where the kernel has them.
     pub offloads: Offloads,
+    /// Threads of the data path, 1 to [`crate::SHARDS_MAX`].
+    pub shards: u8,
     /// The namespace that is "the host"; `None` is the process's own. Other values are for tests.
     pub host_netns: Option<PathBuf>,
 }
@@ -75,40 +76,45 @@ pub struct Attached {
     pub hosts: String,
 }
 
-/// A network with IPv4 everywhere: what can be built.
+/// A network, as far as it is built of links and routes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Net4 {
+pub(crate) struct Net {
     pub id: NetworkId,
     pub name: String,
     pub overlay_id: u32,
-    pub subnet: ipnet::Ipv4Net,
-    pub gateway: Ipv4Addr,
+    pub subnets: Vec<Subnet>,
     pub internal: bool,
     pub ingress: bool,
     /// Bytes of the largest packet, if less than what the way to the peers takes.
     pub mtu_max: Option<u32>,
+    /// Of a macvlan, for which nothing is built but the links of containers.
+    pub parent: Option<String>,
 }
 
-impl Net4 {
-    /// # Errors
-    /// `Unsupported` for IPv6.
-    pub fn new(id: NetworkId, network: &FabricNetwork) -> crate::error::Result<Self> {
-        match (network.subnet, network.gateway) {
-            (IpNet::V4(subnet), IpAddr::V4(gateway)) => Ok(Self {
-                id,
-                name: network.name.clone(),
-                overlay_id: network.overlay_id,
-                subnet,
-                gateway,
-                internal: network.internal,
-                ingress: network.ingress,
-                mtu_max: network.mtu_max,
-            }),
-            (IpNet::V6(_), _) | (_, IpAddr::V6(_)) => {
-                let what = format!("network {} with the IPv6 subnet {}", network.name, network.subnet);
-                Err(crate::error::FabricError::Unsupported(what))
-            }
-        }
+impl Net {
+    pub fn new(id: NetworkId, network: &FabricNetwork) -> Self {
+        let FabricNetwork { overlay_id, internal, ingress, mtu_max, .. } = *network;
+        let (name, subnets, parent) = (network.name.clone(), network.subnets().collect(), network.parent.clone());
+        Self { id, name, overlay_id, subnets, internal, ingress, mtu_max, parent }
+    }
+
+    /// That of its first subnet of `family`; `None`: it has none.
+    pub fn gateway(&self, family: Family) -> Option<IpAddr> {
+        self.subnets.iter().find(|subnet| subnet.family() == family).map(|subnet| subnet.gateway)
+    }
+
+    pub fn has(&self, family: Family) -> bool {
+        self.gateway(family).is_some()
+    }
+
+    pub fn families(&self) -> impl Iterator<Item = Family> {
+        Family::BOTH.into_iter().filter(|family| self.has(*family))
+    }
+
+    /// Whether it is `earlier`, with the subnets that it may have got since.
+    pub fn continues(&self, earlier: &Self) -> bool {
+        self.subnets.starts_with(&earlier.subnets)
+            && *earlier == Self { subnets: earlier.subnets.clone(), ..self.clone() }
     }
 
     /// Tasks on it reach the outside through it.

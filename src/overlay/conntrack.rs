@@ -10,7 +10,8 @@ use crate::netns::Netns;
 use rtnetlink::sys::protocols::NETLINK_NETFILTER;
 use rtnetlink::sys::{Socket, SocketAddr};
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{self, IpAddr};
+use swarm_core::model::Protocol;
 
 /// `NFNL_SUBSYS_CTNETLINK << 8` with `IPCTNL_MSG_CT_NEW`, `_GET`, `_DELETE`.
 const CT_NEW: u16 = 0x0100;
@@ -26,6 +27,12 @@ const CTA_PROTO_SRC_PORT: u16 = 2;
 const CTA_PROTO_DST_PORT: u16 = 3;
 const CTA_IP_V4_SRC: u16 = 1;
 const CTA_IP_V4_DST: u16 = 2;
+const CTA_IP_V6_SRC: u16 = 3;
+const CTA_IP_V6_DST: u16 = 4;
+/// `CTA_PROTOINFO`, in that `_TCP`, in that `_STATE`.
+const TCP_STATE: [u16; 3] = [4, 1, 1];
+const SYN_SENT: u8 = 1;
+const ESTABLISHED: u8 = 3;
 /// Bits of an attribute's type that are flags.
 const NLA_TYPE_MASK: u16 = 0x3fff;
 /// Bytes of nlmsghdr and of nfgenmsg.
@@ -37,12 +44,26 @@ const MESSAGES_MAX: usize = 4 << 20;
 /// A tracked connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Tracked {
-    pub orig_src: Ipv4Addr,
-    pub orig_dst: Ipv4Addr,
-    pub reply_src: Ipv4Addr,
-    pub reply_dst: Ipv4Addr,
-    /// Of UDP: the port it was sent to, and the port that answers.
-    pub udp: Option<(u16, u16)>,
+    pub id: u32,
+    pub client: IpAddr,
+    /// Where it was sent to, and who answers. Ports are 0 where there are none.
+    pub asked: net::SocketAddr,
+    pub answers: net::SocketAddr,
+    /// `None`: one without ports.
+    pub protocol: Option<Protocol>,
+    pub tcp_state: Option<u8>,
+}
+
+impl Tracked {
+    /// Neither end has begun to close it, as far as that can be seen.
+    pub fn is_open(&self) -> bool {
+        self.protocol.is_some() && self.tcp_state.is_none_or(|state| state <= ESTABLISHED)
+    }
+
+    /// Its next packet may as well go to another task.
+    pub fn can_move(&self) -> bool {
+        self.protocol == Some(Protocol::Udp) || self.tcp_state == Some(SYN_SENT)
+    }
 }
 
 fn u16_at(b: &[u8], at: usize) -> Option<u16> {
@@ -68,39 +89,53 @@ fn find(bytes: &[u8], kind: u16) -> Option<&[u8]> {
     attributes(bytes).find(|(k, ..)| *k == kind).map(|(.., payload)| payload)
 }
 
-fn pair(tuple: &[u8]) -> Option<(Ipv4Addr, Ipv4Addr)> {
-    let ip = find(tuple, CTA_TUPLE_IP)?;
-    let addr = |kind| Some(Ipv4Addr::from(<[u8; 4]>::try_from(find(ip, kind)?).ok()?));
-    Some((addr(CTA_IP_V4_SRC)?, addr(CTA_IP_V4_DST)?))
+fn nested<const N: usize>(bytes: &[u8], kinds: &[u16]) -> Option<[u8; N]> {
+    kinds.iter().try_fold(bytes, |bytes, kind| find(bytes, *kind))?.try_into().ok()
 }
 
-/// A port of a tuple of UDP, which is in network order.
-fn udp_port(tuple: &[u8], kind: u16) -> Option<u16> {
-    let proto = find(tuple, CTA_TUPLE_PROTO)?;
-    let udp = find(proto, CTA_PROTO_NUM)?.first().is_some_and(|n| i32::from(*n) == libc::IPPROTO_UDP);
-    udp.then(|| Some(u16::from_be_bytes(find(proto, kind)?.try_into().ok()?))).flatten()
+/// One end of a tuple, by the kinds of its attributes.
+fn end(tuple: &[u8], [v4, v6, port]: [u16; 3]) -> Option<net::SocketAddr> {
+    let v6 = || nested::<16>(tuple, &[CTA_TUPLE_IP, v6]).map(IpAddr::from);
+    let addr = nested::<4>(tuple, &[CTA_TUPLE_IP, v4]).map(IpAddr::from).or_else(v6)?;
+    Some((addr, nested(tuple, &[CTA_TUPLE_PROTO, port]).map_or(0, u16::from_be_bytes)).into())
 }
 
-/// One entry, and the attributes that name it.
-fn entry(attrs: &[u8]) -> Option<(Tracked, Vec<u8>)> {
+fn entry(attrs: &[u8]) -> Option<Tracked> {
+    const SOURCE: [u16; 3] = [CTA_IP_V4_SRC, CTA_IP_V6_SRC, CTA_PROTO_SRC_PORT];
     let (orig, reply) = (find(attrs, CTA_TUPLE_ORIG)?, find(attrs, CTA_TUPLE_REPLY)?);
-    let ((orig_src, orig_dst), (reply_src, reply_dst)) = (pair(orig)?, pair(reply)?);
-    let udp = udp_port(orig, CTA_PROTO_DST_PORT).zip(udp_port(reply, CTA_PROTO_SRC_PORT));
+    Some(Tracked {
+        id: u32::from_be_bytes(nested(attrs, &[CTA_ID])?),
+        client: end(orig, SOURCE)?.ip(),
+        asked: end(orig, [CTA_IP_V4_DST, CTA_IP_V6_DST, CTA_PROTO_DST_PORT])?,
+        answers: end(reply, SOURCE)?,
+        protocol: match u8::from_be_bytes(nested(orig, &[CTA_TUPLE_PROTO, CTA_PROTO_NUM])?).into() {
+            libc::IPPROTO_TCP => Some(Protocol::Tcp),
+            libc::IPPROTO_UDP => Some(Protocol::Udp),
+            libc::IPPROTO_SCTP => Some(Protocol::Sctp),
+            _ => None,
+        },
+        tcp_state: nested(attrs, &TCP_STATE).map(u8::from_be_bytes),
+    })
+}
+
+/// The request that deletes an entry.
+fn deletion(tracked: &Tracked, attrs: &[u8]) -> Vec<u8> {
     let mut name = Vec::new();
     for (_, whole, _) in attributes(attrs).filter(|(k, ..)| [CTA_TUPLE_ORIG, CTA_ID].contains(k)) {
         name.extend_from_slice(whole);
         name.resize(name.len().next_multiple_of(4), 0);
     }
-    Some((Tracked { orig_src, orig_dst, reply_src, reply_dst, udp }, name))
+    let family = if tracked.client.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
+    message(CT_DELETE, (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16, family, &name)
 }
 
-fn message(kind: u16, flags: u16, body: &[u8]) -> Vec<u8> {
+fn message(kind: u16, flags: u16, family: libc::c_int, body: &[u8]) -> Vec<u8> {
     let mut m = Vec::with_capacity(HEADER + GENMSG + body.len());
     m.extend(((HEADER + GENMSG + body.len()) as u32).to_ne_bytes());
     m.extend(kind.to_ne_bytes());
     m.extend(flags.to_ne_bytes());
     m.extend([0; 8]);
-    m.extend([libc::AF_INET as u8, 0, 0, 0]);
+    m.extend([family as u8, 0, 0, 0]);
     m.extend(body);
     m
 }
@@ -130,9 +165,18 @@ fn exchange(socket: &Socket, request: &[u8], mut each: impl FnMut(u16, &[u8])) -
     Err(io::Error::other("the listing of connections does not end"))
 }
 
+/// Shows `see` each connection of `place`.
+pub(crate) fn list(place: &Netns, mut see: impl FnMut(&Tracked)) -> Result<()> {
+    forget(place, |tracked| {
+        see(tracked);
+        false
+    })
+    .map(drop)
+}
+
 /// Deletes the connections of `place` that `gone` picks; returns how many.
-pub(crate) fn forget(place: &Netns, gone: impl Fn(&Tracked) -> bool) -> Result<usize> {
-    let err = |source| FabricError::Socket { what: "remove tracked connections".into(), source };
+pub(crate) fn forget(place: &Netns, mut gone: impl FnMut(&Tracked) -> bool) -> Result<usize> {
+    let err = |source| FabricError::Socket { what: "go through the tracked connections".into(), source };
     let open = || {
         let mut socket = Socket::new(NETLINK_NETFILTER)?;
         socket.bind_auto()?;
@@ -140,33 +184,32 @@ pub(crate) fn forget(place: &Netns, gone: impl Fn(&Tracked) -> bool) -> Result<u
         Ok(socket)
     };
     let socket = place.enter(open)?.map_err(err)?;
-    let mut names = Vec::new();
+    let mut deletions = Vec::new();
     let dump = (libc::NLM_F_REQUEST | libc::NLM_F_DUMP) as u16;
-    exchange(&socket, &message(CT_GET, dump, &[]), |kind, attrs| {
+    exchange(&socket, &message(CT_GET, dump, libc::AF_UNSPEC, &[]), |kind, attrs| {
         if kind == CT_NEW
-            && let Some((tracked, name)) = entry(attrs)
+            && let Some(tracked) = entry(attrs)
             && gone(&tracked)
         {
-            names.push(name);
+            deletions.push(deletion(&tracked, attrs));
         }
     })
     .map_err(err)?;
-    let acked = (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16;
-    for name in &names {
-        match exchange(&socket, &message(CT_DELETE, acked, name), |_, _| {}) {
+    for deletion in &deletions {
+        match exchange(&socket, deletion, |_, _| {}) {
             // It ended by itself in the meantime.
             Err(e) if e.raw_os_error() == Some(libc::ENOENT) => {}
             other => other.map_err(err)?,
         }
     }
-    Ok(names.len())
+    Ok(deletions.len())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::nft;
-    use std::net::UdpSocket;
+    use std::net::{Ipv4Addr, UdpSocket};
 
     #[test]
     fn connections_of_an_address_are_forgotten_and_others_stay() {
@@ -189,9 +232,9 @@ mod tests {
             })
             .expect("entered");
         let gone = Ipv4Addr::new(127, 0, 0, 2);
-        assert_eq!(forget(&place, |a| a.reply_src == gone).expect("forgotten"), 1);
-        assert_eq!(forget(&place, |a| a.reply_src == gone).expect("forgotten"), 0);
-        let other = |c: &Tracked| c.orig_dst == Ipv4Addr::new(127, 0, 0, 3) && c.udp == Some((9, 9));
+        assert_eq!(forget(&place, |a| a.answers.ip() == gone).expect("forgotten"), 1);
+        assert_eq!(forget(&place, |a| a.answers.ip() == gone).expect("forgotten"), 0);
+        let other = |c: &Tracked| c.asked == ([127, 0, 0, 3], 9).into() && c.protocol == Some(Protocol::Udp);
         assert_eq!(forget(&place, other).expect("forgotten"), 1);
         Netns::remove(&path).expect("removed");
     }

@@ -1,26 +1,25 @@
 //! The namespace of one task: links, addresses, routes, and the texts of resolv.conf and hosts.
 
-use crate::api::{AttachSpec, Attached};
+use crate::api::{AttachSpec, Attached, Net};
 use crate::error::{FabricError, Result};
 use crate::names::{Names, container_link};
-use crate::netlink::Netlink;
+use crate::netlink::{FarEnd, Link, Netlink, Route, everywhere};
 use crate::netns::Netns;
-use crate::network::{LINK_HOST, Network};
+use crate::network::{Host, Network, ROUTER6};
 use crate::record::{Leg, Record};
+use crate::uplink::End;
+use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::net::Ipv4Addr;
-use swarm_core::model::{HOST_GATEWAY, mac_address};
-
-const MAIN_TABLE: u32 = 254;
+use swarm_core::model::{Family, HOST_GATEWAY, mac_address};
 
 /// Makes the namespace of `record` and links it to its networks, which must be built. On failure the
 /// caller removes what was made.
-pub(crate) async fn wire(names: &Names, record: &Record, networks: &BTreeMap<u32, Network>) -> Result<Netns> {
-    let path = names.task_netns(&record.id);
+pub(crate) async fn wire(host: &Host<'_>, record: &Record, networks: &BTreeMap<u32, Network>) -> Result<Netns> {
+    let path = host.names.task_netns(&record.id);
     let place = Netns::create(&path)?;
     place.sysctl(&[
-        // There is no IPv6 on these networks; on loopback it stays, programs expect ::1.
+        // A link has IPv6 only where its network does; on loopback it stays, programs expect ::1.
         ("ipv6/conf/default/disable_ipv6".into(), "1"),
         // As Docker sets for every container: ports below 1024 and ping need no privilege.
         ("ipv4/ip_unprivileged_port_start".into(), "0"),
@@ -30,23 +29,18 @@ pub(crate) async fn wire(names: &Names, record: &Record, networks: &BTreeMap<u32
     let lo = netlink.link("lo").await?;
     netlink.set_up(&lo, lo.mtu).await?;
     for leg in &record.legs()? {
-        link(&record.id, leg, built(record, leg, networks)?, &place, &netlink).await?;
+        link(host, &record.id, leg, networks, (&place, &netlink)).await?;
     }
     Ok(place)
 }
 
-fn built<'a>(record: &Record, leg: &Leg, networks: &'a BTreeMap<u32, Network>) -> Result<&'a Network> {
-    let unknown = || FabricError::UnknownNetwork { id: record.id.clone(), network: leg.net.name.clone() };
-    networks.get(&leg.net.overlay_id).ok_or_else(unknown)
-}
-
 /// Changes the links of a container from those of `old` to those of `new`, while it runs.
 pub(crate) async fn rewire(
-    names: &Names,
+    host: &Host<'_>,
     (old, new): (&Record, &Record),
     networks: &BTreeMap<u32, Network>,
 ) -> Result<()> {
-    let place = Netns::At(names.task_netns(&new.id));
+    let place = Netns::At(host.names.task_netns(&new.id));
     let netlink = Netlink::open(&place)?;
     let (old, legs) = (old.legs()?, new.legs()?);
     for gone in old.iter().filter(|old| !legs.iter().any(|leg| leg.is(old))) {
@@ -55,24 +49,27 @@ pub(crate) async fn rewire(
     }
     for leg in &legs {
         if !old.iter().any(|old| old.is(leg)) {
-            link(&new.id, leg, built(new, leg, networks)?, &place, &netlink).await?;
-        } else if leg.default {
-            let inner = netlink.link(&inner_link(leg.number)).await?;
-            netlink.route_via(Ipv4Addr::UNSPECIFIED, 0, leg.net.gateway, &inner, Some(leg.addr)).await?;
+            link(host, &new.id, leg, networks, (&place, &netlink)).await?;
+        } else {
+            route(leg, &leg.net, &netlink.link(&inner_link(leg.number)).await?, &netlink).await?;
         }
     }
     Ok(())
 }
 
-/// Brings the link that `record` has to `network`, if any, to the network's size of packets. Both ends: one that takes
-/// less than the other drops without a word.
-pub(crate) async fn follow_mtu(names: &Names, record: &Record, network: &Network) -> Result<()> {
+/// Brings the link that `record` has to `network`, if any, to the network's subnets and size of packets. Both ends:
+/// one that takes less than the other drops without a word.
+pub(crate) async fn follow(names: &Names, record: &Record, network: &Network) -> Result<()> {
     for leg in record.legs()?.iter().filter(|leg| leg.net.overlay_id == network.net.overlay_id) {
         let outer = network.netlink.find(&container_link(&record.id, leg.number)).await?;
-        if let Some(outer) = outer.filter(|outer| outer.mtu != network.mtu.link) {
+        let has_grown = network.net.subnets.len() > leg.net.subnets.len();
+        if let Some(outer) = outer.filter(|outer| has_grown || outer.mtu != network.mtu.link) {
             let inside = Netlink::open(&Netns::At(names.task_netns(&record.id)))?;
-            inside.set_up(&inside.link(&inner_link(leg.number)).await?, network.mtu.link).await?;
+            let inner = inside.link(&inner_link(leg.number)).await?;
+            inside.set_up(&inner, network.mtu.link).await?;
             network.netlink.set_up(&outer, network.mtu.link).await?;
+            // The container may have chosen another way out since, as a VPN does.
+            route(&Leg { default: Vec::new(), ..leg.clone() }, &network.net, &inner, &inside).await?;
         }
     }
     Ok(())
@@ -82,25 +79,66 @@ fn inner_link(number: usize) -> String {
     format!("eth{number}")
 }
 
-/// One link: `eth<number>` in the container, all its routes by the gateway, so that the container
-/// never asks (ARP) for any other address.
-async fn link(id: &str, leg: &Leg, network: &Network, place: &Netns, netlink: &Netlink) -> Result<()> {
-    let (outer, inner) = (container_link(id, leg.number), inner_link(leg.number));
-    // Of an earlier run, whose namespace another container holds: it has lost its place here.
-    network.netlink.remove(&outer).await?;
-    network.netlink.add_veth(&outer, &inner, &place.open()?, network.mtu.link).await?;
-    let outer = network.netlink.link(&outer).await?;
-    network.admit(&outer, leg.addr).await?;
-    let inner = netlink.link(&inner).await?;
-    netlink.set_mac(&inner, mac_address(leg.addr)).await?;
-    netlink.add_address(&inner, leg.addr).await?;
-    netlink.set_up(&inner, network.mtu.link).await?;
-    let gateway = leg.net.gateway;
-    netlink.route_direct(gateway, 32, &inner, MAIN_TABLE).await?;
-    let (subnet, prefix) = (leg.net.subnet.network(), leg.net.subnet.prefix_len());
-    netlink.route_via(subnet, prefix, gateway, &inner, Some(leg.addr)).await?;
-    if leg.default {
-        netlink.route_via(Ipv4Addr::UNSPECIFIED, 0, gateway, &inner, Some(leg.addr)).await?;
+/// One link: `eth<number>` in the container.
+async fn link(
+    host: &Host<'_>,
+    id: &str,
+    leg: &Leg,
+    networks: &BTreeMap<u32, Network>,
+    (place, netlink): (&Netns, &Netlink),
+) -> Result<()> {
+    let (unique, name) = (container_link(id, leg.number), inner_link(leg.number));
+    let end = FarEnd { name: &name, place: place.open()?, mac: leg.addrs.first().copied().map(mac_address) };
+    let net = if let Some(parent) = &leg.net.parent {
+        let missing = || FabricError::NoParent { network: leg.net.name.clone(), parent: parent.clone() };
+        let parent = host.netlink.find(parent).await?.ok_or_else(missing)?;
+        // Older kernels look for the name on the host, too.
+        host.netlink.add_macvlan(&parent, &FarEnd { name: &unique, ..end }).await?;
+        netlink.rename(&netlink.link(&unique).await?, &name).await?;
+        &leg.net
+    } else {
+        let unknown = || FabricError::UnknownNetwork { id: id.into(), network: leg.net.name.clone() };
+        let network = networks.get(&leg.net.overlay_id).ok_or_else(unknown)?;
+        // Of an earlier run, whose namespace another container holds: it has lost its place here.
+        network.netlink.remove(&unique).await?;
+        network.netlink.add_veth(&unique, &end, network.mtu.link).await?;
+        network.admit(&network.netlink.link(&unique).await?, &leg.addrs).await?;
+        &network.net
+    };
+    if net.has(Family::V6) {
+        place
+            .sysctl(&["accept_dad", "accept_ra", "disable_ipv6"].map(|off| (format!("ipv6/conf/{name}/{off}"), "0")))?;
+    }
+    let inner = netlink.link(&name).await?;
+    netlink.set_up(&inner, inner.mtu).await?;
+    for addr in &leg.addrs {
+        let on_wire = net.subnets.iter().find(|subnet| net.parent.is_some() && subnet.net.contains(addr));
+        let whole = on_wire.and_then(|subnet| IpNet::new(*addr, subnet.net.prefix_len()).ok());
+        netlink.add_address(&inner, whole.unwrap_or((*addr).into())).await?;
+    }
+    route(leg, net, &inner, netlink).await
+}
+
+/// The routes of one link. On a network of ours all are by the gateway, so that the container never asks for any other
+/// neighbour.
+async fn route(leg: &Leg, net: &Net, link: &Link, netlink: &Netlink) -> Result<()> {
+    let is_ours = net.parent.is_none();
+    for addr in leg.addrs.iter().copied() {
+        let family = Family::of(addr);
+        let own = net.subnets.iter().find(|subnet| subnet.net.contains(&addr)).map(|subnet| subnet.gateway);
+        let Some(gateway) = own.or(net.gateway(family)) else { continue };
+        let hop = if is_ours { family.pick(gateway, ROUTER6) } else { gateway };
+        if is_ours && family == Family::V4 {
+            netlink.route(Route::direct(hop, link)).await?;
+        }
+        for subnet in net.subnets.iter().filter(|subnet| subnet.family() == family) {
+            netlink
+                .route(Route { via: is_ours.then_some(hop), source: Some(addr), ..Route::direct(subnet.net, link) })
+                .await?;
+        }
+        if leg.default.contains(&family) {
+            netlink.route(Route { source: Some(addr), ..Route::via(everywhere(family), hop, link) }).await?;
+        }
     }
     Ok(())
 }
@@ -111,14 +149,18 @@ async fn link(id: &str, leg: &Leg, network: &Network, place: &Netns, netlink: &N
 /// one by one each costs tens of milliseconds of waiting. Without their routes they carry nothing.
 /// Should a process still hold the namespace, the manager removes them later.
 pub(crate) async fn unwire(names: &Names, record: &Record, networks: &BTreeMap<u32, Network>) -> Result<()> {
+    let path = names.task_netns(&record.id);
     for leg in record.legs()? {
-        if let Some(network) = networks.get(&leg.net.overlay_id)
+        if leg.net.parent.is_some() && Netns::exists(&path) {
+            // It would go on answering for its address.
+            Netlink::open(&Netns::At(path.clone()))?.remove(&inner_link(leg.number)).await?;
+        } else if let Some(network) = networks.get(&leg.net.overlay_id)
             && let Some(link) = network.netlink.find(&container_link(&record.id, leg.number)).await?
         {
-            network.dismiss(&link, leg.addr).await?;
+            network.dismiss(&link, &leg.addrs).await?;
         }
     }
-    Netns::remove(&names.task_netns(&record.id))
+    Netns::remove(&path)
 }
 
 /// What the caller gets for `record`. `host_resolv` is the host's resolv.conf: its search domains
@@ -161,7 +203,7 @@ fn hosts(spec: &AttachSpec) -> String {
     for line in &spec.extra_hosts {
         let mut words = line.split_whitespace();
         if let Some(addr) = words.next() {
-            let addr = if addr == HOST_GATEWAY { LINK_HOST.to_string() } else { addr.to_owned() };
+            let addr = if addr == HOST_GATEWAY { End::HOST.0.to_string() } else { addr.to_owned() };
             let _ = writeln!(text, "{addr}\t{}", words.collect::<Vec<_>>().join(" "));
         }
     }
@@ -171,8 +213,8 @@ fn hosts(spec: &AttachSpec) -> String {
             "" => spec.hostname.clone(),
             domain => format!("{0}.{domain} {0}", spec.hostname),
         };
-        for attachment in &spec.attachments {
-            let _ = writeln!(text, "{}\t{names}", attachment.addr);
+        for addr in spec.attachments.iter().flat_map(|attachment| attachment.addrs()) {
+            let _ = writeln!(text, "{addr}\t{names}");
         }
         if spec.attachments.is_empty() {
             let _ = writeln!(text, "127.0.1.1\t{names}");
@@ -190,7 +232,7 @@ mod tests {
     fn spec() -> AttachSpec {
         let addr = "10.0.1.5".parse().expect("address");
         AttachSpec {
-            attachments: vec![TaskAttachment { network: NetworkId(1), addr, aliases: Vec::new() }],
+            attachments: vec![TaskAttachment { network: NetworkId(1), addr, aliases: Vec::new(), addr6: None }],
             hostname: "web1".into(),
             extra_hosts: vec!["192.0.2.9 db  db.example".into()],
             ..AttachSpec::default()

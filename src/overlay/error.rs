@@ -86,9 +86,14 @@ pub enum FabricError {
     /// A file of the fabric's own with contents that make no sense.
     #[error("{path}: {what}")]
     Corrupt { path: String, what: String },
-    /// Asked for something this version cannot do.
-    #[error("{0} is not supported by the overlay")]
-    Unsupported(String),
+    /// A port at an address that does not lead to its containers.
+    #[error("the port {port} cannot be published at {addr}: {why}")]
+    Unpublishable { port: u16, addr: IpAddr, why: &'static str },
+    /// The link that a macvlan is on.
+    #[error(
+        "network {network} is a macvlan on the link {parent}, which this host does not have: make it, or keep the service off this node"
+    )]
+    NoParent { network: String, parent: String },
     /// An attachment to a network nobody described.
     #[error("{id} is attached to network {network}, which is not known on this node")]
     UnknownNetwork { id: String, network: String },
@@ -102,7 +107,7 @@ pub enum FabricError {
     #[error("\"{0}\" cannot name an attachment: use 1 to 64 of A-Z a-z 0-9 . _ -")]
     BadId(String),
     /// A host-mode port for a task that has no way out.
-    #[error("{0} publishes ports in host mode but all its networks are internal")]
+    #[error("{0} publishes ports in host mode but all its networks are internal or macvlans")]
     NoWayOut(String),
     /// An extra host that is to lead to the node, for a task that has no way there.
     #[error("the extra host {0} is to lead to its node (host-gateway), but all networks of the task are internal")]

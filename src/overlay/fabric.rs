@@ -5,15 +5,18 @@
 
 use crate::api::{AttachSpec, Attached, FabricOptions};
 use crate::error::{FabricError, Result};
+use crate::journal::Journal;
 use crate::manager::{Manager, purge};
 use crate::names::Names;
 use crate::netlink::Netlink;
 use crate::netns::Netns;
+use crate::reach;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
-use swarm_core::ServiceId;
-use swarm_core::fabric::{FabricState, FabricStatus};
+use swarm_core::fabric::{Denials, Doubts, FabricState, FabricStatus};
+use swarm_core::{NetworkId, Sensitive, ServiceId};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -21,18 +24,19 @@ use tokio::time::Instant;
 const REQUESTS_MAX: usize = 256;
 /// Between two looks at what others may have changed on the host.
 const TICK: Duration = Duration::from_secs(10);
-
+/// Between two counts of open connections, where those decide; longer where counting would take over a tenth of the time.
+const WEIGH: Duration = Duration::from_millis(500);
+/// For the answer to a probe: TCP has tried twice by then.
+const PROBE: Duration = Duration::from_secs(2);
 /// Requests after which what they left for later is done, even if more wait.
 const TOGETHER_MAX: u32 = 32;
 
 enum Request {
-    Apply(Arc<FabricState>, oneshot::Sender<Vec<FabricError>>),
+    Apply(FabricState, Doubts, oneshot::Sender<Vec<FabricError>>),
     Attach(String, Box<AttachSpec>, oneshot::Sender<Result<Attached>>),
     Change(String, Box<AttachSpec>, oneshot::Sender<Result<Attached>>),
     Detach(String, oneshot::Sender<Result<()>>),
-    Attached(oneshot::Sender<Vec<String>>),
-    Status(oneshot::Sender<Result<FabricStatus>>),
-    Connections(oneshot::Sender<Result<BTreeMap<ServiceId, u64>>>),
+    Look(Box<dyn FnOnce(&Manager) + Send>),
     Teardown(oneshot::Sender<Result<()>>),
 }
 
@@ -65,17 +69,21 @@ impl Fabric {
         wait.await.map_err(|_| FabricError::Stopped)
     }
 
-    /// Brings the network to `state`. Only differences to what is there cost anything. Returns what
+    async fn look<T: Send + 'static>(&self, look: impl FnOnce(&Manager) -> T + Send + 'static) -> Result<T> {
+        self.ask(|answer| Request::Look(Box::new(move |manager| drop(answer.send(look(manager)))))).await
+    }
+
+    /// Brings the network to `state`, less the hosts that gossip has `doubts` of. Only differences cost anything. Returns what
     /// could not be done; the rest is done, and the next call (or the next 10 s) tries again.
-    pub async fn apply(&self, state: Arc<FabricState>) -> Vec<FabricError> {
-        self.ask(|answer| Request::Apply(state, answer)).await.unwrap_or_else(|error| vec![error])
+    pub async fn apply(&self, state: FabricState, doubts: Doubts) -> Vec<FabricError> {
+        self.ask(|answer| Request::Apply(state, doubts, answer)).await.unwrap_or_else(|error| vec![error])
     }
 
     /// Makes the network namespace of a task or container. `id` is a file name of at most 64
     /// characters. The same id and spec again gives the same answer.
     ///
     /// # Errors
-    /// Nothing is left over: `PortInUse`, `UnknownNetwork`, `Unsupported`, `AttachedOtherwise`, and
+    /// Nothing is left over: `PortInUse`, `UnknownNetwork`, `Unpublishable`, `NoParent`, `AttachedOtherwise`, and
     /// whatever the kernel refuses.
     pub async fn attach(&self, id: impl ToString, spec: AttachSpec) -> Result<Attached> {
         let id = id.to_string();
@@ -99,7 +107,7 @@ impl Fabric {
 
     /// Ids that are attached, those of an earlier daemon included.
     pub async fn attached(&self) -> Result<Vec<String>> {
-        self.ask(Request::Attached).await
+        self.look(Manager::attached).await
     }
 
     /// Whether a daemon with this `run_dir` left something attached, and there was no reboot since.
@@ -110,13 +118,52 @@ impl Fabric {
 
     /// Counters of peers and networks.
     pub async fn status(&self) -> Result<FabricStatus> {
-        self.ask(Request::Status).await?
+        self.look(Manager::status).await?
     }
 
     /// Connections to published ports that came in by this node, by the service that publishes them: counters that begin
     /// at 0 when a port is published and when the daemon starts.
     pub async fn connections(&self) -> Result<BTreeMap<ServiceId, u64>> {
-        self.ask(Request::Connections).await?
+        self.look(Manager::connections).await?
+    }
+
+    /// The state applied last, by this daemon or the one before.
+    pub async fn state(&self) -> Result<FabricState> {
+        self.look(Manager::state).await
+    }
+
+    /// Goes on with another private key. No packet is lost if the peers learn of it within a minute, before or after.
+    pub async fn set_key(&self, private: Sensitive<[u8; 32]>) -> Result<()> {
+        self.look(move |manager| manager.set_key(&private)).await?
+    }
+
+    /// What the policies of a network have refused here.
+    pub async fn denials(&self, network: NetworkId) -> Result<Denials> {
+        self.look(move |manager| manager.denials(network)).await?
+    }
+
+    /// The addresses that `id` finds for `name` on its networks.
+    ///
+    /// # Errors
+    /// `NotAttached`.
+    pub async fn resolve(&self, id: String, name: String) -> Result<Vec<IpAddr>> {
+        self.look(move |manager| manager.resolve(id, &name)).await?
+    }
+
+    /// Connects to a TCP port of `addr`, or without one pings it, as `id` would or with `None` the host. Gives the time that
+    /// took, or why it failed: `TimedOut` after 2 s.
+    ///
+    /// # Errors
+    /// `NotAttached`.
+    pub async fn probe(&self, id: Option<String>, addr: IpAddr, port: Option<u16>) -> Result<io::Result<Duration>> {
+        let (place, began) = (self.look(|manager| manager.place(id)).await??, Instant::now());
+        let reached = tokio::time::timeout(PROBE, async {
+            match port {
+                Some(port) => reach::connect_from(place, (addr, port).into()).await.map(drop),
+                None => reach::ping_from(place, addr).await,
+            }
+        });
+        Ok(reached.await.unwrap_or_else(|late| Err(late.into())).map(|()| began.elapsed()))
     }
 
     /// Removes everything of this instance from the kernel and its files (the key file, which is the
@@ -134,7 +181,7 @@ impl Fabric {
     pub async fn purge(options: &FabricOptions) -> Result<()> {
         let names = Names::new(&options.instance, &options.run_dir);
         let host = options.host_netns.clone().map_or(Netns::Own, Netns::At);
-        let state = options.state_dir.join("fabric.json");
+        let state = Journal::new(&options.state_dir).path;
         let (done, wait) = oneshot::channel();
         spawn("fabric-purge", move |own| {
             let result = own.block_on(async {
@@ -178,7 +225,7 @@ async fn run(
         }
     };
     let mut unsettled = 0;
-    let mut next_tick = Instant::now() + TICK;
+    let (mut next_tick, mut next_weighing) = (Instant::now() + TICK, Instant::now());
     loop {
         // Requests may never pause for so long that a wait for them ends.
         if Instant::now() >= next_tick {
@@ -191,21 +238,25 @@ async fn run(
             manager.settle().await;
             unsettled = 0;
         }
+        let now = Instant::now();
+        if now >= next_weighing {
+            manager.weigh();
+            next_weighing = now + WEIGH.max(now.elapsed() * 10);
+        }
+        let due = if manager.weighs() { next_tick.min(next_weighing) } else { next_tick };
         let request = tokio::select! {
-            request = tokio::time::timeout_at(next_tick, inbox.recv()) => request,
+            request = tokio::time::timeout_at(due, inbox.recv()) => request,
             () = manager.paths_changed() => continue,
         };
         // Whoever asked and did not wait for the answer has lost nothing but the answer.
         match request {
             Err(_) => {}
             Ok(None) => return,
-            Ok(Some(Request::Apply(state, answer))) => drop(answer.send(manager.apply(state).await)),
+            Ok(Some(Request::Apply(state, doubts, answer))) => drop(answer.send(manager.apply(&state, doubts).await)),
             Ok(Some(Request::Attach(id, spec, answer))) => drop(answer.send(manager.attach(&id, *spec).await)),
             Ok(Some(Request::Change(id, spec, answer))) => drop(answer.send(manager.change(&id, *spec).await)),
             Ok(Some(Request::Detach(id, answer))) => drop(answer.send(manager.detach(&id).await)),
-            Ok(Some(Request::Attached(answer))) => drop(answer.send(manager.attached())),
-            Ok(Some(Request::Status(answer))) => drop(answer.send(manager.status())),
-            Ok(Some(Request::Connections(answer))) => drop(answer.send(manager.connections())),
+            Ok(Some(Request::Look(look))) => look(&manager),
             Ok(Some(Request::Teardown(answer))) => drop(answer.send(manager.teardown().await)),
         }
     }

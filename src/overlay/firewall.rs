@@ -14,7 +14,7 @@ use crate::nft;
 use serde_json::Value;
 use std::process::Command;
 
-/// A base chain that filters forwarded IPv4 packets.
+/// A base chain that filters forwarded packets.
 #[derive(Debug, PartialEq, Eq)]
 struct Chain {
     family: String,
@@ -33,7 +33,7 @@ fn objects<'a>(listing: &'a Value, kind: &'a str) -> impl Iterator<Item = &'a Va
 fn forward_chains(listing: &Value) -> Vec<Chain> {
     objects(listing, "chain")
         .filter(|c| text(c, "hook") == "forward" && text(c, "type") == "filter")
-        .filter(|c| ["ip", "inet"].contains(&text(c, "family")))
+        .filter(|c| ["ip", "ip6", "inet"].contains(&text(c, "family")))
         // Ours, and other daemons': what they drop is to be dropped.
         .filter(|c| !text(c, "table").starts_with(HOST_TABLE_PREFIX))
         .map(|c| Chain {
@@ -84,7 +84,7 @@ fn each(host: &Netns, prefix: &str, wanted: bool, script: impl Fn(&Chain, &Value
     };
     let mut errors: Vec<FabricError> =
         chains.iter().filter_map(|chain| change(chain).err().map(|e| closed(chain, e))).collect();
-    errors.extend(legacy(host, prefix, wanted).err());
+    errors.extend(["ip", "ip6"].into_iter().filter_map(|family| legacy(host, family, prefix, wanted).err()));
     errors
 }
 
@@ -104,21 +104,23 @@ fn handles(listing: &Value, prefix: &str, side: Option<&str>) -> Vec<u64> {
 }
 
 /// The same for the filter table of the older kind of iptables, where it is in use.
-fn legacy(host: &Netns, prefix: &str, wanted: bool) -> Result<()> {
-    let failed = |message: String| FabricError::Nft { what: "the FORWARD chain of iptables-legacy".into(), message };
+fn legacy(host: &Netns, family: &str, prefix: &str, wanted: bool) -> Result<()> {
+    let program = format!("{family}tables-legacy");
+    let failed = |message: String| FabricError::Nft { what: format!("the FORWARD chain of {program}"), message };
     host.enter(|| {
         // Of this thread, not of the process: /proc/net is the first thread's.
-        let tables = std::fs::read_to_string("/proc/thread-self/net/ip_tables_names").unwrap_or_default();
+        let tables =
+            std::fs::read_to_string(format!("/proc/thread-self/net/{family}_tables_names")).unwrap_or_default();
         if !tables.lines().any(|t| t == "filter") {
             return Ok(());
         }
         for side in ["-i", "-o"] {
             let links = format!("{prefix}+");
             let run = |action: &str| {
-                Command::new("iptables-legacy")
+                Command::new(&program)
                     .args(["-w", "5", action, "FORWARD", side, &links, "-j", "ACCEPT"])
                     .output()
-                    .map_err(|e| failed(format!("it is in use, but iptables-legacy cannot be run ({e})")))
+                    .map_err(|e| failed(format!("it is in use, but {program} cannot be run ({e})")))
             };
             let there = run("-C")?.status.success();
             if there != wanted {

@@ -1,6 +1,6 @@
 //! The host forwards packets for containers, and for nobody it did not forward for before.
 //!
-//! Forwarding is one switch for all links. Where it was off, the links the host had then are kept apart
+//! Forwarding is one switch for all links, for each family. Where it was off, the links the host had then are kept apart
 //! by the host's table (`apart`), so that a host in two networks does not become a way between them.
 //! What is made later, by another container system or a VPN, is the business of whoever made it; so are
 //! bridges, whose own packets may pass the same hook. Remembered until the host boots.
@@ -13,11 +13,19 @@ use crate::netns::Netns;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use swarm_core::model::Family;
 
-/// A path below `/proc/sys/net/`, and the value of on.
-const SWITCH: (&str, &str) = ("ipv4/ip_forward", "1");
 /// Changes with each boot, which turns the switch back to what the host's own settings say.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+
+/// A path below `/proc/sys/net/`.
+fn switch(family: Family) -> String {
+    family.pick("ipv4/ip_forward", "ipv6/conf/all/forwarding").into()
+}
+
+fn is_one(setting: &str) -> bool {
+    fs::read_to_string(Path::new("/proc/sys/net").join(setting)).is_ok_and(|now| now.trim() == "1")
+}
 
 fn boot_id() -> String {
     fs::read_to_string(BOOT_ID).unwrap_or_default().trim().to_owned()
@@ -29,45 +37,49 @@ fn plain(name: &str) -> bool {
 }
 
 /// Turns forwarding on in `place`; if it was off, remembers the links that were there.
-pub(crate) async fn turn_on(place: &Netns, netlink: &Netlink, names: &Names) -> Result<()> {
-    let (name, on) = SWITCH;
-    let is_on = || fs::read_to_string(Path::new("/proc/sys/net").join(name)).is_ok_and(|now| now.trim() == on);
-    if place.enter(is_on)? {
+pub(crate) async fn turn_on(place: &Netns, netlink: &Netlink, names: &Names, family: Family) -> Result<()> {
+    if place.enter(|| is_one(&switch(family)))? {
         return Ok(());
     }
     let links = netlink.links().await?;
     let theirs = links.iter().filter(|l| !l.bridge && l.name != "lo" && !l.name.starts_with(&names.link_prefix()));
     let lines: Vec<String> = std::iter::once(boot_id()).chain(theirs.map(|l| l.name.clone())).collect();
-    let path = names.forwarding();
+    let path = names.forwarding(family);
     replace(&path, lines.join("\n").as_bytes(), false).map_err(|source| FabricError::File {
         path: path.display().to_string(),
         what: "write it",
         source,
     })?;
-    place.sysctl(&[(name.into(), on)])
+    if family == Family::V6 {
+        // A router listens to no other unless told so, and the host would lose its own default route.
+        let theirs = links.iter().filter(|link| !link.name.starts_with(&names.link_prefix()));
+        let settings = theirs.map(|link| (format!("ipv6/conf/{}/accept_ra", link.name), "2"));
+        place.sysctl(&place.enter(|| settings.filter(|(setting, _)| is_one(setting)).collect::<Vec<_>>())?)?;
+    }
+    place.sysctl(&[(switch(family), "1")])
 }
 
 /// The links there were when this instance turned forwarding on; `None`: it did not, since boot.
-fn remembered(names: &Names) -> Option<BTreeSet<String>> {
-    let text = fs::read_to_string(names.forwarding()).ok()?;
+fn remembered(names: &Names, family: Family) -> Option<BTreeSet<String>> {
+    let text = fs::read_to_string(names.forwarding(family)).ok()?;
     let mut lines = text.lines();
     (lines.next() == Some(boot_id().as_str())).then(|| lines.map(str::to_owned).collect())
 }
 
 /// The links that are kept apart.
-pub(crate) fn apart(names: &Names) -> BTreeSet<String> {
-    remembered(names).into_iter().flatten().filter(|name| plain(name)).collect()
+pub(crate) fn apart(names: &Names, family: Family) -> BTreeSet<String> {
+    remembered(names, family).into_iter().flatten().filter(|name| plain(name)).collect()
 }
 
 /// Turns forwarding off again if this instance turned it on and no link has come since that may rely
 /// on it; forgets all of it. To be called when our own links are gone.
-pub(crate) async fn turn_off(place: &Netns, netlink: &Netlink, names: &Names) -> Result<()> {
-    if let Some(known) = remembered(names)
+pub(crate) async fn turn_off(place: &Netns, netlink: &Netlink, names: &Names, family: Family) -> Result<()> {
+    if let Some(known) = remembered(names, family)
         && netlink.links().await?.iter().all(|l| l.name == "lo" || known.contains(&l.name))
     {
-        place.sysctl(&[(SWITCH.0.into(), "0")])?;
+        place.sysctl(&[(switch(family), "0")])?;
     }
-    let path = names.forwarding();
+    let path = names.forwarding(family);
     match fs::remove_file(&path) {
         Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
             Err(FabricError::File { path: path.display().to_string(), what: "remove it", source: e })

@@ -10,18 +10,17 @@
 //! device, whose reader (the shard) finds the peer that owns the address and sends the packet through
 //! WireGuard. Published ports enter by a veth between the host and the network's namespace.
 //!
-//! Limits of this version: IPv4 inside the networks (IPv6 is refused by name), one shard;
-//! UDP and TCP ports (SCTP is refused).
-//!
 //! [`FabricState`]: swarm_core::fabric::FabricState
 
 mod api;
+mod balance;
 mod conntrack;
 mod container;
 mod error;
 mod fabric;
 mod firewall;
 mod forwarding;
+mod journal;
 pub mod keys;
 mod manager;
 mod names;
@@ -33,14 +32,17 @@ mod plan;
 mod ports;
 mod reach;
 mod record;
+mod relay;
 mod resolver;
 mod rules;
 mod shard;
+mod share;
 mod stale;
 mod tun;
+mod uplink;
 
 pub use api::{AttachSpec, Attached, FabricOptions, PORT_DEFAULT};
 pub use error::{FabricError, Result, chain};
 pub use fabric::Fabric;
 pub use reach::connect;
-pub use shard::has_aes;
+pub use shard::{SHARDS_MAX, has_aes, shards_default};

@@ -5,6 +5,7 @@
 //! needs none.
 
 use std::path::{Path, PathBuf};
+use swarm_core::model::Family;
 
 /// The tunnel device inside a network's namespace.
 pub const TUN: &str = "ovl0";
@@ -76,8 +77,8 @@ impl Names {
     }
 
     /// Which links the host had when forwarding was turned on for ours.
-    pub fn forwarding(&self) -> PathBuf {
-        self.run_dir.join("forwarding")
+    pub fn forwarding(&self, family: Family) -> PathBuf {
+        self.run_dir.join(family.pick("forwarding", "forwarding6"))
     }
 
     pub fn network_netns(&self, overlay_id: u32) -> PathBuf {

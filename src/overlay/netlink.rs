@@ -6,18 +6,88 @@
 use crate::error::{FabricError, Result};
 use crate::netns::Netns;
 use futures_util::TryStreamExt;
-use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkInfo};
+use ipnet::IpNet;
+use rtnetlink::packet_route::AddressFamily;
+use rtnetlink::packet_route::address::AddressHeaderFlags;
+use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkInfo, MacVlanMode};
 use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteScope, RouteType};
 use rtnetlink::packet_route::rule::RuleAction;
-use rtnetlink::{Error, Handle, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder};
+use rtnetlink::{Error, Handle, LinkMacVlan, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder};
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsRawFd;
+use swarm_core::model::Family;
 
 /// Behind every route that others make: what people and other daemons leave to the kernel is 0, and what network
 /// managers and DHCP clients choose is below 2^16.
 const OFFERED_METRIC: u32 = 1 << 16;
+
+/// `to` is on `link`, or behind a neighbour there.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Route<'a> {
+    pub to: IpNet,
+    pub link: &'a Link,
+    pub via: Option<IpAddr>,
+    pub source: Option<IpAddr>,
+    pub table: u32,
+}
+
+impl<'a> Route<'a> {
+    pub fn direct(to: impl Into<IpNet>, link: &'a Link) -> Self {
+        Self { to: to.into(), link, via: None, source: None, table: libc::RT_TABLE_MAIN.into() }
+    }
+
+    pub fn via(to: impl Into<IpNet>, neighbour: IpAddr, link: &'a Link) -> Self {
+        Self { via: Some(neighbour), ..Self::direct(to, link) }
+    }
+
+    fn message(&self) -> RouteMessage {
+        let route = towards(self.to).output_interface(self.link.index).table_id(self.table);
+        let mut route = match self.via {
+            None => route.scope(RouteScope::Link),
+            Some(IpAddr::V4(_)) => route.onlink(),
+            Some(IpAddr::V6(_)) => route,
+        }
+        .build();
+        route.attributes.extend(self.via.map(|via| RouteAttribute::Gateway(via.into())));
+        route.attributes.extend(self.source.map(|source| RouteAttribute::PrefSource(source.into())));
+        route
+    }
+}
+
+/// What a default route leads to.
+pub(crate) fn everywhere(family: Family) -> IpNet {
+    IpNet::new_assert(family.unspecified(), 0)
+}
+
+fn address_family(family: Family) -> AddressFamily {
+    family.pick(AddressFamily::Inet, AddressFamily::Inet6)
+}
+
+fn towards(to: IpNet) -> RouteMessageBuilder<IpAddr> {
+    let mut route = RouteMessageBuilder::<IpAddr>::new();
+    let message = route.get_mut();
+    message.header.address_family = address_family(Family::of(to.addr()));
+    message.header.destination_prefix_length = to.prefix_len();
+    message.attributes.push(RouteAttribute::Destination(to.network().into()));
+    route
+}
+
+/// A link that is made in another namespace.
+pub(crate) struct FarEnd<'a> {
+    pub name: &'a str,
+    pub place: File,
+    /// `None`: any.
+    pub mac: Option<[u8; 6]>,
+}
+
+impl FarEnd<'_> {
+    fn attributes(&self) -> impl Iterator<Item = LinkAttribute> {
+        let mac = self.mac.map(|mac| LinkAttribute::Address(mac.to_vec()));
+        mac.into_iter().chain([LinkAttribute::NetNsFd(self.place.as_raw_fd())])
+    }
+}
 
 /// A link as the kernel shows it.
 #[derive(Clone, Debug)]
@@ -99,10 +169,22 @@ impl Netlink {
         self.find(name).await?.ok_or_else(|| FabricError::NoLink { name: name.into(), place: self.place.clone() })
     }
 
-    /// Makes a pair of links: `name` here, `peer` in `peer_place`.
-    pub async fn add_veth(&self, name: &str, peer: &str, peer_place: &File, mtu: u32) -> Result<()> {
-        let mut other = LinkMessageBuilder::<LinkUnspec>::new().name(peer.into()).mtu(mtu).build();
-        other.attributes.push(LinkAttribute::NetNsFd(peer_place.as_raw_fd()));
+    /// Makes `end` a station on the link `parent`, which reaches the others of this host too.
+    pub async fn add_macvlan(&self, parent: &Link, end: &FarEnd<'_>) -> Result<()> {
+        let mut message = LinkMacVlan::new(end.name, parent.index, MacVlanMode::Bridge).build();
+        message.attributes.extend(end.attributes());
+        unless(self.handle.link().add(message).execute().await, &[], || format!("make a macvlan on {}", parent.name))
+    }
+
+    pub async fn rename(&self, link: &Link, name: &str) -> Result<()> {
+        let message = LinkUnspec::new_with_index(link.index).name(name.into()).build();
+        unless(self.handle.link().set(message).execute().await, &[], || format!("rename the link {}", link.name))
+    }
+
+    /// Makes a pair of links: `name` here, and `peer`.
+    pub async fn add_veth(&self, name: &str, peer: &FarEnd<'_>, mtu: u32) -> Result<()> {
+        let mut other = LinkMessageBuilder::<LinkUnspec>::new().name(peer.name.into()).mtu(mtu).build();
+        other.attributes.extend(peer.attributes());
         let message = LinkMessageBuilder::<LinkVeth>::new_with_info_kind(InfoKind::Veth)
             .name(name.into())
             .mtu(mtu)
@@ -124,12 +206,6 @@ impl Netlink {
         unless(self.handle.link().set(message).execute().await, &[], || format!("set the queue of {}", link.name))
     }
 
-    /// Gives `link` the hardware address `mac`.
-    pub async fn set_mac(&self, link: &Link, mac: [u8; 6]) -> Result<()> {
-        let message = LinkUnspec::new_with_index(link.index).address(mac.to_vec()).build();
-        unless(self.handle.link().set(message).execute().await, &[], || format!("give {} its MAC address", link.name))
-    }
-
     /// Removes the link `name`; none is fine.
     pub async fn remove(&self, name: &str) -> Result<()> {
         let Some(link) = self.find(name).await? else { return Ok(()) };
@@ -138,11 +214,12 @@ impl Netlink {
         })
     }
 
-    /// Gives `link` the address `addr`/32.
-    pub async fn add_address(&self, link: &Link, addr: Ipv4Addr) -> Result<()> {
-        unless(self.handle.address().add(link.index, IpAddr::V4(addr), 32).execute().await, &[libc::EEXIST], || {
-            format!("give {} the address {addr}", link.name)
-        })
+    /// Gives `link` an address, for use at once: that nobody else has it is for the allocator to know.
+    pub async fn add_address(&self, link: &Link, addr: impl Into<IpNet>) -> Result<()> {
+        let addr = addr.into();
+        let mut request = self.handle.address().add(link.index, addr.addr(), addr.prefix_len());
+        request.message_mut().header.flags.set(AddressHeaderFlags::Nodad, addr.addr().is_ipv6());
+        unless(request.execute().await, &[libc::EEXIST], || format!("give {} the address {addr}", link.name))
     }
 
     /// The first IPv4 address of `link`.
@@ -164,90 +241,31 @@ impl Netlink {
         }))
     }
 
-    async fn put_route(&self, route: RouteMessage, what: impl FnOnce() -> String) -> Result<()> {
-        unless(self.handle.route().add(route).replace().execute().await, &[], what)
+    /// In place of one to the same destination.
+    pub async fn route(&self, route: Route<'_>) -> Result<()> {
+        let added = self.handle.route().add(route.message()).replace().execute().await;
+        unless(added, &[], || format!("route {} to {}", route.to, route.link.name))
     }
 
-    /// `dst`/`prefix` is on `link`, reached directly.
-    pub async fn route_direct(&self, dst: Ipv4Addr, prefix: u8, link: &Link, table: u32) -> Result<()> {
-        let route = RouteMessageBuilder::<Ipv4Addr>::new()
-            .destination_prefix(dst, prefix)
-            .output_interface(link.index)
-            .scope(RouteScope::Link)
-            .table_id(table)
-            .build();
-        self.put_route(route, || format!("route {dst}/{prefix} to {}", link.name)).await
+    /// As `route`, but any way there that somebody else makes wins, before this one or after it.
+    pub async fn offer_route(&self, route: Route<'_>) -> Result<()> {
+        let mut message = route.message();
+        message.attributes.push(RouteAttribute::Priority(OFFERED_METRIC));
+        let added = self.handle.route().add(message).execute().await;
+        unless(added, &[libc::EEXIST], || format!("route {} to {}", route.to, route.link.name))
     }
 
-    /// `dst`/`prefix` is behind `gateway`, a neighbour on `link`.
-    pub async fn route_via(
-        &self,
-        dst: Ipv4Addr,
-        prefix: u8,
-        gateway: Ipv4Addr,
-        link: &Link,
-        source: Option<Ipv4Addr>,
-    ) -> Result<()> {
-        let mut route = RouteMessageBuilder::<Ipv4Addr>::new()
-            .destination_prefix(dst, prefix)
-            .gateway(gateway)
-            .output_interface(link.index)
-            .onlink();
-        if let Some(source) = source {
-            route = route.pref_source(source);
-        }
-        self.put_route(route.build(), || format!("route {dst}/{prefix} by {gateway}")).await
-    }
-
-    /// As `route_via`, but any way to `dst`/`prefix` that somebody else makes wins, before this one or after it.
-    pub async fn offer_route(
-        &self,
-        dst: Ipv4Addr,
-        prefix: u8,
-        gateway: Ipv4Addr,
-        link: &Link,
-        source: Ipv4Addr,
-    ) -> Result<()> {
-        let route = RouteMessageBuilder::<Ipv4Addr>::new()
-            .destination_prefix(dst, prefix)
-            .gateway(gateway)
-            .output_interface(link.index)
-            .onlink()
-            .pref_source(source)
-            .priority(OFFERED_METRIC)
-            .build();
-        let added = self.handle.route().add(route).execute().await;
-        unless(added, &[libc::EEXIST], || format!("route {dst}/{prefix} by {gateway}"))
-    }
-
-    /// Removes the route to `dst`/32 on `link`; none is fine.
-    pub async fn unroute(&self, dst: Ipv4Addr, link: &Link) -> Result<()> {
-        let route = RouteMessageBuilder::<Ipv4Addr>::new()
-            .destination_prefix(dst, 32)
-            .output_interface(link.index)
-            .scope(RouteScope::Link)
-            .build();
-        unless(self.handle.route().del(route).execute().await, &[libc::ESRCH, libc::ENODEV], || {
-            format!("remove the route to {dst}")
-        })
+    /// Removes a route; none is fine.
+    pub async fn unroute(&self, route: Route<'_>) -> Result<()> {
+        let removed = self.handle.route().del(route.message()).execute().await;
+        unless(removed, &[libc::ESRCH, libc::ENODEV], || format!("remove the route to {}", route.to))
     }
 
     /// Packets with `mark` are routed by `table`.
-    pub async fn rule_mark(&self, mark: u32, table: u32) -> Result<()> {
-        unless(
-            self.handle
-                .rule()
-                .add()
-                .v4()
-                .fw_mark(mark)
-                .table_id(table)
-                .priority(100)
-                .action(RuleAction::ToTable)
-                .execute()
-                .await,
-            &[libc::EEXIST],
-            || format!("route mark {mark} by table {table}"),
-        )
+    pub async fn rule_mark(&self, family: Family, mark: u32, table: u32) -> Result<()> {
+        let mut rule = self.handle.rule().add().fw_mark(mark).table_id(table).priority(100).action(RuleAction::ToTable);
+        rule.message_mut().header.family = address_family(family);
+        unless(rule.execute().await, &[libc::EEXIST], || format!("route mark {mark} by table {table}"))
     }
 
     /// All IPv4 addresses with a /32 route of their own in the main table, or that are local.
@@ -274,10 +292,7 @@ impl Netlink {
 
     /// Bytes that fit the first link on the way to `dst`; `None` when there is no way.
     pub async fn mtu_towards(&self, dst: IpAddr) -> Result<Option<u32>> {
-        let request = match dst {
-            IpAddr::V4(a) => RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(a, 32).build(),
-            IpAddr::V6(a) => RouteMessageBuilder::<Ipv6Addr>::new().destination_prefix(a, 128).build(),
-        };
+        let request = towards(dst.into()).build();
         let Ok(Some(route)) = self.handle.route().get(request).execute().try_next().await else {
             return Ok(None);
         };

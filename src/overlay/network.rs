@@ -3,48 +3,41 @@
 //! ```text
 //! host ---- swXXXXX-nnnnn | up0  namespace of the network  c... | eth0  namespace of a task
 //!                                gateway address on lo
-//!           shard (fd) ==== ovl0 route: the whole subnet
+//!           shard (fd) ==== ovl0 route: all subnets
 //! ```
 //! Owned by the manager. Everything here may be done again on what is already there.
 
-use crate::api::Net4;
+use crate::api::Net;
 use crate::error::{FabricError, Result};
-use crate::names::{Names, TUN, UPLINK, fnv};
-use crate::netlink::{Link, Netlink};
+use crate::names::{Names, TUN};
+use crate::netlink::{Link, Netlink, Route, everywhere};
 use crate::netns::Netns;
-use crate::rules::{self, NetworkContent, REPLY_MARK, REPLY_TABLE};
-use crate::tun::Tun;
-use crate::{forwarding, nft, tun};
-use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use crate::rules::network::{REPLY_MARK, REPLY_TABLE};
+use crate::share::Shares;
+use crate::tun::{self, Tun};
+use crate::uplink::{self, End};
+use std::net::{IpAddr, Ipv6Addr};
 use swarm_core::fabric::Offloads;
+use swarm_core::model::Family;
+use swarm_core::spec::IPV6_MTU_MIN;
 
-/// Addresses of uplinks, and the host's address on each of them. Link-local (RFC 3927): they mean
-/// nothing off this host. The range avoids the addresses clouds and their agents use.
-pub(crate) const LINK_POOL: &str = "169.254.192.0/18";
-const LINK_POOL_FIRST: u32 = 0xa9fe_c000;
-const LINK_POOL_SIZE: u32 = 1 << 14;
-/// The host's end of every uplink.
-pub(crate) const LINK_HOST: Ipv4Addr = Ipv4Addr::new(169, 254, 192, 1);
-const MAIN_TABLE: u32 = 254;
+/// The next hop of IPv6 on each link that we make: unlike ARP, neighbour discovery answers for no other link's address.
+pub(crate) const ROUTER6: IpAddr = IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1));
 /// Packets that may wait for the shard: 20 ms of a gigabit of UDP. The kernel's 500 run over whenever another thread has
 /// the shard's core for one time slice.
 const TUN_QUEUE_PACKETS: u32 = 2048;
 
 /// A network that is built.
 pub(crate) struct Network {
-    pub net: Net4,
+    pub net: Net,
     pub place: Netns,
     pub netlink: Netlink,
-    /// Address of the uplink; `None` for an internal network.
-    pub link_addr: Option<Ipv4Addr>,
-    /// What the rules hold now; `None` before they were written by this daemon.
-    pub content: Option<NetworkContent>,
-    /// What the shard knows: addresses and slots.
-    pub routes: BTreeMap<Ipv4Addr, u32>,
+    /// `None` for an internal network.
+    pub uplink: Option<End>,
+    pub shares: Shares,
     pub mtu: Mtu,
-    /// What the links of all containers are known to have.
-    pub followed_mtu: Option<u32>,
+    /// The links of all containers are known to have its size of packets and routes to all its subnets.
+    pub is_followed: bool,
 }
 
 /// Bytes of the largest packet.
@@ -64,18 +57,20 @@ pub(crate) struct Host<'a> {
     /// It sends to containers at their own addresses.
     pub reaches: bool,
     pub offloads: Offloads,
+    pub shards: usize,
 }
 
 impl Network {
     /// Builds `net`, or takes over what an earlier daemon built, all but the rules. Also gives the
-    /// tunnel's descriptor.
-    pub async fn build(host: &Host<'_>, net: Net4, mtu: Mtu) -> Result<(Self, Tun)> {
+    /// tunnel's queues.
+    pub async fn build(host: &Host<'_>, net: Net, mtu: Mtu) -> Result<(Self, Vec<Tun>)> {
         let path = host.names.network_netns(net.overlay_id);
         let place = if Netns::exists(&path) { Netns::At(path) } else { Netns::create(&path)? };
         let setting = |name: &str| format!("ipv4/conf/{name}");
         place.sysctl(&[
-            ("ipv6/conf/all/disable_ipv6".into(), "1"),
-            ("ipv6/conf/default/disable_ipv6".into(), "1"),
+            ("ipv6/conf/all/disable_ipv6".into(), if net.has(Family::V6) { "0" } else { "1" }),
+            ("ipv6/conf/all/forwarding".into(), "1"),
+            ("ipv6/conf/default/accept_dad".into(), "0"),
             ("ipv4/ip_forward".into(), "1"),
             // Clients of published ports have routes elsewhere; container links are strict again.
             (setting("all/rp_filter"), "0"),
@@ -84,114 +79,81 @@ impl Network {
             (setting("default/send_redirects"), "0"),
         ])?;
         let netlink = Netlink::open(&place)?;
-        let lo = netlink.link("lo").await?;
-        netlink.set_up(&lo, lo.mtu).await?;
-        netlink.add_address(&lo, net.gateway).await?;
-        let tun = tun::open(&place, TUN, host.offloads)?;
-        let mut network = Self {
-            net,
-            place,
-            netlink,
-            link_addr: None,
-            content: None,
-            routes: BTreeMap::new(),
-            mtu: Mtu::default(),
-            followed_mtu: None,
+        let open = || tun::open(&place, TUN, host.shards, host.offloads);
+        let queues = match open() {
+            Err(FabricError::Tun { source, .. }) if source.raw_os_error() == Some(libc::EINVAL) => {
+                netlink.remove(TUN).await?;
+                open()?
+            }
+            opened => opened?,
         };
+        // ICMP errors of other hosts come from the gateway's address, which this one has too.
+        place.sysctl(&[(setting(&format!("{TUN}/accept_local")), "1")])?;
+        netlink.set_queue(&netlink.link(TUN).await?, TUN_QUEUE_PACKETS).await?;
+        let shares = Shares::default();
+        let mut network =
+            Self { net: net.clone(), place, netlink, uplink: None, shares, mtu: Mtu::default(), is_followed: false };
         network.set_mtu(mtu).await?;
-        let device = network.netlink.link(TUN).await?;
-        network.netlink.set_queue(&device, TUN_QUEUE_PACKETS).await?;
-        let (subnet, prefix) = (network.net.subnet.network(), network.net.subnet.prefix_len());
-        network.netlink.route_direct(subnet, prefix, &device, MAIN_TABLE).await?;
-        if network.net.ingress {
-            network.netlink.route_direct(Ipv4Addr::UNSPECIFIED, 0, &device, REPLY_TABLE).await?;
-            network.netlink.rule_mark(REPLY_MARK, REPLY_TABLE).await?;
+        network.grow(host, net).await?;
+        Ok((network, queues))
+    }
+
+    /// Makes the addresses and routes of `net`, which continues what it is now.
+    pub async fn grow(&mut self, host: &Host<'_>, net: Net) -> Result<()> {
+        let netlink = &self.netlink;
+        let (lo, device) = (netlink.link("lo").await?, netlink.link(TUN).await?);
+        netlink.set_up(&lo, lo.mtu).await?;
+        for subnet in &net.subnets {
+            netlink.add_address(&lo, subnet.gateway).await?;
+            netlink.route(Route { source: Some(subnet.gateway), ..Route::direct(subnet.net, &device) }).await?;
         }
-        if network.net.has_way_out() {
-            network.link_addr = Some(network.uplink(host).await?);
+        for family in net.families().filter(|_| net.ingress) {
+            netlink.route(Route { table: REPLY_TABLE, ..Route::direct(everywhere(family), &device) }).await?;
+            netlink.rule_mark(family, REPLY_MARK, REPLY_TABLE).await?;
         }
-        Ok((network, tun))
+        if net.has_way_out() {
+            self.uplink = Some(uplink::build(host, &net, &self.place, netlink).await?);
+        }
+        (self.net, self.is_followed) = (net, false);
+        Ok(())
     }
 
     /// Sets the size of the largest packet, of the tunnel and of what is attached from now on: `mtu`, or less where the
     /// network is to have less.
     pub async fn set_mtu(&mut self, mtu: Mtu) -> Result<()> {
         let max = self.net.mtu_max.unwrap_or(u32::MAX);
-        let mtu = Mtu { link: mtu.link.min(max), tunnel: mtu.tunnel.min(max) };
+        // A link with less loses its IPv6. Over so narrow a path the tunnel's own datagrams go in fragments.
+        let min = if self.net.has(Family::V6) { IPV6_MTU_MIN.into() } else { 0 };
+        let mtu = Mtu { link: mtu.link.min(max).max(min), tunnel: mtu.tunnel.min(max).max(min) };
         if self.mtu != mtu {
             let device = self.netlink.link(TUN).await?;
             self.netlink.set_up(&device, mtu.tunnel).await?;
+            self.is_followed &= self.mtu.link == mtu.link;
             self.mtu = mtu;
         }
         Ok(())
     }
 
-    /// Brings the rules to `content`. The first time the whole table is replaced in one step, so that
-    /// a restart of the daemon refuses nobody.
-    pub fn set_content(&mut self, content: NetworkContent) -> Result<()> {
-        let script = match &self.content {
-            Some(now) => rules::network_diff(&self.net, now, &content),
-            None => {
-                let base = rules::network_base(&self.net, self.link_addr);
-                base + &rules::network_diff(&self.net, &NetworkContent::default(), &content)
+    /// The link of a container that was moved to its namespace: set up, and its addresses routed to it.
+    pub async fn admit(&self, link: &Link, addrs: &[IpAddr]) -> Result<()> {
+        self.netlink.set_up(link, link.mtu).await?;
+        // Strict: a task sends from its own address only. For IPv6 a rule sees to that.
+        self.place.sysctl(&[(format!("ipv4/conf/{}/rp_filter", link.name), "1")])?;
+        for addr in addrs {
+            if addr.is_ipv6() {
+                self.netlink.add_address(link, ROUTER6).await?;
             }
-        };
-        nft::apply(&self.place, &format!("network {}", self.net.name), &script)?;
-        self.content = Some(content);
+            self.netlink.route(Route::direct(*addr, link)).await?;
+        }
         Ok(())
     }
 
-    /// The pair of links to the host, its addresses and routes; returns this end's address.
-    async fn uplink(&self, host: &Host<'_>) -> Result<Ipv4Addr> {
-        let name = host.names.uplink(self.net.overlay_id);
-        if self.netlink.find(UPLINK).await?.is_none() {
-            // What is left over on the host's side has lost its other end.
-            host.netlink.remove(&name).await?;
-            // The uplink carries the host's packets, not the tunnel's: the usual size of Ethernet.
-            host.netlink.add_veth(&name, UPLINK, &self.place.open()?, 1500).await?;
-        }
-        let inner = self.netlink.link(UPLINK).await?;
-        let outer = host.netlink.link(&name).await?;
-        let addr = match self.netlink.address(&inner).await? {
-            Some(addr) => addr,
-            None => {
-                let addr = free_link_address(host, self.net.overlay_id).await?;
-                self.netlink.add_address(&inner, addr).await?;
-                addr
-            }
-        };
-        self.netlink.set_up(&inner, inner.mtu).await?;
-        host.netlink.set_up(&outer, outer.mtu).await?;
-        host.netlink.add_address(&outer, LINK_HOST).await?;
-        host.netlink.route_direct(addr, 32, &outer, MAIN_TABLE).await?;
-        if host.reaches {
-            let (subnet, prefix) = (self.net.subnet.network(), self.net.subnet.prefix_len());
-            host.netlink.offer_route(subnet, prefix, addr, &outer, LINK_HOST).await?;
-        }
-        self.netlink.route_direct(LINK_HOST, 32, &inner, MAIN_TABLE).await?;
-        self.netlink.route_via(Ipv4Addr::UNSPECIFIED, 0, LINK_HOST, &inner, None).await?;
-        forwarding::turn_on(host.place, host.netlink, host.names).await?;
-        host.place.sysctl(&[
-            // Connections of the host to its own loopback address leave by this link after DNAT.
-            // Only this link: what stands behind it is ours and never lets such packets in.
-            (format!("ipv4/conf/{name}/route_localnet"), "1"),
-            (format!("ipv4/conf/{name}/rp_filter"), "0"),
-            (format!("ipv6/conf/{name}/disable_ipv6"), "1"),
-        ])?;
-        Ok(addr)
-    }
-
-    /// The link of a container that was moved to its namespace: set up, and its address routed to it.
-    pub async fn admit(&self, link: &Link, addr: Ipv4Addr) -> Result<()> {
-        self.netlink.set_up(link, link.mtu).await?;
-        // Strict: a task sends from its own address only.
-        self.place.sysctl(&[(format!("ipv4/conf/{}/rp_filter", link.name), "1")])?;
-        self.netlink.route_direct(addr, 32, link, MAIN_TABLE).await
-    }
-
     /// Nothing more goes to `link`, the link of a container that is going.
-    pub async fn dismiss(&self, link: &Link, addr: Ipv4Addr) -> Result<()> {
-        self.netlink.unroute(addr, link).await
+    pub async fn dismiss(&self, link: &Link, addrs: &[IpAddr]) -> Result<()> {
+        for addr in addrs {
+            self.netlink.unroute(Route::direct(*addr, link)).await?;
+        }
+        Ok(())
     }
 
     /// Removes everything of the network `overlay_id`, built by this daemon or another, but for the
@@ -211,17 +173,4 @@ impl Network {
         host.netlink.remove(&host.names.uplink(overlay_id)).await?;
         Self::remove_inside(host.names, overlay_id).await
     }
-}
-
-/// An address of the pool that nothing on the host uses; which one depends on the instance and the
-/// network, so that two daemons of a host do not try the same ones at the same time.
-async fn free_link_address(host: &Host<'_>, overlay_id: u32) -> Result<Ipv4Addr> {
-    let used = host.netlink.host_routes().await?;
-    let start = fnv(format!("{}/{overlay_id}", host.names.tag()).as_bytes()) as u32;
-    // The first addresses are the pool's own and the host's, the last its broadcast address.
-    let usable = LINK_POOL_SIZE - 3;
-    (0..usable)
-        .map(|i| Ipv4Addr::from(LINK_POOL_FIRST + 2 + start.wrapping_add(i) % usable))
-        .find(|addr| !used.contains(addr))
-        .ok_or_else(|| FabricError::NoLinkAddress(LINK_POOL.into()))
 }

@@ -1,86 +1,100 @@
-//! What this node must have, derived from the state and its attachments. Pure; compared with what was
-//! built last to find what must change.
+//! What this node must have beside what each service brings (`share`): its networks and the ports of the host. Pure.
 
-use crate::api::Net4;
-use crate::error::FabricError;
+use crate::api::Net;
+use crate::error::{FabricError, Result};
 use crate::record::Record;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
-use swarm_core::fabric::{FabricEndpoint, FabricPeer, FabricService, FabricState};
-use swarm_core::model::{EndpointMode, PortConfig, Protocol, PublishMode};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use swarm_core::fabric::{Catalog, FabricEndpoint, FabricService, FabricState};
+use swarm_core::model::{Family, Policy, PortConfig, Protocol, PublishMode};
 use swarm_core::{NetworkId, NodeId, ServiceId};
 
-/// Transport of a published port that can be carried.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Transport {
-    Tcp,
-    Udp,
-}
-
-impl Transport {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Transport::Tcp => "tcp",
-            Transport::Udp => "udp",
-        }
-    }
-
-    fn new(protocol: Protocol, port: u16) -> Result<Self, FabricError> {
-        match protocol {
-            Protocol::Tcp => Ok(Transport::Tcp),
-            Protocol::Udp => Ok(Transport::Udp),
-            Protocol::Sctp => Err(FabricError::Unsupported(format!("the published port {port}/sctp"))),
-        }
-    }
-}
-
-/// A port of this host: one of its addresses or all, transport, number.
-pub(crate) type HostPort = (Option<Ipv4Addr>, Transport, u16);
+/// A port of this host, at one of its addresses or at the unspecified one of a family.
+pub(crate) type HostPort = (IpAddr, Protocol, u16);
 /// A port of a network's uplink.
-pub(crate) type LinkPort = (Transport, u16);
-
-/// The receiving addresses behind one address or port.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Backends {
-    /// Sorted, without repetition.
-    pub addrs: Vec<Ipv4Addr>,
-    /// `None` keeps the port.
-    pub port: Option<u16>,
-}
+pub(crate) type LinkPort = (Family, Protocol, u16);
 
 /// One network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NetworkPlan {
-    pub net: Net4,
-    pub services: BTreeMap<Ipv4Addr, Backends>,
-    /// Ingress only: published ports.
-    pub published: BTreeMap<LinkPort, Backends>,
-    /// Host-mode ports of local tasks: port of the uplink to address and port.
-    pub host_ports: BTreeMap<LinkPort, (Ipv4Addr, u16)>,
-    /// Addresses of other nodes' tasks.
-    pub remote: BTreeMap<Ipv4Addr, NodeId>,
+    pub net: Net,
+    pub policy: Option<Policy>,
+    /// It has a policy, or a service on it has.
+    pub guarded: bool,
+    /// Ingress only: the published ports of each service, and the ports of its tasks that they lead to.
+    pub published: BTreeMap<ServiceId, BTreeMap<LinkPort, u16>>,
+    /// Host-mode ports of local tasks.
+    pub host_ports: BTreeMap<LinkPort, SocketAddr>,
     /// Addresses attached here.
-    pub local: BTreeSet<Ipv4Addr>,
+    pub local: BTreeSet<IpAddr>,
+    taken: BTreeSet<LinkPort>,
+    /// Of the plan before. The host's rules change a moment after the network's: a number must not mean another meanwhile.
+    kept: BTreeMap<(Family, HostPort), LinkPort>,
 }
 
 impl NetworkPlan {
     /// The uplink's ports are a space of their own: the same number may be published at two addresses
     /// of the host. The own number if it is free, else the highest free one, which is the least likely
     /// to be somebody's own.
-    fn free_link_port(&self, (_, transport, number): HostPort) -> Option<u16> {
-        let used =
-            |p: u16| self.published.contains_key(&(transport, p)) || self.host_ports.contains_key(&(transport, p));
-        std::iter::once(number).chain((1..=u16::MAX).rev()).find(|p| !used(*p))
+    fn take_link_port(&mut self, family: Family, at @ (_, protocol, number): HostPort) -> Option<LinkPort> {
+        let numbers = std::iter::once(number).chain((1..=u16::MAX).rev());
+        let free = || numbers.map(|number| (family, protocol, number)).find(|port| self.taken.insert(*port));
+        self.kept.remove(&(family, at)).or_else(free)
     }
+}
+
+/// How connections get from a port of the host to an uplink.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Passage {
+    Nat,
+    /// Through the daemon; with `header`, behind one of the PROXY protocol.
+    Relay {
+        header: bool,
+    },
 }
 
 /// Where a port of the host leads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Forward {
     pub overlay_id: u32,
-    pub link_port: u16,
+    pub link_port: LinkPort,
+    pub passage: Passage,
     /// The attachment that opened it; `None` for ingress.
     pub owner: Option<String>,
+}
+
+/// The ports of the host that `port` asks for, each with the family that it goes on in. `has`: the containers can be
+/// reached by this family.
+///
+/// # Errors
+/// `Unpublishable`.
+pub(crate) fn entrances(port: &PortConfig, has: impl Fn(Family) -> bool) -> Result<Vec<(HostPort, Family, Passage)>> {
+    let one = |addr: IpAddr| {
+        let (at, family) = ((addr, port.protocol, port.published_port), Family::of(addr));
+        let refused = |why| Err(FabricError::Unpublishable { port: port.published_port, addr, why });
+        // The kernel routes no answer to the loopback address of IPv6.
+        match (port.proxy_protocol || addr == Ipv6Addr::LOCALHOST, port.protocol) {
+            (true, Protocol::Tcp) => {
+                let inner = if has(Family::V4) { Family::V4 } else { Family::V6 };
+                Ok((at, inner, Passage::Relay { header: port.proxy_protocol }))
+            }
+            (true, Protocol::Udp | Protocol::Sctp) => refused("only tcp can; use 127.0.0.1"),
+            (false, _) if has(family) => Ok((at, family, Passage::Nat)),
+            (false, _) => {
+                refused(family.pick("its network has no IPv4", "its network has no IPv6; make that with --ipv6"))
+            }
+        }
+    };
+    // `::` is all addresses, as for a socket.
+    match port.host_ip.filter(|addr| *addr != Ipv6Addr::UNSPECIFIED) {
+        Some(addr) => Ok(vec![one(addr)?]),
+        None => Ok(Family::BOTH.into_iter().filter_map(|family| one(family.unspecified()).ok()).collect()),
+    }
+}
+
+/// The networks that the state has endpoints of `node` on.
+pub(crate) fn networks_of(catalog: &Catalog, node: NodeId) -> BTreeSet<NetworkId> {
+    catalog.on_node(node).flat_map(|endpoint| &endpoint.attachments).map(|place| place.network).collect()
 }
 
 /// The whole node.
@@ -88,161 +102,100 @@ pub(crate) struct Forward {
 pub(crate) struct Plan {
     /// By overlay id.
     pub networks: BTreeMap<u32, NetworkPlan>,
-    pub peers: BTreeMap<NodeId, FabricPeer>,
     pub ports: BTreeMap<HostPort, Forward>,
-    /// Whose published ports these are, by overlay id.
-    pub publishers: BTreeMap<(u32, LinkPort), ServiceId>,
-    /// This node's address in the state.
-    pub own_addr: Option<IpAddr>,
     /// What the state asks for and cannot be had.
     pub errors: Vec<FabricError>,
 }
 
-fn v4(addr: IpAddr) -> Option<Ipv4Addr> {
-    match addr {
-        IpAddr::V4(addr) => Some(addr),
-        IpAddr::V6(_) => None,
-    }
-}
-
 impl Plan {
-    pub fn new<'a>(state: &FabricState, node: NodeId, records: impl Iterator<Item = &'a Record> + Clone) -> Self {
-        let mut plan = Self { own_addr: state.peers.get(&node).map(|p| p.endpoint.ip()), ..Self::default() };
-        plan.peers = state.peers.iter().filter(|(id, _)| **id != node).map(|(id, p)| (*id, p.clone())).collect();
-        plan.choose_networks(state, node, records.clone());
-        let by_id: BTreeMap<NetworkId, u32> = plan.networks.values().map(|n| (n.net.id, n.net.overlay_id)).collect();
-        for endpoint in state.endpoints.values().filter(|e| e.node != node) {
-            for attachment in &endpoint.attachments {
-                if let Some(network) = by_id.get(&attachment.network).and_then(|id| plan.networks.get_mut(id))
-                    && let Some(addr) = v4(attachment.addr)
-                    // Of a task with an address of its own two may be known for a moment: where a lost node comes back.
-                    && (endpoint.receives || !network.remote.contains_key(&addr))
-                {
-                    network.remote.insert(addr, endpoint.node);
-                }
+    /// The plan that follows this one.
+    pub fn next<'a>(&self, catalog: &Catalog, node: NodeId, records: impl Iterator<Item = &'a Record> + Clone) -> Self {
+        let mut plan = Self::default();
+        plan.choose_networks(catalog, node, records.clone());
+        for (at, Forward { overlay_id, link_port, .. }) in &self.ports {
+            if let Some(network) = plan.networks.get_mut(overlay_id) {
+                network.taken.insert(*link_port);
+                network.kept.insert((link_port.0, *at), *link_port);
             }
         }
-        plan.add_services(state, &by_id);
-        for record in records {
-            plan.add_record(record);
+        for (id, service) in catalog.state().services.iter().filter(|(_, service)| !service.ports.is_empty()) {
+            plan.publish(*id, service);
         }
+        records.for_each(|record| plan.add_record(record));
         plan
     }
 
+    /// Whether `endpoint` has a policy and is on a network that is planned without any.
+    pub fn fails_to_guard(&self, state: &FabricState, endpoint: &FabricEndpoint) -> bool {
+        let mut open = self.networks.values().filter(|network| !network.guarded && !network.net.ingress);
+        state.services.get(&endpoint.service).is_some_and(|service| service.policy.is_some())
+            && open.any(|network| endpoint.attachments.iter().any(|place| place.network == network.net.id))
+    }
+
     /// Networks with something of this node on them, and the one of published ports when there are any.
-    fn choose_networks<'a>(&mut self, state: &FabricState, node: NodeId, records: impl Iterator<Item = &'a Record>) {
-        let mut wanted: BTreeMap<NetworkId, _> = BTreeMap::new();
-        for record in records {
-            for attachment in &record.spec.attachments {
-                let known = state.networks.get(&attachment.network).or(record.spec.networks.get(&attachment.network));
-                wanted.insert(attachment.network, known);
-            }
-        }
-        for attachment in state.endpoints.values().filter(|e| e.node == node).flat_map(|e| &e.attachments) {
-            wanted.entry(attachment.network).or_insert_with(|| state.networks.get(&attachment.network));
-        }
+    fn choose_networks<'a>(&mut self, catalog: &Catalog, node: NodeId, records: impl Iterator<Item = &'a Record>) {
+        let state = catalog.state();
+        let named =
+            |record: &'a Record| record.networks().into_iter().filter_map(|id| record.spec.networks.get_key_value(&id));
+        let attached: Vec<_> = records.flat_map(named).collect();
+        let mut wanted = networks_of(catalog, node);
+        wanted.extend(attached.iter().map(|(id, _)| **id));
         let publishes = state.services.values().flat_map(|s| &s.ports).any(|p| p.mode == PublishMode::Ingress);
-        if publishes {
-            wanted.extend(state.networks.iter().filter(|(_, n)| n.ingress).map(|(id, n)| (*id, Some(n))));
-        }
-        for (id, network) in wanted {
-            // An endpoint on a network the state does not know: the state is between two writes.
-            let Some(network) = network else { continue };
-            match Net4::new(id, network) {
-                Ok(net) => drop(self.networks.insert(
+        let stated =
+            state.networks.iter().filter(|(id, network)| wanted.contains(id) || (publishes && network.ingress));
+        let guarded = state.services.iter().filter(|(_, service)| service.policy.is_some());
+        let places = guarded.flat_map(|(id, _)| catalog.members(*id)).flat_map(|member| &member.endpoint.attachments);
+        let mut guarded: BTreeSet<NetworkId> = places.map(|place| place.network).collect();
+        let guarding = state.services.values().filter(|service| service.policy.is_some());
+        guarded.extend(guarding.flat_map(|service| service.aliases.keys()));
+        // A task may know of a network, or of a subnet of it, before the state does.
+        for (id, network) in stated.chain(attached).filter(|(_, network)| network.parent.is_none()) {
+            let net = Net::new(*id, network);
+            if self.networks.get(&net.overlay_id).is_none_or(|known| known.net.subnets.len() < net.subnets.len()) {
+                let policy = state.networks.get(id).unwrap_or(network).policy.clone();
+                let guarded = !net.ingress && (policy.is_some() || guarded.contains(&net.id));
+                let (published, host_ports, local, taken, kept) = Default::default();
+                self.networks.insert(
                     net.overlay_id,
-                    NetworkPlan {
-                        net,
-                        services: BTreeMap::new(),
-                        published: BTreeMap::new(),
-                        host_ports: BTreeMap::new(),
-                        remote: BTreeMap::new(),
-                        local: BTreeSet::new(),
-                    },
-                )),
-                Err(error) => self.errors.push(error),
+                    NetworkPlan { net, policy, guarded, published, host_ports, local, taken, kept },
+                );
             }
         }
     }
 
-    fn add_services(&mut self, state: &FabricState, by_id: &BTreeMap<NetworkId, u32>) {
-        let mut receiving: BTreeMap<ServiceId, Vec<&FabricEndpoint>> = BTreeMap::new();
-        for endpoint in state.endpoints.values().filter(|e| e.receives) {
-            receiving.entry(endpoint.service).or_default().push(endpoint);
-        }
-        let ingress = self.networks.values().find(|n| n.net.ingress).map(|n| (n.net.id, n.net.overlay_id));
-        for (id, service) in &state.services {
-            let tasks = receiving.get(id).map_or(&[][..], Vec::as_slice);
-            let on = |network: NetworkId| {
-                let mut addrs: Vec<Ipv4Addr> = tasks
-                    .iter()
-                    .flat_map(|t| &t.attachments)
-                    .filter(|a| a.network == network)
-                    .filter_map(|a| v4(a.addr))
-                    .collect();
-                addrs.sort();
-                addrs.dedup();
-                addrs
-            };
-            if service.mode == EndpointMode::Vip {
-                for vip in &service.vips {
-                    // On the network of published ports an address would open all ports to every task there.
-                    if let Some(network) = by_id.get(&vip.network).and_then(|id| self.networks.get_mut(id))
-                        && !network.net.ingress
-                        && let Some(addr) = v4(vip.addr)
-                    {
-                        network.services.insert(addr, Backends { addrs: on(vip.network), port: None });
-                    }
-                }
-            }
-            let Some((ingress_id, overlay_id)) = ingress else { continue };
-            self.publish(*id, service, overlay_id, &on(ingress_id));
-        }
-    }
-
-    /// The published ports of `service`, whose tasks are at `addrs` on the network of published ports.
-    fn publish(&mut self, id: ServiceId, service: &FabricService, overlay_id: u32, addrs: &[Ipv4Addr]) {
+    fn publish(&mut self, id: ServiceId, service: &FabricService) {
+        let Some(network) = self.networks.values_mut().find(|network| network.net.ingress) else { return };
         for port in service.ports.iter().filter(|p| p.mode == PublishMode::Ingress && p.published_port != 0) {
-            let Some(at) = self.host_port(port) else { continue };
-            let Some(network) = self.networks.get_mut(&overlay_id) else { continue };
-            let Some(link_port) = network.free_link_port(at) else { continue };
-            let backends = Backends { addrs: addrs.to_vec(), port: Some(port.target_port) };
-            network.published.insert((at.1, link_port), backends);
-            self.publishers.insert((overlay_id, (at.1, link_port)), id);
-            self.ports.insert(at, Forward { overlay_id, link_port, owner: None });
-        }
-    }
-
-    /// The port of the host `port` asks for; `None`, and an error noted, for what cannot be carried.
-    fn host_port(&mut self, port: &PortConfig) -> Option<HostPort> {
-        let number = port.published_port;
-        let transport = Transport::new(port.protocol, number).map_err(|error| self.errors.push(error)).ok()?;
-        match port.host_ip.filter(|ip| !ip.is_unspecified()) {
-            None => Some((None, transport, number)),
-            Some(IpAddr::V4(ip)) => Some((Some(ip), transport, number)),
-            Some(IpAddr::V6(ip)) => {
-                self.errors.push(FabricError::Unsupported(format!("the published port {number} of the address {ip}")));
-                None
+            let entrances = entrances(port, |family| network.net.has(family)).map_err(|error| self.errors.push(error));
+            for (at, family, passage) in entrances.unwrap_or_default() {
+                let Some(link_port) = network.take_link_port(family, at) else { continue };
+                network.published.entry(id).or_default().insert(link_port, port.target_port);
+                self.ports.insert(at, Forward { overlay_id: network.net.overlay_id, link_port, passage, owner: None });
             }
         }
     }
 
+    /// A record and its ports were found valid when it was made.
     fn add_record(&mut self, record: &Record) {
-        // A record was valid when it was made.
-        let Ok(legs) = record.legs() else { return };
+        let legs = record.legs().unwrap_or_default();
         for leg in &legs {
             if let Some(network) = self.networks.get_mut(&leg.net.overlay_id) {
-                network.local.insert(leg.addr);
+                network.local.extend(&leg.addrs);
             }
         }
-        let Some(way) = legs.iter().find(|l| l.default) else { return };
+        let way = |family| legs.iter().find(|leg| leg.leads_to_host(family));
         for port in record.spec.host_ports.iter().filter(|p| p.mode == PublishMode::Host && p.published_port != 0) {
-            let Some(at) = self.host_port(port) else { continue };
-            let overlay_id = way.net.overlay_id;
-            let Some(network) = self.networks.get_mut(&overlay_id) else { continue };
-            let Some(link_port) = network.free_link_port(at) else { continue };
-            network.host_ports.insert((at.1, link_port), (way.addr, port.target_port));
-            self.ports.insert(at, Forward { overlay_id, link_port, owner: Some(record.id.clone()) });
+            for (at, family, passage) in entrances(port, |family| way(family).is_some()).unwrap_or_default() {
+                if let Some(leg) = way(family)
+                    && let Some(addr) = leg.addr(family)
+                    && let Some(network) = self.networks.get_mut(&leg.net.overlay_id)
+                    && let Some(link_port) = network.take_link_port(family, at)
+                {
+                    network.host_ports.insert(link_port, (addr, port.target_port).into());
+                    let owner = Some(record.id.clone());
+                    self.ports.insert(at, Forward { overlay_id: leg.net.overlay_id, link_port, passage, owner });
+                }
+            }
         }
     }
 }

@@ -1,7 +1,10 @@
 use super::*;
 use crate::api::AttachSpec;
-use swarm_core::fabric::FabricNetwork;
-use swarm_core::model::{TaskAttachment, VirtualIp};
+use crate::rules::Table;
+use crate::share::{Front, Share, Shares};
+use proptest::prelude::*;
+use swarm_core::fabric::{FabricEndpoint, FabricNetwork, FabricState};
+use swarm_core::model::{EndpointMode, TaskAttachment, VirtualIp};
 use swarm_core::{ServiceId, TaskId};
 
 const ME: NodeId = NodeId(1);
@@ -16,12 +19,15 @@ fn network(id: u8, ingress: bool) -> FabricNetwork {
         internal: false,
         ingress,
         mtu_max: None,
+        further: Vec::new(),
+        parent: None,
+        policy: None,
     }
 }
 
 fn attachment(network: u8, host: u8) -> TaskAttachment {
     let addr = IpAddr::from([10, 0, network, host]);
-    TaskAttachment { network: NetworkId(network.into()), addr, aliases: Vec::new() }
+    TaskAttachment { network: NetworkId(network.into()), addr, aliases: Vec::new(), addr6: None }
 }
 
 fn endpoint(node: NodeId, host: u8, networks: &[u8], receives: bool) -> FabricEndpoint {
@@ -50,13 +56,15 @@ fn state() -> FabricState {
     for (id, ingress) in [(9, true), (1, false), (2, false)] {
         s.networks.insert(NetworkId(id.into()), network(id, ingress));
     }
-    let vips = vec![VirtualIp { network: NetworkId(1), addr: IpAddr::from([10, 0, 1, 2]) }];
+    let vips = vec![VirtualIp { network: NetworkId(1), addr: IpAddr::from([10, 0, 1, 2]), addr6: None }];
     let web = FabricService {
         name: "web".into(),
         mode: EndpointMode::Vip,
         vips,
         aliases: BTreeMap::new(),
         ports: vec![port(8080, PublishMode::Ingress, None)],
+        balance: Default::default(),
+        policy: None,
     };
     s.services.insert(ServiceId(1), web);
     s.endpoints.insert(TaskId(1), endpoint(ME, 5, &[1, 9], true));
@@ -78,98 +86,125 @@ fn record(id: &str, networks: &[u8], host: u8, ports: Vec<PortConfig>) -> Record
 
 #[test]
 fn only_networks_with_something_of_this_node_are_built() {
-    let plan = Plan::new(&state(), ME, [].iter());
+    let plan = Plan::default().next(&Catalog::of(&state()), ME, [].iter());
     assert_eq!(plan.networks.keys().copied().collect::<Vec<_>>(), [1, 9]);
     let third = [record("t", &[2], 20, Vec::new())];
-    let plan = Plan::new(&state(), ME, third.iter());
+    let plan = Plan::default().next(&Catalog::of(&state()), ME, third.iter());
     assert_eq!(plan.networks.keys().copied().collect::<Vec<_>>(), [1, 2, 9]);
 }
 
 #[test]
 fn a_task_may_be_attached_before_the_state_names_its_network() {
     let early = [record("t", &[3], 20, Vec::new())];
-    let plan = Plan::new(&FabricState::default(), ME, early.iter());
-    assert!(plan.networks[&3].local.contains(&Ipv4Addr::new(10, 0, 3, 20)));
+    let plan = Plan::default().next(&Catalog::of(&FabricState::default()), ME, early.iter());
+    assert!(plan.networks[&3].local.contains(&attachment(3, 20).addr));
+}
+
+fn slot(node: NodeId) -> Option<u32> {
+    (node != ME).then_some(7)
+}
+
+/// All that is written for a network at first.
+fn whole(state: &FabricState, plan: &Plan, network: u32) -> Share {
+    Shares::default().renew(&Catalog::of(state), &plan.networks[&network], slot).1
 }
 
 #[test]
-fn connections_go_to_receiving_tasks_of_all_nodes() {
-    let plan = Plan::new(&state(), ME, [].iter());
-    let web = &plan.networks[&1].services[&Ipv4Addr::new(10, 0, 1, 2)];
-    assert_eq!(web.addrs, [Ipv4Addr::new(10, 0, 1, 5), Ipv4Addr::new(10, 0, 1, 6)]);
-    let published = &plan.networks[&9].published[&(Transport::Tcp, 8080)];
-    assert_eq!(published.addrs, [Ipv4Addr::new(10, 0, 9, 5), Ipv4Addr::new(10, 0, 9, 6)]);
-    assert_eq!(published.port, Some(80));
-    assert_eq!(plan.ports[&(None, Transport::Tcp, 8080)].overlay_id, 9);
+fn connections_go_to_receiving_tasks_of_all_nodes_and_routes_to_all_of_the_others() {
+    let share = whole(&state(), &Plan::default().next(&Catalog::of(&state()), ME, [].iter()), 1);
+    let at = |host| attachment(1, host).addr;
+    assert_eq!(share.fronts[&Front::Vip(at(2))].receiving, [at(5), at(6)]);
+    assert_eq!(share.routes, [(at(6), 7), (at(7), 7)].into());
 }
 
 #[test]
-fn addresses_of_other_nodes_lead_there_receiving_or_not() {
-    let plan = Plan::new(&state(), ME, [].iter());
-    let remote = &plan.networks[&1].remote;
-    assert_eq!(remote.keys().map(|a| a.octets()[3]).collect::<Vec<_>>(), [6, 7]);
-    assert!(remote.values().all(|n| *n == OTHER));
-}
-
-#[test]
-fn the_node_is_never_its_own_peer() {
+fn the_same_port_at_several_addresses_of_the_host_reaches_as_many_services_and_tasks() {
     let mut state = state();
-    for node in [ME, OTHER] {
-        let endpoint = "192.0.2.1:4789".parse().expect("address");
-        state.peers.insert(node, FabricPeer { name: "n".into(), endpoint, wireguard_key: [0; 32], aes_gcm: false });
-    }
-    let plan = Plan::new(&state, ME, [].iter());
-    assert_eq!(plan.peers.keys().collect::<Vec<_>>(), [&OTHER]);
-    assert_eq!(plan.own_addr, Some(IpAddr::from([192, 0, 2, 1])));
-}
-
-#[test]
-fn the_same_port_at_two_addresses_of_the_host_reaches_two_tasks() {
+    let ports = vec![port(8080, PublishMode::Ingress, Some("127.0.0.1"))];
+    state
+        .services
+        .insert(ServiceId(2), FabricService { vips: Vec::new(), ports, ..state.services[&ServiceId(1)].clone() });
+    state.endpoints.insert(TaskId(5), FabricEndpoint { service: ServiceId(2), ..endpoint(OTHER, 40, &[9], true) });
     let two = [
         record("a", &[9], 20, vec![port(8080, PublishMode::Host, Some("192.0.2.1"))]),
         record("b", &[9], 21, vec![port(8080, PublishMode::Host, Some("192.0.2.2"))]),
     ];
-    let plan = Plan::new(&state(), ME, two.iter());
-    let at = |ip: [u8; 4]| &plan.ports[&(Some(Ipv4Addr::from(ip)), Transport::Tcp, 8080)];
-    let target = |f: &Forward| plan.networks[&9].host_ports[&(Transport::Tcp, f.link_port)].0.octets()[3];
-    assert_eq!(target(at([192, 0, 2, 1])), 20);
-    assert_eq!(target(at([192, 0, 2, 2])), 21);
-    // The ingress port of the same number keeps its own.
-    assert_eq!(plan.ports[&(None, Transport::Tcp, 8080)].link_port, 8080);
-    assert!(!plan.networks[&9].host_ports.contains_key(&(Transport::Tcp, 8080)));
-}
-
-#[test]
-fn the_same_ingress_port_at_two_addresses_of_the_host_reaches_two_services() {
-    let mut state = state();
-    let other = FabricService { name: "other".into(), ..state.services[&ServiceId(1)].clone() };
-    state.services.insert(ServiceId(2), FabricService { vips: Vec::new(), ..other });
-    for (id, ip) in [(1, "127.0.0.1"), (2, "192.0.2.1")] {
-        let service = state.services.get_mut(&ServiceId(id)).expect("service");
-        service.ports = vec![port(8080, PublishMode::Ingress, Some(ip)), port(8081, PublishMode::Ingress, Some(ip))];
-    }
-    state.endpoints.insert(TaskId(5), FabricEndpoint { service: ServiceId(2), ..endpoint(OTHER, 40, &[9], true) });
-    let plan = Plan::new(&state, ME, [].iter());
-    let tasks = |ip: [u8; 4], number: u16| -> Vec<u8> {
-        let forward = &plan.ports[&(Some(Ipv4Addr::from(ip)), Transport::Tcp, number)];
-        let published = &plan.networks[&9].published[&(Transport::Tcp, forward.link_port)];
-        published.addrs.iter().map(|a| a.octets()[3]).collect()
-    };
-    for number in [8080, 8081] {
-        assert_eq!(tasks([127, 0, 0, 1], number), [5, 6]);
-        assert_eq!(tasks([192, 0, 2, 1], number), [40]);
+    let plan = Plan::default().next(&Catalog::of(&state), ME, two.iter());
+    for (ip, tasks) in
+        [([0; 4], &[5, 6][..]), ([127, 0, 0, 1], &[40]), ([192, 0, 2, 1], &[20]), ([192, 0, 2, 2], &[21])]
+    {
+        let front = Front::Port(plan.ports[&(IpAddr::from(ip), Protocol::Tcp, 8080)].link_port);
+        let backends = &whole(&state, &plan, 9).fronts[&front];
+        assert_eq!(backends.receiving, tasks.iter().map(|host| attachment(9, *host).addr).collect::<Vec<_>>());
+        assert_eq!(backends.port, Some(80));
     }
 }
 
 #[test]
-fn what_cannot_be_carried_is_an_error_and_the_rest_is_built() {
+fn a_port_that_cannot_be_carried_is_an_error_and_the_rest_is_built() {
     let mut state = state();
-    let mut v6 = network(2, false);
-    v6.subnet = "fd00::/64".parse().expect("subnet");
-    v6.gateway = "fd00::1".parse().expect("address");
-    state.networks.insert(NetworkId(2), v6);
-    state.endpoints.insert(TaskId(9), endpoint(ME, 30, &[2], true));
-    let plan = Plan::new(&state, ME, [].iter());
-    assert_eq!(plan.errors.len(), 1);
-    assert!(plan.networks.contains_key(&1) && !plan.networks.contains_key(&2));
+    state.services[&ServiceId(1)].ports.push(port(81, PublishMode::Ingress, Some("2001:db8::1")));
+    let plan = Plan::default().next(&Catalog::of(&state), ME, [].iter());
+    assert!(matches!(plan.errors[..], [FabricError::Unpublishable { port: 81, .. }]));
+    assert_eq!(plan.ports.len(), 1);
+}
+
+proptest! {
+    #[test]
+    fn changes_add_up_to_the_whole_and_touch_no_other_service(
+        steps in prop::collection::vec((10..16u8, 2..5u8, prop::option::of(any::<(bool, bool)>())), 1..30),
+    ) {
+        let mut state = state();
+        for id in 2..5u8 {
+            let vips = vec![VirtualIp { network: NetworkId(1), addr: attachment(1, 100 + id).addr, addr6: None }];
+            let service = FabricService { vips, ports: Vec::new(), ..state.services[&ServiceId(1)].clone() };
+            state.services.insert(ServiceId(id.into()), service);
+        }
+        let (mut catalog, mut shares) = (Catalog::of(&state), Shares::default());
+        let plan = Plan::default().next(&catalog, ME, [].iter());
+        let mut kernel = shares.renew(&catalog, &plan.networks[&1], slot).1;
+        shares.table = Some(Table::default());
+        for (host, service, now) in steps {
+            let now = now.map(|(here, receives)| endpoint(if here { ME } else { OTHER }, host, &[1], receives));
+            let now = now.map(|now| FabricEndpoint { service: ServiceId(service.into()), ..now });
+            state.endpoints = state.endpoints.alter(|_| now, TaskId(host.into()));
+            catalog.advance(&state, &mut shares.touched);
+            let (old, new) = shares.renew(&catalog, &plan.networks[&1], slot);
+            prop_assert!(new.fronts.len() <= 2, "that which it has left, and that which it is of");
+            kernel.routes.retain(|addr, _| !old.routes.contains_key(addr));
+            kernel.fronts.retain(|front, _| !old.fronts.contains_key(front));
+            kernel.routes.extend(new.routes);
+            kernel.fronts.extend(new.fronts);
+            prop_assert_eq!(&kernel, &whole(&state, &plan, 1));
+        }
+    }
+}
+
+#[test]
+fn a_port_of_an_uplink_keeps_its_meaning_from_one_plan_to_the_next() {
+    let mut state = state();
+    let before = Plan::default().next(&Catalog::of(&state), ME, [].iter());
+    state.services[&ServiceId(1)].ports.insert(0, port(8080, PublishMode::Ingress, Some("127.0.0.1")));
+    let after = before.next(&Catalog::of(&state), ME, [].iter());
+    assert_eq!(after.ports.values().map(|forward| forward.link_port.2).collect::<Vec<_>>(), [8080, 65535]);
+}
+
+#[test]
+fn tasks_on_a_network_that_their_service_has_left_keep_its_name_and_policy() {
+    let mut state = state();
+    let web = &mut state.services[&ServiceId(1)];
+    (web.vips, web.policy) = (Vec::new(), Some(Policy::default()));
+    let gone = FabricEndpoint { service: ServiceId(2), name: "gone.1.x".into(), ..endpoint(OTHER, 40, &[1], true) };
+    state.endpoints.insert(TaskId(5), gone);
+    let guards = whole(&state, &Plan::default().next(&Catalog::of(&state), ME, [].iter()), 1).guards;
+    assert_eq!(guards[&attachment(1, 5).addr].rules, Some(Vec::new()));
+    assert_eq!(guards[&attachment(1, 40).addr].service, "gone");
+}
+
+#[test]
+fn an_address_that_is_here_now_does_not_lead_to_the_node_that_had_it() {
+    let mut state = state();
+    state.endpoints.insert(TaskId(5), endpoint(OTHER, 5, &[1], false));
+    let share = whole(&state, &Plan::default().next(&Catalog::of(&state), ME, [].iter()), 1);
+    assert!(!share.routes.contains_key(&attachment(1, 5).addr));
 }

@@ -1,16 +1,17 @@
 //! Records of attachments: what a later daemon must know to take over a running container.
 
-use crate::api::{AttachSpec, Net4};
+use crate::api::{AttachSpec, Net};
 use crate::error::{FabricError, Result};
 use crate::keys::replace;
 use crate::names::Names;
+use crate::plan::entrances;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::path::Path;
 use swarm_core::NetworkId;
-use swarm_core::model::HOST_GATEWAY;
+use swarm_core::model::{Family, HOST_GATEWAY};
 
 /// Characters of an attachment's id.
 const ID_CHARACTERS_MAX: usize = 64;
@@ -28,18 +29,28 @@ pub(crate) struct Record {
 /// One link of a container.
 #[derive(Clone, Debug)]
 pub(crate) struct Leg {
-    pub net: Net4,
+    pub net: Net,
     /// As in `eth0`.
     pub number: usize,
-    pub addr: Ipv4Addr,
-    /// The way out leads through it.
-    pub default: bool,
+    /// One of each family that the network has.
+    pub addrs: Vec<IpAddr>,
+    /// The families whose way out leads through it.
+    pub default: Vec<Family>,
 }
 
 impl Leg {
     /// Whether both are the same place on the same network.
     pub fn is(&self, other: &Self) -> bool {
-        (&self.net, self.addr) == (&other.net, other.addr)
+        (self.net.id, &self.addrs) == (other.net.id, &other.addrs)
+    }
+
+    pub fn addr(&self, family: Family) -> Option<IpAddr> {
+        self.addrs.iter().copied().find(|addr| Family::of(*addr) == family)
+    }
+
+    /// Whether the container's way out is through it and through the host.
+    pub fn leads_to_host(&self, family: Family) -> bool {
+        self.default.contains(&family) && self.net.parent.is_none()
     }
 }
 
@@ -47,7 +58,7 @@ impl Record {
     /// Checks what came from outside.
     ///
     /// # Errors
-    /// `BadId`, `UnknownNetwork`, `Unsupported`, `NoWayOut`, `NoHostGateway`.
+    /// `BadId`, `UnknownNetwork`, `Unpublishable`, `NoWayOut`, `NoHostGateway`.
     pub fn new(id: &str, spec: AttachSpec) -> Result<Self> {
         let fits = (1..=ID_CHARACTERS_MAX).contains(&id.len())
             && id.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b));
@@ -56,11 +67,15 @@ impl Record {
         }
         let record = Self { id: id.into(), spec, links: Vec::new() };
         let legs = record.legs()?;
-        if !record.spec.host_ports.is_empty() && !legs.iter().any(|l| l.default) {
-            return Err(FabricError::NoWayOut(id.into()));
+        let has_way = |family| legs.iter().any(|leg| leg.leads_to_host(family));
+        for port in &record.spec.host_ports {
+            if !Family::BOTH.into_iter().any(has_way) {
+                return Err(FabricError::NoWayOut(id.into()));
+            }
+            entrances(port, has_way)?;
         }
         let to_host = record.spec.extra_hosts.iter().find_map(|line| line.trim_start().strip_prefix(HOST_GATEWAY));
-        if let Some(names) = to_host.filter(|_| !legs.iter().any(|l| l.default)) {
+        if let Some(names) = to_host.filter(|_| !has_way(Family::V4)) {
             return Err(FabricError::NoHostGateway(names.trim().into()));
         }
         Ok(record)
@@ -87,7 +102,7 @@ impl Record {
     /// The links, in order. The way out is through the network of published ports if the task is on
     /// it (so that whatever a task sends to a client of a published port leaves by the link it came
     /// in, UDP servers without a bound address included), else through the first network that is
-    /// not internal.
+    /// not internal; for the same reason not through a macvlan if it has ports of the host.
     pub fn legs(&self) -> Result<Vec<Leg>> {
         let mut legs = Vec::new();
         for (place, attachment) in self.spec.attachments.iter().enumerate() {
@@ -95,16 +110,16 @@ impl Record {
                 let network = attachment.network.to_string();
                 return Err(FabricError::UnknownNetwork { id: self.id.clone(), network });
             };
-            let net = Net4::new(attachment.network, network)?;
-            let IpAddr::V4(addr) = attachment.addr else {
-                return Err(FabricError::Unsupported(format!("the IPv6 address {}", attachment.addr)));
-            };
-            let number = self.links.get(place).copied().unwrap_or(place);
-            legs.push(Leg { net, number, addr, default: false });
+            let (net, number) =
+                (Net::new(attachment.network, network), self.links.get(place).copied().unwrap_or(place));
+            legs.push(Leg { net, number, addrs: attachment.addrs().collect(), default: Vec::new() });
         }
-        let way = legs.iter().position(|l| l.net.ingress).or_else(|| legs.iter().position(|l| l.net.has_way_out()));
-        if let Some(way) = way {
-            legs[way].default = true;
+        for family in Family::BOTH {
+            let ways = legs.iter_mut().filter(|leg| leg.net.has_way_out() && leg.addr(family).is_some());
+            let has_ports = !self.spec.host_ports.is_empty();
+            if let Some(way) = ways.min_by_key(|leg| (!leg.net.ingress, has_ports && leg.net.parent.is_some())) {
+                way.default.push(family);
+            }
         }
         Ok(legs)
     }
@@ -169,17 +184,20 @@ mod tests {
                 internal: *internal,
                 ingress: *ingress,
                 mtu_max: None,
+                further: Vec::new(),
+                parent: None,
+                policy: None,
             };
             spec.networks.insert(NetworkId(*id), network);
             let addr = subnet.hosts().nth(4).expect("hosts");
-            spec.attachments.push(TaskAttachment { network: NetworkId(*id), addr, aliases: Vec::new() });
+            spec.attachments.push(TaskAttachment { network: NetworkId(*id), addr, aliases: Vec::new(), addr6: None });
         }
         spec
     }
 
     fn way_out(networks: &[(u128, bool, bool)]) -> Option<u32> {
         let record = Record::new("t", spec(networks)).expect("valid");
-        record.legs().expect("valid").iter().find(|l| l.default).map(|l| l.net.overlay_id)
+        record.legs().expect("valid").iter().find(|l| l.leads_to_host(Family::V4)).map(|l| l.net.overlay_id)
     }
 
     #[test]

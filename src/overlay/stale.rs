@@ -1,51 +1,71 @@
-//! Tracked UDP connections that do not lead where a new one would. A sender that never pauses never
-//! gets a new one: a port that is published, changed or taken back would pass it by for ever. Pure.
-//!
-//! TCP needs none of this: a refused connection is forgotten, an open one goes on where it is.
+//! Tracked connections that do not lead where they should. A sender of UDP that never pauses never gets a new one: a
+//! port that is published, changed or taken back would pass it by for ever. Pure.
 
 use crate::conntrack::Tracked;
-use crate::plan::Transport;
-use crate::rules::{HostContent, NetworkContent};
-use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use crate::rules::host::HostContent;
+use crate::share::{Backends, Front, Share};
+use crate::uplink::End;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use swarm_core::model::{Family, Protocol};
 
-impl NetworkContent {
-    /// Whether `c` came in at the uplink, at `link`, and a new connection would go elsewhere. One to a
-    /// task that takes no new ones goes on: its end is told by its address.
-    pub fn misleads(&self, c: &Tracked, link: Ipv4Addr) -> bool {
-        let Some((asked, answers)) = c.udp else { return false };
-        if c.orig_dst != link {
-            return false;
-        }
-        let at = (Transport::Udp, asked);
-        if let Some(backends) = self.published.get(&at) {
-            return !backends.addrs.is_empty()
-                && (c.reply_src == link || backends.port.is_some_and(|port| port != answers));
-        }
-        match self.host_ports.get(&at) {
-            Some(target) => (c.reply_src, answers) != *target,
-            None => c.reply_src != link,
+/// What has happened on a network since its connections were looked through.
+#[derive(Debug, Default)]
+pub(crate) struct Stale {
+    /// Of tasks that went: their connections end.
+    pub addrs: BTreeSet<IpAddr>,
+    /// Those that have come, gone (`None`) or lost a task: connections that can move go to another.
+    fronts: BTreeMap<Front, Option<Backends>>,
+}
+
+impl Stale {
+    pub fn is_empty(&self) -> bool {
+        self.addrs.is_empty() && self.fronts.is_empty()
+    }
+
+    pub fn note(&mut self, old: &Share, new: &Share) {
+        // An address that moved to another node is another task's.
+        self.addrs.extend(old.routes.keys().filter(|addr| new.routes.get(addr) != old.routes.get(addr)));
+        for front in old.fronts.keys().chain(new.fronts.keys()) {
+            let (old, new) = (old.fronts.get(front), new.fronts.get(front));
+            let only_gains = old.zip(new).is_some_and(|(old, new)| {
+                !old.receiving.is_empty() && old.port == new.port && old.keeping.is_subset(&new.keeping)
+            });
+            if !only_gains || self.fronts.contains_key(front) {
+                self.fronts.insert(*front, new.cloned());
+            }
         }
     }
 
-    /// Whether any connection may mislead after a change to `new`.
-    pub fn moves_ports_in(&self, new: &Self) -> bool {
-        self.published != new.published || self.host_ports != new.host_ports
+    pub fn ends(&self, c: &Tracked, uplink: Option<End>) -> bool {
+        let (asked, family) = (c.asked.ip(), Family::of(c.client));
+        let front = match c.protocol.filter(|_| uplink.is_some_and(|end| end.addr(family) == asked)) {
+            Some(protocol) => Front::Port((family, protocol, c.asked.port())),
+            None => Front::Vip(asked),
+        };
+        let misleads = |now: &Option<Backends>| match now {
+            Some(now) => {
+                !now.keeping.contains(&c.answers.ip()) || now.port.is_some_and(|port| port != c.answers.port())
+            }
+            None => c.answers.ip() != asked,
+        };
+        [c.client, asked, c.answers.ip()].iter().any(|addr| self.addrs.contains(addr))
+            || (c.can_move() && self.fronts.get(&front).is_some_and(misleads))
     }
 }
 
 impl HostContent {
     /// Whether `c` came in at an address of the host, one of `local`, and a new connection would go
     /// elsewhere. `links` are the uplinks before this content: what leads there is of our making.
-    pub fn misleads(&self, c: &Tracked, local: &BTreeSet<Ipv4Addr>, links: &BTreeSet<Ipv4Addr>) -> bool {
-        let Some((asked, answers)) = c.udp else { return false };
-        if !c.orig_dst.is_loopback() && !local.contains(&c.orig_dst) {
+    pub fn misleads(&self, c: &Tracked, local: &BTreeSet<IpAddr>, links: &BTreeSet<IpAddr>) -> bool {
+        let asked = c.asked.ip();
+        if c.protocol != Some(Protocol::Udp) || !(asked.is_loopback() || local.contains(&asked)) {
             return false;
         }
-        let at = |ip| self.ports.get(&(ip, Transport::Udp, asked));
-        match at(Some(c.orig_dst)).or_else(|| at(None)) {
-            Some(target) => (c.reply_src, answers) != *target,
-            None => links.contains(&c.reply_src) || self.links.contains(&c.reply_src),
+        let at = |addr| self.ports.get(&(addr, Protocol::Udp, c.asked.port()));
+        match at(asked).or_else(|| at(Family::of(asked).unspecified())) {
+            Some(target) => c.answers != *target,
+            None => links.contains(&c.answers.ip()) || self.links.contains(&c.answers.ip()),
         }
     }
 }
@@ -53,41 +73,43 @@ impl HostContent {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Backends;
+    use std::net::Ipv4Addr;
 
-    const LINK: Ipv4Addr = Ipv4Addr::new(169, 254, 192, 2);
-    const TASK: Ipv4Addr = Ipv4Addr::new(10, 0, 9, 11);
-    const HOST: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
-    const CLIENT: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 100);
+    const UPLINK: End = End(Ipv4Addr::new(169, 254, 192, 2));
+    const LINK: IpAddr = IpAddr::V4(UPLINK.0);
+    const TASK: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 9, 11));
+    const LEAVING: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 9, 12));
+    const HOST: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
-    fn tracked(to: (Ipv4Addr, u16), answers: (Ipv4Addr, u16)) -> Tracked {
-        Tracked {
-            orig_src: CLIENT,
-            orig_dst: to.0,
-            reply_src: answers.0,
-            reply_dst: CLIENT,
-            udp: Some((to.1, answers.1)),
-        }
+    fn tracked(asked: (IpAddr, u16), answers: (IpAddr, u16)) -> Tracked {
+        let (client, protocol) = ([192, 0, 2, 100].into(), Some(Protocol::Udp));
+        Tracked { id: 0, client, asked: asked.into(), answers: answers.into(), protocol, tcp_state: None }
     }
 
     #[test]
-    fn a_connection_of_a_network_misleads_when_its_port_leads_elsewhere() {
-        let mut content = NetworkContent::default();
+    fn a_connection_of_a_network_ends_when_its_port_leads_elsewhere() {
+        let share = |keeping: &[IpAddr]| {
+            let keeping = keeping.iter().copied().collect();
+            let backends = Backends { receiving: vec![TASK], keeping, port: Some(80), ..Backends::default() };
+            let fronts =
+                [Protocol::Udp, Protocol::Tcp].map(|of| (Front::Port((Family::V4, of, 8080)), backends.clone()));
+            Share { fronts: fronts.into(), ..Share::default() }
+        };
+        let (none, one, two) = (Share::default(), share(&[TASK]), share(&[TASK, LEAVING]));
+        let ends = |old, new, c: Tracked| {
+            let mut stale = Stale::default();
+            stale.note(old, new);
+            stale.ends(&c, Some(UPLINK))
+        };
         let of = |answers| tracked((LINK, 8080), answers);
-        assert!(content.misleads(&of((TASK, 80)), LINK), "the port was taken back");
-        assert!(!content.misleads(&of((LINK, 8080)), LINK));
-        let backends = Backends { addrs: vec![TASK], port: Some(80) };
-        content.published.insert((Transport::Udp, 8080), backends);
-        assert!(content.misleads(&of((LINK, 8080)), LINK), "the port came");
-        assert!(content.misleads(&of((TASK, 81)), LINK), "the port of the task changed");
-        assert!(!content.misleads(&of((TASK, 80)), LINK));
-        assert!(!content.misleads(&of((Ipv4Addr::new(10, 0, 9, 12), 80)), LINK), "a task on its way out");
-        content.host_ports.insert((Transport::Udp, 53), (TASK, 5353));
-        assert!(content.misleads(&tracked((LINK, 53), (LINK, 53)), LINK));
-        assert!(content.misleads(&tracked((LINK, 53), (Ipv4Addr::new(10, 0, 9, 12), 5353)), LINK));
-        assert!(!content.misleads(&tracked((LINK, 53), (TASK, 5353)), LINK));
-        assert!(!content.misleads(&tracked((TASK, 53), (TASK, 53)), LINK), "not by the uplink");
-        assert!(!content.misleads(&Tracked { udp: None, ..of((LINK, 8080)) }, LINK), "not UDP");
+        assert!(ends(&one, &none, of((TASK, 80))), "the port was taken back");
+        assert!(ends(&none, &one, of((LINK, 8080))), "the port came");
+        assert!(ends(&none, &one, of((TASK, 81))), "the port of the task changed");
+        assert!(!ends(&none, &two, of((LEAVING, 80))), "a task on its way out");
+        assert!(ends(&two, &one, of((LEAVING, 80))) && !ends(&two, &one, of((TASK, 80))), "a task that is lost");
+        assert!(!ends(&none, &one, tracked((TASK, 8080), (TASK, 8080))), "not by the uplink");
+        let tcp = |state| Tracked { protocol: Some(Protocol::Tcp), tcp_state: Some(state), ..of((LEAVING, 80)) };
+        assert!(ends(&two, &one, tcp(1)) && !ends(&two, &one, tcp(3)), "TCP, until it is answered");
     }
 
     #[test]
@@ -97,13 +119,13 @@ mod tests {
         let misleads = |content: &HostContent, c: &Tracked| content.misleads(c, &local, &links);
         assert!(misleads(&content, &tracked((HOST, 53), (LINK, 53))), "the port was taken back");
         assert!(!misleads(&content, &tracked((HOST, 53), (HOST, 53))));
-        content.ports.insert((None, Transport::Udp, 53), (LINK, 53));
+        content.ports.insert((Family::V4.unspecified(), Protocol::Udp, 53), (LINK, 53).into());
         assert!(misleads(&content, &tracked((HOST, 53), (HOST, 53))), "the port came");
         assert!(!misleads(&content, &tracked((HOST, 53), (LINK, 53))));
-        let resolver = Ipv4Addr::new(198, 51, 100, 1);
+        let resolver = [198, 51, 100, 1].into();
         assert!(!misleads(&content, &tracked((resolver, 53), (resolver, 53))), "a question of this host to others");
-        content.ports.insert((Some(HOST), Transport::Udp, 53), (LINK, 60000));
+        content.ports.insert((HOST, Protocol::Udp, 53), (LINK, 60000).into());
         assert!(misleads(&content, &tracked((HOST, 53), (LINK, 53))), "the address has a service of its own");
-        assert!(!misleads(&content, &tracked((Ipv4Addr::LOCALHOST, 53), (LINK, 53))));
+        assert!(!misleads(&content, &tracked((Ipv4Addr::LOCALHOST.into(), 53), (LINK, 53))));
     }
 }

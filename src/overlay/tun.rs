@@ -11,27 +11,59 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use swarm_core::fabric::Offloads;
 
-const TSO: libc::c_uint = libc::TUN_F_CSUM | libc::TUN_F_TSO4 | libc::TUN_F_TSO_ECN;
+const TSO: libc::c_uint = libc::TUN_F_CSUM | libc::TUN_F_TSO4 | libc::TUN_F_TSO6 | libc::TUN_F_TSO_ECN;
 /// Since Linux 6.2, which takes the two only together.
 const USO: libc::c_uint = libc::TUN_F_CSUM | libc::TUN_F_USO4 | libc::TUN_F_USO6;
 
-/// An open device. Each read and write is one frame: a `virtio_net_hdr` and an IP packet. It does not block.
+/// One queue of a device. Each read and write is one frame: a `virtio_net_hdr` and an IP packet. It does not block.
 pub(crate) struct Tun {
     pub file: File,
+    /// To write to, where there are several queues. The kernel moves a flow to the queue that its last answer was written
+    /// to, past its packets that wait in another; not so when that one is detached.
+    pub detached: Option<File>,
     /// `tso` and `uso` are what it has.
     pub offloads: Offloads,
 }
 
-/// Opens or takes over the TUN device `name` in `place`, with those of the `allowed` offloads that the kernel has.
-pub(crate) fn open(place: &Netns, name: &str, allowed: Offloads) -> Result<Tun> {
-    let tun = place.enter(|| attach(name, allowed))??;
-    // SAFETY: TUNSETPERSIST takes an integer and touches no memory of ours.
-    cvt(unsafe { libc::ioctl(tun.file.as_raw_fd(), libc::TUNSETPERSIST as _, 1 as libc::c_ulong) })
-        .map_err(|source| FabricError::Tun { name: name.into(), what: "keep it", source })?;
-    Ok(tun)
+impl Tun {
+    pub fn writer(&self) -> &File {
+        self.detached.as_ref().unwrap_or(&self.file)
+    }
 }
 
-fn attach(name: &str, allowed: Offloads) -> Result<Tun> {
+/// Opens or takes over the TUN device `name` in `place`, with so many `queues` and those of the `allowed` offloads that the
+/// kernel has.
+///
+/// # Errors
+/// `Tun`; with EINVAL when the device was made for one queue and now is to have more, or the other way round.
+pub(crate) fn open(place: &Netns, name: &str, queues: usize, allowed: Offloads) -> Result<Vec<Tun>> {
+    let several = queues > 1;
+    let queue = |_| {
+        let mut tun = attach(name, several, allowed)?;
+        if several {
+            let file = attach(name, several, allowed)?.file;
+            request(&file, libc::TUNSETQUEUE as _, name, libc::IFF_DETACH_QUEUE)
+                .map_err(|source| FabricError::Tun { name: name.into(), what: "detach a queue", source })?;
+            tun.detached = Some(file);
+        }
+        Ok(tun)
+    };
+    place.enter(|| (0..queues).map(queue).collect())?
+}
+
+/// One of the requests that take an `ifreq`.
+fn request(file: &File, code: u64, name: &str, flags: libc::c_int) -> io::Result<()> {
+    // SAFETY: ifreq is plain data for which all zeroes are a valid value.
+    let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
+    for (to, from) in request.ifr_name.iter_mut().take(libc::IFNAMSIZ - 1).zip(name.bytes()) {
+        *to = from as libc::c_char;
+    }
+    request.ifr_ifru.ifru_flags = flags as libc::c_short;
+    // SAFETY: the descriptor is open and the request outlives the call, which reads and writes one ifreq.
+    cvt(unsafe { libc::ioctl(file.as_raw_fd(), code as _, &raw mut request) })
+}
+
+fn attach(name: &str, several: bool, allowed: Offloads) -> Result<Tun> {
     let err = |what, source| FabricError::Tun { name: name.into(), what, source };
     let file = std::fs::OpenOptions::new()
         .read(true)
@@ -39,23 +71,18 @@ fn attach(name: &str, allowed: Offloads) -> Result<Tun> {
         .custom_flags(libc::O_NONBLOCK | libc::O_CLOEXEC)
         .open("/dev/net/tun")
         .map_err(|e| err("open /dev/net/tun", e))?;
-    // SAFETY: ifreq is plain data for which all zeroes are a valid value.
-    let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
-    for (to, from) in request.ifr_name.iter_mut().take(libc::IFNAMSIZ - 1).zip(name.bytes()) {
-        *to = from as libc::c_char;
-    }
-    request.ifr_ifru.ifru_flags = (libc::IFF_TUN | libc::IFF_NO_PI | libc::IFF_VNET_HDR) as libc::c_short;
-    // SAFETY: the descriptor is open and the request outlives the call; TUNSETIFF reads and
-    // writes one ifreq.
-    cvt(unsafe { libc::ioctl(file.as_raw_fd(), libc::TUNSETIFF as _, &raw mut request) })
-        .map_err(|e| err("attach to it", e))?;
+    let flags = libc::IFF_TUN | libc::IFF_NO_PI | libc::IFF_VNET_HDR | if several { libc::IFF_MULTI_QUEUE } else { 0 };
+    request(&file, libc::TUNSETIFF as _, name, flags).map_err(|e| err("attach to it", e))?;
+    // SAFETY: TUNSETPERSIST takes an integer and touches no memory of ours.
+    cvt(unsafe { libc::ioctl(file.as_raw_fd(), libc::TUNSETPERSIST as _, 1 as libc::c_ulong) })
+        .map_err(|e| err("keep it", e))?;
     // SAFETY: TUNSETOFFLOAD takes an integer and touches no memory of ours.
     let set = |mask| cvt(unsafe { libc::ioctl(file.as_raw_fd(), libc::TUNSETOFFLOAD as _, libc::c_ulong::from(mask)) });
     // The mask belongs to the device and outlives its opener. One that is refused leaves the last as it is.
     set(0).map_err(|e| err("clear its offloads", e))?;
     let tso = allowed.tso && set(TSO).is_ok();
     let uso = allowed.uso && set(if tso { TSO | USO } else { USO }).is_ok();
-    Ok(Tun { file, offloads: Offloads { tso, uso, ..allowed } })
+    Ok(Tun { file, detached: None, offloads: Offloads { tso, uso, ..allowed } })
 }
 
 fn cvt(code: libc::c_int) -> io::Result<()> {

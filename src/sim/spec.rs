@@ -95,7 +95,7 @@ pub fn scale(rng: &mut StdRng, spec: &mut ServiceSpec, hosts: usize) {
 }
 
 pub fn network(rng: &mut StdRng, number: u32) -> NetworkSpec {
-    let mut spec = NetworkSpec { name: format!("net{number}"), ..NetworkSpec::default() };
+    let mut spec = NetworkSpec { name: format!("net{number}"), ipv6: number % 2 == 1, ..NetworkSpec::default() };
     // A small one gets full.
     if rng.random_bool(0.3) {
         let subnet = format!("10.99.{number}.0/28").parse();
@@ -406,7 +406,7 @@ fn endpoint(rng: &mut StdRng) -> EndpointSpec {
             ..PortConfig::default()
         })
         .collect();
-    EndpointSpec { mode: EndpointMode::Vip, ports }
+    EndpointSpec { mode: EndpointMode::Vip, ports, balance: Default::default(), policy: None }
 }
 
 fn references(rng: &mut StdRng, view: &View, container: &mut ContainerSpec) {

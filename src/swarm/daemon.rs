@@ -59,6 +59,9 @@ pub struct DaemonArgs {
     /// Generic resource of this host, KIND=AMOUNT or KIND=NAME (may be repeated)
     #[arg(long = "node-generic-resource", value_name = "KIND=VALUE")]
     pub generic_resources: Vec<String>,
+    /// Threads that carry the packets between hosts [default: one for two cores, at most 8]
+    #[arg(long, value_name = "N", env = "SWARM_DATA_PATH_SHARDS", value_parser = clap::value_parser!(u8).range(1..=i64::from(overlay::SHARDS_MAX)))]
+    pub data_path_shards: Option<u8>,
     /// How much is logged: error, warn, info, debug, trace
     #[arg(short = 'l', long = "log-level", default_value = "info", env = "SWARM_LOG")]
     pub log_level: String,
@@ -314,21 +317,22 @@ async fn start_engine(
     let volumes = Volumes::open(data.join("volumes")).await.map_err(|error| line("volumes", &error))?;
     let network = data.join("network");
     std::fs::create_dir_all(&network).map_err(|error| line("cannot make the network's folder", &error))?;
-    let private = overlay::keys::load_or_create(&network.join("wireguard.key"))
-        .map_err(|error| line("key of the overlay", &error))?;
+    let keys = overlay::keys::Keys::open(&network).map_err(|error| line("key of the overlay", &error))?;
     let mut description = host::description(labels);
     for text in &args.generic_resources {
         let added = description.resources.add_generic(text);
         added.map_err(|error| format!("--node-generic-resource: {error}"))?;
     }
-    description.wireguard_key = overlay::keys::public_key(&private);
     description.wireguard_port = overlay::PORT_DEFAULT;
-    let net = Net::new(NetSettings {
-        state_dir: network,
-        run_dir: args.run_dir.join("network"),
-        instance,
-        wireguard_private_key: private,
-    });
+    let net = Net::new(
+        NetSettings {
+            state_dir: network,
+            run_dir: args.run_dir.join("network"),
+            instance,
+            shards: args.data_path_shards.unwrap_or_else(overlay::shards_default),
+        },
+        keys,
+    );
     let (events, secrets) = (Events::default(), SecretFiles::new(args.run_dir.join("secrets")));
     let run_dir = args.run_dir.clone();
     Ok((LocalEngine { images, containers, volumes, net, events, secrets, run_dir, own_api }, description))

@@ -3,6 +3,7 @@
 //! Values of environment variables are never told: they may be passwords.
 
 use crate::commands::common::image_name;
+use crate::commands::policy;
 use crate::json::text;
 use crate::units::{binary_size, ellipsis, go_duration};
 use serde_json::{Map, Value};
@@ -54,6 +55,10 @@ fn walk(path: &mut Vec<String>, before: &Value, after: &Value, whole: bool, out:
     // Canaries are of an update, not of what is updated.
     if path.len() == 2 && path[0] == EXTENSION && path[1] == "Canary" {
         return;
+    }
+    // In full: a part of a rule says nothing, and no rules are not the same as no policy.
+    if path.ends_with(&[EXTENSION.to_owned(), "Policy".to_owned()]) {
+        return out.push(format!("allow {} -> {}", policy::in_words(before), policy::in_words(after)));
     }
     let is_extension = path.last().is_some_and(|key| key == EXTENSION);
     let fields = |value: &Value| match value {

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use swarm_core::model::{Party, PortSpan};
 use swarm_core::{
     AccessId, ClusterId, ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, StackId, TaskId, WallTime,
 };
@@ -132,6 +133,7 @@ macro_rules! text {
     )*};
 }
 text!(IpAddr => "address", IpNet => "subnet", Ipv4Net => "subnet", std::net::SocketAddr => "socket address");
+text!(Party => "party of a policy", PortSpan => "port of a policy");
 
 impl<T: Wire> Wire for Option<T> {
     type Pb = Option<T::Pb>;
@@ -164,6 +166,8 @@ impl ListItem for Vec<u8> {}
 impl<T: ListItem> ListItem for Arc<T> {}
 impl ListItem for WallTime {}
 impl ListItem for IpAddr {}
+impl ListItem for Party {}
+impl ListItem for PortSpan {}
 impl ListItem for Ipv4Net {}
 
 impl<T: Wire> Wire for BTreeMap<String, T> {

@@ -1,6 +1,6 @@
 //! The network state of a node, as differences.
 
-use crate::convert::{Wire, WireError};
+use crate::convert::{Wire, WireError, or_default, unless_default};
 use crate::pb::dispatch as pb;
 use std::collections::BTreeMap;
 use swarm_core::fabric::{FabricDelta, FabricEndpoint, FabricNetwork, FabricPeer, FabricService};
@@ -84,6 +84,9 @@ fn network_to_wire((id, network): (&NetworkId, &FabricNetwork)) -> pb::FabricNet
         internal: network.internal,
         ingress: network.ingress,
         mtu_max: network.mtu_max,
+        further: network.further.to_wire(),
+        parent: network.parent.clone(),
+        policy: network.policy.to_wire(),
     }
 }
 
@@ -96,6 +99,9 @@ fn network_from_wire(pb: pb::FabricNetwork) -> Result<(NetworkId, FabricNetwork)
         internal: pb.internal,
         ingress: pb.ingress,
         mtu_max: pb.mtu_max,
+        further: Wire::from_wire(pb.further)?,
+        parent: pb.parent,
+        policy: Wire::from_wire(pb.policy)?,
     };
     Ok((Wire::from_wire(pb.id)?, network))
 }
@@ -111,6 +117,8 @@ fn service_to_wire((id, service): (&ServiceId, &FabricService)) -> pb::FabricSer
             .map(|(network, names)| pb::Aliases { network: network.to_wire(), names: names.clone() })
             .collect(),
         ports: service.ports.to_wire(),
+        balance: unless_default(&service.balance),
+        policy: service.policy.to_wire(),
     }
 }
 
@@ -121,6 +129,8 @@ fn service_from_wire(pb: pb::FabricService) -> Result<(ServiceId, FabricService)
         vips: Wire::from_wire(pb.vips)?,
         aliases: map(pb.aliases, |aliases| Ok((Wire::from_wire(aliases.network)?, aliases.names)))?,
         ports: Wire::from_wire(pb.ports)?,
+        balance: or_default(pb.balance)?,
+        policy: Wire::from_wire(pb.policy)?,
     };
     Ok((Wire::from_wire(pb.id)?, service))
 }

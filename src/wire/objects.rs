@@ -45,12 +45,15 @@ message!(ConfigSpec => pb::ConfigSpec { name, labels, data, templated });
 message!(ConfigContent => pb::ConfigContent { version, data, templated });
 message!(Config => pb::Config { id, content_version, older; meta, spec });
 
-enumeration!(NetworkDriver => pb::NetworkDriver { Overlay, Host, None, Bridge });
+enumeration!(NetworkDriver => pb::NetworkDriver { Overlay, Host, None, Bridge, Macvlan, LocalMacvlan });
+message!(PolicyRule => pb::PolicyRule { from, to, ports });
+message!(Policy => pb::Policy { allow });
+message!(Subnet => pb::Subnet { net, gateway });
 message!(IpamSubnet => pb::IpamSubnet { subnet, gateway, range, auxiliary });
 message!(NetworkSpec => pb::NetworkSpec {
-    name, labels, driver, driver_options, internal, attachable, ingress, ipv6, ipam
+    name, labels, driver, driver_options, internal, attachable, ingress, ipv6, ipv6_only, ipam, policy
 });
-message!(NetworkAllocation => pb::NetworkAllocation { subnet, gateway, overlay_id });
+message!(NetworkAllocation => pb::NetworkAllocation { subnet, gateway, overlay_id, further });
 message!(Network => pb::Network { id, allocation, pending_reason, removing; meta, spec });
 
 impl Wire for Mount {
@@ -183,7 +186,7 @@ message!(ResourceRequirements => pb::ResourceRequirements {
 enumeration!(RestartCondition => pb::RestartCondition { None, OnFailure, Any });
 message!(RestartPolicy => pb::RestartPolicy { condition, delay, max_attempts, window, backoff_max });
 message!(Placement => pb::Placement { constraints, spread, max_replicas_per_node, platforms, priority });
-message!(NetworkTarget => pb::NetworkTarget { target, aliases, driver_options, address });
+message!(NetworkTarget => pb::NetworkTarget { target, aliases, driver_options, address, address6 });
 message!(LogDriver => pb::LogDriver { name, options });
 message!(TaskSpec => pb::TaskSpec {
     networks, log_driver, force_update, at_most_one, network_of; container, resources, restart, placement
@@ -196,8 +199,9 @@ message!(UpdateConfig => pb::UpdateConfig {
 enumeration!(EndpointMode => pb::EndpointMode { Vip, Dnsrr });
 enumeration!(Protocol => pb::Protocol { Tcp, Udp, Sctp });
 enumeration!(PublishMode => pb::PublishMode { Ingress, Host });
-message!(PortConfig => pb::PortConfig { name, protocol, target_port, published_port, mode, host_ip });
-message!(EndpointSpec => pb::EndpointSpec { mode, ports });
+message!(PortConfig => pb::PortConfig { name, protocol, target_port, published_port, mode, host_ip, proxy_protocol });
+enumeration!(Balance => pb::Balance { RoundRobin, SourceHash, LeastConnections });
+message!(EndpointSpec => pb::EndpointSpec { mode, ports, policy; ; balance });
 enumeration!(DependencyCondition => pb::DependencyCondition { Started, Healthy, Completed });
 message!(Dependency => pb::Dependency { service, condition, optional });
 message!(Autoscale => pb::Autoscale {
@@ -206,7 +210,7 @@ message!(Autoscale => pb::Autoscale {
 message!(ServiceSpec => pb::ServiceSpec {
     name, labels, update, rollback, depends_on, autoscale; task, mode, endpoint
 });
-message!(VirtualIp => pb::VirtualIp { network, addr });
+message!(VirtualIp => pb::VirtualIp { network, addr, addr6 });
 message!(Endpoint => pb::Endpoint { ports, vips, pending_reason; spec });
 enumeration!(UpdateState => pb::UpdateState {
     Updating, Paused, Completed, RollbackStarted, RollbackPaused, RollbackCompleted
@@ -257,7 +261,7 @@ enumeration!(TaskState => pb::TaskState {
 enumeration!(Health => pb::Health { None, Starting, Healthy, Unhealthy });
 message!(ContainerStatus => pb::ContainerStatus { container_id, pid, exit_code, oom_killed, health, ready });
 message!(TaskStatus => pb::TaskStatus { state, timestamp, message, err, container, host_ports });
-message!(TaskAttachment => pb::TaskAttachment { network, addr, aliases });
+message!(TaskAttachment => pb::TaskAttachment { network, addr, addr6, aliases });
 enumeration!(TaskOrigin => pb::TaskOrigin { Scale, Restart, Update, Move });
 message!(RestartHistory => pb::RestartHistory { attempts, total, in_a_row });
 message!(Task => pb::Task {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 /// One task on each host, which answers at port 8080 of any and at port 8090 of its own.
 fn shop(scenario: &str) -> Cluster {
-    let cluster = Cluster::up(scenario, 3).witnessed();
+    let cluster = Cluster::up_with(scenario, 3, &["--data-path-shards=2"]).witnessed();
     cluster.load_app(1);
     let ports = "['8080:8080', {target: 8080, published: 8090, mode: host}]";
     cluster.deploy(
@@ -68,7 +68,7 @@ fn without_a_quorum_traffic_and_names_go_on_and_leave_a_host_that_is_lost() {
 
 #[test]
 fn a_connection_between_hosts_goes_on_as_soon_as_a_killed_daemon_is_back() {
-    let cluster = Cluster::up("stall", 3);
+    let cluster = Cluster::up_with("stall", 3, &["--data-path-shards=3"]);
     cluster.load_app(1);
     let place = format!("{{placement: {{constraints: ['node.id=={}']}}}}", cluster.node_id(2));
     let echo = format!("{{image: 'app:1', command: nc -ll -p 7 -e cat, ports: ['7007:7'], deploy: {place}}}");
@@ -87,4 +87,55 @@ fn a_connection_between_hosts_goes_on_as_soon_as_a_killed_daemon_is_back() {
         // TCP doubles its pauses. How long a daemon takes to start is the machine's affair.
         assert!(killed.elapsed() < Duration::from_secs(2).max(3 * away));
     }
+}
+
+#[test]
+fn the_keys_of_the_overlay_change_with_the_certificates_and_no_request_fails() {
+    let cluster = shop("rekey");
+    let keys = || {
+        [1, 2, 3].map(|host| std::fs::read(cluster.host(host).data.join("network/wireguard.key")).expect("it has one"))
+    };
+    let before = keys();
+    cluster.swarm(1, &["ca", "--rotate", "--detach"]);
+    wait_until("all have another", SOON, || {
+        assert_eq!(answering(&cluster), Some(3));
+        keys().iter().all(|key| !before.contains(key))
+    });
+    // Without the sessions of before.
+    cluster.dev(&["kill", "1"]);
+    cluster.dev(&["start", "1"]);
+    wait_until("all three answer", SOON, || answering(&cluster) == Some(3));
+}
+
+#[test]
+fn a_host_that_gets_another_address_goes_on_there_with_its_tasks() {
+    let cluster = shop("moved");
+    let (before, node) = (cluster.running(1, "shop_web"), cluster.node_id(2));
+    let [a, b, c, _] = cluster.host(2).address.octets();
+    // While its daemon runs, and while it does not.
+    for (last, is_stopped) in [(202, false), (203, true)] {
+        let new = std::net::Ipv4Addr::new(a, b, c, last);
+        if is_stopped {
+            cluster.dev(&["kill", "2"]);
+        }
+        let script = format!("ip -4 addr flush dev eth0 && ip addr add {new}/24 dev eth0");
+        assert!(
+            cluster
+                .within(2, || std::process::Command::new("sh").args(["-c", &script]).status())
+                .expect("sh")
+                .success()
+        );
+        if is_stopped {
+            cluster.dev(&["start", "2"]);
+        }
+        let moved = Instant::now();
+        wait_until("it is known at the new one", SOON, || {
+            let shown = cluster.try_api(2, "GET", &format!("/nodes/{node}"), None).map(|answer| answer.json());
+            shown.is_ok_and(|node| node["Status"]["Addr"] == new.to_string() && node["Status"]["State"] == "ready")
+        });
+        wait_until("all three answer", SOON, || answering(&cluster) == Some(3));
+        assert!((0..3).all(|_| get(new, 8080, "/").is_ok()));
+        println!("at {new} after {:?}", moved.elapsed());
+    }
+    assert_eq!(cluster.running(1, "shop_web"), before);
 }

@@ -26,6 +26,7 @@ mod leader_kill;
 mod lease;
 mod locked;
 mod nets;
+mod overlays;
 mod partition;
 mod prometheus;
 mod ready;

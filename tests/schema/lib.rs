@@ -35,6 +35,7 @@ const OURS: &[&str] = &[
     ".HostIP",
     ".Networks[].IPAMConfig",
     ".PendingReason",
+    ".ProxyProtocol",
     ".Scaled",
     ".Swarm",
     ".Swarm.DataPath",
@@ -100,7 +101,7 @@ const EXCUSED: &[(&str, &str)] = &[
 ];
 
 /// What may be asked of us beyond the API: path patterns, `*` is a segment.
-const OUR_PATHS: [&str; 11] = [
+const OUR_PATHS: [&str; 14] = [
     "/tokens",
     "/tokens/create",
     "/tokens/*",
@@ -108,6 +109,9 @@ const OUR_PATHS: [&str; 11] = [
     "/stacks/*",
     "/stacks/*/deploy",
     "/stacks/*/rollback",
+    "/networks/ping",
+    "/networks/trace",
+    "/networks/*/denied",
     "/rehearsal",
     "/services/*/history",
     "/services/*/promote",

@@ -1,6 +1,6 @@
 //! Which containers a list has (API `ContainerList`, "filters").
 
-use super::{find, protocol_word, state_word};
+use super::{find, state_word};
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::filters::Filters;
@@ -163,7 +163,7 @@ impl Wanted {
 
     fn has_ports(&self, container: &ContainerRecord) -> bool {
         let published = |ports: &Ports| {
-            let has = |port: &PortConfig| ports.has(port.published_port, protocol_word(port));
+            let has = |port: &PortConfig| ports.has(port.published_port, port.protocol.name());
             container.ports.iter().any(has)
         };
         let exposed = |ports: &Ports| {
@@ -171,7 +171,7 @@ impl Wanted {
                 let (port, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
                 Some((port.parse().ok()?, protocol))
             });
-            let of_service = container.ports.iter().map(|port| (port.target_port, protocol_word(port)));
+            let of_service = container.ports.iter().map(|port| (port.target_port, port.protocol.name()));
             of_image.chain(of_service).any(|(port, protocol)| ports.has(port, protocol))
         };
         (self.published.is_empty() || self.published.iter().any(published))

@@ -1,6 +1,6 @@
 //! `GET /containers/{id}/json`: all of one container.
 
-use super::{find, is_active, protocol_word, state_word, write_mount, write_networks};
+use super::{find, is_active, state_word, write_mount, write_networks};
 use crate::Server;
 use crate::call::{Call, Outcome, ok};
 use crate::json::{Fields, rfc3339_ns, strings, write_endpoint_id, write_health, write_mac, write_ulimit};
@@ -234,7 +234,7 @@ fn write_asked_mount(mount: &ContainerMount) -> Value {
 fn write_bindings(ports: &[PortConfig]) -> Value {
     let mut map = Map::new();
     for port in ports {
-        let name = format!("{}/{}", port.target_port, protocol_word(port));
+        let name = format!("{}/{}", port.target_port, port.protocol.name());
         let host_ip = port.host_ip.map_or_else(|| "0.0.0.0".to_owned(), |ip| ip.to_string());
         // One that was left to choose.
         let number = if port.published_port == 0 { String::new() } else { port.published_port.to_string() };

@@ -1,7 +1,7 @@
 //! `GET /containers/json`: which containers, and one line of each.
 
 use super::filter::{FILTERS, Wanted};
-use super::{is_active, protocol_word, state_word, write_mount, write_networks};
+use super::{is_active, state_word, write_mount, write_networks};
 use crate::call::{Call, Outcome, ok};
 use crate::compat;
 use crate::error::ApiError;
@@ -122,11 +122,11 @@ fn write_ports(container: &ContainerRecord) -> Vec<Value> {
             .opt("IP", ip)
             .set("PrivatePort", port.target_port)
             .filled("PublicPort", port.published_port)
-            .set("Type", protocol_word(port))
+            .set("Type", port.protocol.name())
             .into()
     });
     let is_published = |port: u16, protocol: &str| {
-        container.ports.iter().any(|own| own.target_port == port && protocol_word(own) == protocol)
+        container.ports.iter().any(|own| own.target_port == port && own.protocol.name() == protocol)
     };
     let exposed = container.exposed.iter().filter_map(|text| {
         let (port, protocol) = text.split_once('/').unwrap_or((text, "tcp"));

@@ -19,14 +19,14 @@ pub use list::write_summary;
 use crate::call::{Call, Outcome};
 use crate::carry;
 use crate::error::ApiError;
-use crate::json::{Fields, write_endpoint_id, write_mac};
+use crate::json::{Fields, write_asked, write_endpoint_id, write_mac};
 use crate::ports::{ContainerMount, ContainerNetwork, ContainerRecord, ContainerState};
 use crate::routes::unknown_below;
 use crate::{Server, exec};
 use axum::http::StatusCode;
 use serde_json::{Map, Value, json};
 use std::net::Ipv4Addr;
-use swarm_core::model::{PortConfig, Protocol};
+use swarm_core::model::Family;
 use swarm_core::standalone::networks::known_as;
 
 pub async fn route(call: Call, server: &Server, method: &str, rest: &[&str]) -> Outcome {
@@ -98,14 +98,16 @@ fn write_network(container: &ContainerRecord, network: &ContainerNetwork) -> Val
     let hostname = container.own.as_ref().map_or("", |own| &own.container.hostname);
     let names = known_as(&container.name, &container.id, hostname, &network.aliases);
     // Of one that does not run there is none.
-    let addr = if network.addr.is_unspecified() { String::new() } else { network.addr.to_string() };
+    let [v4, v6] = Family::BOTH.map(|family| network.of_family(family));
     let asked = match &container.own {
-        // A client that makes it anew would ask for this address.
-        Some(own) => own.networks.iter().find(|wish| wish.network == network.name).and_then(|wish| wish.address),
-        None => Some(network.addr),
+        // A client that makes it anew would ask for these.
+        Some(own) => {
+            own.networks.iter().find(|wish| wish.network == network.name).map(|wish| [wish.address, wish.address6])
+        }
+        None => Some([Some(network.addr), network.addr6.map(|(addr, _)| addr)]),
     };
     json!({
-        "IPAMConfig": asked.map(|addr| json!({ "IPv4Address": addr.to_string() })),
+        "IPAMConfig": write_asked(asked.into_iter().flatten().flatten()),
         "Links": null,
         "Aliases": network.aliases,
         "MacAddress": write_mac(network.addr),
@@ -113,12 +115,12 @@ fn write_network(container: &ContainerRecord, network: &ContainerNetwork) -> Val
         "GwPriority": 0,
         "NetworkID": network.id,
         "EndpointID": write_endpoint_id(&container.id, network),
-        "Gateway": network.gateway.map(|gateway| gateway.to_string()).unwrap_or_default(),
-        "IPAddress": addr,
-        "IPPrefixLen": network.prefix_len,
-        "IPv6Gateway": "",
-        "GlobalIPv6Address": "",
-        "GlobalIPv6PrefixLen": 0,
+        "Gateway": v4.2,
+        "IPAddress": v4.0,
+        "IPPrefixLen": v4.1,
+        "IPv6Gateway": v6.2,
+        "GlobalIPv6Address": v6.0,
+        "GlobalIPv6PrefixLen": v6.1,
         "DNSNames": names,
     })
 }
@@ -132,20 +134,12 @@ fn write_networks(container: &ContainerRecord) -> Value {
     if written.is_empty() && matches!(mode, "host" | "none") {
         let (addr, prefix_len) = (Ipv4Addr::UNSPECIFIED.into(), 0);
         let (name, id) = (mode.to_owned(), String::new());
-        let place = ContainerNetwork { name, id, addr, prefix_len, gateway: None, aliases: Vec::new() };
+        let place = ContainerNetwork { name, id, addr, prefix_len, gateway: None, aliases: Vec::new(), addr6: None };
         let mut settings = write_network(container, &place);
         (settings["IPAMConfig"], settings["IPAddress"]) = (Value::Null, Value::from(""));
         written.insert(place.name, settings);
     }
     Value::Object(written)
-}
-
-fn protocol_word(port: &PortConfig) -> &'static str {
-    match port.protocol {
-        Protocol::Tcp => "tcp",
-        Protocol::Udp => "udp",
-        Protocol::Sctp => "sctp",
-    }
 }
 
 /// Full id, name, or unique start of the id.

@@ -25,6 +25,8 @@ pub fn write_data_path(status: &FabricStatus) -> Fields {
     let by_cipher =
         CIPHERS.map(|(name, aes_gcm)| (name, sessions.clone().filter(|peer| peer.aes_gcm == aes_gcm).count()));
     Fields::new()
+        .set("Shards", status.shards)
+        .filled("Troubles", &status.troubles)
         .set("Offloads", offloads)
         .set("Peers", status.peers.len())
         .set("Sessions", by_cipher.into_iter().filter(|(_, count)| *count > 0).collect::<Value>())
@@ -35,6 +37,7 @@ pub fn write_data_path(status: &FabricStatus) -> Fields {
 pub fn write_network_data_path(status: &FabricStatus, network: NetworkId) -> Fields {
     let network = status.networks.get(&network);
     Fields::new()
+        .filled("Troubles", &status.troubles)
         .opt("MTU", network.map(|network| network.mtu))
         .opt("RxPackets", network.map(|network| network.rx_packets))
         .opt("TxPackets", network.map(|network| network.tx_packets))
@@ -50,6 +53,7 @@ fn write_peer((node, peer): (&NodeId, &PeerStatus)) -> Value {
         .set("Endpoint", peer.endpoint.to_string())
         .set("Session", if peer.last_handshake.is_some() { cipher_name(peer.aes_gcm) } else { "none" })
         .opt("SinceHandshake", peer.last_handshake.map(nanos))
+        .set("Lanes", peer.lanes)
         .opt("PathMTU", peer.path_mtu)
         .set("RxBytes", peer.rx_bytes)
         .set("TxBytes", peer.tx_bytes)

@@ -1,10 +1,11 @@
 //! The networks that a container asks for: API `NetworkingConfig`.
 
+use super::fields::Fields;
 use super::object::Object;
 use crate::error::ApiError;
 use crate::ports::ContainerNetwork;
 use std::net::IpAddr;
-use swarm_core::model::{NetworkWish, mac_address};
+use swarm_core::model::{Family, NetworkWish, mac_address};
 
 type Read<T> = Result<T, ApiError>;
 
@@ -36,20 +37,17 @@ pub(super) fn read_networks(networking: Option<Object>, mode: &str) -> Read<Vec<
 }
 
 /// What is only told of a container's place, and comes back from clients that make it anew.
-const TOLD: [&str; 8] = [
-    "NetworkID",
-    "EndpointID",
-    "Gateway",
-    "IPPrefixLen",
-    "IPv6Gateway",
-    "GlobalIPv6Address",
-    "GlobalIPv6PrefixLen",
-    "DNSNames",
-];
+const TOLD: [&str; 7] =
+    ["NetworkID", "EndpointID", "Gateway", "IPPrefixLen", "IPv6Gateway", "GlobalIPv6PrefixLen", "DNSNames"];
 
 /// API `EndpointSettings`: what a container asks of a network.
 pub fn read_endpoint(network: String, mut endpoint: Object) -> Read<NetworkWish> {
-    let told = endpoint.string("IPAddress")?.parse().map(write_mac).unwrap_or_default();
+    let told = endpoint
+        .string("IPAddress")?
+        .parse()
+        .or(endpoint.string("GlobalIPv6Address")?.parse())
+        .map(write_mac)
+        .unwrap_or_default();
     let mac = endpoint.string("MacAddress")?;
     if !mac.is_empty() && mac != told {
         let path = endpoint.path("MacAddress");
@@ -57,26 +55,44 @@ pub fn read_endpoint(network: String, mut endpoint: Object) -> Read<NetworkWish>
     }
     TOLD.into_iter().try_for_each(|name| endpoint.take(name).map(drop))?;
     let aliases = endpoint.strings("Aliases")?;
-    let mut address = None;
-    if let Some(mut ipam) = endpoint.object("IPAMConfig")? {
-        let text = ipam.string("IPv4Address")?;
-        let wrong = || ApiError::bad(format!("{}: \"{text}\" is not an IP address", ipam.path("IPv4Address")));
-        address = if text.is_empty() { None } else { Some(text.parse().map_err(|_| wrong())?) };
-        ipam.finish()?;
-    }
+    let [address, address6] = read_asked(&mut endpoint)?;
     endpoint.finish()?;
     if network == "bridge" && !aliases.is_empty() {
         return Err(ApiError::bad("network-scoped aliases are only supported for user-defined networks"));
     }
-    Ok(NetworkWish { network, aliases, address })
+    Ok(NetworkWish { network, aliases, address, address6 })
+}
+
+fn address_field(family: Family) -> &'static str {
+    family.pick("IPv4Address", "IPv6Address")
+}
+
+/// `IPAMConfig` of `owner` (API `EndpointIPAMConfig`): the addresses of IPv4 and of IPv6 that are asked for.
+pub(super) fn read_asked(owner: &mut Object) -> Read<[Option<IpAddr>; 2]> {
+    let Some(mut ipam) = owner.object("IPAMConfig")? else { return Ok([None; 2]) };
+    let [v4, v6] = Family::BOTH.map(|family| {
+        let (text, place) = (ipam.string(address_field(family))?, ipam.path(address_field(family)));
+        match text.parse().ok().filter(|addr| Family::of(*addr) == family) {
+            None if !text.is_empty() => {
+                Err(ApiError::bad(format!("{place}: \"{text}\" is not an {} address", family.name())))
+            }
+            addr => Ok(addr),
+        }
+    });
+    ipam.finish()?;
+    Ok([v4?, v6?])
+}
+
+/// The same; `None` without any.
+pub fn write_asked(asked: impl Iterator<Item = IpAddr>) -> Option<Fields> {
+    let fields =
+        asked.fold(Fields::new(), |fields, addr| fields.set(address_field(Family::of(addr)), addr.to_string()));
+    (!fields.is_empty()).then_some(fields)
 }
 
 /// API `MacAddress` of the link that has `addr`; empty where there is none.
 pub fn write_mac(addr: IpAddr) -> String {
-    match addr {
-        IpAddr::V4(addr) if !addr.is_unspecified() => mac_address(addr).map(|byte| format!("{byte:02x}")).join(":"),
-        IpAddr::V4(_) | IpAddr::V6(_) => String::new(),
-    }
+    if addr.is_unspecified() { String::new() } else { mac_address(addr).map(|byte| format!("{byte:02x}")).join(":") }
 }
 
 /// API `EndpointID`: of one container on one network, while it has an address there.

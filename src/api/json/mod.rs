@@ -12,6 +12,7 @@ mod fields;
 mod network;
 mod node;
 mod object;
+mod policy;
 mod service;
 mod standalone;
 mod task;
@@ -21,11 +22,12 @@ pub use cluster::{cluster_info, merge_cluster_spec, pem, write_cluster, write_cl
 pub use container::{write_health, write_ulimit};
 pub use content::{read_content, write_config, write_secret};
 pub use data_path::{write_data_path, write_network_data_path};
-pub use endpoint::{read_endpoint, write_endpoint_id, write_mac};
+pub use endpoint::{read_endpoint, write_asked, write_endpoint_id, write_mac};
 pub use fields::{Fields, Written, strings};
 pub use network::{read_network_spec, scope_name, write_network, write_subnet};
 pub use node::{parse_availability, read_node_spec, role_name, state_name, write_node};
 pub use object::Object;
+pub use policy::write_policy;
 pub use service::{
     ServiceReading, keep_extension, read_service_spec, update_state, write_service, write_service_spec,
     write_spec_contents,

@@ -2,45 +2,50 @@
 
 use super::fields::{Fields, strings};
 use super::object::Object;
+use super::policy::{read_policy, write_policy};
 use super::time::rfc3339_ms;
 use crate::error::ApiError;
 use ipnet::IpNet;
 use serde_json::json;
+use std::net::IpAddr;
 use swarm_core::NetworkId;
 use swarm_core::model::*;
 use swarm_core::store::View;
 
 type Read<T> = Result<T, ApiError>;
 
-/// Length of a network's prefix; that of a single address when it is gone or not allocated.
-pub(super) fn prefix_len(view: &View, id: NetworkId) -> u8 {
-    let allocation = view.network(id).and_then(|network| network.allocation.as_ref());
-    allocation.map_or(32, |allocation| allocation.subnet.prefix_len())
+/// An address with the length of its subnet's prefix; with that of a single address when the network is gone.
+pub(super) fn with_prefix(view: &View, id: NetworkId, addr: IpAddr) -> String {
+    let subnet = view.network(id).and_then(|network| network.subnet_of(addr));
+    format!("{addr}/{}", subnet.map_or(addr.into(), |subnet| subnet.net).prefix_len())
 }
 
 /// Reads API `NetworkCreateRequest`.
 pub fn read_network_spec(mut object: Object) -> Read<NetworkSpec> {
+    let is_local =
+        object.word("Scope", &[("", None), ("swarm", Some(false)), ("global", Some(false)), ("local", Some(true))])?;
     let driver = match object.string("Driver")?.as_str() {
         "overlay" => NetworkDriver::Overlay,
         "host" => NetworkDriver::Host,
         "null" => NetworkDriver::None,
         "" | "bridge" => NetworkDriver::Bridge,
+        "macvlan" if is_local == Some(false) => NetworkDriver::Macvlan,
+        "macvlan" => NetworkDriver::LocalMacvlan,
         other => {
-            let words = format!("Driver: network driver \"{other}\" is not supported, use bridge or overlay");
+            let words = format!("Driver: network driver \"{other}\" is not supported, use bridge, overlay or macvlan");
             return Err(ApiError::bad(words));
         }
     };
-    let is_local =
-        object.word("Scope", &[("", None), ("swarm", Some(false)), ("global", Some(false)), ("local", Some(true))])?;
-    if is_local.is_some_and(|is_local| is_local != (driver == NetworkDriver::Bridge)) {
+    if is_local.is_some_and(|is_local| is_local != driver.is_of_host()) {
         let words = "Scope: a bridge is of one host (local), an overlay of the cluster (swarm): leave it out";
         return Err(ApiError::bad(words));
     }
     // A name is unique here in any case.
     object.bool("CheckDuplicate")?;
-    // IPv4 can't be turned off.
-    if object.opt_bool("EnableIPv4")? == Some(false) {
-        return Err(ApiError::bad("EnableIPv4: a network without IPv4 is not supported"));
+    let mut policy = None;
+    if let Some(mut ours) = object.object("Swarm")? {
+        policy = read_policy(&mut ours)?;
+        ours.finish()?;
     }
     let spec = NetworkSpec {
         name: object.string("Name")?,
@@ -51,7 +56,9 @@ pub fn read_network_spec(mut object: Object) -> Read<NetworkSpec> {
         attachable: object.bool("Attachable")?,
         ingress: object.bool("Ingress")?,
         ipv6: object.bool("EnableIPv6")?,
+        ipv6_only: object.opt_bool("EnableIPv4")? == Some(false),
         ipam: read_ipam(&mut object)?,
+        policy,
     };
     object.finish()?;
     Ok(spec)
@@ -91,30 +98,18 @@ fn read_ipam(object: &mut Object) -> Read<Vec<IpamSubnet>> {
     Ok(subnets)
 }
 
-fn driver_name(driver: NetworkDriver) -> &'static str {
-    match driver {
-        NetworkDriver::Overlay => "overlay",
-        NetworkDriver::Host => "host",
-        NetworkDriver::None => "null",
-        NetworkDriver::Bridge => "bridge",
-    }
-}
-
 /// Bridges, `host` and `none` are of each node by itself.
 pub fn scope_name(driver: NetworkDriver) -> &'static str {
-    match driver {
-        NetworkDriver::Overlay => "swarm",
-        NetworkDriver::Host | NetworkDriver::None | NetworkDriver::Bridge => "local",
-    }
+    if driver.is_of_cluster() { "swarm" } else { "local" }
 }
 
 fn write_ipam_config(network: &Network) -> Vec<Fields> {
-    if let Some(allocation) = &network.allocation {
-        let asked = network.spec.ipam.first().cloned().unwrap_or_else(|| IpamSubnet::of(allocation.subnet));
-        let given = IpamSubnet { subnet: allocation.subnet, gateway: Some(allocation.gateway), ..asked };
-        return vec![write_subnet(&given)];
-    }
-    network.spec.ipam.iter().map(write_subnet).collect()
+    let Some(allocation) = &network.allocation else { return network.spec.ipam.iter().map(write_subnet).collect() };
+    let given = allocation.subnets().map(|Subnet { net, gateway }| {
+        let asked = network.spec.ipam_of(gateway).cloned().unwrap_or_else(|| IpamSubnet::of(net));
+        write_subnet(&IpamSubnet { gateway: Some(gateway), ..asked })
+    });
+    given.collect()
 }
 
 /// API `IPAMConfig`.
@@ -135,16 +130,17 @@ fn write_options(network: &Network) -> Fields {
     strings(&options)
 }
 
-/// API `NetworkInspect`. `PendingReason` is ours: why it has no addresses yet.
-pub fn write_network(network: &Network) -> Fields {
+/// API `NetworkInspect`. `PendingReason` is ours: why it has no addresses yet. So is `Swarm`.
+pub fn write_network(network: &Network, data_path: Option<Fields>) -> Fields {
     let spec = &network.spec;
+    let ours = Fields::new().opt("Policy", spec.policy.as_ref().map(write_policy)).opt("DataPath", data_path);
     Fields::new()
         .set("Name", spec.name.as_str())
         .set("Id", network.id.to_string())
         .set("Created", rfc3339_ms(network.meta.created.wall))
         .set("Scope", scope_name(spec.driver))
-        .set("Driver", driver_name(spec.driver))
-        .set("EnableIPv4", true)
+        .set("Driver", spec.driver.name())
+        .set("EnableIPv4", !spec.ipv6_only)
         .set("EnableIPv6", spec.ipv6)
         .set("IPAM", json!({ "Driver": "default", "Options": {}, "Config": write_ipam_config(network) }))
         .set("Internal", spec.internal)
@@ -155,6 +151,7 @@ pub fn write_network(network: &Network) -> Fields {
         .set("Options", write_options(network))
         .set("Labels", strings(&spec.labels))
         .filled("PendingReason", network.pending_reason.as_str())
+        .opt("Swarm", (!ours.is_empty()).then_some(ours))
 }
 
 /// The network inside a task's attachment.
@@ -163,7 +160,8 @@ pub(super) fn write_network_of_task(network: &Network) -> Fields {
     let described = Fields::new()
         .set("Name", spec.name.as_str())
         .set("Labels", strings(&spec.labels))
-        .set("DriverConfiguration", json!({ "Name": driver_name(spec.driver) }))
+        .set("DriverConfiguration", json!({ "Name": spec.driver.name() }))
+        .filled("IPv6Enabled", spec.ipv6)
         .filled("Internal", spec.internal)
         .filled("Attachable", spec.attachable)
         .filled("Ingress", spec.ingress)
@@ -174,6 +172,6 @@ pub(super) fn write_network_of_task(network: &Network) -> Fields {
         .set("CreatedAt", rfc3339_ms(network.meta.created.wall))
         .set("UpdatedAt", rfc3339_ms(network.meta.updated.wall))
         .set("Spec", described)
-        .set("DriverState", json!({ "Name": driver_name(spec.driver), "Options": write_options(network) }))
+        .set("DriverState", json!({ "Name": spec.driver.name(), "Options": write_options(network) }))
         .set("IPAMOptions", json!({ "Driver": { "Name": "default" }, "Configs": write_ipam_config(network) }))
 }

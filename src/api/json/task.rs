@@ -1,7 +1,7 @@
 //! Tasks as JSON.
 
 use super::fields::{Fields, add_strings};
-use super::network::{prefix_len, write_network_of_task};
+use super::network::{with_prefix, write_network_of_task};
 use super::node::{write_amount, write_units};
 use super::service::{PROTOCOLS, PUBLISH_MODES, word_of, write_task_spec};
 use super::time::rfc3339_ms;
@@ -26,6 +26,7 @@ pub(super) fn port_fields(port: &PortConfig) -> Fields {
         .filled("PublishedPort", port.published_port)
         .set("PublishMode", word_of(&PUBLISH_MODES, &port.mode))
         .opt("HostIP", port.host_ip.map(|ip| ip.to_string()))
+        .filled("ProxyProtocol", port.proxy_protocol)
 }
 
 /// API `ObjectVersion`.
@@ -82,7 +83,10 @@ pub fn write_task(task: &Task, view: &View, now: WallTime, shared: &mut Shared, 
             let fields = fields.opt("Network", shared.network(network, view));
             match place {
                 Some(place) => fields
-                    .set("Addresses", [format!("{}/{}", place.addr, prefix_len(view, network))].as_slice())
+                    .set(
+                        "Addresses",
+                        place.addrs().map(|addr| with_prefix(view, network, addr)).collect::<Vec<_>>().as_slice(),
+                    )
                     .filled("Aliases", &place.aliases),
                 None => fields,
             }
@@ -97,9 +101,8 @@ fn attachments<'a>(
     view: &'a View,
 ) -> impl Iterator<Item = (NetworkId, Option<&'a TaskAttachment>)> + 'a {
     let targets = task.spec.networks.iter().filter(|_| task.attachments.is_empty()).map(|network| network.target);
-    let of_host = |network: &NetworkId| {
-        view.network(*network).is_some_and(|network| network.spec.driver != NetworkDriver::Overlay)
-    };
+    let of_host =
+        |network: &NetworkId| view.network(*network).is_some_and(|network| !network.spec.driver.is_of_cluster());
     let places = task.attachments.iter().map(|place| (place.network, Some(place)));
     places.chain(targets.filter(of_host).map(|network| (network, None)))
 }

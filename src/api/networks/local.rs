@@ -41,7 +41,7 @@ pub async fn create(call: Call, spec: NetworkSpec) -> Outcome {
         if view.network_by_name(&spec.name).is_some() {
             return Err(name_taken(&spec.name));
         }
-        taken.subnets = view.networks().filter_map(|network| Some(network.allocation.as_ref()?.subnet)).collect();
+        taken.subnets = view.networks().flat_map(|network| network.subnets()).map(|subnet| subnet.net).collect();
         let pools = view.cluster().map(|cluster| cluster.spec.address_pools.clone()).unwrap_or_default();
         taken.pools = pools.into_iter().map(IpNet::V4).collect();
     }
@@ -62,9 +62,9 @@ pub async fn remove(call: &Call, name: &str) -> Result<Option<()>, ApiError> {
     }
     let (networks, _) = known(call).await?;
     let network = lookup::network_among(&networks, name)?;
-    match network.spec.driver {
-        NetworkDriver::Bridge => Ok(Some(call.ports.local.remove_network(network.id).await?)),
-        NetworkDriver::Overlay | NetworkDriver::Host | NetworkDriver::None => Ok(None),
+    match network.spec.driver.is_of_host() {
+        true => Ok(Some(call.ports.local.remove_network(network.id).await?)),
+        false => Ok(None),
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use swarm_core::TaskId;
-use swarm_core::model::{self, ContainerLimits, ContainerRestart, StandaloneSpec};
+use swarm_core::model::{self, ContainerLimits, ContainerRestart, Family, StandaloneSpec, Subnet};
 
 /// Life of a container (API `ContainerState.Status`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -189,6 +189,21 @@ pub struct ContainerNetwork {
     pub gateway: Option<IpAddr>,
     /// Its further names there.
     pub aliases: Vec<String>,
+    /// On a network with both families: its address of IPv6, and the subnet of that.
+    pub addr6: Option<(IpAddr, Subnet)>,
+}
+
+impl ContainerNetwork {
+    /// Its address of `family`, the length of the prefix and the gateway, as the API has them: empty where there is none.
+    pub fn of_family(&self, family: Family) -> (String, u8, String) {
+        let second = self.addr6.map(|(addr, subnet)| (addr, subnet.net.prefix_len(), Some(subnet.gateway)));
+        let mut both = std::iter::once((self.addr, self.prefix_len, self.gateway)).chain(second);
+        let found = both.find(|(addr, ..)| Family::of(*addr) == family && !addr.is_unspecified());
+        let text = |addr: IpAddr| addr.to_string();
+        found
+            .map(|(addr, prefix_len, gateway)| (text(addr), prefix_len, gateway.map(text).unwrap_or_default()))
+            .unwrap_or_default()
+    }
 }
 
 /// What `exec` runs (API `ExecConfig`).

@@ -1,11 +1,14 @@
 //! Networks of this host, beside those of the cluster, and the places of its containers on both.
 
 use super::{Answer, not_implemented};
+use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
-use swarm_core::NetworkId;
-use swarm_core::fabric::FabricStatus;
+use std::time::Duration;
+use swarm_core::fabric::{Denials, FabricStatus};
 use swarm_core::model::{Network, NetworkSpec, NetworkWish};
 use swarm_core::standalone::networks::Taken;
+use swarm_core::{NetworkId, TaskId};
 
 /// The networks of this host.
 pub trait Networks: Send + Sync + 'static {
@@ -15,6 +18,21 @@ pub trait Networks: Send + Sync + 'static {
     /// What the overlay between the hosts counts here; `None` outside a cluster, and while it is too busy to say.
     fn data_path(&self) -> Answer<'_, Option<FabricStatus>> {
         Box::pin(async { Ok(None) })
+    }
+
+    /// What the policies of a network of the cluster have refused here.
+    fn denials(&self, _network: NetworkId) -> Answer<'_, Denials> {
+        not_implemented("listing denied flows")
+    }
+
+    /// The addresses that a container on networks of the cluster finds for a name.
+    fn resolve(&self, _from: TaskId, _name: String) -> Answer<'_, Vec<IpAddr>> {
+        not_implemented("looking a name up")
+    }
+
+    /// How long such a container, or without one the host, takes to connect to a TCP port, or without one to ping.
+    fn probe(&self, _from: Option<TaskId>, _addr: IpAddr, _port: Option<u16>) -> Answer<'_, io::Result<Duration>> {
+        not_implemented("probing")
     }
 
     /// Makes one with addresses that are free here and not `taken`.

@@ -312,6 +312,7 @@ fn full() -> ContainerRecord {
         published_port: 8080,
         mode: PublishMode::Host,
         host_ip: None,
+        proxy_protocol: false,
     };
     let mut container = ContainerRecord {
         image: "web:latest".into(),
@@ -338,6 +339,7 @@ fn full() -> ContainerRecord {
             prefix_len: 24,
             gateway: Some([10, 0, 0, 1].into()),
             aliases: vec!["www".into()],
+            addr6: None,
         }],
         ..running()
     };

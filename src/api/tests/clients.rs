@@ -108,6 +108,7 @@ async fn a_worker_tells_of_the_networks_it_has_and_knows_no_others() {
         prefix_len: 24,
         gateway,
         aliases: Vec::new(),
+        addr6: None,
     };
     let container = ContainerRecord {
         id: "ab".repeat(32),
@@ -186,6 +187,7 @@ async fn a_network_is_used_while_a_container_without_a_service_is_on_it() {
             prefix_len: 24,
             gateway: None,
             aliases: Vec::new(),
+            addr6: None,
         }],
         ..ContainerRecord::default()
     };

@@ -102,6 +102,7 @@ async fn furnish(world: &World) -> String {
         prefix_len: 24,
         gateway: Some([10, 0, 1, 1].into()),
         aliases: Vec::new(),
+        addr6: None,
     };
     let (state, networks) = (ContainerState::Running, vec![network]);
     let container = ContainerRecord {

@@ -36,7 +36,7 @@ impl Networks for FakeLocal {
     }
 
     fn connect<'a>(&'a self, container: &'a str, wish: NetworkWish) -> Answer<'a, ()> {
-        let NetworkWish { network, aliases, address } = wish;
+        let NetworkWish { network, aliases, address, .. } = wish;
         self.note(&format!("connect {container:.2} {network} {aliases:?} {address:?}"))
     }
 

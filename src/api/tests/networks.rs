@@ -30,6 +30,7 @@ async fn with_container(world: &World) -> String {
         prefix_len: 16,
         gateway: None,
         aliases: Vec::new(),
+        addr6: None,
     };
     let container = ContainerRecord {
         id: "ab".repeat(32),

@@ -324,8 +324,8 @@ fn extended(spec: impl Strategy<Value = ServiceSpec>) -> impl Strategy<Value = S
             container.pre_stop = container.post_start.iter().skip(1).cloned().collect();
             container.domainname.clone_from(&limits.1);
             for network in &mut spec.task.networks {
-                network.address =
-                    Some(if priority < 0 { [10, 0, 1, 9].into() } else { [0, 0, 0, 0, 0, 0, 0, 9].into() });
+                network.address = (priority < 0).then_some([10, 0, 1, 9].into());
+                network.address6 = Some([0, 0, 0, 0, 0, 0, 0, 9].into());
             }
             (resources.cpu_shares, resources.cpuset_cpus, resources.cpuset_mems) = limits;
             spec.task.placement.priority = priority;
@@ -357,6 +357,7 @@ fn port() -> impl Strategy<Value = PortConfig> {
             published_port,
             mode,
             host_ip,
+            proxy_protocol: target_port % 2 == 0,
         },
     )
 }
@@ -418,8 +419,23 @@ fn task() -> impl Strategy<Value = TaskSpec> {
 
 fn spec() -> impl Strategy<Value = ServiceSpec> {
     let endpoint_mode = prop_oneof![Just(EndpointMode::Vip), Just(EndpointMode::Dnsrr)];
-    let endpoint =
-        (endpoint_mode, proptest::collection::vec(port(), 0..3)).prop_map(|(mode, ports)| EndpointSpec { mode, ports });
+    let endpoint = (endpoint_mode, proptest::collection::vec(port(), 0..3)).prop_map(|(mode, ports)| EndpointSpec {
+        mode,
+        balance: Balance::NAMES[ports.len()].1,
+        policy: [
+            None,
+            Some(Policy::default()),
+            Some(Policy {
+                allow: vec![PolicyRule {
+                    from: vec![Party::Service("web".into())],
+                    to: vec!["fd00::/64".parse().unwrap()],
+                    ports: vec!["53-54/udp".parse().unwrap()],
+                }],
+            }),
+        ][ports.len()]
+        .clone(),
+        ports,
+    });
     let updates = (proptest::option::of(update()), proptest::option::of(update()));
     (word(), labels(), task(), mode(), updates, endpoint).prop_map(
         |(name, labels, task, mode, (update, rollback), endpoint)| ServiceSpec {
@@ -476,8 +492,9 @@ proptest! {
         spec.task.container.privileged = false;
         spec.task.container.shm_size_bytes = 0;
         for port in &mut spec.endpoint.ports {
-            port.host_ip = None;
+            (port.host_ip, port.proxy_protocol) = (None, false);
         }
+        (spec.endpoint.balance, spec.endpoint.policy) = Default::default();
         let typed: stubs::ServiceSpec = serde_json::from_value(write_service_spec(&spec)).unwrap();
         // A ratio widens to 64 bits on the way and is read back as 32.
         prop_assert_eq!(read(serde_json::to_value(typed).unwrap()), spec);

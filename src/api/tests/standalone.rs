@@ -182,7 +182,7 @@ async fn ports_are_read_with_their_addresses_and_shown_as_asked() {
     assert_eq!((answer.status, answer.json()["Warnings"].clone()), (StatusCode::CREATED, json!([])));
     let port = |protocol, target_port, published_port, host_ip| {
         let (name, mode) = (String::new(), PublishMode::Host);
-        PortConfig { name, protocol, target_port, published_port, mode, host_ip }
+        PortConfig { name, protocol, target_port, published_port, mode, host_ip, proxy_protocol: false }
     };
     let local = Some(IpAddr::V4(Ipv4Addr::LOCALHOST));
     let asked = world.local.containers.lock().unwrap()[0].own.clone().unwrap().ports.clone();
@@ -213,9 +213,12 @@ async fn networks_are_asked_for_by_name_with_aliases_and_an_address() {
     body["HostConfig"]["NetworkMode"] = "host".into();
     let refused = World::outside().post("/containers/create", body.clone()).await.message();
     assert_eq!(refused, "a container on the network host can be on no other");
-    body["NetworkingConfig"]["EndpointsConfig"] = json!({ "shop": { "IPAMConfig": { "IPv6Address": "fd00::9" } } });
+    body["NetworkingConfig"]["EndpointsConfig"] = json!({ "shop": { "IPAMConfig": { "IPv6Address": "10.0.0.9" } } });
     let refused = World::outside().post("/containers/create", body).await.message();
-    assert_eq!(refused, "NetworkingConfig.EndpointsConfig.shop.IPAMConfig.IPv6Address is not supported");
+    assert_eq!(
+        refused,
+        "NetworkingConfig.EndpointsConfig.shop.IPAMConfig.IPv6Address: \"10.0.0.9\" is not an IPv6 address"
+    );
 }
 
 #[tokio::test]
@@ -229,7 +232,7 @@ async fn what_is_not_honoured_is_refused_by_name() {
         ("Binds", json!(["a:b"]), "HostConfig.Binds: invalid volume specification: 'a:b'"),
         ("Binds", json!(["/a:/b:odd"]), "invalid mode of '/a:/b:odd': odd"),
         ("Tmpfs", json!({"/t": "mpol=bind"}), "option mpol=bind of /t is not supported"),
-        ("PortBindings", json!({"80/sctp": []}), "80/sctp: only tcp and udp are supported"),
+        ("PortBindings", json!({"80/dccp": []}), "invalid port"),
         ("PortBindings", json!({"80": [{"HostPort": "5-1"}]}), "\"5-1\" is neither a port nor a range of ports"),
         ("Memory", json!(1000), "Minimum memory limit allowed is 6MB"),
         ("RestartPolicy", json!({"Name": "sometimes"}), "unknown policy 'sometimes'"),

@@ -26,9 +26,8 @@ pub(super) fn check(view: &View, scope: &Scope, task: &TaskSpec, before: Option<
         // Of its own stack or of none: see `dependency::network`.
         network_of: _,
     } = task;
-    let on_a_host = |target: &&NetworkTarget| {
-        view.network(target.target).is_some_and(|network| network.spec.driver == NetworkDriver::Host)
-    };
+    let on_a_host =
+        |target: &&NetworkTarget| view.network(target.target).is_some_and(|network| network.spec.driver.is_exposed());
     if networks.iter().any(|target| on_a_host(&target)) {
         return refuse(scope, "the network of the host");
     }

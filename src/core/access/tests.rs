@@ -150,11 +150,14 @@ fn a_service_takes_only_what_its_stack_has() {
     assert_eq!(with_secret(SHOP), Ok(()));
     assert_eq!(with_secret(BLOG).unwrap_err(), "secret blogx2 is not of the stack shop, which this token is for");
     assert!(with_secret(SHARED).is_err());
-    let on_network = |stack: &str, id| {
-        let mut spec = service("new", stack);
+    let named = |name: &str, stack: &str, id| {
+        let mut spec = service(name, stack);
         spec.task.networks = vec![NetworkTarget::on(NetworkId(id))];
         world.wish(&scope(&[stack]), spec)
     };
+    let on_network = |stack: &str, id| named(&format!("{stack}_new"), stack, id);
+    assert!(named("shop_backup", "blog", SHARED).unwrap_err().ends_with("must begin with blog_"));
+    assert_eq!(named("new", "shop", SHOP), Ok(()));
     assert_eq!(on_network("shop", SHOP), Ok(()));
     assert!(on_network("shop", BLOG).is_err() && on_network("shop", SHARED).is_err());
     assert_eq!(on_network("blog", SHARED), Ok(()), "its services are on it already");

@@ -2,7 +2,7 @@
 
 use super::visible::{is_own, may_use};
 use super::{Denied, Scope, powers};
-use crate::model::{LABEL_NAMESPACE, Labels, NetworkDriver, stack_of};
+use crate::model::{LABEL_NAMESPACE, Labels, ServiceSpec, TaskSpec, stack_of};
 use crate::store::{Change, Object, ObjectRef, Store, Txn, View};
 
 /// Whether the caller may have this written. `view` is the whole state, not the part that the scope sees.
@@ -115,14 +115,27 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
                 }
             }
             let before = view.service(service.id).map(|service| &service.spec.task);
+            named_as_its_own(view, scope, &service.spec, before)?;
             powers::check(view, scope, task, before)
         }
-        Object::Network(network) if network.spec.ingress || network.spec.driver == NetworkDriver::Host => {
+        Object::Network(network) if network.spec.ingress || network.spec.driver.is_exposed() => {
             Err(scope.outside("a network of the hosts"))
         }
         Object::Network(_) | Object::Secret(_) | Object::Config(_) | Object::Stack(_) => Ok(()),
         Object::Cluster(_) | Object::Node(_) | Object::Task(_) | Object::Attachment(_) => {
             Err(scope.outside(&name(object)))
         }
+    }
+}
+
+/// Policies go by names: a service that comes among other stacks must not pass for one of theirs.
+fn named_as_its_own(view: &View, scope: &Scope, spec: &ServiceSpec, before: Option<&TaskSpec>) -> Result<(), Denied> {
+    let is_new = |id: &_| before.is_none_or(|task| task.networks.iter().all(|to| to.target != *id));
+    let mut joined = spec.task.networks.iter().map(|to| to.target).filter(is_new).filter_map(|id| view.network(id));
+    let shares = joined.any(|one| one.spec.driver.is_of_cluster() && !is_own(scope, &Object::Network(one.clone())));
+    let prefix = format!("{}_", stack_of(&spec.labels).unwrap_or_default());
+    match shares && !spec.name.starts_with(&prefix) {
+        true => Err(Denied(format!("on a network of another stack, the name of a service must begin with {prefix}"))),
+        false => Ok(()),
     }
 }

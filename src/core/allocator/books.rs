@@ -5,7 +5,7 @@
 
 use super::pool::Pools;
 use super::services::is_served;
-use crate::model::{Network, NetworkDriver, Service, Task, TaskState};
+use crate::model::{Network, Service, Task, TaskState};
 use crate::store::{Changed, Delta, ObjectRef, View};
 use crate::{NetworkId, ServiceId, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +23,7 @@ fn is_new(task: &Task) -> bool {
 }
 
 fn lacks_subnet(network: &Network) -> bool {
-    network.allocation.is_none() && !network.removing && network.spec.driver == NetworkDriver::Overlay
+    network.allocation.is_none() && !network.removing && network.spec.driver.is_of_cluster()
 }
 
 /// What is held and who waits.
@@ -51,25 +51,25 @@ impl Books {
     /// Goes on to `view`, which differs by `delta` from where they were.
     pub fn follow(&mut self, delta: &Delta, view: &View) {
         for service in &delta.services {
-            service.old.iter().for_each(|old| self.pools.release_service(old));
-            service.new.iter().for_each(|new| self.pools.hold_service(new));
+            service.old.iter().for_each(|old| self.pools.book_service(old, false));
+            service.new.iter().for_each(|new| self.pools.book_service(new, true));
             service.both().take(1).for_each(|service| self.look(view, service.id));
         }
         for task in &delta.tasks {
             if let Some(old) = &task.old {
-                self.pools.release_task(old);
+                self.pools.book_task(old, false);
                 self.tasks.remove(&turn(old));
             }
             if let Some(new) = &task.new {
-                self.pools.hold_task(new);
+                self.pools.book_task(new, true);
                 if is_new(new) {
                     self.tasks.insert(turn(new), Arc::clone(new));
                 }
             }
         }
         for attachment in &delta.attachments {
-            attachment.old.iter().for_each(|old| self.pools.release_attachment(old));
-            attachment.new.iter().for_each(|new| self.pools.hold_attachment(new));
+            attachment.old.iter().for_each(|old| self.pools.book_attachment(old, false));
+            attachment.new.iter().for_each(|new| self.pools.book_attachment(new, true));
             for id in attachment.both().map(|attachment| attachment.id) {
                 match attachment.new.as_ref().is_some_and(|new| new.waits()) {
                     true => self.attachments.insert(id),

@@ -1,7 +1,9 @@
 //! Subnets and tunnel ids of networks.
 
 use super::books::Books;
-use crate::model::{Cluster, ClusterSpec, Network, NetworkAllocation};
+use crate::model::{
+    Cluster, ClusterSpec, Family, Network, NetworkAllocation, NetworkSpec, SUBNETS_MAX, Subnet, overlap,
+};
 use crate::store::{Change, View};
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeSet;
@@ -11,14 +13,16 @@ use std::sync::Arc;
 /// Tunnel ids are below this: 24 bits of the tunnel header.
 const OVERLAY_ID_END: u32 = 1 << 24;
 
-/// Gives networks without an allocation theirs, at most `limit` changes. `books` are at `view`.
+/// Gives networks without an allocation theirs, and those that are full another subnet; at most `limit` changes.
+/// `books` are at `view`.
 pub fn allocate_networks(view: &View, books: &Books, limit: usize) -> Vec<Change> {
     let mut waiting: Vec<&Arc<Network>> = books.networks.iter().filter_map(|id| view.network(*id)).collect();
-    if waiting.is_empty() {
+    let full: Vec<_> = view.networks().filter(|one| !one.removing && books.pools.has_outgrown(one)).collect();
+    if waiting.is_empty() && full.is_empty() {
         return Vec::new();
     }
     // Who named a subnet goes before who takes any, then the older first.
-    waiting.sort_by_key(|n| (n.spec.ipam.is_empty(), n.meta.created.index, n.id));
+    waiting.sort_by_key(|n| (n.spec.draws(Family::V4), n.meta.created.index, n.id));
     let mut taken = Taken::of(view);
     let mut changes = Vec::new();
     let mut refused = Vec::new();
@@ -36,6 +40,8 @@ pub fn allocate_networks(view: &View, books: &Books, limit: usize) -> Vec<Change
             changes.push(allocated(network, None, reason));
         }
     }
+    let grown = full.into_iter().filter_map(|one| Some(allocated(one, Some(taken.grow(view, one)?), String::new())));
+    changes.extend(grown.take(limit.saturating_sub(changes.len())));
     changes
 }
 
@@ -44,47 +50,54 @@ fn allocated(network: &Network, allocation: Option<NetworkAllocation>, reason: S
 }
 
 /// What networks and hosts hold.
-struct Taken {
-    /// Subnet and the name of its network.
-    subnets: Vec<(IpNet, String)>,
+struct Taken<'a> {
+    subnets: Vec<(IpNet, &'a NetworkSpec)>,
     overlay_ids: BTreeSet<u32>,
     /// Addresses of hosts: a subnet drawn for a network never covers one.
     hosts: Vec<IpAddr>,
 }
 
-impl Taken {
-    fn of(view: &View) -> Self {
+impl<'a> Taken<'a> {
+    fn of(view: &'a View) -> Self {
         let mut taken = Self { subnets: Vec::new(), overlay_ids: BTreeSet::new(), hosts: Vec::new() };
         for network in view.networks() {
-            if let Some(allocation) = &network.allocation {
-                taken.subnets.push((allocation.subnet, network.spec.name.clone()));
-                taken.overlay_ids.insert(allocation.overlay_id);
-            }
+            network.allocation.iter().for_each(|given| taken.hold(network, given));
         }
         taken.hosts = view.nodes().filter_map(|node| node.status.addr).collect();
         taken
     }
 
-    fn serve(&mut self, view: &View, network: &Network) -> Result<NetworkAllocation, String> {
-        let (subnet, gateway) = match network.spec.ipam.first() {
-            Some(asked) => {
-                let in_the_way = self.subnets.iter().filter(|(other, _)| overlap(other, &asked.subnet));
-                // Always the same one of several.
-                if let Some((other, name)) = in_the_way.min_by_key(|(net, _)| *net) {
-                    return Err(format!("subnet {} overlaps with {other} of network \"{name}\"", asked.subnet));
-                }
-                (asked.subnet.trunc(), asked.gateway)
+    fn hold(&mut self, network: &'a Network, given: &NetworkAllocation) {
+        self.subnets.extend(given.subnets().map(|subnet| (subnet.net, &network.spec)));
+        self.overlay_ids.insert(given.overlay_id);
+    }
+
+    fn serve(&mut self, view: &View, network: &'a Network) -> Result<NetworkAllocation, String> {
+        let spec = &network.spec;
+        for asked in &spec.ipam {
+            let same = self.subnets.iter().filter(|(other, _)| overlap(other, &asked.subnet));
+            // Always the same one of several.
+            if let Some((other, of)) =
+                same.filter(|(_, of)| !spec.may_overlap(of)).min_by_key(|(net, of)| (net, &of.name))
+            {
+                return Err(format!("subnet {} overlaps with {other} of network \"{}\"", asked.subnet, of.name));
             }
-            None => (self.draw(view.cluster())?, None),
-        };
-        let gateway = match gateway {
-            Some(gateway) => gateway,
-            None => subnet.hosts().next().ok_or_else(|| format!("subnet {subnet} has no addresses"))?,
-        };
-        let overlay_id = self.overlay_id(network)?;
-        self.subnets.push((subnet, network.spec.name.clone()));
-        self.overlay_ids.insert(overlay_id);
-        Ok(NetworkAllocation { subnet, gateway, overlay_id })
+        }
+        let drawn = spec.draws(Family::V4).then(|| self.draw(view.cluster())).transpose()?;
+        let given = NetworkAllocation::of(network.id, spec, drawn, self.overlay_id(network)?);
+        given.inspect(|given| self.hold(network, given)).ok_or_else(|| "it has neither IPv4 nor IPv6".to_owned())
+    }
+
+    /// With one more subnet: as large as all before it together, or the largest below that which is free.
+    fn grow(&mut self, view: &View, network: &'a Network) -> Option<NetworkAllocation> {
+        let mut given = network.allocation.clone().filter(|given| given.subnets().count() < SUBNETS_MAX)?;
+        let grown = given.further.iter().filter(|subnet| subnet.family() == Family::V4).count();
+        let (first, pools) = (given.subnet.prefix_len(), &view.cluster()?.spec.address_pools);
+        let mut sizes = first.saturating_sub(grown as u8)..=first;
+        let subnet = sizes.find_map(|size| pools.iter().find_map(|pool| self.draw_from(pool, size)))?;
+        self.subnets.push((subnet.into(), &network.spec));
+        given.further.push(Subnet::of(subnet.into()));
+        Some(given)
     }
 
     /// The first free subnet of the cluster's pools.
@@ -150,8 +163,4 @@ impl Taken {
             .find(|id| !self.overlay_ids.contains(id))
             .ok_or_else(|| format!("no free network number: {ids} of {ids} in use"))
     }
-}
-
-fn overlap(one: &IpNet, other: &IpNet) -> bool {
-    one.contains(other) || other.contains(one)
 }

@@ -1,11 +1,11 @@
 //! The addresses of networks: which are held, and which comes next.
 
 use crate::NetworkId;
-use crate::model::{Attachment, Network, NetworkAllocation, NetworkDriver, NodeState, Service, Task};
+use crate::model::{Attachment, Family, Network, NetworkTarget, NodeState, Service, Task};
 use crate::store::View;
-use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 fn number(addr: IpAddr) -> u128 {
@@ -25,22 +25,18 @@ impl<T> Default for Bag<T> {
     }
 }
 
-impl<T: Ord> Bag<T> {
-    fn put(&mut self, value: T) {
-        *self.0.entry(value).or_default() += 1;
-    }
-
-    fn take(&mut self, value: &T) {
-        if let Some(count) = self.0.get_mut(value) {
-            *count -= 1;
-            if *count == 0 {
-                self.0.remove(value);
-            }
+impl<T: Ord + Copy> Bag<T> {
+    /// One more, or one fewer.
+    fn count(&mut self, value: T, comes: bool) {
+        let count = self.0.entry(value).or_default();
+        *count = if comes { *count + 1 } else { count.saturating_sub(1) };
+        if *count == 0 {
+            self.0.remove(&value);
         }
     }
 }
 
-/// What is held of one network, whatever its subnet is.
+/// What is held of one family of one network, whatever its subnets are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Held {
     /// By virtual addresses of services, by tasks that have not ended, and by containers without a service.
@@ -54,93 +50,67 @@ struct Held {
 /// What is held of all networks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Pools {
-    held: BTreeMap<NetworkId, Held>,
+    held: BTreeMap<(NetworkId, Family), Held>,
 }
 
 impl Pools {
-    pub fn hold_service(&mut self, service: &Service) {
+    /// Enters what a service holds, or with `false` takes the same out again. So do the next two.
+    pub fn book_service(&mut self, service: &Service, comes: bool) {
         for vip in &service.endpoint.vips {
-            let held = self.held.entry(vip.network).or_default();
-            held.addresses.put(number(vip.addr));
-            held.given.put((service.meta.created.index, number(vip.addr)));
+            vip.addrs().for_each(|addr| self.book(vip.network, addr, (service.meta.created.index, true), comes));
         }
-        for (network, addr) in asked(service) {
-            self.held.entry(network).or_default().kept.put(number(addr));
+        for target in &service.spec.task.networks {
+            target.asked().for_each(|addr| self.edit(target.target, addr, |held| held.kept.count(number(addr), comes)));
         }
     }
 
-    /// Undoes `hold_service` of the same.
-    pub fn release_service(&mut self, service: &Service) {
-        for vip in &service.endpoint.vips {
-            self.release(vip.network, vip.addr, service.meta.created.index, true);
-        }
-        for (network, addr) in asked(service) {
-            let Some(held) = self.held.get_mut(&network) else { continue };
-            held.kept.take(&number(addr));
-            self.drop_empty(network);
+    pub fn book_task(&mut self, task: &Task, comes: bool) {
+        let holder = (task.meta.created.index, !task.status.state.is_terminal());
+        for place in &task.attachments {
+            place.addrs().for_each(|addr| self.book(place.network, addr, holder, comes));
         }
     }
 
-    pub fn hold_task(&mut self, task: &Task) {
-        for attachment in &task.attachments {
-            let held = self.held.entry(attachment.network).or_default();
-            held.given.put((task.meta.created.index, number(attachment.addr)));
-            if !task.status.state.is_terminal() {
-                held.addresses.put(number(attachment.addr));
+    pub fn book_attachment(&mut self, attachment: &Attachment, comes: bool) {
+        for place in &attachment.addresses {
+            place.addrs().for_each(|addr| self.book(place.network, addr, (attachment.meta.created.index, true), comes));
+        }
+    }
+
+    fn book(&mut self, network: NetworkId, addr: IpAddr, (made, holds): (u64, bool), comes: bool) {
+        self.edit(network, addr, |held| {
+            held.given.count((made, number(addr)), comes);
+            if holds {
+                held.addresses.count(number(addr), comes);
             }
+        });
+    }
+
+    fn edit(&mut self, network: NetworkId, addr: IpAddr, edit: impl FnOnce(&mut Held)) {
+        let key = (network, Family::of(addr));
+        let held = self.held.entry(key).or_default();
+        edit(held);
+        if held.given.0.is_empty() && held.kept.0.is_empty() {
+            self.held.remove(&key);
         }
     }
 
-    /// Undoes `hold_task` of the same.
-    pub fn release_task(&mut self, task: &Task) {
-        for attachment in &task.attachments {
-            let holds = !task.status.state.is_terminal();
-            self.release(attachment.network, attachment.addr, task.meta.created.index, holds);
-        }
-    }
-
-    pub fn hold_attachment(&mut self, attachment: &Attachment) {
-        for place in &attachment.addresses {
-            let held = self.held.entry(place.network).or_default();
-            held.addresses.put(number(place.addr));
-            held.given.put((attachment.meta.created.index, number(place.addr)));
-        }
-    }
-
-    /// Undoes `hold_attachment` of the same.
-    pub fn release_attachment(&mut self, attachment: &Attachment) {
-        for place in &attachment.addresses {
-            self.release(place.network, place.addr, attachment.meta.created.index, true);
-        }
-    }
-
-    fn release(&mut self, network: NetworkId, addr: IpAddr, made: u64, holds: bool) {
-        let Some(held) = self.held.get_mut(&network) else { return };
-        held.given.take(&(made, number(addr)));
-        if holds {
-            held.addresses.take(&number(addr));
-        }
-        self.drop_empty(network);
-    }
-
-    fn drop_empty(&mut self, network: NetworkId) {
-        if self.held.get(&network).is_some_and(|held| held.given.0.is_empty() && held.kept.0.is_empty()) {
-            self.held.remove(&network);
-        }
+    /// Whether all of the subnets of IPv4 that were drawn for `network` is in use.
+    pub fn has_outgrown(&self, network: &Network) -> bool {
+        let Some(held) = self.held.get(&(network.id, Family::V4)) else { return false };
+        let subnets = network.subnets().filter(|subnet| subnet.family() == Family::V4);
+        let sizes = subnets
+            .map(|subnet| (1u64 << (32 - subnet.net.prefix_len())).saturating_sub(subnet.reserved().len() as u64));
+        network.spec.draws(Family::V4) && held.addresses.0.len() as u64 >= sizes.sum()
     }
 }
 
-/// The addresses that the service asks for.
-fn asked(service: &Service) -> impl Iterator<Item = (NetworkId, IpAddr)> {
-    service.spec.task.networks.iter().filter_map(|network| Some((network.target, network.address?)))
-}
-
-/// Addresses of one network as they are given out.
+/// Addresses of one family of one network as they are given out.
 struct Pool<'a> {
     name: &'a str,
-    first: u128,
-    last: u128,
-    v6: bool,
+    /// In rising order.
+    ranges: Vec<RangeInclusive<u128>>,
+    family: Family,
     held: Option<&'a Held>,
     /// Not for use at all: subnet, broadcast, gateway.
     reserved: BTreeSet<u128>,
@@ -154,18 +124,24 @@ struct Pool<'a> {
 }
 
 impl<'a> Pool<'a> {
-    fn new(network: &'a Network, allocation: &NetworkAllocation, held: Option<&'a Held>) -> Self {
-        let range = network.spec.ipam.first().and_then(|ipam| ipam.range);
-        let net = range.filter(|range| allocation.subnet.contains(range)).unwrap_or(allocation.subnet);
-        let (first, last) = (number(net.network()), number(net.broadcast()));
-        // The first and last address of the subnet mean the subnet itself.
-        let reserved = [allocation.subnet.network(), allocation.subnet.broadcast(), allocation.gateway];
+    fn new(network: &'a Network, family: Family, held: Option<&'a Held>) -> Self {
+        let subnets = network.subnets().filter(|subnet| subnet.family() == family);
+        let parts = subnets.clone().map(|subnet| network.spec.range_of(&subnet));
+        let mut ranges: Vec<_> = parts.map(|part| number(part.network())..=number(part.broadcast())).collect();
+        ranges.sort_by_key(|range| *range.start());
         let others = network.spec.ipam.iter().flat_map(|ipam| ipam.auxiliary.values().copied());
-        let reserved = reserved.into_iter().chain(others).map(number);
-        let reserved = reserved.filter(|n| (first..=last).contains(n)).collect();
+        let reserved = subnets.flat_map(|subnet| subnet.reserved()).chain(others).map(number).collect();
         let cursor = held.and_then(|held| held.given.0.keys().next_back()).copied();
-        let (name, v6) = (network.spec.name.as_str(), matches!(net, IpNet::V6(_)));
-        Self { name, first, last, v6, held, reserved, taken: BTreeSet::new(), cursor, is_full: false }
+        Self {
+            name: &network.spec.name,
+            ranges,
+            family,
+            held,
+            reserved,
+            taken: BTreeSet::new(),
+            cursor,
+            is_full: false,
+        }
     }
 
     fn is_free(&self, number: u128) -> bool {
@@ -185,11 +161,9 @@ impl<'a> Pool<'a> {
     }
 
     fn take(&mut self) -> Result<IpAddr, String> {
-        let start = match self.cursor {
-            Some((_, last)) if (self.first..self.last).contains(&last) => last + 1,
-            Some(_) | None => self.first,
-        };
-        let mut order = (start..=self.last).chain(self.first..start);
+        let last = self.cursor.map_or(0, |(_, last)| last);
+        let after = self.ranges.iter().flat_map(|range| last.saturating_add(1).max(*range.start())..=*range.end());
+        let mut order = after.chain(self.ranges.iter().flat_map(|range| *range.start()..=last.min(*range.end())));
         let free = if self.is_full { None } else { order.find(|number| self.is_free(*number)) };
         let Some(free) = free else {
             self.is_full = true;
@@ -197,20 +171,17 @@ impl<'a> Pool<'a> {
         };
         self.taken.insert(free);
         self.cursor = Some((u64::MAX, free));
-        Ok(match self.v6 {
-            true => IpAddr::V6(Ipv6Addr::from(free)),
-            false => IpAddr::V4(Ipv4Addr::from(u32::try_from(free).unwrap_or(u32::MAX))),
+        Ok(match self.family {
+            Family::V6 => IpAddr::V6(Ipv6Addr::from(free)),
+            Family::V4 => IpAddr::V4(Ipv4Addr::from(u32::try_from(free).unwrap_or(u32::MAX))),
         })
     }
 
     fn full(&self) -> String {
-        let size = (self.last - self.first + 1).saturating_sub(self.reserved.len() as u128);
-        let range = self.first..=self.last;
-        let held = self.held.into_iter().flat_map(|held| held.addresses.0.keys().chain(held.kept.0.keys()));
-        let held: BTreeSet<&u128> = held.filter(|number| range.contains(number)).collect();
-        let new = self.taken.iter().filter(|number| !held.contains(number)).count();
-        let used = held.into_iter().filter(|number| !self.reserved.contains(number)).count() + new;
-        format!("network \"{}\" is full: {used} of {size} addresses in use", self.name)
+        let all = self.ranges.iter().map(|range| range.end() - range.start() + 1).sum::<u128>();
+        let reserved = self.reserved.iter().filter(|number| self.ranges.iter().any(|range| range.contains(number)));
+        let size = all - reserved.count() as u128;
+        format!("network \"{}\" is full: {size} of {size} addresses in use", self.name)
     }
 }
 
@@ -218,7 +189,7 @@ impl<'a> Pool<'a> {
 pub(super) struct Draw<'a> {
     view: &'a View,
     held: &'a Pools,
-    pools: BTreeMap<NetworkId, Pool<'a>>,
+    pools: BTreeMap<(NetworkId, Family), Pool<'a>>,
 }
 
 impl<'a> Draw<'a> {
@@ -226,14 +197,27 @@ impl<'a> Draw<'a> {
         Self { view, held, pools: BTreeMap::new() }
     }
 
-    /// The next address of a network; fails with the words for whoever waits.
-    pub fn take(&mut self, id: NetworkId) -> Result<IpAddr, String> {
-        self.pool(id)?.take()
+    /// An address of each family that the network has, or none: as `addr` and `addr6` of a place there. `task` is whom
+    /// they are for, if that is a task. Fails with the words for whoever waits.
+    pub fn take(&mut self, wish: &NetworkTarget, task: Option<&Task>) -> Result<(IpAddr, Option<IpAddr>), String> {
+        let id = wish.target;
+        let spec = &self.view.network(id).ok_or_else(|| not_ready(self.view, id))?.spec;
+        let mut one = |family: Family| match (family.pick(wish.address, wish.address6), task) {
+            (None, _) => self.pool(id, family)?.take(),
+            (Some(addr), None) => self.take_free(id, addr),
+            (Some(addr), Some(task)) => self.take_asked(id, addr, task),
+        };
+        if spec.ipv6_only {
+            return Ok((one(Family::V6)?, None));
+        }
+        let addr = one(Family::V4)?;
+        let addr6 = spec.ipv6.then(|| one(Family::V6)).transpose();
+        Ok((addr, addr6.inspect_err(|_| self.give_back(id, [addr]))?))
     }
 
     /// This address, if nobody has it.
-    pub fn take_free(&mut self, id: NetworkId, addr: IpAddr) -> Result<IpAddr, String> {
-        let pool = self.pool(id)?;
+    fn take_free(&mut self, id: NetworkId, addr: IpAddr) -> Result<IpAddr, String> {
+        let pool = self.pool(id, Family::of(addr))?;
         let number = number(addr);
         if pool.is_free(number) && pool.taken.insert(number) {
             return Ok(addr);
@@ -242,13 +226,14 @@ impl<'a> Draw<'a> {
     }
 
     /// The address that the task's service has to itself there; fails with the words for the task.
-    pub fn take_asked(&mut self, id: NetworkId, addr: IpAddr, task: &Task) -> Result<IpAddr, String> {
+    fn take_asked(&mut self, id: NetworkId, addr: IpAddr, task: &Task) -> Result<IpAddr, String> {
         let view = self.view;
-        let has_it = |other: &&Arc<Task>| other.attachments.iter().any(|a| a.network == id && a.addr == addr);
+        let has_it =
+            |other: &&Arc<Task>| other.attachments.iter().any(|a| a.network == id && a.addrs().any(|own| own == addr));
         let holders: Vec<&Arc<Task>> = view.tasks_on_network(id).filter(has_it).collect();
         let given_up = holders.iter().filter(|other| other.service == task.service && is_given_up(view, other));
         let given_up = u32::try_from(given_up.count()).unwrap_or(u32::MAX);
-        if self.pool(id)?.take_asked(addr, given_up) {
+        if self.pool(id, Family::of(addr))?.take_asked(addr, given_up) {
             return Ok(addr);
         }
         let holder = holders.into_iter().find(|other| !is_given_up(view, other));
@@ -256,18 +241,20 @@ impl<'a> Draw<'a> {
         Err(format!("waits for the address {addr}, which {holder} has"))
     }
 
-    fn pool(&mut self, id: NetworkId) -> Result<&mut Pool<'a>, String> {
-        let ready = self.view.network(id).and_then(|network| Some((network, network.allocation.as_ref()?)));
-        let Some((network, allocation)) = ready else { return Err(not_ready(self.view, id)) };
-        let held = self.held.held.get(&id);
-        Ok(self.pools.entry(id).or_insert_with(|| Pool::new(network, allocation, held)))
+    fn pool(&mut self, id: NetworkId, family: Family) -> Result<&mut Pool<'a>, String> {
+        let ready = self.view.network(id).filter(|network| network.allocation.is_some() && !network.removing);
+        let network = ready.ok_or_else(|| not_ready(self.view, id))?;
+        let held = self.held.held.get(&(id, family));
+        Ok(self.pools.entry((id, family)).or_insert_with(|| Pool::new(network, family, held)))
     }
 
-    /// Gives an address back that was taken here and is not used after all.
-    pub fn give_back(&mut self, network: NetworkId, addr: IpAddr) {
-        if let Some(pool) = self.pools.get_mut(&network) {
-            pool.taken.remove(&number(addr));
-            pool.is_full = false;
+    /// Gives addresses back that were taken here and are not used after all.
+    pub fn give_back(&mut self, network: NetworkId, addrs: impl IntoIterator<Item = IpAddr>) {
+        for addr in addrs {
+            if let Some(pool) = self.pools.get_mut(&(network, Family::of(addr))) {
+                pool.taken.remove(&number(addr));
+                pool.is_full = false;
+            }
         }
     }
 }
@@ -282,6 +269,7 @@ pub(crate) fn is_given_up(view: &View, task: &Task) -> bool {
 pub(super) fn not_ready(view: &View, network: NetworkId) -> String {
     match view.network(network) {
         None => format!("network {network} does not exist"),
+        Some(network) if network.removing => format!("network \"{}\" is being removed", network.spec.name),
         Some(network) if network.pending_reason.is_empty() => {
             format!("network \"{}\" has no subnet yet", network.spec.name)
         }
@@ -291,8 +279,5 @@ pub(super) fn not_ready(view: &View, network: NetworkId) -> String {
 
 /// Whether tasks have an address on the network: not on the host's own and not on none.
 pub(super) fn has_addresses(view: &View, network: NetworkId) -> bool {
-    view.network(network).is_none_or(|network| match network.spec.driver {
-        NetworkDriver::Overlay => true,
-        NetworkDriver::Host | NetworkDriver::None | NetworkDriver::Bridge => false,
-    })
+    view.network(network).is_none_or(|network| network.spec.driver.is_of_cluster())
 }

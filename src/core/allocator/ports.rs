@@ -91,7 +91,9 @@ impl<'a> PortTable<'a> {
             let numbered = PortConfig { published_port: number, ..port.clone() };
             self.check(service, &numbered).is_ok() && !own.iter().any(|other| other.excludes(&numbered))
         };
-        let same = |had: &PortConfig| PortConfig { published_port: 0, ..had.clone() } == *port;
+        let same = |had: &PortConfig| {
+            PortConfig { published_port: 0, proxy_protocol: port.proxy_protocol, ..had.clone() } == *port
+        };
         let had = kept.iter().position(|had| had.published_port != 0 && same(had) && usable(had.published_port));
         if let Some(had) = had {
             return Ok(kept.swap_remove(had).published_port);

@@ -1,10 +1,10 @@
 //! Virtual addresses and published ports of services.
 
 use super::books::Books;
-use super::pool::{Draw, has_addresses, not_ready};
+use super::pool::{Draw, not_ready};
 use super::ports::PortTable;
 use crate::NetworkId;
-use crate::model::{Endpoint, EndpointMode, PublishMode, Service, VirtualIp};
+use crate::model::{Endpoint, EndpointMode, NetworkDriver, NetworkTarget, PublishMode, Service, VirtualIp};
 use crate::store::{Change, View};
 use std::sync::Arc;
 
@@ -42,7 +42,8 @@ fn vip_networks(view: &View, service: &Service) -> Result<Vec<NetworkId>, Obstac
     let mut networks = Vec::new();
     if service.spec.endpoint.mode == EndpointMode::Vip {
         for target in service.spec.task.networks.iter().map(|target| target.target) {
-            if has_addresses(view, target) && !networks.contains(&target) {
+            let is_overlay = view.network(target).is_none_or(|network| network.spec.driver == NetworkDriver::Overlay);
+            if is_overlay && !networks.contains(&target) {
                 networks.push(target);
             }
         }
@@ -87,11 +88,11 @@ fn serve(view: &View, service: &Arc<Service>, pools: &mut Draw, ports: &mut Port
     for network in networks {
         let had = service.endpoint.vips.iter().find(|vip| vip.network == network);
         let taken = match had {
-            Some(vip) => Ok(vip.addr),
-            None => pools.take(network),
+            Some(vip) => Ok((vip.addr, vip.addr6)),
+            None => pools.take(&NetworkTarget::on(network), None),
         };
         match taken {
-            Ok(addr) => vips.push(VirtualIp { network, addr }),
+            Ok((addr, addr6)) => vips.push(VirtualIp { network, addr, addr6 }),
             Err(reason) => {
                 give_back(service, pools, &vips);
                 return Err(reason);
@@ -110,6 +111,6 @@ fn serve(view: &View, service: &Arc<Service>, pools: &mut Draw, ports: &mut Port
 /// Gives back what was taken now; what the service had before it keeps.
 fn give_back(service: &Service, pools: &mut Draw, vips: &[VirtualIp]) {
     for vip in vips.iter().filter(|vip| !service.endpoint.vips.contains(vip)) {
-        pools.give_back(vip.network, vip.addr);
+        pools.give_back(vip.network, vip.addrs());
     }
 }

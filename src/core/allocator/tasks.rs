@@ -56,17 +56,13 @@ pub fn allocate_attachments(view: &View, books: &Books, limit: usize) -> Vec<Cha
 fn draw(attachment: &Attachment, pools: &mut Draw) -> Result<Vec<TaskAttachment>, String> {
     let mut places: Vec<TaskAttachment> = Vec::with_capacity(attachment.networks.len());
     let has = |network| attachment.addresses.iter().find(|place| place.network == network);
-    for NetworkTarget { target, aliases, address, .. } in &attachment.networks {
-        let taken = match (has(*target), address) {
-            (Some(place), _) => Ok(place.addr),
-            (None, Some(address)) => pools.take_free(*target, *address),
-            (None, None) => pools.take(*target),
-        };
-        match taken {
-            Ok(addr) => places.push(TaskAttachment { network: *target, addr, aliases: aliases.clone() }),
+    for wish in &attachment.networks {
+        let (network, aliases) = (wish.target, wish.aliases.clone());
+        match has(network).map_or_else(|| pools.take(wish, None), |place| Ok((place.addr, place.addr6))) {
+            Ok((addr, addr6)) => places.push(TaskAttachment { network, addr, addr6, aliases }),
             Err(reason) => {
                 let new = places.iter().filter(|taken| has(taken.network).is_none());
-                new.for_each(|taken| pools.give_back(taken.network, taken.addr));
+                new.for_each(|taken| pools.give_back(taken.network, taken.addrs()));
                 return Err(reason);
             }
         }
@@ -97,16 +93,14 @@ fn serve(view: &View, service: &Service, task: &Task, pools: &mut Draw) -> Resul
         wanted.push(NetworkTarget::on(ingress.id));
     }
     let mut attachments: Vec<TaskAttachment> = Vec::with_capacity(wanted.len());
-    for NetworkTarget { target: network, aliases, address, .. } in wanted {
-        let taken = match address {
-            Some(address) => pools.take_asked(network, address, task),
-            None => pools.take(network),
-        };
-        match taken {
-            Ok(addr) => attachments.push(TaskAttachment { network, addr, aliases }),
+    for wish in wanted {
+        match pools.take(&wish, Some(task)) {
+            Ok((addr, addr6)) => {
+                attachments.push(TaskAttachment { network: wish.target, addr, addr6, aliases: wish.aliases })
+            }
             Err(reason) => {
                 for taken in attachments {
-                    pools.give_back(taken.network, taken.addr);
+                    pools.give_back(taken.network, taken.addrs());
                 }
                 return Err(reason);
             }

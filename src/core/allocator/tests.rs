@@ -38,7 +38,9 @@ fn subnet(view: &View, id: u128) -> String {
 
 #[test]
 fn a_subnet_is_drawn_around_those_that_were_asked_for() {
-    let mut store = store(vec![network(1, None), network(2, Some("10.0.0.128/25")), network(3, Some("10.0.1.0/16"))]);
+    let mut ingress = network(3, Some("10.0.1.0/16"));
+    ingress.spec.ingress = true;
+    let mut store = store(vec![network(1, None), network(2, Some("10.0.0.128/25")), ingress]);
     let view = allocate(&mut store);
     assert_eq!(subnet(&view, 2), "10.0.0.128/25");
     assert_eq!(subnet(&view, 1), "10.0.1.0/24");
@@ -65,7 +67,7 @@ fn a_subnet_that_covers_the_address_of_a_host_is_not_drawn() {
 
 proptest! {
     #[test]
-    fn subnets_never_overlap_and_tunnel_ids_are_never_used_twice(
+    fn drawn_subnets_never_overlap_and_tunnel_ids_are_never_used_twice(
         asked in proptest::collection::vec(proptest::option::of((0u32..1 << 12, 12u8..29)), 1..40),
         removed in 0usize..40,
     ) {
@@ -84,13 +86,13 @@ proptest! {
         let index = store.view().index() + 1;
         store.apply(index, 1, &Txn { changes: vec![gone], ..Txn::default() }).unwrap();
         let view = allocate(&mut store);
-        let given: Vec<&NetworkAllocation> = view.networks().filter_map(|n| n.allocation.as_ref()).collect();
-        for (n, one) in given.iter().enumerate() {
+        let given: Vec<_> = view.networks().filter_map(|n| Some((n.allocation.as_ref()?, !n.spec.ipam.is_empty()))).collect();
+        for (n, (one, is_named)) in given.iter().enumerate() {
             prop_assert!((1..1 << 24).contains(&one.overlay_id));
             prop_assert!(one.subnet.contains(&one.gateway));
-            for other in &given[n + 1..] {
+            for (other, also_named) in &given[n + 1..] {
                 prop_assert!(one.overlay_id != other.overlay_id);
-                prop_assert!(!one.subnet.contains(&other.subnet) && !other.subnet.contains(&one.subnet));
+                prop_assert!((*is_named && *also_named) || !overlap(&one.subnet, &other.subnet));
             }
         }
         for network in view.networks() {
@@ -98,4 +100,13 @@ proptest! {
         }
         prop_assert!(allocate_networks(&view, &Books::of(&view), usize::MAX).is_empty());
     }
+}
+
+#[test]
+fn a_network_that_is_being_removed_gives_no_address_that_would_keep_it() {
+    let mut going = network(1, Some("10.9.0.0/24"));
+    (going.allocation, going.removing) = (NetworkAllocation::of(going.id, &going.spec, None, 1), true);
+    let view = store(vec![going]).view();
+    let taken = pool::Draw::of(&view, &Books::of(&view).pools).take(&NetworkTarget::on(NetworkId(1)), None);
+    assert_eq!(taken.unwrap_err(), "network \"net1\" is being removed");
 }

@@ -26,6 +26,7 @@ mod networks;
 mod normal;
 mod origin;
 mod parse;
+mod policy;
 mod profiles;
 mod project;
 mod read;

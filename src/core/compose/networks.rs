@@ -7,7 +7,7 @@ use super::parse::brief;
 use super::service::{pairs, parsed, texts};
 use super::stack::{Attachment, Context, StackService};
 use super::value::{Entry, Node};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// Networks that every node has for itself: nobody is found there by a name.
 const OF_NODES: [&str; 3] = ["host", "none", "bridge"];
@@ -58,7 +58,13 @@ pub(crate) fn attachments(context: &mut Context<'_>, entry: &Entry, path: &str) 
             context.report.error(network.pos, &join(path, "networks"), message);
         }
         let network = mode.to_owned();
-        return vec![Attachment { network, aliases: Vec::new(), driver_options: Default::default(), address: None }];
+        return vec![Attachment {
+            network,
+            aliases: Vec::new(),
+            driver_options: Default::default(),
+            address: None,
+            address6: None,
+        }];
     }
     let mut out = Vec::new();
     if written.is_empty() {
@@ -84,8 +90,16 @@ fn attachment(context: &mut Context<'_>, key: &str, node: Option<&Node>, service
     }
     let address = node.and_then(|node| node.get("ipv4_address"));
     let address = parsed::<Ipv4Addr>(context, address, &join(at, "ipv4_address"), "an IPv4 address");
+    let address6 = node.and_then(|node| node.get("ipv6_address"));
+    let address6 = parsed::<Ipv6Addr>(context, address6, &join(at, "ipv6_address"), "an IPv6 address");
     let driver_options = pairs(node.and_then(|node| node.get("driver_opts")));
-    Attachment { network, aliases, driver_options, address: address.map(Into::into) }
+    Attachment {
+        network,
+        aliases,
+        driver_options,
+        address: address.map(Into::into),
+        address6: address6.map(Into::into),
+    }
 }
 
 /// `links: [db:database]`: the service is found by that name, too, on the networks that both are on. Others there find it

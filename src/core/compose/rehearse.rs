@@ -53,7 +53,8 @@ pub(crate) fn rehearse(context: &mut Context<'_>, stack: &Stack) {
 /// Which key of a service a refusal is about: it begins with the path of a field of the API. With it the words to show:
 /// without that path where the key says as much.
 fn part(failure: &str) -> Option<(&'static str, &str)> {
-    const TELLING: [(&str, &str); 14] = [
+    const TELLING: [(&str, &str); 15] = [
+        ("Swarm.Policy", "x-policy"),
         ("Swarm.Host.Devices[", "devices"),
         ("Swarm.Host.DeviceCgroupRules", "device_cgroup_rules"),
         ("Swarm.Host.UTSMode", "uts"),
@@ -122,8 +123,12 @@ impl Rehearsal<'_, '_> {
     /// As above, at the key of the network that it is about.
     fn make_network(&mut self, made: Result<Txn, Refusal>, (pos, path): (Pos, String)) {
         let Some(failure) = self.refusal(made) else { return };
-        const KEYS: [(&str, &str); 3] =
-            [("Options.", "driver_opts"), ("IPAM.", "ipam"), ("EnableIPv6: ", "enable_ipv6")];
+        const KEYS: [(&str, &str); 4] = [
+            ("Options.", "driver_opts"),
+            ("IPAM.", "ipam"),
+            ("EnableIPv4: ", "enable_ipv4"),
+            ("Swarm.Policy", "x-policy"),
+        ];
         let key = KEYS.iter().find(|(field, _)| failure.starts_with(field)).map(|(_, key)| *key);
         let node = key.and_then(|key| {
             let network = path.strip_prefix("networks.")?;
@@ -231,8 +236,9 @@ impl Rehearsal<'_, '_> {
                     for (to, on) in spec.task.networks.iter_mut().zip(&service.networks) {
                         let is_overlay =
                             view.network(to.target).is_some_and(|n| n.spec.driver == NetworkDriver::Overlay);
-                        to.address =
-                            to.address.filter(|_| !is_overlay || !stack.external_networks.contains(&on.network));
+                        if is_overlay && stack.external_networks.contains(&on.network) {
+                            (to.address, to.address6) = (None, None);
+                        }
                     }
                     let made = alone.and_then(|()| create_service(&view, spec, id, NOW));
                     let key = service.spec.name.strip_prefix(&format!("{}_", stack.name)).unwrap_or_default();

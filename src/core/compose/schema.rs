@@ -204,6 +204,9 @@ pub(crate) static SERVICE: &[Key] = &[
     key("mem_reservation", Bytes),
     key("network_mode", Text),
     key("networks", ServiceNetworks),
+    objects::POLICY,
+    refused("x-proxy-protocol", "give it to a port, in its long form"),
+    refused("x-balance", "give it below deploy"),
     key("oom_score_adj", Int),
     key("pid", TextOrNull),
     key("pids_limit", Int),
@@ -305,6 +308,8 @@ static DEPLOY: &[Key] = &[
     key("x-liveness", Object(PROBE)),
     key("x-autoscale", Object(AUTOSCALE)),
     key("x-priority", Int),
+    key("x-balance", Text),
+    refused("x-policy", "give it beside deploy, not below it"),
 ];
 
 /// Ours: a check that needs no tool in the image.
@@ -392,6 +397,7 @@ pub(crate) static ATTACHMENT: &[Key] = &[
     key("driver_opts", Options),
     key("ipv4_address", Text),
     key("ipv6_address", Text),
+    refused("x-policy", "give it to the service, or to the network where that is declared"),
     refused("gw_priority", "not honoured; remove it"),
     refused("interface_name", "not honoured; remove it"),
     refused("link_local_ips", "not honoured; remove it"),
@@ -411,6 +417,7 @@ pub(crate) static PORT: &[Key] = &[
     key("target", Count),
     key("published", Count),
     key("protocol", Choice(&["tcp", "udp", "sctp"])),
+    key("x-proxy-protocol", Bool),
     ignored("app_protocol", Text, "ignored; a port is forwarded whatever is spoken on it"),
 ];
 

@@ -11,7 +11,7 @@ use crate::constraint::Constraint;
 use crate::lease::LEASE_DEFAULT;
 use crate::model::LABEL_IMAGE;
 use crate::model::{
-    AUTOSCALE_DELAY_DEFAULT, AUTOSCALE_WINDOW_DEFAULT, Autoscale, EndpointMode, EndpointSpec, FailureAction,
+    AUTOSCALE_DELAY_DEFAULT, AUTOSCALE_WINDOW_DEFAULT, Autoscale, Balance, EndpointMode, EndpointSpec, FailureAction,
     FileTarget, Labels, LogDriver, Placement, Platform, PortConfig, Protocol, PublishMode, ResourceRequirements,
     Resources, RestartCondition, RestartPolicy, ServiceMode, ServiceSpec, TaskSpec, UpdateConfig, UpdateOrder,
 };
@@ -135,15 +135,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
             deploy.and_then(|deploy| deploy.get("rollback_config")),
             &join(&at, "rollback_config"),
         ),
-        endpoint: EndpointSpec {
-            mode: word(
-                context,
-                deploy.and_then(|deploy| deploy.get("endpoint_mode")),
-                &join(&at, "endpoint_mode"),
-                &[("vip", EndpointMode::Vip), ("dnsrr", EndpointMode::Dnsrr)],
-            ),
-            ports: ports(node),
-        },
+        endpoint: endpoint(context, node, &path),
         depends_on: depends::dependencies(context, node, &path),
         autoscale: deploy.and_then(|deploy| deploy.get("x-autoscale")).map(autoscale),
     };
@@ -409,21 +401,29 @@ fn update(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Option<Up
     })
 }
 
+fn endpoint(context: &mut Context<'_>, node: &Node, path: &str) -> EndpointSpec {
+    let of_deploy = |key| node.get("deploy").and_then(|deploy| deploy.get(key));
+    let modes = [("vip", EndpointMode::Vip), ("dnsrr", EndpointMode::Dnsrr)];
+    EndpointSpec {
+        mode: word(context, of_deploy("endpoint_mode"), &join(path, "deploy.endpoint_mode"), &modes),
+        ports: ports(node),
+        balance: word(context, of_deploy("x-balance"), &join(path, "deploy.x-balance"), &Balance::NAMES),
+        policy: super::policy::policy(context, node, path),
+    }
+}
+
 fn ports(node: &Node) -> Vec<PortConfig> {
     let port = |node: &Node, key| node.get(key).and_then(Node::as_int).and_then(|port| u16::try_from(port).ok());
     let items = node.get("ports").map_or(&[][..], Node::items).iter();
     items
         .map(|item| PortConfig {
             name: text(item, "name"),
-            protocol: match text(item, "protocol").as_str() {
-                "udp" => Protocol::Udp,
-                "sctp" => Protocol::Sctp,
-                _ => Protocol::Tcp,
-            },
+            protocol: Protocol::named(&text(item, "protocol")).unwrap_or_default(),
             target_port: port(item, "target").unwrap_or(0),
             published_port: port(item, "published").unwrap_or(0),
             mode: if text(item, "mode") == "host" { PublishMode::Host } else { PublishMode::Ingress },
             host_ip: text(item, "host_ip").parse().ok(),
+            proxy_protocol: item.get("x-proxy-protocol").and_then(Node::as_bool) == Some(true),
         })
         .collect()
 }

@@ -55,6 +55,7 @@ pub struct Attachment {
     pub driver_options: BTreeMap<String, String>,
     /// That its one task is to have there.
     pub address: Option<IpAddr>,
+    pub address6: Option<IpAddr>,
 }
 
 /// A secret or config of a service.
@@ -89,7 +90,13 @@ impl StackService {
         for attachment in &self.networks {
             let target = lookup.network(&attachment.network).ok_or_else(|| unknown("network", &attachment.network))?;
             let (aliases, driver_options) = (attachment.aliases.clone(), attachment.driver_options.clone());
-            spec.task.networks.push(NetworkTarget { target, aliases, driver_options, address: attachment.address });
+            spec.task.networks.push(NetworkTarget {
+                target,
+                aliases,
+                driver_options,
+                address: attachment.address,
+                address6: attachment.address6,
+            });
         }
         for FileUse { name, file } in &self.secrets {
             let id = lookup.secret(name).ok_or_else(|| unknown("secret", name))?;
@@ -238,6 +245,10 @@ fn declared_networks(context: &mut Context<'_>, stack: &mut Stack) {
         let declared = context.root.get("networks").and_then(|networks| networks.get(&key));
         match declared {
             Some(node) if external(node) => {
+                if let Some(policy) = node.get("x-policy") {
+                    let message = "an external network is not changed by this stack; give the policy to the services";
+                    context.report.error(policy.pos, &format!("networks.{key}.x-policy"), message);
+                }
                 stack.external_networks.insert(name);
             }
             Some(node) => stack.networks.push(network(context, name, node, &join("networks", &key))),
@@ -254,9 +265,9 @@ fn declared_networks(context: &mut Context<'_>, stack: &mut Stack) {
 /// Why there is no network of this driver.
 pub(crate) fn driver_trouble(driver: &str) -> Option<&'static str> {
     match driver {
-        "" | "overlay" | "default" | "bridge" => None,
+        "" | "overlay" | "default" | "bridge" | "macvlan" => None,
         "host" | "none" => Some("this network exists already; declare it with external: true and its name"),
-        _ => Some("unknown driver; only overlay is supported"),
+        _ => Some("unknown driver; overlay and macvlan are supported"),
     }
 }
 
@@ -271,27 +282,26 @@ fn network(context: &mut Context<'_>, name: String, node: &Node, path: &str) -> 
             context.report.error(driver.pos, &join(path, "driver"), trouble);
         }
     }
+    let is_macvlan = node.get("driver").and_then(Node::as_text) == Some("macvlan");
+    let policy = super::policy::policy(context, node, path);
     let path = join(path, "ipam.config");
     let mut ipam = Vec::new();
     let config = node.get("ipam").and_then(|ipam| ipam.get("config"));
     for (index, item) in config.map_or(&[][..], Node::items).iter().enumerate() {
         ipam.extend(subnet(context, item, &format!("{path}[{index}]")));
-        if ipam.len() > 1 {
-            ipam.truncate(1);
-            let message = "a network has one subnet, the first; this one is not used";
-            context.report.warn(item.pos, &format!("{path}[{index}]"), message);
-        }
     }
     NetworkSpec {
         name,
         labels: context.labels(node.get("labels")),
-        driver: NetworkDriver::Overlay,
+        driver: if is_macvlan { NetworkDriver::Macvlan } else { NetworkDriver::Overlay },
         driver_options: service::pairs(node.get("driver_opts")),
         internal: flag("internal"),
         attachable: flag("attachable"),
         ingress: false,
         ipv6: flag("enable_ipv6"),
+        ipv6_only: node.get("enable_ipv4").and_then(Node::as_bool) == Some(false),
         ipam,
+        policy,
     }
 }
 

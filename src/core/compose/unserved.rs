@@ -27,13 +27,6 @@ pub(crate) fn find(root: &Node) -> Vec<Unserved> {
             let instead = "put both services on one network, declared as external, and use networks.*.aliases";
             found.push(Unserved { pos: node.pos, path: join(&path, "external_links"), instead });
         }
-        for network in entry.node.get("networks").map_or(&[][..], Node::entries) {
-            if let Some(node) = network.node.get("ipv6_address").filter(|node| !node.is_zero()) {
-                let path = format!("{path}.networks.{}.ipv6_address", network.key);
-                let instead = "networks between hosts have no IPv6 yet; use ipv4_address or the service name";
-                found.push(Unserved { pos: node.pos, path, instead });
-            }
-        }
     }
     found
 }

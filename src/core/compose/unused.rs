@@ -7,7 +7,7 @@ use super::interpolate::join;
 use super::service::{pairs, text};
 use super::stack::{Context, driver_trouble};
 use super::value::{Entry, Node};
-use crate::model::{Labels, MTU_OPTION};
+use crate::model::{Labels, MTU_OPTION, PARENT_OPTION};
 use crate::spec::volume_options;
 
 const NOT_USED: &str = "no service uses it, so it is not made";
@@ -26,8 +26,10 @@ pub(crate) fn warn(context: &mut Context<'_>) {
             let path = format!("networks.{}.driver", entry.key);
             context.report.warn(driver.pos, &path, format!("{trouble}; {NOT_USED}"));
         }
+        let is_macvlan = driver.and_then(Node::as_text) == Some("macvlan");
+        let known = if is_macvlan { [PARENT_OPTION, "macvlan_mode"] } else { [MTU_OPTION, "encrypted"] };
         for option in entry.node.get("driver_opts").map_or(&[][..], Node::entries) {
-            if option.key != "encrypted" && option.key != MTU_OPTION {
+            if !known.contains(&option.key.as_str()) {
                 let path = join(&format!("networks.{}.driver_opts", entry.key), &option.key);
                 context.report.warn(option.pos, &path, format!("is not supported; {NOT_USED}"));
             }

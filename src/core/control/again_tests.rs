@@ -85,11 +85,12 @@ fn a_lease_outlasts_the_heartbeats_there_are_when_it_is_written() {
 }
 
 #[test]
-fn one_subnet_is_not_given_to_two_networks() {
+fn one_subnet_is_not_given_to_two_macvlans() {
     let mut world = World::new();
     let network = |world: &World, name: &str, id, subnet: &str| {
         let ipam = vec![IpamSubnet::of(subnet.parse().unwrap())];
-        let spec = NetworkSpec { name: name.to_owned(), ipam, ..NetworkSpec::default() };
+        let (driver, driver_options) = (NetworkDriver::Macvlan, [(PARENT_OPTION.into(), "eth0".into())].into());
+        let spec = NetworkSpec { name: name.to_owned(), ipam, driver, driver_options, ..NetworkSpec::default() };
         create_network(&world.view(), spec, NetworkId(id), NOW).unwrap()
     };
     let both = (network(&world, "a", 50, "10.9.0.0/16"), network(&world, "b", 51, "10.9.1.0/24"));

@@ -41,7 +41,7 @@ fn world() -> World {
 }
 
 fn wish(network: &str) -> Vec<NetworkWish> {
-    vec![NetworkWish { network: network.to_owned(), aliases: vec!["alias".to_owned()], address: None }]
+    vec![NetworkWish { network: network.to_owned(), aliases: vec!["alias".to_owned()], address: None, address6: None }]
 }
 
 fn attach(world: &mut World, id: u128, node: NodeId, name: &str) -> TaskAttachment {
@@ -154,7 +154,7 @@ fn another_name_keeps_the_addresses_and_another_network_does_not() {
     assert_eq!(after.addresses, [TaskAttachment { aliases: vec!["other".to_owned()], ..before.clone() }]);
     let state = fabric::derive(&settle(&mut world), OTHER);
     assert!(state.endpoints.is_empty(), "the other node is not on the network");
-    let names: Vec<_> = fabric::derive(&world.view(), NODE).endpoints.into_values().map(|one| one.name).collect();
+    let names: Vec<_> = fabric::derive(&world.view(), NODE).endpoints.values().map(|one| one.name.clone()).collect();
     assert_eq!(names, ["new"]);
 
     let both = ["open", "more"].map(|name| NetworkWish { network: name.to_owned(), ..NetworkWish::default() });

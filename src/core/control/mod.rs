@@ -10,6 +10,7 @@ mod content;
 mod names;
 mod network;
 mod node;
+mod reach;
 mod references;
 mod rollback;
 mod service;
@@ -22,7 +23,8 @@ pub use content::{
 };
 pub use names::fresh_service_name;
 pub use network::{
-    attach_container, create_network, keep_containers, predefined_networks, remove_network, without_containers,
+    attach_container, create_network, keep_containers, predefined_networks, remove_network, set_network_policy,
+    without_containers,
 };
 pub use node::{check_demotion, only_manager, remove_node, update_node};
 pub use rollback::{promote_service, rollback_service, rollback_service_to};

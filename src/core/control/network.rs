@@ -42,8 +42,16 @@ pub fn create_network(view: &View, spec: NetworkSpec, id: NetworkId, now: WallTi
     if view.network_by_name(&spec.name).is_some() {
         return Err(Refusal::Exists(format!("network with name {} already exists", spec.name)));
     }
-    fits::network(view, &spec, id)?;
+    fits::network(view, &spec, id, spec::RULES)?;
     Ok(txn(now, Vec::new(), vec![Change::Create(Object::Network(Arc::new(network(id, spec))))]))
+}
+
+/// Gives a network another policy, or none: all that can be changed of one that is there.
+pub fn set_network_policy(old: &Network, policy: Option<Policy>, now: WallTime) -> Result<Txn, Refusal> {
+    let new = Network { spec: NetworkSpec { policy, ..old.spec.clone() }, ..old.clone() };
+    spec::network(&new.spec)?;
+    let known = Precondition::Version(ObjectRef::Network(old.id), old.meta.version);
+    Ok(txn(now, vec![known], vec![Change::Replace(Object::Network(Arc::new(new)))]))
 }
 
 /// Puts a container without a service on networks of the cluster; `None` when it is there already. On a network where it
@@ -63,6 +71,7 @@ pub fn attach_container(
     }
     check_owner(view, id, node)?;
     let networks = wanted.iter().map(|wish| container_target(view, wish)).collect::<Result<Vec<_>, _>>()?;
+    super::reach::apart(view, &networks).map_err(Refusal::Invalid)?;
     let old = view.attachment(id);
     if old.is_some_and(|old| (old.node, old.name.as_str(), &old.networks) == (node, name, &networks)) {
         return Ok(None);
@@ -70,7 +79,7 @@ pub fn attach_container(
     let before = old.filter(|old| old.node == node);
     let place = |target: &NetworkTarget| {
         let place = before?.addresses.iter().find(|place| place.network == target.target)?;
-        let fits = target.address.is_none_or(|address| address == place.addr);
+        let fits = target.asked().all(|asked| place.addrs().any(|addr| addr == asked));
         fits.then(|| TaskAttachment { aliases: target.aliases.clone(), ..place.clone() })
     };
     let addresses = networks.iter().filter_map(place).collect();
@@ -109,26 +118,27 @@ fn check_owner(view: &View, id: TaskId, node: NodeId) -> Result<(), Refusal> {
 /// The network that a container without a service wishes to be on.
 fn container_target(
     view: &View,
-    NetworkWish { network: text, aliases, address }: &NetworkWish,
+    NetworkWish { network: text, aliases, address, address6 }: &NetworkWish,
 ) -> Result<NetworkTarget, Refusal> {
     let by_id = || text.parse().ok().and_then(|id| view.network(id));
     let network = view.network_by_name(text).or_else(by_id).filter(|network| !network.removing);
     let network = network.ok_or_else(|| Refusal::NotFound(format!("network {text} not found")))?;
     let name = &network.spec.name;
-    if !network.spec.attachable || network.spec.driver != NetworkDriver::Overlay {
+    if !network.spec.attachable || !network.spec.driver.is_of_cluster() {
         return Err(Refusal::Forbidden(format!(
             "Could not attach to network {name}: rpc error: code = PermissionDenied desc = network {name} not manually attachable"
         )));
     }
-    let can_be = |address: &IpAddr| {
-        network.allocation.as_ref().is_some_and(|NetworkAllocation { subnet, gateway, .. }| {
-            subnet.contains(address) && ![subnet.network(), subnet.broadcast(), *gateway].contains(address)
-        })
-    };
-    if let Some(address) = address.filter(|address| !can_be(address)) {
+    let can_be = |address: &IpAddr| network.subnet_of(*address).is_some_and(|own| !own.reserved().contains(address));
+    if let Some(address) = address.iter().chain(address6).find(|address| !can_be(address)) {
         return Err(Refusal::Invalid(format!("invalid address {address}: network {name} has it not to give")));
     }
-    Ok(NetworkTarget { aliases: aliases.clone(), address: *address, ..NetworkTarget::on(network.id) })
+    Ok(NetworkTarget {
+        aliases: aliases.clone(),
+        address: *address,
+        address6: *address6,
+        ..NetworkTarget::on(network.id)
+    })
 }
 
 /// Takes away the containers without a service that a node no longer has on any network; `None` when there are none.

@@ -104,7 +104,7 @@ fn an_address_of_its_own_is_for_a_service_that_never_has_two_tasks() {
     let said = with(&|spec| spec.update = Some(starts_first.clone()));
     assert!(said.ends_with("start-first would have two tasks with the address 10.9.0.5, use stop-first"), "{said}");
     let said = with(&|spec| spec.task.networks[0].address = "2001:db8::5".parse().ok());
-    assert!(said.contains("IPv6Address: 2001:db8::5: overlay networks have no IPv6 yet"), "{said}");
+    assert!(said.contains("IPv6Address: network back has no IPv6"), "{said}");
 }
 
 #[test]
@@ -127,7 +127,15 @@ fn what_is_asked_of_a_network_and_cannot_be_had_is_named() {
     assert_eq!(kept("10.9.0.7"), "");
     assert_eq!(kept("10.8.0.7"), "IPAM.Config[0].AuxiliaryAddresses.printer: 10.8.0.7 is not in 10.9.0.0/24");
     assert!(kept("10.9.0.1").contains("printer: 10.9.0.1 is the gateway's"));
-    let two = with(&|spec| spec.ipam.push(IpamSubnet::of("10.10.0.0/24".parse().unwrap())));
-    assert!(two.starts_with("IPAM.Config[1]: a network has one subnet"), "{two}");
-    assert!(with(&|spec| spec.ipv6 = true).starts_with("EnableIPv6: overlay networks have no IPv6 yet"));
+    let second = |subnet: &str, ipv6| {
+        with(&|spec| {
+            spec.ipam.push(IpamSubnet::of(subnet.parse().unwrap()));
+            spec.ipv6 = ipv6;
+        })
+    };
+    assert_eq!(second("10.10.0.0/24", false) + &second("fd00::/64", true), "");
+    assert_eq!(second("10.9.0.0/16", false), "IPAM.Config[1].Subnet: 10.9.0.0/16 overlaps with 10.9.0.0/24");
+    assert!(second("fd00::/64", false).contains("set EnableIPv6") && second("fe80::/64", true).contains("not routed"));
+    assert!(with(&|spec| spec.driver = NetworkDriver::Macvlan).starts_with("Options.parent: "));
+    assert!(with(&|spec| spec.ipv6_only = true).starts_with("EnableIPv4: "));
 }

@@ -22,6 +22,7 @@ pub fn create_service(view: &View, mut spec: ServiceSpec, id: ServiceId, now: Wa
     log_limits(&spec)?;
     fits::service(view, &spec, id)?;
     beside_overlay(view, &spec)?;
+    super::reach::buildable(view, &spec)?;
     if view.service_by_name(&spec.name).is_some() {
         return Err(exists(&spec.name));
     }
@@ -89,7 +90,9 @@ pub fn update_service(
     let contents_held = fill_contents(view, &mut spec.task, Some(old));
     let canaries = spec.update.as_ref().map_or(0, |update| update.canary);
     // Canaries are told by the version of their tasks, also when only the ports change.
-    let task_changed = spec.task != old.spec.task || canaries > 0 && spec.endpoint != old.spec.endpoint;
+    let task_changed = spec.task != old.spec.task
+        || canaries > 0
+            && (spec.endpoint.mode, &spec.endpoint.ports) != (old.spec.endpoint.mode, &old.spec.endpoint.ports);
     let held = old.canaries().is_some();
     if held && !task_changed && canaries == 0 {
         keep_canary(&old.spec, &mut spec);
@@ -99,6 +102,7 @@ pub fn update_service(
     }
     fits::service(view, &spec, id)?;
     beside_overlay(view, &spec)?;
+    super::reach::buildable(view, &spec)?;
     // A job runs again only when what it runs changes (as `--force` does).
     let job = old.job.map(|job| match task_changed {
         true => JobStatus { iteration: job.iteration + 1, last_execution: now },

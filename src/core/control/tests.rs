@@ -334,8 +334,11 @@ fn a_job_has_no_update_and_is_not_run_again_once_it_completed() {
 #[test]
 fn what_nothing_would_carry_out_is_refused() {
     let mut wrong = spec("web");
-    wrong.endpoint.ports = vec![PortConfig { protocol: Protocol::Sctp, ..port(80, PublishMode::Ingress) }];
-    assert_eq!(refused(wrong), "EndpointSpec.Ports[0].Protocol: sctp is not supported, use tcp or udp");
+    wrong.endpoint.ports = vec![PortConfig { host_ip: "2001:db8::1".parse().ok(), ..port(80, PublishMode::Ingress) }];
+    assert_eq!(
+        refused(wrong),
+        "EndpointSpec.Ports[0].HostIP: 2001:db8::1: the ingress network has no IPv6; make it anew with --ingress --ipv6"
+    );
     let with_log = |name: &str, option: &str| {
         let mut wrong = spec("web");
         let options = [(option.to_owned(), "1".to_owned())].into();

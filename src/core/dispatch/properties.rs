@@ -74,6 +74,7 @@ fn with_secret(id: u128, on: u128, version: Option<u64>) -> Object {
         network: crate::NetworkId(1),
         addr: std::net::IpAddr::from([10, 0, 0, u8::try_from(id).unwrap()]),
         aliases: Vec::new(),
+        addr6: None,
     }];
     let file = FileTarget { name: "key".into(), uid: "0".into(), gid: "0".into(), mode: 0o400 };
     let reference = |version| SecretReference { id: SECRET, name: "key".into(), file, version };
@@ -93,6 +94,7 @@ fn ingress() -> Object {
         subnet: "10.0.0.0/24".parse().unwrap(),
         gateway: "10.0.0.1".parse().unwrap(),
         overlay_id: 9,
+        further: Vec::new(),
     };
     let id = crate::NetworkId(1);
     let (allocation, pending_reason, removing) = (Some(allocation), String::new(), false);

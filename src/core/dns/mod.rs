@@ -6,12 +6,14 @@
 //! the name and aliases of a service (its virtual address, or all its receiving tasks when it has
 //! none), `tasks.` before such a name (all receiving tasks), a task's full name and its aliases.
 
-use crate::fabric::{FabricEndpoint, FabricState};
-use crate::model::EndpointMode;
+use crate::fabric::{Catalog, FabricService, FabricState, Member};
+use crate::model::{EndpointMode, TaskAttachment};
 use crate::{NetworkId, ServiceId};
+use imbl::OrdMap;
 use ipnet::IpNet;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 /// Seconds a virtual address may be kept: it lives as long as its service, and a service removed and
 /// made again under the same name should be found within half a minute.
@@ -57,85 +59,73 @@ struct Entry {
     tasks: Vec<IpAddr>,
 }
 
-/// All names of all networks, indexed. Made anew from every state; asking it is cheap.
+/// Whose names they are; `None`: of containers that no manager knows of.
+type Owner = Option<ServiceId>;
+
+/// The names that one owner gives.
+#[derive(Clone, Debug, Default)]
+pub struct Names {
+    forward: BTreeMap<(NetworkId, String), Entry>,
+    reverse: BTreeMap<(NetworkId, IpAddr), String>,
+}
+
+/// All names of all networks, indexed. Asking it is cheap, a copy costs nothing, and a change costs its owner's names.
 #[derive(Clone, Debug, Default)]
 pub struct Zones {
-    names: BTreeMap<NetworkId, BTreeMap<String, Entry>>,
-    addresses: BTreeMap<NetworkId, BTreeMap<IpAddr, String>>,
-    subnets: BTreeMap<NetworkId, IpNet>,
+    by_owner: OrdMap<Owner, Arc<Names>>,
+    names: OrdMap<(NetworkId, String), BTreeMap<Owner, Arc<Entry>>>,
+    addresses: OrdMap<(NetworkId, IpAddr), BTreeMap<Owner, String>>,
+    /// Nobody else is asked about their addresses.
+    pub subnets: OrdMap<NetworkId, Vec<IpNet>>,
 }
 
 fn normal(name: &str) -> String {
     name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
 }
 
-fn attached(endpoint: &FabricEndpoint, network: NetworkId) -> impl Iterator<Item = IpAddr> + '_ {
-    endpoint.attachments.iter().filter(move |a| a.network == network).map(|a| a.addr)
-}
-
-/// The network of published ports is no place to find each other: its addresses are for the nodes.
-fn serves(state: &FabricState, network: NetworkId) -> bool {
-    state.networks.get(&network).is_none_or(|n| !n.ingress)
-}
-
-impl Zones {
-    /// The names of `state`.
-    pub fn new(state: &FabricState) -> Self {
-        let mut zones = Self::default();
-        let mut tasks: BTreeMap<ServiceId, Vec<&FabricEndpoint>> = BTreeMap::new();
-        for endpoint in state.endpoints.values() {
-            tasks.entry(endpoint.service).or_default().push(endpoint);
-            zones.add_task(state, endpoint);
-        }
-        for (id, service) in &state.services {
-            let tasks = tasks.get(id).map_or(&[][..], Vec::as_slice);
-            let mut networks: Vec<NetworkId> = service.vips.iter().map(|v| v.network).collect();
-            networks.extend(service.aliases.keys());
-            networks.extend(tasks.iter().flat_map(|t| &t.attachments).map(|a| a.network));
-            networks.sort();
-            networks.dedup();
-            for network in networks.into_iter().filter(|n| serves(state, *n)) {
-                zones.add_service(service, network, tasks);
+impl Names {
+    /// Of a service and its tasks.
+    pub fn of(catalog: &Catalog, id: ServiceId) -> Self {
+        let (state, members, mut names) = (catalog.state(), catalog.members(id), Self::default());
+        // The network of published ports is no place to find each other: its addresses are for the nodes.
+        let serves = |network: &NetworkId| state.networks.get(network).is_none_or(|network| !network.ingress);
+        let mut networks = BTreeSet::new();
+        for member in &members {
+            for place in member.endpoint.attachments.iter().filter(|place| serves(&place.network)) {
+                let aliases = place.aliases.iter().filter(|_| member.receives());
+                names.add(place, std::iter::once(&member.endpoint.name).chain(aliases));
+                networks.insert(place.network);
             }
         }
-        zones.subnets = state.networks.iter().map(|(id, n)| (*id, n.subnet)).collect();
-        zones
+        if let Some(service) = state.services.get(&id) {
+            networks.extend(service.vips.iter().map(|vip| &vip.network).chain(service.aliases.keys()));
+            networks.into_iter().filter(serves).for_each(|network| names.add_service(service, network, &members));
+        }
+        names
     }
 
     fn entry(&mut self, network: NetworkId, name: &str) -> &mut Entry {
-        self.names.entry(network).or_default().entry(normal(name)).or_default()
+        self.forward.entry((network, normal(name))).or_default()
     }
 
-    fn add_task(&mut self, state: &FabricState, endpoint: &FabricEndpoint) {
-        for attachment in &endpoint.attachments {
-            if !serves(state, attachment.network) {
-                continue;
-            }
-            self.entry(attachment.network, &endpoint.name).tasks.push(attachment.addr);
-            self.addresses.entry(attachment.network).or_default().insert(attachment.addr, endpoint.name.clone());
-            if endpoint.receives {
-                for alias in &attachment.aliases {
-                    self.entry(attachment.network, alias).tasks.push(attachment.addr);
-                }
-            }
-        }
-    }
-
-    fn add_service(&mut self, service: &crate::fabric::FabricService, network: NetworkId, tasks: &[&FabricEndpoint]) {
-        let receiving: Vec<IpAddr> = tasks.iter().filter(|t| t.receives).flat_map(|t| attached(t, network)).collect();
-        let vips: Vec<IpAddr> = match service.mode {
-            EndpointMode::Vip => service.vips.iter().filter(|v| v.network == network).map(|v| v.addr).collect(),
-            EndpointMode::Dnsrr => Vec::new(),
-        };
-        for vip in &vips {
-            self.addresses.entry(network).or_default().insert(*vip, service.name.clone());
-        }
-        let aliases = service.aliases.get(&network).map_or(&[][..], Vec::as_slice);
-        let mut names: Vec<String> = std::iter::once(&service.name).chain(aliases).map(|n| normal(n)).collect();
-        names.sort();
-        names.dedup();
+    /// Names of one container. The first of them is also what its addresses stand for.
+    pub fn add<'a>(&mut self, place: &TaskAttachment, names: impl IntoIterator<Item = &'a String>) {
         for name in names {
-            let entry = self.entry(network, &name);
+            self.entry(place.network, name).tasks.extend(place.addrs());
+            for addr in place.addrs() {
+                self.reverse.entry((place.network, addr)).or_insert_with(|| name.clone());
+            }
+        }
+    }
+
+    fn add_service(&mut self, service: &FabricService, network: NetworkId, members: &[Member<'_>]) {
+        let places = members.iter().filter(|member| member.receives()).flat_map(|member| &member.endpoint.attachments);
+        let receiving: Vec<IpAddr> = places.filter(|at| at.network == network).flat_map(|at| at.addrs()).collect();
+        let vips = service.vips.iter().filter(|vip| vip.network == network && service.mode == EndpointMode::Vip);
+        let vips: Vec<IpAddr> = vips.flat_map(|vip| vip.addrs()).collect();
+        self.reverse.extend(vips.iter().map(|vip| ((network, *vip), service.name.clone())));
+        for name in std::iter::once(&service.name).chain(service.aliases.get(&network).into_iter().flatten()) {
+            let entry = self.entry(network, name);
             if vips.is_empty() {
                 entry.tasks.extend(&receiving);
             } else {
@@ -144,16 +134,43 @@ impl Zones {
             self.entry(network, &format!("tasks.{name}")).tasks.extend(&receiving);
         }
     }
+}
 
-    /// Names of something that is in no state: a container that managers know nothing of. The first of them is also what
-    /// its address stands for.
-    pub fn add(&mut self, (network, subnet): (NetworkId, IpNet), addr: IpAddr, names: &[String]) {
-        for name in names {
-            self.entry(network, name).tasks.push(addr);
+/// Brings what `owner` has in an index from `old` to `new`.
+fn replace<K: Ord + Clone, V: Clone + PartialEq, W: Clone + From<V>>(
+    index: &mut OrdMap<K, BTreeMap<Owner, W>>,
+    owner: Owner,
+    old: &BTreeMap<K, V>,
+    new: &BTreeMap<K, V>,
+) {
+    for key in old.keys().filter(|key| !new.contains_key(key)) {
+        if index.get_mut(key).is_some_and(|owners| owners.remove(&owner).is_some() && owners.is_empty()) {
+            index.remove(key);
         }
-        if let Some(first) = names.first() {
-            self.addresses.entry(network).or_default().insert(addr, first.clone());
-            self.subnets.insert(network, subnet);
+    }
+    for (key, value) in new.iter().filter(|(key, value)| old.get(key) != Some(value)) {
+        index.entry(key.clone()).or_default().insert(owner, value.clone().into());
+    }
+}
+
+impl Zones {
+    /// The names of `state`.
+    pub fn new(state: &FabricState) -> Self {
+        let (catalog, mut zones) = (Catalog::of(state), Self::default());
+        catalog.services().into_iter().for_each(|id| zones.put(Some(id), Names::of(&catalog, id)));
+        for (id, network) in &state.networks {
+            zones.subnets.insert(*id, network.subnets().map(|subnet| subnet.net).collect());
+        }
+        zones
+    }
+
+    /// Replaces the names of a service, or with `None` those of the containers that no manager knows of.
+    pub fn put(&mut self, owner: Option<ServiceId>, names: Names) {
+        let old = self.by_owner.remove(&owner).unwrap_or_default();
+        replace(&mut self.names, owner, &old.forward, &names.forward);
+        replace(&mut self.addresses, owner, &old.reverse, &names.reverse);
+        if !names.forward.is_empty() {
+            self.by_owner.insert(owner, Arc::new(names));
         }
     }
 
@@ -161,14 +178,15 @@ impl Zones {
     /// says which address comes first, so that clients that take the first one spread.
     pub fn answer(&self, networks: &[NetworkId], name: &str, question: Question, rotation: usize) -> Answer {
         let name = normal(name);
-        let Some(entry) = networks.iter().find_map(|n| self.names.get(n)?.get(&name)) else {
+        let Some(entries) = networks.iter().find_map(|n| self.names.get(&(*n, name.clone()))) else {
             return Answer::Forward;
         };
         // Where several services share an alias, those with a virtual address stand for all their tasks.
-        let (from, ttl_seconds) =
-            if entry.vips.is_empty() { (&entry.tasks, TTL_TASK_SECONDS) } else { (&entry.vips, TTL_VIP_SECONDS) };
-        let mut addresses: Vec<IpAddr> = from
-            .iter()
+        let has_vips = entries.values().any(|entry| !entry.vips.is_empty());
+        let ttl_seconds = if has_vips { TTL_VIP_SECONDS } else { TTL_TASK_SECONDS };
+        let mut addresses: Vec<IpAddr> = entries
+            .values()
+            .flat_map(|entry| if has_vips { &entry.vips } else { &entry.tasks })
             .copied()
             .filter(|a| match question {
                 Question::A => a.is_ipv4(),
@@ -189,10 +207,10 @@ impl Zones {
 
     /// What to say to a container in `networks` that asks whose `addr` is.
     pub fn reverse(&self, networks: &[NetworkId], addr: IpAddr) -> Answer {
-        if let Some(name) = networks.iter().find_map(|n| self.addresses.get(n)?.get(&addr)) {
+        if let Some(name) = networks.iter().find_map(|n| self.addresses.get(&(*n, addr))?.values().next()) {
             return Answer::Name { name: name.clone(), ttl_seconds: TTL_TASK_SECONDS };
         }
-        let ours = networks.iter().filter_map(|n| self.subnets.get(n)).any(|s| s.contains(&addr));
+        let ours = networks.iter().filter_map(|n| self.subnets.get(n)).flatten().any(|s| s.contains(&addr));
         if ours { Answer::NoName } else { Answer::Forward }
     }
 }

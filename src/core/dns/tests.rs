@@ -1,4 +1,5 @@
 use super::*;
+use crate::fabric::FabricEndpoint;
 use crate::fabric::{FabricNetwork, FabricService};
 use crate::model::{TaskAttachment, VirtualIp};
 use crate::{NodeId, TaskId};
@@ -14,16 +15,29 @@ fn ip(text: &str) -> IpAddr {
 fn network(name: &str, subnet: &str, ingress: bool) -> FabricNetwork {
     let subnet: IpNet = subnet.parse().unwrap();
     let gateway = subnet.hosts().next().unwrap();
-    FabricNetwork { name: name.into(), subnet, gateway, overlay_id: 1, internal: false, ingress, mtu_max: None }
+    FabricNetwork {
+        name: name.into(),
+        subnet,
+        gateway,
+        overlay_id: 1,
+        internal: false,
+        ingress,
+        mtu_max: None,
+        further: Vec::new(),
+        parent: None,
+        policy: None,
+    }
 }
 
 fn service(name: &str, mode: EndpointMode, vips: &[(NetworkId, &str)], alias: &str) -> FabricService {
     FabricService {
         name: name.into(),
         mode,
-        vips: vips.iter().map(|(network, addr)| VirtualIp { network: *network, addr: ip(addr) }).collect(),
+        vips: vips.iter().map(|(network, addr)| VirtualIp { network: *network, addr: ip(addr), addr6: None }).collect(),
         aliases: [(FRONT, vec![alias.to_owned()])].into(),
         ports: Vec::new(),
+        balance: Default::default(),
+        policy: None,
     }
 }
 
@@ -34,7 +48,12 @@ fn task(service: u128, name: &str, receives: bool, at: &[(NetworkId, &str)]) -> 
         name: name.into(),
         attachments: at
             .iter()
-            .map(|(network, addr)| TaskAttachment { network: *network, addr: ip(addr), aliases: Vec::new() })
+            .map(|(network, addr)| TaskAttachment {
+                network: *network,
+                addr: ip(addr),
+                aliases: Vec::new(),
+                addr6: None,
+            })
             .collect(),
         receives,
         host_ports: Vec::new(),
@@ -107,8 +126,8 @@ fn a_known_name_has_no_data_of_another_kind() {
 #[test]
 fn a_service_with_no_receiving_task_exists_without_addresses() {
     let mut state = state();
-    for endpoint in state.endpoints.values_mut() {
-        endpoint.receives = false;
+    for id in state.endpoints.clone().keys() {
+        state.endpoints[id].receives = false;
     }
     assert_eq!(Zones::new(&state).answer(&[FRONT], "kv", Question::A, 0), Answer::NoData);
 }

@@ -2,10 +2,13 @@
 
 use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState};
 use crate::{NetworkId, NodeId, ServiceId, TaskId};
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// What to put and what to remove. With `complete`, the base is the empty state.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FabricDelta {
     pub complete: bool,
     /// Index of the state it applies to; of no meaning with `complete`.
@@ -39,15 +42,18 @@ impl FabricDelta {
     }
 
     /// Nothing but an index.
-    pub(super) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
+        self.is_of_endpoints() && self.endpoints.is_empty() && self.removed_endpoints.is_empty()
+    }
+
+    /// Nothing but endpoints, if anything.
+    pub fn is_of_endpoints(&self) -> bool {
         self.peers.is_empty()
             && self.removed_peers.is_empty()
             && self.networks.is_empty()
             && self.removed_networks.is_empty()
             && self.services.is_empty()
             && self.removed_services.is_empty()
-            && self.endpoints.is_empty()
-            && self.removed_endpoints.is_empty()
     }
 }
 
@@ -68,7 +74,7 @@ impl FabricState {
     }
 }
 
-fn patch<K: Ord, V>(map: &mut BTreeMap<K, V>, put: BTreeMap<K, V>, removed: &[K]) {
+fn patch<K: Ord + Clone, V: Clone>(map: &mut OrdMap<K, V>, put: BTreeMap<K, V>, removed: &[K]) {
     for key in removed {
         map.remove(key);
     }
@@ -81,7 +87,7 @@ pub fn diff(old: &FabricState, new: &FabricState) -> Option<FabricDelta> {
     (!delta.is_empty()).then_some(delta)
 }
 
-fn changes(old: &FabricState, new: &FabricState) -> FabricDelta {
+pub(super) fn changes(old: &FabricState, new: &FabricState) -> FabricDelta {
     let (peers, removed_peers) = part(&old.peers, &new.peers);
     let (networks, removed_networks) = part(&old.networks, &new.networks);
     let (services, removed_services) = part(&old.services, &new.services);
@@ -103,12 +109,18 @@ fn changes(old: &FabricState, new: &FabricState) -> FabricDelta {
 
 /// What leads from one map to another: what to put, and what to remove.
 pub(super) fn part<K: Ord + Copy, V: PartialEq + Clone>(
-    old: &BTreeMap<K, V>,
-    new: &BTreeMap<K, V>,
+    old: &OrdMap<K, V>,
+    new: &OrdMap<K, V>,
 ) -> (BTreeMap<K, V>, Vec<K>) {
-    let put = new.iter().filter(|(key, value)| old.get(key) != Some(value));
-    let put = put.map(|(key, value)| (*key, value.clone())).collect();
-    let removed = old.keys().filter(|key| !new.contains_key(key)).copied().collect();
+    let (mut put, mut removed) = (BTreeMap::new(), Vec::new());
+    for item in old.diff(new) {
+        match item {
+            DiffItem::Add(key, value) | DiffItem::Update { new: (key, value), .. } => {
+                drop(put.insert(*key, value.clone()))
+            }
+            DiffItem::Remove(key, _) => removed.push(*key),
+        }
+    }
     (put, removed)
 }
 

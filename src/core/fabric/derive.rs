@@ -1,9 +1,10 @@
 //! From committed state to what one node's network must look like.
 
 use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState};
-use crate::model::{Attachment, NetworkDriver, Node, NodeState, PublishMode, Service, Task, TaskState};
+use crate::model::{Attachment, Node, NodeState, PublishMode, Service, Task, TaskState};
 use crate::store::View;
 use crate::{NetworkId, NodeId, ServiceId};
+use imbl::OrdMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
@@ -12,13 +13,13 @@ use std::net::SocketAddr;
 pub fn derive(view: &View, me: NodeId) -> FabricState {
     let networks = networks(view, me);
     let on = |network: NetworkId| networks.contains_key(&network);
-    let mut services = BTreeMap::new();
+    let mut services = OrdMap::new();
     for service in view.services() {
         if let Some(visible) = visible_service(service, &on) {
             services.insert(service.id, visible);
         }
     }
-    let mut endpoints = BTreeMap::new();
+    let mut endpoints = OrdMap::new();
     for task in view.tasks() {
         if let Some(endpoint) = visible_endpoint(view, task, me, &on) {
             endpoints.insert(task.id, endpoint);
@@ -34,16 +35,15 @@ pub fn derive(view: &View, me: NodeId) -> FabricState {
 
 /// One per key: a host that left and joined again is two nodes with one key, and two tunnels with one
 /// key cut each other off. The one in use is not down; of several the newest.
-pub(super) fn peers(view: &View, me: NodeId) -> BTreeMap<NodeId, FabricPeer> {
-    let own_key = view.node(me).and_then(|node| node.description.as_ref()).map(|d| d.wireguard_key);
+pub(super) fn peers(view: &View, me: NodeId) -> OrdMap<NodeId, FabricPeer> {
     let mut by_key: BTreeMap<[u8; 32], &Node> = BTreeMap::new();
-    for node in view.nodes().filter(|node| node.id != me) {
+    for node in view.nodes() {
         let Some(description) = node.description.as_ref().filter(|d| d.wireguard_port != 0) else { continue };
-        if node.status.addr.is_none() || own_key == Some(description.wireguard_key) {
+        if node.status.addr.is_none() {
             continue;
         }
         let kept = by_key.entry(description.wireguard_key).or_insert(node);
-        let rank = |node: &Node| (node.status.state != NodeState::Down, node.meta.created.index);
+        let rank = |node: &Node| (node.id == me, node.status.state != NodeState::Down, node.meta.created.index);
         if rank(node) > rank(kept) {
             *kept = node;
         }
@@ -59,7 +59,7 @@ pub(super) fn peers(view: &View, me: NodeId) -> BTreeMap<NodeId, FabricPeer> {
         .collect()
 }
 
-pub(super) fn networks(view: &View, me: NodeId) -> BTreeMap<NetworkId, FabricNetwork> {
+pub(super) fn networks(view: &View, me: NodeId) -> OrdMap<NetworkId, FabricNetwork> {
     let mine = view.tasks_of_node(me).filter(|task| !task.status.state.is_terminal());
     let mut wanted: BTreeSet<NetworkId> = mine.flat_map(|task| task.attachments.iter().map(|a| a.network)).collect();
     let own = view.attachments().filter(|attachment| attachment.node == me);
@@ -70,7 +70,7 @@ pub(super) fn networks(view: &View, me: NodeId) -> BTreeMap<NetworkId, FabricNet
         .filter_map(|id| {
             let network = view.network(id)?;
             let given = network.allocation.as_ref()?;
-            (network.spec.driver == NetworkDriver::Overlay).then(|| (id, FabricNetwork::of(&network.spec, given)))
+            network.spec.driver.is_of_cluster().then(|| (id, FabricNetwork::of(&network.spec, given)))
         })
         .collect()
 }
@@ -81,13 +81,18 @@ pub(super) fn visible_service(service: &Service, on: &impl Fn(NetworkId) -> bool
         targets.map(|target| (target.target, target.aliases.clone())).collect();
     let vips: Vec<_> = service.endpoint.vips.iter().filter(|vip| on(vip.network)).copied().collect();
     let ports = service.endpoint.ports.clone();
-    (!aliases.is_empty() || !vips.is_empty() || !ports.is_empty()).then(|| FabricService {
-        name: service.spec.name.clone(),
-        mode: service.endpoint.spec.mode,
-        vips,
-        aliases,
-        ports,
-    })
+    // A policy holds for its tasks also on a network that the service has left and they have not yet.
+    (service.spec.endpoint.policy.is_some() || !aliases.is_empty() || !vips.is_empty() || !ports.is_empty()).then(
+        || FabricService {
+            name: service.spec.name.clone(),
+            mode: service.endpoint.spec.mode,
+            vips,
+            aliases,
+            ports,
+            balance: service.spec.endpoint.balance,
+            policy: service.spec.endpoint.policy.clone(),
+        },
+    )
 }
 
 /// Other nodes reach it on the network of published ports.
@@ -151,7 +156,7 @@ pub(super) fn visible_container(
 }
 
 /// New connections go to what is up, is meant to run, and is not on a node that is down.
-fn receives(view: &View, task: &Task) -> bool {
+pub(super) fn receives(view: &View, task: &Task) -> bool {
     let there = task.node.is_some_and(|node| view.node(node).is_some() && !is_down(view, node));
     task.is_up() && task.desired == TaskState::Running && there
 }
@@ -182,7 +187,7 @@ mod tests {
     }
 
     fn seen(me: u128, nodes: Vec<Object>) -> Vec<u128> {
-        peers(&Store::restore(9, nodes).view(), NodeId(me)).keys().map(|id| id.0).collect()
+        peers(&Store::restore(9, nodes).view(), NodeId(me)).keys().map(|id| id.0).filter(|id| *id != me).collect()
     }
 
     #[test]
@@ -206,7 +211,7 @@ mod tests {
             node: Some(node),
             service_name: "web".to_owned(),
             status: TaskStatus { state: TaskState::Running, ..TaskStatus::default() },
-            attachments: vec![TaskAttachment { network, addr, aliases: Vec::new() }],
+            attachments: vec![TaskAttachment { network, addr, aliases: Vec::new(), addr6: None }],
             ..Task::new(TaskId(id), ServiceId(1), 1, Arc::default())
         }))
     }
@@ -217,7 +222,12 @@ mod tests {
             id: NetworkId(7),
             meta: Meta::default(),
             spec: NetworkSpec { name: "shop".to_owned(), ..NetworkSpec::default() },
-            allocation: Some(NetworkAllocation { subnet, gateway: "10.0.1.1".parse().unwrap(), overlay_id: 9 }),
+            allocation: Some(NetworkAllocation {
+                subnet,
+                gateway: "10.0.1.1".parse().unwrap(),
+                overlay_id: 9,
+                further: Vec::new(),
+            }),
             pending_reason: String::new(),
             removing: false,
         }

@@ -9,6 +9,7 @@ use super::{FabricDelta, FabricState, diff};
 use crate::model::{Attachment, Task};
 use crate::store::{Changed, Delta, View};
 use crate::{NetworkId, NodeId};
+use imbl::OrdMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Brings the state of node `me` on to `view`, which differs by `delta` from the one that it is of. Returns what the
@@ -82,7 +83,7 @@ fn on_networks(task: Option<&Task>, me: NodeId) -> BTreeSet<NetworkId> {
 
 /// Sets one entry to what it is now, and tells of it when it was another.
 fn put<K: Ord + Copy, V: PartialEq + Clone>(
-    held: &mut BTreeMap<K, V>,
+    held: &mut OrdMap<K, V>,
     key: K,
     now: Option<V>,
     (told, removed): (&mut BTreeMap<K, V>, &mut Vec<K>),

@@ -60,7 +60,8 @@ fn node(id: u8, key: u8, is_down: bool) -> Object {
 
 fn network(id: u8, overlay_id: u32) -> Object {
     let subnet = ipnet::IpNet::new(IpAddr::from([10, 0, id, 0]), 24).expect("a prefix of 24 bits");
-    let allocation = NetworkAllocation { subnet, gateway: IpAddr::from([10, 0, id, 1]), overlay_id };
+    let allocation =
+        NetworkAllocation { subnet, gateway: IpAddr::from([10, 0, id, 1]), overlay_id, further: Vec::new() };
     let spec = NetworkSpec { name: format!("network-{id}"), ingress: id == INGRESS, ..NetworkSpec::default() };
     let (allocation, pending_reason) = (Some(allocation), String::new());
     let id = NetworkId(id.into());
@@ -77,7 +78,7 @@ fn service(id: u8, on: u8, publishes: bool) -> Object {
         spec.task.networks = vec![NetworkTarget { aliases: vec!["web".into()], ..NetworkTarget::on(network) }];
     }
     spec.endpoint.ports.clone_from(&ports);
-    let vips = vec![VirtualIp { network, addr: IpAddr::from([10, 0, on, 100 + id]) }];
+    let vips = vec![VirtualIp { network, addr: IpAddr::from([10, 0, on, 100 + id]), addr6: None }];
     let endpoint = Endpoint { spec: spec.endpoint.clone(), ports, vips, pending_reason: String::new() };
     Object::Service(Arc::new(Service { endpoint, ..Service::new(ServiceId(id.into()), spec) }))
 }
@@ -87,6 +88,7 @@ fn task(id: u8, service: u8, node: u8, on: &[u8], state: TaskState) -> Object {
         network: NetworkId((*network).into()),
         addr: IpAddr::from([10, 0, *network, 10 + id]),
         aliases: Vec::new(),
+        addr6: None,
     };
     Object::Task(Arc::new(Task {
         node: Some(NodeId(node.into())),
@@ -101,6 +103,7 @@ fn container(id: u8, node: u8, on: &[u8]) -> Object {
         network: NetworkId((*network).into()),
         addr: IpAddr::from([10, 0, *network, id]),
         aliases: Vec::new(),
+        addr6: None,
     };
     Object::Attachment(Arc::new(Attachment {
         id: TaskId(id.into()),

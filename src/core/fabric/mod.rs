@@ -3,28 +3,33 @@
 //! Derived from committed state by managers, sent to every node as a whole once and as differences
 //! after, and brought about by the crate `overlay`. Level-triggered: a state says everything.
 
+mod catalog;
 mod delta;
 mod derive;
 mod follow;
 #[cfg(test)]
 mod follow_tests;
 mod status;
-mod unheard;
+pub mod trace;
 
+pub use catalog::{Catalog, Doubt, Doubts, Member};
 pub use delta::{FabricDelta, diff};
 pub use derive::derive;
 pub use follow::follow;
-pub use status::{Drops, FabricStatus, NetworkStatus, Offloads, PeerStatus};
-pub use unheard::avoiding;
+pub use status::{Denial, Denials, Drops, FabricStatus, NetworkStatus, Offloads, PeerStatus};
 
-use crate::model::{EndpointMode, NetworkAllocation, NetworkSpec, PortConfig, TaskAttachment, VirtualIp};
+use crate::model::{
+    Balance, EndpointMode, NetworkAllocation, NetworkSpec, PARENT_OPTION, Policy, PortConfig, Subnet, TaskAttachment,
+    VirtualIp,
+};
 use crate::{NetworkId, NodeId, ServiceId, TaskId};
+use imbl::OrdMap;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-/// Another host of the overlay.
+/// A host of the overlay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FabricPeer {
     pub name: String,
@@ -50,6 +55,14 @@ pub struct FabricNetwork {
     /// Bytes of the largest packet, where that is to be less than what the way between the hosts takes.
     #[serde(default)]
     pub mtu_max: Option<u32>,
+    /// Its subnets beside the first.
+    #[serde(default)]
+    pub further: Vec<Subnet>,
+    /// Of a macvlan: the link of the host that it is on.
+    #[serde(default)]
+    pub parent: Option<String>,
+    #[serde(default)]
+    pub policy: Option<Policy>,
 }
 
 impl FabricNetwork {
@@ -63,7 +76,19 @@ impl FabricNetwork {
             internal: spec.internal,
             ingress: spec.ingress,
             mtu_max: spec.mtu_max(),
+            further: given.further.clone(),
+            parent: spec.driver_options.get(PARENT_OPTION).cloned(),
+            policy: spec.policy.clone(),
         }
+    }
+
+    pub fn subnets(&self) -> impl Iterator<Item = Subnet> + Clone {
+        std::iter::once(Subnet { net: self.subnet, gateway: self.gateway }).chain(self.further.iter().copied())
+    }
+
+    /// The subnet that `addr` is in.
+    pub fn subnet_of(&self, addr: IpAddr) -> Option<Subnet> {
+        self.subnets().find(|subnet| subnet.net.contains(&addr))
     }
 }
 
@@ -77,6 +102,10 @@ pub struct FabricService {
     pub aliases: BTreeMap<NetworkId, Vec<String>>,
     /// Published ports with their numbers; host-mode ones are in the endpoints.
     pub ports: Vec<PortConfig>,
+    #[serde(default)]
+    pub balance: Balance,
+    #[serde(default)]
+    pub policy: Option<Policy>,
 }
 
 /// A task that can be reached.
@@ -94,13 +123,14 @@ pub struct FabricEndpoint {
     pub host_ports: Vec<PortConfig>,
 }
 
-/// Everything a node's network needs to know.
+/// Everything a node's network needs to know. A copy costs nothing, and comparing it costs what was changed since.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FabricState {
     /// Log index it was derived from.
     pub index: u64,
-    pub peers: BTreeMap<NodeId, FabricPeer>,
-    pub networks: BTreeMap<NetworkId, FabricNetwork>,
-    pub services: BTreeMap<ServiceId, FabricService>,
-    pub endpoints: BTreeMap<TaskId, FabricEndpoint>,
+    /// The node itself among them, as the others know it.
+    pub peers: OrdMap<NodeId, FabricPeer>,
+    pub networks: OrdMap<NetworkId, FabricNetwork>,
+    pub services: OrdMap<ServiceId, FabricService>,
+    pub endpoints: OrdMap<TaskId, FabricEndpoint>,
 }

@@ -2,7 +2,7 @@
 
 use crate::{NetworkId, NodeId};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 /// Packets dropped, by reason.
@@ -20,7 +20,7 @@ pub struct Drops {
     pub unknown_network: u64,
     /// Not WireGuard, or of no peer of ours.
     pub foreign: u64,
-    /// Not IPv4, not our header, or too long.
+    /// Not IP, not our header, or too long.
     pub malformed: u64,
     /// Seen before, or too late to tell.
     pub replayed: u64,
@@ -52,6 +52,43 @@ impl Drops {
     }
 }
 
+impl std::ops::AddAssign for Drops {
+    fn add_assign(&mut self, other: Self) {
+        self.no_route += other.no_route;
+        self.no_peer += other.no_peer;
+        self.no_flow += other.no_flow;
+        self.spoofed += other.spoofed;
+        self.unknown_network += other.unknown_network;
+        self.foreign += other.foreign;
+        self.malformed += other.malformed;
+        self.replayed += other.replayed;
+        self.undecryptable += other.undecryptable;
+        self.not_delivered += other.not_delivered;
+        self.not_sent += other.not_sent;
+    }
+}
+
+/// What policies have refused on one network of one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Denials {
+    /// All, since the daemon has started.
+    pub packets: u64,
+    /// Those of the last hour, as many as are remembered.
+    pub flows: Vec<Denial>,
+}
+
+/// Refused packets from one address to one port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Denial {
+    pub from: IpAddr,
+    pub to: IpAddr,
+    /// `5432/tcp`, or a protocol that has no ports.
+    pub port: String,
+    pub packets: u64,
+    /// Since the last.
+    pub age: Duration,
+}
+
 /// Ways to hand many packets to the kernel as one. None depends on another, or on what a peer has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Offloads {
@@ -81,6 +118,8 @@ pub struct PeerStatus {
     pub aes_gcm: bool,
     /// Bytes of the largest packet that probes have brought there; `None` until they have.
     pub path_mtu: Option<u16>,
+    /// Shards that have a working session with it.
+    pub lanes: usize,
     /// Bytes of containers' packets.
     pub rx_bytes: u64,
     pub tx_bytes: u64,
@@ -106,6 +145,10 @@ pub struct FabricStatus {
     pub applied_index: u64,
     pub peers: BTreeMap<NodeId, PeerStatus>,
     pub networks: BTreeMap<NetworkId, NetworkStatus>,
+    /// What of the network could not be built, in words.
+    pub troubles: Vec<String>,
+    /// Threads of the data path.
+    pub shards: usize,
     /// Those that are on; `tso` and `uso` are known once there is a network.
     pub offloads: Offloads,
     /// Of packets that could not be put down to a peer.

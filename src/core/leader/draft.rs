@@ -41,11 +41,14 @@ pub(super) fn bytes(change: &Change) -> usize {
         }
         Change::ServiceEndpoint { endpoint, .. } => {
             let entries = endpoint.spec.ports.len() + endpoint.ports.len() + endpoint.vips.len();
-            endpoint.pending_reason.len() + entries * ENTRY_BYTES
+            let policy = serde_json::to_vec(&endpoint.spec.policy).map_or(TXN_BYTES_MAX, |policy| policy.len());
+            endpoint.pending_reason.len() + policy + entries * ENTRY_BYTES
         }
         Change::ServiceUpdateStatus { status, .. } => status.message.len(),
         Change::ServiceRollback { message, .. } => message.len(),
-        Change::NetworkAllocated { reason, .. } => reason.len(),
+        Change::NetworkAllocated { allocation, reason, .. } => {
+            reason.len() + allocation.as_ref().map_or(0, |given| given.further.len() * 2 * ENTRY_BYTES)
+        }
         Change::Delete(_)
         | Change::TaskDesired { .. }
         | Change::NodeStatus { .. }

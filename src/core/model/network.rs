@@ -1,8 +1,8 @@
 //! Networks of the cluster.
 
-use super::{Labels, Meta};
+use super::{Family, IpamSubnet, Labels, Meta, Policy, Subnet, overlap};
 use crate::NetworkId;
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv6Net};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -19,25 +19,42 @@ pub enum NetworkDriver {
     None,
     /// Between the containers of one host, which keeps it itself: never in the cluster's store.
     Bridge,
+    /// Containers are stations on a link that their hosts have ([`PARENT_OPTION`]), with addresses from the cluster.
+    Macvlan,
+    /// The same, kept by one host as a bridge is.
+    LocalMacvlan,
 }
 
-/// One subnet a user asked for (API `IPAMConfig`).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IpamSubnet {
-    pub subnet: IpNet,
-    pub gateway: Option<IpAddr>,
-    /// What is drawn comes from this part; an address that is asked for may be any of the subnet.
-    pub range: Option<IpNet>,
-    /// Addresses that something else has, by its name: never given out.
-    pub auxiliary: BTreeMap<String, IpAddr>,
-}
+impl NetworkDriver {
+    /// As the API has it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Overlay => "overlay",
+            Self::Host => "host",
+            Self::None => "null",
+            Self::Bridge => "bridge",
+            Self::Macvlan | Self::LocalMacvlan => "macvlan",
+        }
+    }
 
-impl IpamSubnet {
-    /// All of a subnet.
-    pub fn of(subnet: IpNet) -> Self {
-        Self { subnet, gateway: None, range: None, auxiliary: BTreeMap::new() }
+    /// The cluster gives out its addresses.
+    pub fn is_of_cluster(self) -> bool {
+        matches!(self, Self::Overlay | Self::Macvlan)
+    }
+
+    /// One host keeps it and gives out its addresses.
+    pub fn is_of_host(self) -> bool {
+        matches!(self, Self::Bridge | Self::LocalMacvlan)
+    }
+
+    /// Whoever is on it is on a link of the host itself.
+    pub fn is_exposed(self) -> bool {
+        matches!(self, Self::Host | Self::Macvlan | Self::LocalMacvlan)
     }
 }
+
+/// Driver option of a macvlan: the link of the host that it is on (as Docker's).
+pub const PARENT_OPTION: &str = "parent";
 
 /// Driver option of a network: bytes of the largest packet on it, where that is to be less than what the way between
 /// the hosts takes (as Docker's).
@@ -61,11 +78,39 @@ pub struct NetworkSpec {
     /// The network of published ports.
     pub ingress: bool,
     pub ipv6: bool,
-    /// Empty: drawn from the cluster's pools.
+    /// No IPv4 beside it.
+    pub ipv6_only: bool,
+    /// For a family that has none here a subnet is drawn.
     pub ipam: Vec<IpamSubnet>,
+    pub policy: Option<Policy>,
 }
 
 impl NetworkSpec {
+    pub fn has(&self, family: Family) -> bool {
+        family.pick(!self.ipv6_only, self.ipv6)
+    }
+
+    /// Whether the subnets of `family` are for us to choose.
+    pub fn draws(&self, family: Family) -> bool {
+        self.has(family) && self.ipam.iter().all(|ipam| ipam.given().family() != family)
+    }
+
+    /// Whether both may have the same addresses. Overlays are apart whatever their addresses are; but any task may come
+    /// to be on the network of published ports, and macvlans may be on one wire.
+    pub fn may_overlap(&self, other: &Self) -> bool {
+        [self, other].iter().all(|spec| spec.driver == NetworkDriver::Overlay && !spec.ingress)
+    }
+
+    /// What was asked for the subnet that `addr` is in.
+    pub fn ipam_of(&self, addr: IpAddr) -> Option<&IpamSubnet> {
+        self.ipam.iter().find(|ipam| ipam.subnet.contains(&addr))
+    }
+
+    /// The part of one of its subnets that addresses are drawn from.
+    pub fn range_of(&self, subnet: &Subnet) -> IpNet {
+        self.ipam_of(subnet.gateway).and_then(|ipam| ipam.range).unwrap_or(subnet.net)
+    }
+
     /// What [`MTU_OPTION`] says.
     pub fn mtu_max(&self) -> Option<u32> {
         self.driver_options.get(MTU_OPTION)?.parse().ok()
@@ -80,11 +125,33 @@ impl NetworkSpec {
 /// What the allocator gave a network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkAllocation {
+    /// The first; of IPv4 where the network has that.
     pub subnet: IpNet,
     /// First address of the subnet unless the user chose one; answered by every node.
     pub gateway: IpAddr,
     /// Tells networks apart inside the tunnel; unique in the cluster, never 0, below 2^24.
     pub overlay_id: u32,
+    /// Its other subnets. They only ever become more.
+    #[serde(default)]
+    pub further: Vec<Subnet>,
+}
+
+impl NetworkAllocation {
+    /// The subnets that `spec` names, the one of IPv4 that was `drawn` for it, and one of IPv6 if it lacks that.
+    /// `None` when that is none at all.
+    pub fn of(id: NetworkId, spec: &NetworkSpec, drawn: Option<IpNet>, overlay_id: u32) -> Option<Self> {
+        // Unique local addresses are made of random bits (RFC 4193, section 3.2), as ids are: there is no pool to keep.
+        let unique = Ipv6Net::new_assert((0xfd << 120 | (id.0 % (1 << 56)) << 64).into(), 64);
+        let drawn = drawn.into_iter().chain(spec.draws(Family::V6).then_some(unique.into()));
+        let mut all: Vec<Subnet> = spec.ipam.iter().map(IpamSubnet::given).chain(drawn.map(Subnet::of)).collect();
+        all.sort_by_key(Subnet::family);
+        let (first, further) = all.split_first()?;
+        Some(Self { subnet: first.net, gateway: first.gateway, overlay_id, further: further.to_vec() })
+    }
+
+    pub fn subnets(&self) -> impl Iterator<Item = Subnet> + Clone {
+        std::iter::once(Subnet { net: self.subnet, gateway: self.gateway }).chain(self.further.iter().copied())
+    }
 }
 
 /// The stored network.
@@ -101,9 +168,30 @@ pub struct Network {
     pub removing: bool,
 }
 
-/// The hardware address of a container's link: locally administered, and made of its IP address as Docker's engine long
-/// did, so that it is known without asking the container's host.
-pub fn mac_address(addr: Ipv4Addr) -> [u8; 6] {
-    let [a, b, c, d] = addr.octets();
+impl Network {
+    /// Those it has; until then, those it is going to have for certain.
+    pub fn subnets(&self) -> impl Iterator<Item = Subnet> + Clone {
+        let asked = self.spec.ipam.iter().filter(|_| self.allocation.is_none()).map(IpamSubnet::given);
+        self.allocation.iter().flat_map(NetworkAllocation::subnets).chain(asked)
+    }
+
+    /// The subnet that `addr` is in.
+    pub fn subnet_of(&self, addr: IpAddr) -> Option<Subnet> {
+        self.subnets().find(|subnet| subnet.net.contains(&addr))
+    }
+
+    pub fn overlaps(&self, other: &IpNet) -> bool {
+        self.subnets().any(|own| overlap(&own.net, other))
+    }
+}
+
+/// The hardware address of a container's link: locally administered, and made of the end of its first address as Docker's
+/// engine long did, so that it is known without asking the container's host.
+pub fn mac_address(addr: IpAddr) -> [u8; 6] {
+    let wide = match addr {
+        IpAddr::V4(addr) => addr.to_ipv6_mapped(),
+        IpAddr::V6(addr) => addr,
+    };
+    let [.., a, b, c, d] = wide.octets();
     [0x02, 0x42, a, b, c, d]
 }

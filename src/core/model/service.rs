@@ -3,7 +3,7 @@
 //! Fields are the Engine API's (v1.55); "swarmkit" names defaults that its text leaves to the engine
 //! (`api/defaults/service.go`).
 
-use super::{ContainerSpec, ContentVersion, Labels, Meta, Platform, Resources};
+use super::{ContainerSpec, ContentVersion, Endpoint, EndpointSpec, Labels, Meta, Platform, Resources};
 use crate::{NetworkId, ServiceId, Stamp, WallTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -127,12 +127,20 @@ pub struct NetworkTarget {
     pub driver_options: BTreeMap<String, String>,
     /// Beyond the API: the address that the service's one task has there, and nothing else gets.
     pub address: Option<IpAddr>,
+    /// The same of IPv6.
+    #[serde(default)]
+    pub address6: Option<IpAddr>,
 }
 
 impl NetworkTarget {
+    /// The addresses that are asked for.
+    pub fn asked(&self) -> impl Iterator<Item = IpAddr> + use<> {
+        self.address.into_iter().chain(self.address6)
+    }
+
     /// A place on the network, with an address that is drawn.
     pub fn on(target: NetworkId) -> Self {
-        Self { target, aliases: Vec::new(), driver_options: BTreeMap::new(), address: None }
+        Self { target, aliases: Vec::new(), driver_options: BTreeMap::new(), address: None, address6: None }
     }
 }
 
@@ -216,76 +224,6 @@ impl Default for UpdateConfig {
     }
 }
 
-/// API `EndpointSpec.Mode`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum EndpointMode {
-    /// One virtual address for all tasks.
-    #[default]
-    Vip,
-    /// The name answers with the addresses of the tasks.
-    Dnsrr,
-}
-
-/// Transport of a published port.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Protocol {
-    #[default]
-    Tcp,
-    Udp,
-    Sctp,
-}
-
-/// Where a published port listens (API `PublishMode`).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum PublishMode {
-    /// On every node.
-    #[default]
-    Ingress,
-    /// On the nodes of the tasks.
-    Host,
-}
-
-/// API `EndpointPortConfig`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct PortConfig {
-    pub name: String,
-    pub protocol: Protocol,
-    pub target_port: u16,
-    /// 0 asks for a free one from 30000-32767 (swarmkit's port allocator).
-    pub published_port: u16,
-    pub mode: PublishMode,
-    /// Beyond the API: only this address of the node answers.
-    pub host_ip: Option<IpAddr>,
-}
-
-/// Whether two addresses to listen at have one in common: none or an unspecified one (`0.0.0.0`, `::`) is all of them.
-pub fn addresses_meet(one: Option<IpAddr>, other: Option<IpAddr>) -> bool {
-    let all = |ip: Option<IpAddr>| ip.is_none_or(|ip| ip.is_unspecified());
-    one == other || all(one) || all(other)
-}
-
-impl PortConfig {
-    /// Whether one host can't listen for both. A port without a number meets none.
-    pub fn meets(&self, other: &Self) -> bool {
-        self.published_port != 0
-            && (self.protocol, self.published_port) == (other.protocol, other.published_port)
-            && addresses_meet(self.host_ip, other.host_ip)
-    }
-
-    /// Whether two services can't have both: at ports in host mode the scheduler keeps their tasks apart instead.
-    pub fn excludes(&self, other: &Self) -> bool {
-        let both_host = self.mode == PublishMode::Host && other.mode == PublishMode::Host;
-        !both_host && self.meets(other)
-    }
-}
-
-/// API `EndpointSpec`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EndpointSpec {
-    pub mode: EndpointMode,
-    pub ports: Vec<PortConfig>,
-}
-
 /// How far a service must be before one that depends on it starts (Compose `depends_on.condition`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DependencyCondition {
@@ -337,25 +275,6 @@ pub struct ServiceSpec {
     pub endpoint: EndpointSpec,
     pub depends_on: Vec<Dependency>,
     pub autoscale: Option<Autoscale>,
-}
-
-/// A service's address on one network.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VirtualIp {
-    pub network: NetworkId,
-    pub addr: IpAddr,
-}
-
-/// What the allocator gave a service (API `Service.Endpoint`).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Endpoint {
-    /// The endpoint spec this answers.
-    pub spec: EndpointSpec,
-    /// Same order as the spec's, published ports filled in.
-    pub ports: Vec<PortConfig>,
-    pub vips: Vec<VirtualIp>,
-    /// Why something of the spec is not served yet, in words; empty when all is.
-    pub pending_reason: String,
 }
 
 /// API `UpdateStatus.State`.
@@ -516,7 +435,7 @@ impl ServiceSpec {
 impl TaskSpec {
     /// Its task has an address of its choice, so there can't be two of them at a time.
     pub fn has_own_address(&self) -> bool {
-        self.networks.iter().any(|network| network.address.is_some())
+        self.networks.iter().any(|network| network.asked().next().is_some())
     }
 }
 

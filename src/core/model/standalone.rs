@@ -48,6 +48,8 @@ pub struct NetworkWish {
     pub aliases: Vec<String>,
     /// Its address there; `None`: any.
     pub address: Option<IpAddr>,
+    /// The same of IPv6.
+    pub address6: Option<IpAddr>,
 }
 
 /// A port that leads to a container from one of several of the host, whichever is free at its start.

@@ -159,8 +159,19 @@ impl TaskStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskAttachment {
     pub network: NetworkId,
+    /// Of IPv4 where the network has that.
     pub addr: IpAddr,
+    /// That of IPv6, on a network with both.
+    #[serde(default)]
+    pub addr6: Option<IpAddr>,
     pub aliases: Vec<String>,
+}
+
+impl TaskAttachment {
+    /// One for each family of the network.
+    pub fn addrs(&self) -> impl Iterator<Item = IpAddr> + use<> {
+        std::iter::once(self.addr).chain(self.addr6)
+    }
 }
 
 /// Restarts of the task's slot, carried from task to task so that a new leader goes on counting.

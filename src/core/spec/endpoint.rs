@@ -24,24 +24,26 @@ pub(super) fn endpoint(endpoint: &EndpointSpec) -> Result<(), Refusal> {
                 port.published_port
             ));
         }
-        if port.protocol == Protocol::Sctp {
-            return invalid(format!("{place}.Protocol: sctp is not supported, use tcp or udp"));
+        if port.proxy_protocol && port.protocol != Protocol::Tcp {
+            return invalid(format!(
+                "{place}.ProxyProtocol: is for tcp; a task sees the sender of {} as it is",
+                port.protocol
+            ));
+        }
+        if port.proxy_protocol && port.mode == PublishMode::Ingress && endpoint.balance == Balance::SourceHash {
+            return invalid(format!(
+                "{place}.ProxyProtocol: all its connections come from a node, so source-hash has nothing to go by; leave one of the two out"
+            ));
         }
         if endpoint.ports[..index].iter().any(|earlier| earlier.meets(port)) {
             return invalid(format!(
                 "{place}.PublishedPort: duplicate published ports provided: {}/{}",
-                port.published_port,
-                protocol_word(port.protocol)
+                port.published_port, port.protocol
             ));
         }
     }
-    Ok(())
-}
-
-fn protocol_word(protocol: Protocol) -> &'static str {
-    match protocol {
-        Protocol::Tcp => "tcp",
-        Protocol::Udp => "udp",
-        Protocol::Sctp => "sctp",
+    if endpoint.mode == EndpointMode::Dnsrr && endpoint.balance != Balance::RoundRobin {
+        return invalid("Swarm.Balance: with dnsrr the clients choose a task themselves; use the mode vip");
     }
+    super::policy::policy(endpoint.policy.as_ref(), true)
 }

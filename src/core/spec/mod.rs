@@ -20,6 +20,7 @@ mod network;
 mod network_of;
 mod node;
 mod once;
+mod policy;
 mod probes;
 mod references;
 mod service;
@@ -33,7 +34,7 @@ pub use dependencies::cycle;
 pub use host::host_access;
 pub use log::{log_driver, unheeded_log_options};
 pub use mounts::{is_tmpfs_option, mounts};
-pub use network::{PREDEFINED_NETWORKS, bridge_network, network, unheeded_bridge_name};
+pub use network::{IPV6_MTU_MIN, PREDEFINED_NETWORKS, local_network, network, unheeded_bridge_name};
 pub use node::node;
 pub use once::outlasts_heartbeats;
 pub use service::service;
@@ -45,7 +46,7 @@ use crate::model::{Labels, ServiceSpec, UpdateConfig, UpdateOrder};
 
 /// The present rules. A transaction says by which it was checked; a manager that does not know them stops rather than
 /// come to another store. To add a rule: raise this, and let the rule pass what says a lower number.
-pub const RULES: u32 = 3;
+pub const RULES: u32 = 4;
 
 /// Characters of the name of a secret, config or network (as in swarmkit's `controlapi` for secrets and configs).
 const OBJECT_NAME_LEN_MAX: usize = 64;

@@ -2,12 +2,15 @@
 
 use super::{Refusal, invalid, labels, object_name};
 use crate::model::*;
-use ipnet::IpNet;
 
 /// Names that belong to the system.
 pub const PREDEFINED_NETWORKS: [&str; 4] = ["bridge", "default", "host", "none"];
-/// Smallest subnet that can hold a gateway and tasks.
-const PREFIX_LEN_MAX: u8 = 29;
+/// Bits of the smallest subnet that can hold a gateway and tasks.
+const HOST_BITS_MIN: u8 = 3;
+/// What every link with IPv6 takes (RFC 8200, section 5).
+pub const IPV6_MTU_MIN: u16 = 1280;
+/// Of the name of a link (`IFNAMSIZ`).
+const LINK_NAME_BYTES_MAX: usize = 15;
 /// Bytes of a largest packet that can be asked for: what every host takes (RFC 791), and what an IPv4 packet can be.
 const MTU_BYTES: std::ops::RangeInclusive<u32> = 576..=65_535;
 
@@ -15,14 +18,14 @@ const MTU_BYTES: std::ops::RangeInclusive<u32> = 576..=65_535;
 pub fn network(spec: &NetworkSpec) -> Result<(), Refusal> {
     named(spec)?;
     match spec.driver {
-        NetworkDriver::Overlay => {}
+        NetworkDriver::Overlay => options(spec)?,
+        NetworkDriver::Macvlan => macvlan(spec)?,
         NetworkDriver::Host | NetworkDriver::None => return Err(only_one()),
-        NetworkDriver::Bridge => return invalid("Driver: a cluster has networks between hosts only, use overlay"),
+        NetworkDriver::Bridge | NetworkDriver::LocalMacvlan => {
+            return invalid("Driver: a cluster has networks between hosts only, use overlay");
+        }
     }
-    options(spec)?;
-    if spec.ipv6 {
-        return invalid("EnableIPv6: overlay networks have no IPv6 yet; leave it out");
-    }
+    policy(spec)?;
     if spec.ingress && spec.attachable {
         return invalid("Attachable: ingress network cannot be attachable");
     }
@@ -37,17 +40,15 @@ fn only_one() -> Refusal {
 }
 
 /// Those of one host, likewise.
-pub fn bridge_network(spec: &NetworkSpec) -> Result<(), Refusal> {
+pub fn local_network(spec: &NetworkSpec) -> Result<(), Refusal> {
     named(spec)?;
     match spec.driver {
-        NetworkDriver::Bridge => {}
+        NetworkDriver::Bridge => bridge_options(spec)?,
+        NetworkDriver::LocalMacvlan => macvlan(spec)?,
         NetworkDriver::Host | NetworkDriver::None => return Err(only_one()),
-        NetworkDriver::Overlay => return invalid("Driver: an overlay network is of a cluster"),
+        NetworkDriver::Overlay | NetworkDriver::Macvlan => return invalid("Driver: such a network is of a cluster"),
     }
-    bridge_options(spec)?;
-    if spec.ipv6 {
-        return invalid("EnableIPv6: bridge networks have no IPv6 yet; leave it out");
-    }
+    policy(spec)?;
     if spec.ingress {
         return invalid("Ingress: the network of published ports is an overlay");
     }
@@ -85,8 +86,8 @@ fn options(spec: &NetworkSpec) -> Result<(), Refusal> {
 }
 
 fn mtu(spec: &NetworkSpec, value: &str) -> Result<(), Refusal> {
-    let (least, most) = (MTU_BYTES.start(), MTU_BYTES.end());
-    match spec.mtu_max().is_some_and(|mtu| MTU_BYTES.contains(&mtu)) {
+    let (least, most) = (if spec.ipv6 { IPV6_MTU_MIN.into() } else { *MTU_BYTES.start() }, *MTU_BYTES.end());
+    match spec.mtu_max().is_some_and(|mtu| (least..=most).contains(&mtu)) {
         true => Ok(()),
         false => invalid(format!("Options.{MTU_OPTION}: must be {least} to {most} bytes, this is \"{value}\"")),
     }
@@ -103,7 +104,8 @@ fn bridge_options(spec: &NetworkSpec) -> Result<(), Refusal> {
     for (option, value) in &spec.driver_options {
         let short = option.strip_prefix("com.docker.network.bridge.").unwrap_or_default();
         match (short, value.as_str()) {
-            ("enable_icc" | "enable_ip_masquerade", "true" | "1") | ("gateway_mode_ipv4", "nat" | "") => {}
+            ("enable_icc" | "enable_ip_masquerade", "true" | "1")
+            | ("gateway_mode_ipv4" | "gateway_mode_ipv6", "nat" | "") => {}
             // Of an interface that is not there: see `unheeded_bridge_name`.
             ("name", _) => {}
             ("host_binding_ipv4", _) if spec.host_binding().is_some() => {}
@@ -119,37 +121,85 @@ fn bridge_options(spec: &NetworkSpec) -> Result<(), Refusal> {
     Ok(())
 }
 
+fn policy(spec: &NetworkSpec) -> Result<(), Refusal> {
+    if spec.policy.is_some() && (spec.ingress || spec.driver != NetworkDriver::Overlay) {
+        return invalid("Swarm.Policy: is for overlay networks, but for that of published ports");
+    }
+    super::policy::policy(spec.policy.as_ref(), false)
+}
+
+/// The link and its subnet are there before the network: neither can be chosen for the user.
+fn macvlan(spec: &NetworkSpec) -> Result<(), Refusal> {
+    let is_link = |name: &String| (1..=LINK_NAME_BYTES_MAX).contains(&name.len());
+    if !spec.driver_options.get(PARENT_OPTION).is_some_and(is_link) {
+        return invalid("Options.parent: name the link of the host that the macvlan is on, such as eth0");
+    }
+    let mut others = spec.driver_options.iter().filter(|(option, _)| *option != PARENT_OPTION);
+    if let Some((option, value)) = others.find(|(option, value)| *option != "macvlan_mode" || *value != "bridge") {
+        return invalid(format!(
+            "Options.{option}: \"{value}\" is not supported; a macvlan takes parent, and is in the mode bridge"
+        ));
+    }
+    if let Some(family) = Family::BOTH.into_iter().find(|family| spec.draws(*family)) {
+        return invalid(format!(
+            "IPAM.Config: give a macvlan the {} subnet of its link, with a range that is free there",
+            family.name()
+        ));
+    }
+    if spec.ingress { invalid("Ingress: the network of published ports is an overlay") } else { Ok(()) }
+}
+
 fn ipam(spec: &NetworkSpec) -> Result<(), Refusal> {
-    if spec.ipam.len() > 1 {
-        return invalid("IPAM.Config[1]: a network has one subnet; give it a larger one, or make a second network");
+    if spec.ipv6_only && (!spec.ipv6 || spec.ingress) {
+        return invalid(
+            "EnableIPv4: can be turned off where IPv6 is turned on, but not on the network of published ports",
+        );
     }
-    let Some(wanted) = spec.ipam.first() else {
-        return Ok(());
-    };
+    if spec.ipam.len() >= SUBNETS_MAX {
+        return invalid(format!("IPAM.Config: a network can be given {} subnets; use larger ones", SUBNETS_MAX - 1));
+    }
+    for (at, wanted) in spec.ipam.iter().enumerate() {
+        let (place, net, family) = (format!("IPAM.Config[{at}]"), wanted.subnet, wanted.given().family());
+        if !spec.has(family) {
+            let name = family.name();
+            return invalid(format!(
+                "{place}.Subnet: {net} is of {name}, which is not enabled; set Enable{name}, or leave it out"
+            ));
+        }
+        if let Some(other) = spec.ipam[..at].iter().find(|other| overlap(&other.subnet, &net)) {
+            return invalid(format!("{place}.Subnet: {net} overlaps with {}", other.subnet));
+        }
+        subnet(wanted, &place)?;
+    }
+    Ok(())
+}
+
+fn subnet(wanted: &IpamSubnet, place: &str) -> Result<(), Refusal> {
     let subnet = wanted.subnet;
-    let IpNet::V4(v4) = subnet else {
-        return invalid(format!("IPAM.Config[0].Subnet: {subnet} is not IPv4, IPv6 is not supported yet"));
-    };
-    if v4.trunc() != v4 {
-        return invalid(format!("IPAM.Config[0].Subnet: invalid subnet {subnet}: it should be {}", v4.trunc()));
+    if subnet.trunc() != subnet {
+        return invalid(format!("{place}.Subnet: invalid subnet {subnet}: it should be {}", subnet.trunc()));
     }
-    if v4.prefix_len() > PREFIX_LEN_MAX {
-        return invalid(format!("IPAM.Config[0].Subnet: {subnet} is too small, use /{PREFIX_LEN_MAX} or larger"));
+    let longest = subnet.max_prefix_len() - HOST_BITS_MIN;
+    if subnet.prefix_len() > longest {
+        return invalid(format!("{place}.Subnet: {subnet} is too small, use /{longest} or larger"));
+    }
+    // Global and unique local addresses: the others are not routed.
+    let is_routed = |addr: std::net::Ipv6Addr| matches!(addr.octets()[0], 0x20..=0x3f | 0xfc | 0xfd);
+    if matches!(subnet, ipnet::IpNet::V6(net) if !is_routed(net.network()) || !is_routed(net.broadcast())) {
+        return invalid(format!("{place}.Subnet: {subnet} is not routed; use a part of fd00::/8 or 2000::/3"));
     }
     if let Some(gateway) = wanted.gateway.filter(|gateway| !subnet.contains(gateway)) {
-        return invalid(format!("IPAM.Config[0].Gateway: {gateway} is not in {subnet}"));
+        return invalid(format!("{place}.Gateway: {gateway} is not in {subnet}"));
     }
     if let Some(range) = wanted.range.filter(|range| !subnet.contains(range)) {
-        return invalid(format!("IPAM.Config[0].IPRange: {range} is not in {subnet}"));
+        return invalid(format!("{place}.IPRange: {range} is not in {subnet}"));
     }
     if let Some((name, addr)) = wanted.auxiliary.iter().find(|(_, addr)| !subnet.contains(*addr)) {
-        return invalid(format!("IPAM.Config[0].AuxiliaryAddresses.{name}: {addr} is not in {subnet}"));
+        return invalid(format!("{place}.AuxiliaryAddresses.{name}: {addr} is not in {subnet}"));
     }
-    // Without a gateway of the user's choice the first address is one.
-    let gateway = wanted.gateway.or(subnet.hosts().next());
-    if let Some((name, addr)) = wanted.auxiliary.iter().find(|(_, addr)| Some(**addr) == gateway) {
+    if let Some((name, addr)) = wanted.auxiliary.iter().find(|(_, addr)| **addr == wanted.given().gateway) {
         return invalid(format!(
-            "IPAM.Config[0].AuxiliaryAddresses.{name}: {addr} is the gateway's, which is in use on every node; give it another with Gateway"
+            "{place}.AuxiliaryAddresses.{name}: {addr} is the gateway's, which is in use on every node; give it another with Gateway"
         ));
     }
     Ok(())

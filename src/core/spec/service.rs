@@ -60,14 +60,10 @@ fn networks(spec: &ServiceSpec) -> Result<(), Refusal> {
 
 /// An address of its own is for a service that never has two tasks.
 fn own_address(spec: &ServiceSpec) -> Result<(), Refusal> {
-    let mut asked = spec.task.networks.iter().enumerate().filter_map(|(at, network)| Some((at, network.address?)));
+    let mut asked =
+        spec.task.networks.iter().enumerate().filter_map(|(at, network)| Some((at, network.asked().next()?)));
     let Some((at, address)) = asked.next() else { return Ok(()) };
     let place = format!("TaskTemplate.Networks[{at}].IPAMConfig");
-    if let Some((at, address)) = asked.chain([(at, address)]).find(|(_, address)| address.is_ipv6()) {
-        return invalid(format!(
-            "TaskTemplate.Networks[{at}].IPAMConfig.IPv6Address: {address}: overlay networks have no IPv6 yet"
-        ));
-    }
     match spec.mode {
         ServiceMode::Replicated { replicas: 0 | 1 } if spec.autoscale.is_none() => {}
         ServiceMode::Replicated { .. }

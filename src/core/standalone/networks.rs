@@ -1,9 +1,12 @@
-//! Networks of one host (driver `bridge`): what each gets of the host's addresses, and what its containers get of it.
+//! Networks of one host (drivers `bridge` and `macvlan`): what each gets of the host's addresses, and what its
+//! containers get of it.
 //!
 //! The daemon's keeper of containers owns them. The first, `bridge`, is there on every host.
 
-use crate::model::{IpamSubnet, Meta, Network, NetworkAllocation, NetworkDriver, NetworkSpec};
-use crate::spec::{Refusal, bridge_network};
+use crate::model::{
+    Family, Meta, Network, NetworkAllocation, NetworkDriver, NetworkSpec, NetworkWish, TaskAttachment, overlap,
+};
+use crate::spec::{Refusal, local_network};
 use crate::{NetworkId, Stamp, WallTime};
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,22 +44,17 @@ fn pools() -> impl Iterator<Item = Ipv4Net> {
     wide.chain((0..16).map(|part| Ipv4Net::new_assert(Ipv4Addr::new(192, 168, part * 16, 0), 20)))
 }
 
-fn overlap(one: &IpNet, other: &IpNet) -> bool {
-    one.contains(other) || other.contains(one)
-}
-
-fn network(id: NetworkId, spec: NetworkSpec, subnet: IpNet, overlay_id: u32, now: WallTime) -> Option<Network> {
-    let gateway = spec.ipam.first().and_then(|ipam| ipam.gateway).or(subnet.hosts().next())?;
+fn network(id: NetworkId, spec: NetworkSpec, drawn: Option<IpNet>, overlay_id: u32, now: WallTime) -> Option<Network> {
     let made = Stamp { index: 0, wall: now };
     let meta = Meta { created: made, updated: made, ..Meta::default() };
-    let allocation = Some(NetworkAllocation { subnet, gateway, overlay_id });
+    let allocation = Some(NetworkAllocation::of(id, &spec, drawn, overlay_id)?);
     Some(Network { id, meta, spec, allocation, pending_reason: String::new(), removing: false })
 }
 
 /// The network `bridge`.
 pub fn predefined() -> Option<Network> {
     let spec = NetworkSpec { name: "bridge".to_owned(), driver: NetworkDriver::Bridge, ..NetworkSpec::default() };
-    network(BRIDGE, spec, pools().next()?.into(), 1, WallTime(0))
+    network(BRIDGE, spec, pools().next().map(IpNet::V4), 1, WallTime(0))
 }
 
 /// A further one, with a subnet of its own.
@@ -70,31 +68,29 @@ pub fn create(
     taken: &Taken,
     now: WallTime,
 ) -> Result<Network, Refusal> {
-    bridge_network(&spec)?;
+    local_network(&spec)?;
     if networks.values().any(|other| other.spec.name == spec.name) {
         return Err(Refusal::Exists(format!("network with name {} already exists", spec.name)));
     }
-    let used: Vec<IpNet> = networks.values().filter_map(|other| Some(other.allocation.as_ref()?.subnet)).collect();
+    let used: Vec<IpNet> = networks.values().flat_map(|other| other.subnets()).map(|subnet| subnet.net).collect();
     let is_free = |subnet: &IpNet, others: &[IpNet]| !others.iter().any(|other| overlap(other, subnet));
-    let subnet = match spec.ipam.first() {
-        Some(IpamSubnet { subnet, .. }) if is_free(subnet, &used) => *subnet,
-        Some(_) => {
-            let words = "invalid pool request: Pool overlaps with other one on this address space";
-            return Err(Refusal::Forbidden(words.to_owned()));
-        }
-        None => {
-            let free: Vec<IpNet> =
-                pools().map(IpNet::V4).filter(|net| is_free(net, &used) && is_free(net, &taken.subnets)).collect();
-            let best = free.iter().find(|net| is_free(net, &taken.pools)).or(free.first());
-            let words = "all predefined address pools have been fully subscribed: give the network a subnet of its own";
-            *best.ok_or_else(|| Refusal::Forbidden(words.to_owned()))?
-        }
+    if !spec.ipam.iter().all(|ipam| is_free(&ipam.subnet, &used)) {
+        let words = "invalid pool request: Pool overlaps with other one on this address space";
+        return Err(Refusal::Forbidden(words.to_owned()));
+    }
+    let draw = || {
+        let free: Vec<IpNet> =
+            pools().map(IpNet::V4).filter(|net| is_free(net, &used) && is_free(net, &taken.subnets)).collect();
+        let best = free.iter().find(|net| is_free(net, &taken.pools)).or(free.first());
+        let words = "all predefined address pools have been fully subscribed: give the network a subnet of its own";
+        best.copied().ok_or_else(|| Refusal::Forbidden(words.to_owned()))
     };
+    let drawn = spec.draws(Family::V4).then(draw).transpose()?;
     let numbers: BTreeSet<u32> =
         networks.values().filter_map(|other| Some(other.allocation.as_ref()?.overlay_id)).collect();
     let free_number = (1..).find(|number| !numbers.contains(number)).unwrap_or_default();
-    let made = network(id, spec, subnet, free_number, now);
-    made.ok_or_else(|| Refusal::Invalid(format!("IPAM.Config[0].Subnet: {subnet} has no addresses")))
+    let made = network(id, spec, drawn, free_number, now);
+    made.ok_or_else(|| Refusal::Invalid("IPAM.Config: it has no addresses".to_owned()))
 }
 
 /// The network that is meant: by id, by name, or by the start of its id.
@@ -110,33 +106,44 @@ pub fn find<'a>(networks: &'a Networks, text: &str) -> Option<&'a Arc<Network>> 
     by_id.or_else(named).or_else(started)
 }
 
-/// An address for one more container: the one that is asked for, or the lowest that is free.
+/// A place for one more container. Of each family the address that is asked for, or the lowest that is free.
 ///
 /// # Errors
 /// `Invalid` for one that the network cannot have; `Forbidden` for one that somebody has, or when all are in use.
-pub fn address(network: &Network, used: &BTreeSet<IpAddr>, asked: Option<IpAddr>) -> Result<IpAddr, Refusal> {
-    let given = network.allocation.as_ref();
-    let given = given.ok_or_else(|| Refusal::NotNow(format!("network {} has no subnet", network.spec.name)))?;
-    let wished = network.spec.ipam.first();
-    let own = [given.gateway, given.subnet.network(), given.subnet.broadcast()];
-    let kept = |addr: &IpAddr| wished.is_some_and(|ipam| ipam.auxiliary.values().any(|other| other == addr));
-    let is_free = |addr: &IpAddr| !used.contains(addr) && !own.contains(addr) && !kept(addr);
+pub fn place(network: &Network, used: &BTreeSet<IpAddr>, wish: &NetworkWish) -> Result<TaskAttachment, Refusal> {
+    let one = |family: Family| match family.pick(wish.address, wish.address6) {
+        None if !network.spec.has(family) => Ok(None),
+        asked => address(network, family, used, asked).map(Some),
+    };
+    let (v4, v6) = (one(Family::V4)?, one(Family::V6)?);
+    let addr = v4.or(v6).ok_or_else(|| Refusal::NotNow(format!("network {} has no subnet", network.spec.name)))?;
+    Ok(TaskAttachment { network: network.id, addr, addr6: v4.and(v6), aliases: wish.aliases.clone() })
+}
+
+fn address(
+    network: &Network,
+    family: Family,
+    used: &BTreeSet<IpAddr>,
+    asked: Option<IpAddr>,
+) -> Result<IpAddr, Refusal> {
+    let (spec, subnets) = (&network.spec, network.subnets().filter(|subnet| subnet.family() == family));
+    let others = spec.ipam.iter().flat_map(|ipam| ipam.auxiliary.values().copied());
+    let kept: BTreeSet<IpAddr> = subnets.clone().flat_map(|subnet| subnet.reserved()).chain(others).collect();
+    let is_free = |addr: &IpAddr| !used.contains(addr) && !kept.contains(addr);
     let Some(asked) = asked else {
-        let range = wished.and_then(|ipam| ipam.range).unwrap_or(given.subnet);
         // The first and last of a range are addresses like others.
-        let ends = [range.network(), range.broadcast()];
-        let free = ends[..1].iter().copied().chain(range.hosts()).chain(ends[1..].iter().copied()).find(is_free);
-        let name = &network.spec.name;
-        return free.ok_or_else(|| {
-            Refusal::Forbidden(format!("no available IPv4 addresses on this network's address pools: {name}"))
+        let all = |range: IpNet| [range.network()].into_iter().chain(range.hosts()).chain([range.broadcast()]);
+        let (name, family) = (&spec.name, family.name());
+        return subnets.flat_map(|subnet| all(spec.range_of(&subnet))).find(is_free).ok_or_else(|| {
+            Refusal::Forbidden(format!("no available {family} addresses on this network's address pools: {name}"))
         });
     };
-    if wished.is_none() {
+    if spec.draws(family) {
         let words =
             "user specified IP address is supported only when connecting to networks with user configured subnets";
         return Err(Refusal::Invalid(words.to_owned()));
     }
-    if !given.subnet.contains(&asked) {
+    if network.subnet_of(asked).is_none() {
         let words = format!("invalid address {asked}: It does not belong to any of this network's subnets");
         return Err(Refusal::Invalid(words));
     }
@@ -177,6 +184,7 @@ pub fn routed(text: &str) -> Vec<IpNet> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::IpamSubnet;
 
     const NOW: WallTime = WallTime(5);
 
@@ -254,13 +262,14 @@ mod tests {
         let bridge = predefined().expect("it has addresses");
         let mut used = BTreeSet::new();
         for last in 2..5 {
-            let free = address(&bridge, &used, None).expect("free");
+            let free = address(&bridge, Family::V4, &used, None).expect("free");
             assert_eq!(free, IpAddr::from([172, 17, 0, last]));
             used.insert(free);
         }
         used.remove(&addr("172.17.0.3"));
-        assert_eq!(address(&bridge, &used, None), Ok(addr("172.17.0.3")));
-        let refused = address(&bridge, &used, Some(addr("172.17.0.9"))).expect_err("not on a subnet that was drawn");
+        assert_eq!(address(&bridge, Family::V4, &used, None), Ok(addr("172.17.0.3")));
+        let refused =
+            address(&bridge, Family::V4, &used, Some(addr("172.17.0.9"))).expect_err("not on a subnet that was drawn");
         assert!(refused.to_string().contains("only when connecting to networks with user configured subnets"));
     }
 
@@ -274,15 +283,24 @@ mod tests {
         let network = network.expect("made");
         let mut used = BTreeSet::new();
         for last in [6, 7] {
-            assert_eq!(address(&network, &used, None), Ok(IpAddr::from([10, 1, 0, last])), "what is left of the range");
+            assert_eq!(
+                address(&network, Family::V4, &used, None),
+                Ok(IpAddr::from([10, 1, 0, last])),
+                "what is left of the range"
+            );
             used.insert(IpAddr::from([10, 1, 0, last]));
         }
-        assert!(address(&network, &used, None).expect_err("all are used").to_string().starts_with("no available IPv4"));
-        assert_eq!(address(&network, &used, Some(addr("10.1.0.77"))), Ok(addr("10.1.0.77")));
+        assert!(
+            address(&network, Family::V4, &used, None)
+                .expect_err("all are used")
+                .to_string()
+                .starts_with("no available IPv4")
+        );
+        assert_eq!(address(&network, Family::V4, &used, Some(addr("10.1.0.77"))), Ok(addr("10.1.0.77")));
         for (asked, words) in
             [("10.1.0.5", "Address already in use"), ("10.1.0.6", "Address already"), ("10.2.0.1", "invalid")]
         {
-            let refused = address(&network, &used, Some(addr(asked))).expect_err(asked).to_string();
+            let refused = address(&network, Family::V4, &used, Some(addr(asked))).expect_err(asked).to_string();
             assert!(refused.starts_with(words), "{asked}: {refused}");
         }
     }

@@ -10,7 +10,6 @@ use super::{Change, Object, View};
 use crate::model::*;
 use crate::spec::{self, Refusal, invalid};
 use crate::{NetworkId, NodeId, ServiceId};
-use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -52,7 +51,7 @@ pub fn writes_spec(change: &Change) -> bool {
 }
 
 /// Everything that must hold of the specifications in `change`, on the state it is about to alter.
-pub(super) fn change(view: &View, change: &Change) -> Result<(), Refusal> {
+pub(super) fn change(view: &View, change: &Change, rules: u32) -> Result<(), Refusal> {
     if !writes_spec(change) {
         return Ok(());
     }
@@ -69,7 +68,7 @@ pub(super) fn change(view: &View, change: &Change) -> Result<(), Refusal> {
             Object::Service(service) => self::service(view, &service.spec, service.id),
             Object::Network(network) => {
                 spec::network(&network.spec)?;
-                self::network(view, &network.spec, network.id)
+                self::network(view, &network.spec, network.id, rules)
             }
             Object::Secret(secret) => {
                 spec::secret(&secret.spec)?;
@@ -162,26 +161,27 @@ fn contents(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Of a network: its subnet is its own.
-pub fn network(view: &View, spec: &NetworkSpec, id: NetworkId) -> Result<(), Refusal> {
+/// The rules from which on two networks may have the same subnet.
+const SHARED_SUBNETS_SINCE: u32 = 4;
+
+/// Of a network, by the `rules` of this number: see [`NetworkSpec::may_overlap`].
+pub fn network(view: &View, spec: &NetworkSpec, id: NetworkId, rules: u32) -> Result<(), Refusal> {
     let present = view.ingress_network().filter(|present| spec.ingress && present.id != id);
     if let Some(present) = present {
-        return Err(Refusal::Exists(format!("ingress network ({}) is already present", present.id)));
+        let until = if present.removing { " until its last tasks have stopped; try again then" } else { "" };
+        return Err(Refusal::Exists(format!("ingress network ({}) is already present{until}", present.id)));
     }
-    let Some(subnet) = spec.ipam.first().map(|ipam| ipam.subnet) else { return Ok(()) };
-    let overlaps = |other: &IpNet| other.contains(&subnet) || subnet.contains(other);
-    // The subnet of one that is on its way out is waited for by the allocator.
-    let taken = view.networks().filter(|network| !network.removing && network.id != id).find(|network| {
-        network.allocation.as_ref().is_some_and(|allocation| overlaps(&allocation.subnet))
-            || network.spec.ipam.iter().any(|ipam| overlaps(&ipam.subnet))
-    });
-    match taken {
-        Some(other) => Err(Refusal::Forbidden(format!(
-            "IPAM.Config[0].Subnet: Pool overlaps with other one on this address space: {subnet} with network {}",
-            other.spec.name
-        ))),
-        None => Ok(()),
+    for (at, IpamSubnet { subnet, .. }) in spec.ipam.iter().enumerate() {
+        // The subnet of one that is on its way out is waited for by the allocator.
+        let mut others = view.networks().filter(|other| !other.removing && other.id != id && other.overlaps(subnet));
+        if let Some(other) = others.find(|other| rules < SHARED_SUBNETS_SINCE || !spec.may_overlap(&other.spec)) {
+            return Err(Refusal::Forbidden(format!(
+                "IPAM.Config[{at}].Subnet: Pool overlaps with other one on this address space: {subnet} with network {}",
+                other.spec.name
+            )));
+        }
     }
+    Ok(())
 }
 
 /// Of a node: its name is its own.

@@ -75,11 +75,14 @@ impl Store {
         for precondition in &txn.preconditions {
             apply::check(&next, *precondition)?;
         }
-        let ruled = txn.preconditions.iter().any(|precondition| matches!(precondition, Precondition::Rules(_)));
+        let rules = txn
+            .preconditions
+            .iter()
+            .find_map(|one| if let Precondition::Rules(rules) = one { Some(*rules) } else { None });
         let mut events = Vec::with_capacity(txn.changes.len());
         for change in &txn.changes {
-            if ruled {
-                fits::change(&next, change).map_err(Conflict::Refused)?;
+            if let Some(rules) = rules {
+                fits::change(&next, change, rules).map_err(Conflict::Refused)?;
             }
             apply::change(&mut next, stamp, change, &mut events)?;
         }

@@ -12,6 +12,7 @@ fn task(id: u128, desired: TaskState) -> Arc<Task> {
             network: crate::NetworkId(1),
             addr: "10.0.0.2".parse().expect("address"),
             aliases: vec![],
+            addr6: None,
         }],
         ..Task::new(TaskId(id), ServiceId(1), 1, Arc::new(TaskSpec::default()))
     })

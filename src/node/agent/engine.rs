@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::fabric::{FabricNetwork, FabricState};
+use swarm_core::fabric::{Doubts, FabricNetwork, FabricState};
 use swarm_core::model::{Config, Health, HealthConfig, PortConfig, ProbeAction, Secret, Task};
 use swarm_core::template::task::NodeFacts;
 use swarm_core::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, TaskId};
@@ -214,5 +214,14 @@ pub trait Fabric: Send + Sync + 'static {
     fn connections(&self) -> BoxFuture<'static, Result<BTreeMap<ServiceId, u64>, EngineError>>;
 
     /// Makes the network look like `state`; called with whole states, the newest wins.
-    fn apply(&self, state: Arc<FabricState>) -> BoxFuture<'static, Result<(), EngineError>>;
+    fn apply(&self, state: FabricState, doubts: Doubts) -> BoxFuture<'static, Result<(), EngineError>>;
+
+    /// The state applied last, also by an earlier daemon.
+    fn applied(&self) -> BoxFuture<'static, Option<FabricState>>;
+
+    /// The WireGuard key that this node is to be known by.
+    fn public_key(&self) -> [u8; 32];
+
+    /// Makes that another. It is used from the first state on that names it.
+    fn rotate_key(&self) -> Result<(), EngineError>;
 }

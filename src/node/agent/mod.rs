@@ -91,7 +91,8 @@ impl Agent {
         let (observations, observed) = mpsc::channel(OBSERVATIONS);
         let (reports, reports_seen) = mpsc::channel(REPORTS);
         let (inbox, from_session) = mpsc::channel(REPORTS);
-        let (fabric_state, fabric_seen) = watch::channel(None);
+        let applied = parts.fabric.applied().await;
+        let (fabric_state, fabric_seen) = watch::channel(applied.clone());
         let (asked, asked_seen) = watch::channel(loads::Asked::default());
         let (loads, loads_seen) = mpsc::channel(LOADS);
         let engine = parts.engine.clone();
@@ -105,7 +106,7 @@ impl Agent {
             tasks: BTreeMap::new(),
             contents: Contents::default(),
             introduction: parts.introduction.clone(),
-            network: FabricState::default(),
+            network: applied.unwrap_or_default(),
             fabric_state,
             sampling: Sampling::default(),
             asked,
@@ -209,7 +210,7 @@ struct Shell {
     contents: Contents,
     introduction: watch::Receiver<Introduction>,
     network: FabricState,
-    fabric_state: watch::Sender<Option<Arc<FabricState>>>,
+    fabric_state: watch::Sender<Option<FabricState>>,
     /// What the leader asks about, and what that means here.
     sampling: Sampling,
     asked: watch::Sender<loads::Asked>,
@@ -272,10 +273,6 @@ impl Shell {
     /// Finds the containers of the recorded tasks, and removes what belongs to none.
     async fn recover(&mut self) -> Result<(), RecordError> {
         let recorded = self.records.tasks()?;
-        if let Some(state) = self.records.fabric() {
-            self.fabric_state.send_replace(Some(Arc::new(state.clone())));
-            self.network = state;
-        }
         let mut known: std::collections::BTreeSet<TaskId> = recorded.iter().map(|task| task.id).collect();
         for task in recorded {
             let found = self.engine.find(task.clone()).await;
@@ -579,13 +576,7 @@ impl Shell {
         assignments.removed_configs.iter().for_each(|id| drop(self.contents.configs.remove(id)));
         if let Some(delta) = assignments.fabric {
             match self.network.apply_delta(delta) {
-                Ok(()) => {
-                    let state = Arc::new(self.network.clone());
-                    if let Err(error) = self.records.put_fabric(&state) {
-                        tracing::warn!(error = %crate::error::chain(&error), "the network state was not recorded");
-                    }
-                    self.fabric_state.send_replace(Some(state));
-                }
+                Ok(()) => drop(self.fabric_state.send_replace(Some(self.network.clone()))),
                 Err(error) => {
                     tracing::error!(%error, "a change of the network does not fit; asking for all of it");
                     self.sessions.send_modify(|wish| wish.anew += 1);

@@ -4,7 +4,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use swarm_core::TaskId;
-use swarm_core::fabric::{FabricDelta, FabricState};
 use swarm_core::model::Task;
 use wire::{Message, Wire, WireError, pb};
 
@@ -39,10 +38,6 @@ impl Records {
 
     fn task_path(&self, task: TaskId) -> PathBuf {
         self.dir.join("tasks").join(task.to_string())
-    }
-
-    fn fabric_path(&self) -> PathBuf {
-        self.dir.join("fabric")
     }
 
     /// Records a task as it is now, without the credentials of its registry: its image is not pulled again.
@@ -81,20 +76,6 @@ impl Records {
             }
         }
         Ok(tasks)
-    }
-
-    /// Records the network state: what the data plane runs on while no manager answers.
-    pub fn put_fabric(&self, state: &FabricState) -> Result<(), RecordError> {
-        self.write(self.fabric_path(), &FabricDelta::complete(state).to_wire().encode_to_vec())
-    }
-
-    /// The network state recorded last.
-    pub fn fabric(&self) -> Option<FabricState> {
-        let bytes = std::fs::read(self.fabric_path()).ok()?;
-        let delta = pb::dispatch::Fabric::decode(&bytes[..]).ok()?;
-        let mut state = FabricState::default();
-        state.apply_delta(FabricDelta::from_wire(delta).ok()?).ok()?;
-        Some(state)
     }
 
     /// Not synced: containers do not outlive a crash of the machine either, and managers know the rest.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use swarm_core::fabric::FabricState;
+use swarm_core::fabric::{Doubts, FabricState};
 use swarm_core::model::{Health, ProbeAction, Task};
 use swarm_core::{ServiceId, TaskId};
 use tokio::sync::watch;
@@ -211,6 +211,7 @@ impl Engine for Shared {
 #[derive(Default)]
 pub struct FakeFabric {
     pub open: watch::Sender<bool>,
+    rotations: watch::Sender<u8>,
     /// `open` fails with these words.
     pub broken: Mutex<Option<String>>,
 }
@@ -242,7 +243,20 @@ impl Fabric for SharedFabric {
         Box::pin(async { Ok(BTreeMap::new()) })
     }
 
-    fn apply(&self, _: Arc<FabricState>) -> BoxFuture<'static, Result<(), EngineError>> {
+    fn applied(&self) -> BoxFuture<'static, Option<FabricState>> {
+        Box::pin(async { None })
+    }
+
+    fn public_key(&self) -> [u8; 32] {
+        [7 + *self.0.rotations.borrow(); 32]
+    }
+
+    fn rotate_key(&self) -> Result<(), EngineError> {
+        self.0.rotations.send_modify(|count| *count += 1);
+        Ok(())
+    }
+
+    fn apply(&self, _: FabricState, _: Doubts) -> BoxFuture<'static, Result<(), EngineError>> {
         Box::pin(async { Ok(()) })
     }
 }

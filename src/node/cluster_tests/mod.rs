@@ -63,7 +63,6 @@ impl Host {
     async fn resume(&mut self) {
         let description = NodeDescription {
             hostname: format!("host-{}", self.ip),
-            wireguard_key: [7; 32],
             wireguard_port: 4790,
             ..NodeDescription::default()
         };

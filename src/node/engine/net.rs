@@ -3,18 +3,20 @@
 use super::{EngineError, line};
 use crate::agent::engine::{Fabric as AgentFabric, FabricMember};
 use futures_util::future::BoxFuture;
+use overlay::keys::Keys;
 use overlay::{Fabric, FabricOptions};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
-use swarm_core::fabric::{FabricState, Offloads};
-use swarm_core::{Sensitive, ServiceId};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use swarm_core::fabric::{Doubts, FabricState, Offloads};
+use swarm_core::{NodeId, ServiceId};
 
 /// Handle of the overlay; clones see the same.
 #[derive(Clone)]
 pub struct Net {
     /// Set while the node is a member. Held for a moment only.
-    fabric: Arc<Mutex<Option<Fabric>>>,
+    fabric: Arc<Mutex<Option<(NodeId, Fabric)>>>,
+    keys: Arc<Mutex<Keys>>,
     settings: Arc<NetSettings>,
 }
 
@@ -25,22 +27,31 @@ pub struct NetSettings {
     pub run_dir: PathBuf,
     /// Tells the daemons of one host apart.
     pub instance: String,
-    pub wireguard_private_key: Sensitive<[u8; 32]>,
+    /// Threads of the data path.
+    pub shards: u8,
 }
 
 impl Net {
     /// Not in a cluster yet.
-    pub fn new(settings: NetSettings) -> Self {
-        Self { fabric: Arc::default(), settings: Arc::new(settings) }
+    pub fn new(settings: NetSettings, keys: Keys) -> Self {
+        Self { fabric: Arc::default(), keys: Arc::new(Mutex::new(keys)), settings: Arc::new(settings) }
     }
 
     /// The overlay; an error while there is none.
     pub fn fabric(&self) -> Result<Fabric, EngineError> {
+        self.member().map(|(_, fabric)| fabric)
+    }
+
+    fn keys(&self) -> MutexGuard<'_, Keys> {
+        self.keys.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn member(&self) -> Result<(NodeId, Fabric), EngineError> {
         let fabric = self.fabric.lock().unwrap_or_else(PoisonError::into_inner).clone();
         fabric.ok_or_else(|| EngineError("the network of this node has not started".to_owned()))
     }
 
-    fn set(&self, fabric: Option<Fabric>) {
+    fn set(&self, fabric: Option<(NodeId, Fabric)>) {
         *self.fabric.lock().unwrap_or_else(PoisonError::into_inner) = fabric;
     }
 }
@@ -57,14 +68,15 @@ impl AgentFabric for Net {
                 instance: settings.instance.clone(),
                 listen: member.listen,
                 advertise: Some(member.advertise),
-                wireguard_private_key: settings.wireguard_private_key.clone(),
+                wireguard_private_key: net.keys().private(),
+                shards: settings.shards,
                 resolv_conf: PathBuf::from("/etc/resolv.conf"),
                 reached_by_host: false,
                 offloads: Offloads::ALL,
                 host_netns: None,
             };
             let fabric = Fabric::start(options).await.map_err(|error| line(&error))?;
-            net.set(Some(fabric));
+            net.set(Some((member.node, fabric)));
             Ok(())
         })
     }
@@ -83,10 +95,30 @@ impl AgentFabric for Net {
         Box::pin(async move { net.fabric()?.connections().await.map_err(|error| line(&error)) })
     }
 
-    fn apply(&self, state: Arc<FabricState>) -> BoxFuture<'static, Result<(), EngineError>> {
+    fn applied(&self) -> BoxFuture<'static, Option<FabricState>> {
+        let net = self.clone();
+        Box::pin(async move { net.fabric().ok()?.state().await.ok() })
+    }
+
+    fn public_key(&self) -> [u8; 32] {
+        self.keys().announced()
+    }
+
+    fn rotate_key(&self) -> Result<(), EngineError> {
+        self.keys().rotate().map_err(|error| line(&error))
+    }
+
+    fn apply(&self, state: FabricState, doubts: Doubts) -> BoxFuture<'static, Result<(), EngineError>> {
         let net = self.clone();
         Box::pin(async move {
-            let errors = net.fabric()?.apply(state).await;
+            let (node, fabric) = net.member()?;
+            let confirmed = state.peers.get(&node).map_or(Ok(None), |own| net.keys().confirm(own.wireguard_key));
+            let keyed = match confirmed {
+                Ok(Some(private)) => fabric.set_key(private).await,
+                other => other.map(drop),
+            };
+            let mut errors = fabric.apply(state, doubts).await;
+            errors.extend(keyed.err());
             match errors.first() {
                 None => Ok(()),
                 Some(first) => {

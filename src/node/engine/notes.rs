@@ -11,7 +11,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use swarm_core::NetworkId;
-use swarm_core::model::{DnsConfig, HealthConfig, Hook, MountSource, PortConfig, Task, clean_path};
+use swarm_core::fabric::FabricNetwork;
+use swarm_core::model::{
+    DnsConfig, HealthConfig, Hook, MountSource, PortConfig, Subnet, Task, TaskAttachment, clean_path,
+};
 
 /// Name of the annotation.
 const ANNOTATION: &str = "swarm.engine";
@@ -63,22 +66,31 @@ pub struct NetworkNote {
     /// Its further names there.
     #[serde(default)]
     pub aliases: Vec<String>,
+    /// On a network with both families: its address of IPv6, and the subnet of that.
+    #[serde(default)]
+    pub addr6: Option<(IpAddr, Subnet)>,
+}
+
+impl NetworkNote {
+    pub(crate) fn of(place: &TaskAttachment, networks: &BTreeMap<NetworkId, FabricNetwork>) -> Option<Self> {
+        let network = networks.get(&place.network)?;
+        let subnet = network.subnet_of(place.addr)?;
+        Some(Self {
+            id: place.network,
+            name: network.name.clone(),
+            addr: place.addr,
+            prefix_len: subnet.net.prefix_len(),
+            gateway: subnet.gateway,
+            aliases: place.aliases.clone(),
+            addr6: place.addr6.and_then(|addr| Some((addr, network.subnet_of(addr)?))),
+        })
+    }
 }
 
 impl Notes {
     /// Of a container that is being made.
     pub(crate) fn new(task: &Task, image: &Image, attached: &AttachSpec) -> Self {
-        let networks = attached.attachments.iter().filter_map(|attachment| {
-            let network = attached.networks.get(&attachment.network)?;
-            Some(NetworkNote {
-                id: attachment.network,
-                name: network.name.clone(),
-                addr: attachment.addr,
-                prefix_len: network.subnet.prefix_len(),
-                gateway: network.gateway,
-                aliases: attachment.aliases.clone(),
-            })
-        });
+        let networks = attached.attachments.iter().filter_map(|place| NetworkNote::of(place, &attached.networks));
         let named = task.spec.container.mounts.iter().filter_map(|mount| match &mount.source {
             MountSource::Volume { name, .. } => {
                 let path = clean_path(&mount.target);

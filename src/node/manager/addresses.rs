@@ -13,7 +13,7 @@ pub struct Addresses {
     pub managers: Managers,
     pub gossip: watch::Receiver<GossipView>,
     /// This node's own, which gossip does not carry to itself.
-    pub own: (NodeId, SocketAddr),
+    pub own: (NodeId, watch::Sender<SocketAddr>),
 }
 
 impl Addresses {
@@ -26,7 +26,7 @@ impl Addresses {
     /// nowhere, what the node said in its session may be right.
     pub fn all_of(&self, view: &View, node: NodeId) -> Vec<SocketAddr> {
         if node == self.own.0 {
-            return vec![self.own.1];
+            return vec![*self.own.1.borrow()];
         }
         let gossiped = self.gossip.borrow().members.get(&node).copied();
         let by_gossip = |alive| gossiped.filter(|member| member.alive == alive).map(|member| member.control);
@@ -59,10 +59,10 @@ mod tests {
     }
 
     fn addresses(alive: bool) -> Addresses {
-        let seen = GossipMember { alive, manager: true, control: at("10.0.0.66:2377") };
+        let seen = GossipMember { alive, suspected: false, manager: true, control: at("10.0.0.66:2377") };
         let (_, gossip) = watch::channel(GossipView { members: [(OTHER, seen)].into() });
         let managers = Managers::new([(OTHER, at("10.0.0.3:2377"))]);
-        Addresses { managers, gossip, own: (NodeId(1), at("10.0.0.1:2377")) }
+        Addresses { managers, gossip, own: (NodeId(1), watch::Sender::new(at("10.0.0.1:2377"))) }
     }
 
     #[test]

@@ -225,8 +225,14 @@ impl Answering {
             return failure(FailureKind::Invalid, "the container has no id");
         };
         let wanted = wish.networks.into_iter().map(|one| {
-            let address = if one.address.is_empty() { None } else { Some(one.address.parse()?) };
-            Ok::<_, std::net::AddrParseError>(NetworkWish { network: one.network, aliases: one.aliases, address })
+            let read = |text: String| (!text.is_empty()).then(|| text.parse()).transpose();
+            let (address, address6) = (read(one.address)?, read(one.address6)?);
+            Ok::<_, std::net::AddrParseError>(NetworkWish {
+                network: one.network,
+                aliases: one.aliases,
+                address,
+                address6,
+            })
         });
         let Ok(wanted) = wanted.collect::<Result<Vec<_>, _>>() else {
             return failure(FailureKind::Invalid, "the container asks for what is no address");
@@ -321,6 +327,9 @@ fn places(view: &View, container: TaskId) -> Vec<pb::control::ContainerNetwork> 
             overlay_id: given.overlay_id,
             internal: network.spec.internal,
             mtu_max: network.spec.mtu_max(),
+            policy: network.spec.policy.to_wire(),
+            further: given.further.to_wire(),
+            parent: network.spec.driver_options.get(swarm_core::model::PARENT_OPTION).cloned(),
         })
     });
     known.collect()
@@ -365,6 +374,7 @@ mod tests {
             subnet: "10.0.1.0/24".parse().expect("a subnet"),
             gateway: "10.0.1.1".parse().expect("an address"),
             overlay_id: 9,
+            further: Vec::new(),
         };
         let (id, meta, spec) = (NetworkId(id), Meta::default(), NetworkSpec::default());
         let network =
@@ -377,6 +387,7 @@ mod tests {
             network: NetworkId(last.into()),
             addr: [10, 0, 1, last].into(),
             aliases: Vec::new(),
+            addr6: None,
         };
         let networks = vec![NetworkTarget::on(NetworkId(2)), NetworkTarget::on(NetworkId(3))];
         let (meta, name, pending_reason) = (Meta::default(), "box".to_owned(), "the pool is empty".to_owned());

@@ -36,7 +36,7 @@ impl Member {
         Ok(())
     }
 
-    /// A new certificate with the role the managers want.
+    /// A new certificate with the role the managers want, and with it a new key of the overlay.
     pub(super) async fn renew(&mut self, dir: &DataDir) -> Result<(), MemberError> {
         let key = NodeKey::generate()?;
         let csr_der = key.signing_request(self.node())?;
@@ -47,7 +47,9 @@ impl Member {
         let trusted: Vec<_> = self.vault.opened()?.identity.authorities().map(<[u8]>::to_vec).collect();
         let identity = NodeIdentity::from_issued(&key, renewed.certificate_der, renewed.ca_certificate_der, None)?;
         tracing::info!(role = ?identity.peer().role, "the certificate was renewed");
-        self.take_identity(dir, identity.with_authorities(&trusted))
+        self.fabric.rotate_key()?;
+        self.take_identity(dir, identity.with_authorities(&trusted))?;
+        self.gossip.tell(|own| own.wireguard_key = self.fabric.public_key()).await
     }
 
     /// By this node's own manager. It needs no connection, and nobody takes one from a certificate that has expired:
@@ -80,10 +82,13 @@ impl Member {
         Ok(())
     }
 
-    /// Says whom it trusts. The session begins anew when that has changed.
+    /// Says whom it trusts, and its key. The session begins anew when that has changed.
     pub(super) fn introduce(&self) {
         self.introduction.send_if_modified(|told| {
-            let now = described(told.description.clone(), self.vault.identity());
+            let now = described(
+                NodeDescription { wireguard_key: self.fabric.public_key(), ..told.description.clone() },
+                self.vault.identity(),
+            );
             let changed = told.description != now;
             told.description = now;
             changed

@@ -91,6 +91,7 @@ impl Member {
             data_path_port,
             managers: vec![(node, SocketAddr::new(request.advertise, listen.port()))],
             gossip_keys,
+            links: Default::default(),
         };
         let store = first_store(cluster, own, first_networks()?, now);
         let (machine, _) = StoreMachine::with(store, options.clock.clone());
@@ -151,6 +152,7 @@ impl Member {
             },
             managers: managers.collect::<Result<_, WireError>>()?,
             gossip_keys: Vec::from_wire(joined.gossip_keys)?,
+            links: Default::default(),
         };
         endpoint.set_identity(identity.clone())?;
         let managers = Managers::new(state.managers.iter().copied());

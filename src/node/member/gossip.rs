@@ -70,6 +70,7 @@ impl Gossip {
             let info = &member.identity.info;
             let seen = GossipMember {
                 alive: member.state != Liveness::Down,
+                suspected: member.state == Liveness::Suspect,
                 manager: info.role == NodeRole::Manager,
                 control: info.control(),
             };
@@ -83,9 +84,9 @@ impl Gossip {
         Ok(self.handle.set_keys(keys).await?)
     }
 
-    /// Tells the others this node's role.
-    pub async fn set_role(&mut self, role: NodeRole) -> Result<(), MemberError> {
-        self.info.role = role;
+    /// Tells the others what has changed of this node.
+    pub async fn tell(&mut self, change: impl FnOnce(&mut MemberInfo)) -> Result<(), MemberError> {
+        change(&mut self.info);
         self.handle.update_self(self.info.clone()).await.map_err(|error| MemberError::Gossip(error.into()))
     }
 

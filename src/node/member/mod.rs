@@ -6,11 +6,12 @@ mod authorities;
 mod entry;
 mod gossip;
 mod leaving;
+mod moving;
 mod removed;
 mod unlock;
 mod vault;
 
-use crate::agent::engine::FabricMember;
+use crate::agent::engine::{Fabric, FabricMember};
 use crate::agent::{Agent, AgentParts, ClusterInfo, Introduction, RecordError, Records};
 use crate::clock::Clock;
 use crate::disk::{DataDir, DiskError, ManagerKeys, MemberState};
@@ -27,6 +28,7 @@ use authorities::described;
 use gossip::Gossip;
 use rand::Rng;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::model::NodeRole;
@@ -128,6 +130,8 @@ pub enum Event {
     Cluster(ClusterInfo),
     /// Gossip sees the nodes differently.
     Gossip,
+    /// The addresses of the host are others.
+    Moved(MemberState),
     /// The manager ended by itself.
     ManagerEnded(ManagerEnd),
     /// This manager's store has other settings of the cluster.
@@ -144,6 +148,8 @@ pub struct Member {
     gossip: Gossip,
     gossip_view: watch::Sender<GossipView>,
     agent: Agent,
+    fabric: Arc<dyn Fabric>,
+    next_look: Instant,
     managers: Managers,
     addresses: Addresses,
     manager: Option<Manager>,
@@ -178,6 +184,7 @@ impl Member {
         if vault.is_locked() {
             tracing::warn!("this manager is locked: its containers go on, and \"swarm unlock\" opens it");
         }
+        let state = moving::moved(&state, &moving::host_addresses());
         let endpoint = entry::bind(state.listen, vault.identity()).await?;
         let start = Start { options, dir, vault, state, endpoint: endpoint.clone(), resumes: true };
         let started = Self::start(start).await;
@@ -217,7 +224,8 @@ impl Member {
         let description = options.description_at(state.data_path_port);
         let mut gossip = Gossip::start(node, role, &description, &state, dir, &options.clock).await?;
         let (gossip_view, gossip_seen) = watch::channel(gossip.view());
-        let addresses = Addresses { managers: managers.clone(), gossip: gossip_seen, own: (node, control) };
+        let addresses =
+            Addresses { managers: managers.clone(), gossip: gossip_seen, own: (node, watch::Sender::new(control)) };
         let overlay = FabricMember {
             node,
             listen: SocketAddr::new(state.listen.ip(), state.data_path_port),
@@ -266,6 +274,8 @@ impl Member {
             gossip,
             gossip_view,
             agent,
+            fabric: options.fabric.clone(),
+            next_look: Instant::now(),
             managers,
             addresses,
             manager,
@@ -348,6 +358,7 @@ impl Member {
         let mut settings = self.manager.as_ref().map(|manager| manager.writer().feed.views.clone());
         tokio::select! {
             info = cluster_changed(&mut self.cluster) => info.map_or(Event::Again, Event::Cluster),
+            state = moving::changed(&self.state, &mut self.next_look) => Event::Moved(state),
             () = self.gossip.changed() => Event::Gossip,
             () = sleep(due.min(RENEWAL_LOOK)), if retry_at.is_none() => Event::Again,
             reason = manager_ended(&mut ended) => Event::ManagerEnded(reason),
@@ -385,6 +396,7 @@ impl Member {
                 self.gossip_view.send_replace(view);
                 return Ok(());
             }
+            Event::Moved(state) => return self.follow_address(dir, state).await,
             Event::ManagerEnded(end) => {
                 self.manager = None;
                 self.follow_removals();
@@ -482,7 +494,8 @@ impl Member {
     }
 
     async fn introduce_role(&mut self) -> Result<(), MemberError> {
-        self.gossip.set_role(if self.manager.is_some() { NodeRole::Manager } else { NodeRole::Worker }).await
+        let role = if self.manager.is_some() { NodeRole::Manager } else { NodeRole::Worker };
+        self.gossip.tell(|own| own.role = role).await
     }
 
     /// Takes its place in the group again, or asks to be let in, with an empty log and a fresh id.
@@ -516,7 +529,7 @@ impl Member {
         let manager = start_manager(dir, &keys, self.node(), &self.endpoint, &self.addresses, &options.clock).await?;
         self.manager = Some(manager);
         self.follow_removals();
-        self.managers.moved(self.node(), self.addresses.own.1);
+        self.managers.moved(self.node(), *self.addresses.own.1.borrow());
         self.introduce_role().await?;
         tracing::info!(raft_id, "this node is a manager now");
         Ok(())

@@ -42,6 +42,7 @@ impl Bridge {
                 listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
                 advertise: None,
                 wireguard_private_key: key,
+                shards: 1,
                 resolv_conf: PathBuf::from("/etc/resolv.conf"),
                 reached_by_host: true,
                 offloads: Offloads::ALL,

@@ -91,8 +91,8 @@ impl Places {
         let (_turn, Used { name, networks: wishes }) = self.queue.enter(record.task).await?;
         let networks = wishes.iter().map(|wish| {
             let aliases = other_names(record, &name, &wish.aliases);
-            let address = wish.address.map(|address| address.to_string()).unwrap_or_default();
-            control::NetworkWish { network: wish.network.clone(), aliases, address }
+            let [address, address6] = [wish.address, wish.address6].map(|one| one.to_wire().unwrap_or_default());
+            control::NetworkWish { network: wish.network.clone(), aliases, address, address6 }
         });
         let networks = networks.collect();
         let request = Request::AttachContainer(control::AttachContainer { id: record.task.to_wire(), name, networks });
@@ -175,6 +175,9 @@ fn read(network: control::ContainerNetwork) -> Result<(TaskAttachment, FabricNet
         internal: network.internal,
         ingress: false,
         mtu_max: network.mtu_max,
+        further: Wire::from_wire(network.further)?,
+        parent: network.parent,
+        policy: Wire::from_wire(network.policy)?,
     };
     Ok((Wire::from_wire(place)?, known))
 }

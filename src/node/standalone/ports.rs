@@ -13,7 +13,7 @@ pub(super) fn asked_ports(record: &Record, exposed: &[String]) -> Vec<PortRange>
     if record.spec.publish_all {
         for text in exposed {
             let (port, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
-            let protocol = if protocol == "udp" { Protocol::Udp } else { Protocol::Tcp };
+            let protocol = Protocol::named(protocol).unwrap_or_default();
             let Ok(target_port) = port.parse() else { continue };
             if !ports.iter().any(|known| (known.port.target_port, known.port.protocol) == (target_port, protocol)) {
                 let port = PortConfig { protocol, target_port, mode: PublishMode::Host, ..PortConfig::default() };
@@ -54,6 +54,8 @@ pub(crate) fn bound(port: &PortConfig, container: &str) -> Result<PortConfig, Re
     let addr = port.host_ip.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
     let at = (addr, port.published_port);
     let bound = match port.protocol {
+        // Whether it is free shows when the overlay takes it.
+        Protocol::Sctp if port.published_port != 0 => Ok(at.into()),
         Protocol::Tcp | Protocol::Sctp => TcpListener::bind(at).and_then(|socket| socket.local_addr()),
         Protocol::Udp => UdpSocket::bind(at).and_then(|socket| socket.local_addr()),
     };

@@ -79,18 +79,7 @@ impl Place {
 
     /// As the container's notes show them.
     pub fn notes(&self) -> Vec<NetworkNote> {
-        let noted = self.attachments.iter().filter_map(|place| {
-            let network = self.networks.get(&place.network)?;
-            Some(NetworkNote {
-                id: place.network,
-                name: network.name.clone(),
-                addr: place.addr,
-                prefix_len: network.subnet.prefix_len(),
-                gateway: network.gateway,
-                aliases: place.aliases.clone(),
-            })
-        });
-        noted.collect()
+        self.attachments.iter().filter_map(|place| NetworkNote::of(place, &self.networks)).collect()
     }
 }
 

@@ -1,40 +1,98 @@
-//! New connections to published ports, as the rules count them.
+//! What the data path and the rules have counted.
 
 use super::Manager;
 use crate::error::Result;
 use crate::names::NETWORK_TABLE;
-use crate::{nft, rules};
+use crate::network::Network;
+use crate::nft;
+use crate::rules::network::COUNTED;
+use crate::rules::policy::{DENIED, DENIED_FLOWS, REMEMBERED};
+use crate::rules::{number, words};
+use serde_json::Value;
 use std::collections::BTreeMap;
-use swarm_core::ServiceId;
+use std::time::Duration;
+use swarm_core::fabric::{Denial, Denials, FabricStatus, NetworkStatus};
+use swarm_core::model::{Family, Protocol};
+use swarm_core::{NetworkId, ServiceId};
 
 impl Manager {
-    /// Connections that came in by this node since the ports were published here. One look per network with published
-    /// ports, which is one.
-    pub fn connections(&self) -> Result<BTreeMap<ServiceId, u64>> {
-        let publishers = self.plan().publishers;
-        let mut counted: BTreeMap<u32, BTreeMap<String, u64>> = BTreeMap::new();
-        for (overlay_id, _) in publishers.keys() {
-            let Some(network) = self.networks.get(overlay_id).filter(|_| !counted.contains_key(overlay_id)) else {
-                continue;
-            };
-            let listed = nft::list(&network.place, &["list", "counters", "table", "ip", NETWORK_TABLE])?;
-            counted.insert(*overlay_id, counters(&listed));
+    /// Counters, with the names people know.
+    pub fn status(&self) -> Result<FabricStatus> {
+        let mut counters = self.shards.counters()?;
+        let peers = self.peers.iter().filter_map(|(id, (slot, _))| Some((*id, counters.peers.remove(slot)?)));
+        let mut status = FabricStatus {
+            applied_index: self.catalog.state().index,
+            troubles: self.troubles.clone(),
+            shards: self.shards.count(),
+            peers: peers.collect(),
+            networks: BTreeMap::new(),
+            offloads: counters.offloads,
+            drops: counters.drops,
+        };
+        for (overlay_id, (rx_packets, tx_packets)) in counters.networks {
+            let Some(network) = self.networks.get(&overlay_id) else { continue };
+            let name = network.net.name.clone();
+            let entry = NetworkStatus { name, overlay_id, mtu: network.mtu.tunnel, rx_packets, tx_packets };
+            status.networks.insert(network.net.id, entry);
         }
-        let mut connections = BTreeMap::new();
-        for ((overlay_id, port), service) in publishers {
-            let name = rules::published_chain(port);
-            if let Some(packets) = counted.get(&overlay_id).and_then(|counters| counters.get(&name)) {
-                *connections.entry(service).or_insert(0u64) += packets;
+        Ok(status)
+    }
+
+    /// Connections that came in by this node since the ports were published here.
+    pub fn connections(&self) -> Result<BTreeMap<ServiceId, u64>> {
+        let plan = self.plan.networks.values().find(|plan| !plan.published.is_empty());
+        let network = plan.and_then(|plan| self.networks.get(&plan.net.overlay_id));
+        let Some((plan, network)) = plan.zip(network) else { return Ok(BTreeMap::new()) };
+        let mut counted = BTreeMap::new();
+        for family in network.net.families() {
+            counted.extend(elements(&listed(network, family, "set", COUNTED)?).filter_map(|(key, element)| {
+                let port = (family, protocol(&key[0])?, u16::try_from(key[1].as_u64()?).ok()?);
+                Some((port, element["counter"]["packets"].as_u64()?))
+            }));
+        }
+        let sum = |ports: &BTreeMap<_, _>| ports.keys().filter_map(|port| counted.get(port)).sum();
+        Ok(plan.published.iter().map(|(service, ports)| (*service, sum(ports))).collect())
+    }
+
+    /// Nothing for a network that is not here, or has no policies.
+    pub fn denials(&self, id: NetworkId) -> Result<Denials> {
+        let mut denials = Denials::default();
+        let plan = self.plan.networks.values().find(|plan| plan.net.id == id && plan.guarded);
+        let Some(network) = plan.and_then(|plan| self.networks.get(&plan.net.overlay_id)) else { return Ok(denials) };
+        for family in network.net.families() {
+            denials.packets += listed(network, family, "counter", DENIED)?["packets"].as_u64().unwrap_or(0);
+            for set in DENIED_FLOWS {
+                denials.flows.extend(elements(&listed(network, family, "set", set)?).filter_map(denial));
             }
         }
-        Ok(connections)
+        Ok(denials)
     }
 }
 
-/// libnftables-json(5): `{"nftables": [{"counter": {"name": ..., "packets": ...}}, ...]}`.
-fn counters(listed: &serde_json::Value) -> BTreeMap<String, u64> {
-    let items = listed.get("nftables").and_then(serde_json::Value::as_array).into_iter().flatten();
-    let counters = items.filter_map(|item| item.get("counter"));
-    let read = counters.filter_map(|counter| Some((counter.get("name")?.as_str()?, counter.get("packets")?.as_u64()?)));
-    read.map(|(name, packets)| (name.to_owned(), packets)).collect()
+/// One object of a network's table as libnftables-json(5) has it, with protocols by their numbers.
+fn listed(network: &Network, family: Family, kind: &str, name: &str) -> Result<Value> {
+    let mut all = nft::list(&network.place, &["-p", "list", kind, words(family).0, NETWORK_TABLE, name])?;
+    let mut objects = all.get_mut("nftables").and_then(Value::as_array_mut).into_iter().flatten();
+    Ok(objects.find_map(|object| object.get_mut(kind)).map(Value::take).unwrap_or_default())
+}
+
+/// Of a set: the parts of each key, and the whole element.
+fn elements(set: &Value) -> impl Iterator<Item = (&Value, &Value)> {
+    set["elem"].as_array().into_iter().flatten().map(|one| (&one["elem"]["val"]["concat"], &one["elem"]))
+}
+
+fn protocol(listed: &Value) -> Option<Protocol> {
+    [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].into_iter().find(|protocol| *listed == number(*protocol))
+}
+
+fn denial((key, element): (&Value, &Value)) -> Option<Denial> {
+    let port = match (protocol(&key[2]), key[3].as_u64()) {
+        (Some(protocol), Some(port)) => format!("{port}/{protocol}"),
+        (Some(protocol), None) => protocol.to_string(),
+        (None, _) if key[2] == libc::IPPROTO_ICMP || key[2] == libc::IPPROTO_ICMPV6 => "icmp".to_owned(),
+        (None, _) => format!("protocol {}", key[2]),
+    };
+    let addr = |at: usize| key[at].as_str()?.parse().ok();
+    let age = REMEMBERED.saturating_sub(Duration::from_secs(element["expires"].as_u64()?));
+    Some(Denial { from: addr(0)?, to: addr(1)?, port, packets: element["counter"]["packets"].as_u64()?, age })
 }

@@ -4,6 +4,8 @@
 //! Owned by the fabric's thread.
 
 mod count;
+mod host;
+mod peers;
 mod purge;
 mod reconcile;
 mod tasks;
@@ -12,24 +14,26 @@ pub(crate) use purge::purge;
 
 use crate::api::FabricOptions;
 use crate::error::{FabricError, Result};
+use crate::journal::Journal;
 use crate::names::Names;
 use crate::netlink::Netlink;
 use crate::netns::Netns;
 use crate::network::{Host, Network};
-use crate::plan::Plan;
+use crate::nft;
+use crate::plan::{Plan, networks_of};
 use crate::ports::Ports;
 use crate::record::Record;
 use crate::resolver::Resolver;
-use crate::rules::HostContent;
-use crate::shard::{MTU_DEFAULT, ShardHandle, socket};
-use crate::{keys, nft};
+use crate::rules::host::HostContent;
+use crate::shard::{MTU_DEFAULT, Shards};
+use crate::stale::Stale;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::net::Ipv4Addr;
 use std::sync::Arc;
-use swarm_core::NodeId;
-use swarm_core::dns::Zones;
-use swarm_core::fabric::{FabricPeer, FabricState, FabricStatus, NetworkStatus};
+use swarm_core::dns::{self, Zones};
+use swarm_core::fabric::{Catalog, Doubts, FabricPeer, FabricState};
+use swarm_core::model::Family;
+use swarm_core::{NodeId, ServiceId};
 use tokio::sync::watch;
 
 /// One attachment: its record, and its name server.
@@ -38,43 +42,38 @@ struct Attachment {
     resolver: Option<Resolver>,
 }
 
-/// Tracked connections that must end.
-#[derive(Default)]
-struct Forget {
-    /// Addresses of tasks that went.
-    addrs: BTreeSet<Ipv4Addr>,
-    /// Ports came, went or lead elsewhere.
-    ports: bool,
-}
-
 /// All state of the fabric.
 pub(crate) struct Manager {
     options: FabricOptions,
     names: Names,
     host: Netns,
     host_netlink: Netlink,
-    shard: ShardHandle,
+    shards: Shards,
     runtime: tokio::runtime::Handle,
     zones: watch::Sender<Arc<Zones>>,
-    state: Arc<FabricState>,
+    catalog: Catalog,
+    journal: Journal,
+    plan: Arc<Plan>,
     attachments: BTreeMap<String, Attachment>,
     networks: BTreeMap<u32, Network>,
+    /// With their slots.
     peers: BTreeMap<NodeId, (u32, FabricPeer)>,
+    last_slot: u32,
     ports: Ports,
-    /// What the host's table holds, and for which own address; `None` when there is no table.
-    host_content: Option<(Option<Ipv4Addr>, HostContent)>,
-    /// The host may have a table of an earlier daemon.
-    host_table_unknown: bool,
+    /// What the host's tables hold, where that is known.
+    host_contents: BTreeMap<Family, HostContent>,
     /// What was said last about others' firewalls.
     firewalls_said: Vec<String>,
     /// Bytes of the largest packet that fits this host's own links to its peers.
     link_mtu: u16,
     /// The way to the peers is to be looked at (again).
     mtu_unknown: bool,
-    /// Attachments came or went since the last pass.
+    /// More than endpoints of other nodes has changed since the last pass.
     unsettled: bool,
+    /// What the last pass left undone.
+    troubles: Vec<String>,
     /// By network, until its rules are those of the plan.
-    pending_forget: BTreeMap<u32, Forget>,
+    stale: BTreeMap<u32, Stale>,
 }
 
 impl Manager {
@@ -85,31 +84,29 @@ impl Manager {
         let host_netlink = Netlink::open(&host)?;
         // Found missing now, not with the first task.
         nft::list(&host, &["list", "tables"])?;
-        let bound = host.enter(|| socket::bind(options.listen))?;
-        let socket = bound.map_err(|source| FabricError::Socket {
-            what: format!("bind the overlay's port {}/udp", options.listen),
-            source,
-        })?;
-        let shard = ShardHandle::start(socket, *options.wireguard_private_key.expose(), options.offloads)?;
+        let shards = Shards::start(&host, &options)?;
         let mut manager = Self {
             names,
             host,
             host_netlink,
-            shard,
+            shards,
             runtime,
             zones: watch::Sender::new(Arc::new(Zones::default())),
-            state: Arc::new(FabricState::default()),
+            catalog: Catalog::default(),
+            journal: Journal::new(&options.state_dir),
+            plan: Arc::default(),
+            last_slot: 0,
             attachments: BTreeMap::new(),
             networks: BTreeMap::new(),
             peers: BTreeMap::new(),
             ports: Ports::default(),
-            host_content: None,
-            host_table_unknown: true,
+            host_contents: BTreeMap::new(),
             firewalls_said: Vec::new(),
             link_mtu: MTU_DEFAULT,
             mtu_unknown: true,
-            unsettled: false,
-            pending_forget: BTreeMap::new(),
+            unsettled: true,
+            troubles: Vec::new(),
+            stale: BTreeMap::new(),
             options,
         };
         manager.make_dirs()?;
@@ -136,6 +133,7 @@ impl Manager {
             names: &self.names,
             reaches,
             offloads: self.options.offloads,
+            shards: self.shards.count(),
         }
     }
 
@@ -152,7 +150,8 @@ impl Manager {
                 self.forget_record(&record.id)?;
             }
         }
-        self.state = Arc::new(self.load_state());
+        self.catalog = Catalog::of(&self.journal.load());
+        self.touch(&self.catalog.services());
         self.tell_names();
         self.remove_strays().await?;
         for error in self.reconcile().await {
@@ -168,7 +167,7 @@ impl Manager {
 
     /// Namespaces that no record and no network of the last state explains.
     async fn remove_strays(&self) -> Result<()> {
-        let plan = self.plan();
+        let plan = self.new_plan();
         let dir = self.names.netns_dir();
         let err = |source| FabricError::File { path: dir.display().to_string(), what: "list it", source };
         for entry in fs::read_dir(&dir).map_err(err)? {
@@ -193,83 +192,69 @@ impl Manager {
         for leg in attachment.record.legs()? {
             if let Some(network) = self.networks.get(&leg.net.overlay_id) {
                 let link = network.netlink.link(&crate::names::container_link(id, leg.number)).await?;
-                network.admit(&link, leg.addr).await?;
+                network.admit(&link, &leg.addrs).await?;
             }
         }
         self.start_resolver(id)
     }
 
-    fn plan(&self) -> Plan {
-        Plan::new(&self.state, self.options.node, self.attachments.values().map(|a| &a.record))
+    fn new_plan(&self) -> Plan {
+        self.plan.next(&self.catalog, self.options.node, self.attachments.values().map(|a| &a.record))
     }
 
     /// Takes `state` as what is wanted. What could not be done is returned and tried again by the
     /// next call.
-    pub async fn apply(&mut self, state: Arc<FabricState>) -> Vec<FabricError> {
-        let changed = *self.state != *state;
-        self.state = state;
-        let mut errors = Vec::new();
-        if changed {
+    pub async fn apply(&mut self, state: &FabricState, doubts: Doubts) -> Vec<FabricError> {
+        let (node, mut touched) = (self.options.node, BTreeSet::new());
+        let (old, was_on) = (self.state(), networks_of(&self.catalog, node));
+        let delta = self.catalog.advance(state, &mut touched);
+        self.catalog.doubt(doubts, &mut touched);
+        self.touch(&touched);
+        if old.networks != state.networks {
             self.tell_names();
-            errors.extend(self.save_state().err());
         }
-        errors.extend(self.reconcile().await);
-        errors
+        self.unsettled |= !delta.is_of_endpoints()
+            || delta.endpoints.values().any(|one| self.plan.fails_to_guard(state, one))
+            || was_on != networks_of(&self.catalog, node);
+        let is_news = !delta.is_empty() || delta.index != delta.base;
+        let saved = if is_news { self.journal.save(state, &delta) } else { Ok(()) };
+        saved.err().into_iter().chain(self.reconcile().await).collect()
+    }
+
+    /// The state applied last, by this daemon or the one before.
+    pub fn state(&self) -> FabricState {
+        self.catalog.state().clone()
+    }
+
+    /// The names of these services change at once, the rest with the next pass.
+    fn touch(&mut self, services: &BTreeSet<ServiceId>) {
+        self.edit_zones(|zones| {
+            services.iter().for_each(|id| zones.put(Some(*id), dns::Names::of(&self.catalog, *id)))
+        });
+        self.networks.values_mut().for_each(|network| network.shares.touched.extend(services));
     }
 
     /// Containers find each other by what the state says, and by what was said of those that are attached here.
     fn tell_names(&self) {
-        let mut zones = Zones::new(&self.state);
-        for spec in self.attachments.values().map(|attachment| &attachment.record.spec) {
-            for place in &spec.attachments {
-                if let (Some(names), Some(network)) =
-                    (spec.names.get(&place.network), spec.networks.get(&place.network))
-                {
-                    zones.add((place.network, network.subnet), place.addr, names);
-                }
-            }
+        let specs = || self.attachments.values().map(|attachment| &attachment.record.spec);
+        let mut names = dns::Names::default();
+        for spec in specs() {
+            spec.attachments.iter().for_each(|at| names.add(at, spec.names.get(&at.network).into_iter().flatten()));
         }
+        // The subnet of a macvlan is that of other machines too.
+        let networks = specs().flat_map(|spec| &spec.networks).chain(&self.catalog.state().networks);
+        let ours = networks.filter(|(_, network)| network.parent.is_none());
+        let subnets = ours.map(|(id, network)| (*id, network.subnets().map(|subnet| subnet.net).collect::<Vec<_>>()));
+        self.edit_zones(|zones| {
+            zones.put(None, names);
+            zones.subnets = subnets.collect();
+        });
+    }
+
+    /// On a copy: resolvers answer from the old ones meanwhile.
+    fn edit_zones(&self, edit: impl FnOnce(&mut Zones)) {
+        let mut zones = Zones::clone(&self.zones.borrow());
+        edit(&mut zones);
         self.zones.send_replace(Arc::new(zones));
-    }
-
-    fn state_path(&self) -> std::path::PathBuf {
-        self.options.state_dir.join("fabric.json")
-    }
-
-    /// So that a daemon that starts without any manager in reach goes on with what it had.
-    fn save_state(&self) -> Result<()> {
-        let path = self.state_path();
-        let err = |source| FabricError::File { path: path.display().to_string(), what: "write it", source };
-        let text = serde_json::to_vec(&*self.state).map_err(|e| err(e.into()))?;
-        keys::replace(&path, &text, false).map_err(err)
-    }
-
-    fn load_state(&self) -> FabricState {
-        let path = self.state_path();
-        let Ok(text) = fs::read(&path) else { return FabricState::default() };
-        serde_json::from_slice(&text).unwrap_or_else(|error| {
-            tracing::warn!(path = %path.display(), %error, "the last state cannot be read; the next one replaces it");
-            FabricState::default()
-        })
-    }
-
-    /// Counters, with the names people know.
-    pub fn status(&self) -> Result<FabricStatus> {
-        let mut counters = self.shard.counters()?;
-        let peers = self.peers.iter().filter_map(|(id, (slot, _))| Some((*id, counters.peers.remove(slot)?)));
-        let mut status = FabricStatus {
-            applied_index: self.state.index,
-            peers: peers.collect(),
-            networks: BTreeMap::new(),
-            offloads: counters.offloads,
-            drops: counters.drops,
-        };
-        for (overlay_id, rx_packets, tx_packets) in counters.networks {
-            let Some(network) = self.networks.get(&overlay_id) else { continue };
-            let name = network.net.name.clone();
-            let entry = NetworkStatus { name, overlay_id, mtu: network.mtu.tunnel, rx_packets, tx_packets };
-            status.networks.insert(network.net.id, entry);
-        }
-        Ok(status)
     }
 }

@@ -2,31 +2,33 @@
 
 use super::Manager;
 use crate::error::{FabricError, Result};
+use crate::journal::Journal;
 use crate::names::Names;
 use crate::netlink::Netlink;
 use crate::netns::Netns;
 use crate::network::Network;
 use crate::ports::Ports;
-use crate::shard::Command;
 use crate::{firewall, forwarding, nft, rules};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use swarm_core::dns::Zones;
-use swarm_core::fabric::FabricState;
+use swarm_core::fabric::Catalog;
+use swarm_core::model::Family;
 
 impl Manager {
     /// Removes everything of this instance; the last error is returned after all was tried.
     pub async fn teardown(&mut self) -> Result<()> {
         self.attachments.clear();
-        self.state = Arc::new(FabricState::default());
+        (self.catalog, self.plan) = (Catalog::default(), Arc::default());
+        self.journal = Journal::new(&self.options.state_dir);
         self.zones.send_replace(Arc::new(Zones::default()));
         for overlay_id in std::mem::take(&mut self.networks).into_keys() {
-            self.shard.send(Command::RemoveNetwork { overlay_id })?;
+            self.shards.remove_network(overlay_id)?;
         }
         self.ports = Ports::default();
-        self.host_content = None;
-        purge(&self.names, Some((&self.host, &self.host_netlink)), &self.state_path()).await
+        self.host_contents.clear();
+        purge(&self.names, Some((&self.host, &self.host_netlink)), &self.journal.path).await
     }
 }
 
@@ -57,8 +59,12 @@ pub(crate) async fn purge(names: &Names, host: Option<(&Netns, &Netlink)>, state
             Err(error) => keep(Err(error)),
         }
         firewall::close(place, &names.link_prefix()).into_iter().for_each(|error| keep(Err(error)));
-        keep(forwarding::turn_off(place, netlink, names).await);
-        keep(nft::apply(place, "this host", &rules::no_table(&names.host_table())));
+        for family in Family::BOTH {
+            keep(forwarding::turn_off(place, netlink, names, family).await);
+            // A kernel without IPv6 has no such table to remove.
+            let removed = nft::apply(place, "this host", &rules::no_table(family, &names.host_table()));
+            keep(family.pick(removed, Ok(())));
+        }
     }
     for dir in [names.netns_dir(), names.record_dir()] {
         match fs::remove_dir_all(&dir) {

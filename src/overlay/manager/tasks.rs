@@ -8,6 +8,8 @@ use crate::netns::Netns;
 use crate::record::Record;
 use crate::resolver::{Resolver, ResolverOptions};
 use std::fs;
+use std::net::IpAddr;
+use swarm_core::dns::{Answer, Question};
 
 impl Manager {
     /// Wires a task. The same id and spec again gives the same answer.
@@ -43,19 +45,19 @@ impl Manager {
         let new = old.changed(spec)?;
         let (old_legs, new_legs) = (old.legs()?, new.legs()?);
         for leg in &new_legs {
-            self.build_network(leg.net.clone()).await?;
+            self.build_network(&leg.net).await?;
         }
         // Before anything is changed in the kernel, as in `attach`.
         new.save(&self.names)?;
-        if let Err(error) = container::rewire(&self.names, (&old, &new), &self.networks).await {
-            if let Err(second) = container::rewire(&self.names, (&new, &old), &self.networks).await {
+        if let Err(error) = container::rewire(&self.host(), (&old, &new), &self.networks).await {
+            if let Err(second) = container::rewire(&self.host(), (&new, &old), &self.networks).await {
                 tracing::warn!(%id, error = %crate::error::chain(&second), "the networks of a container are not what they were");
             }
             old.save(&self.names)?;
             return Err(error);
         }
         for gone in old_legs.iter().filter(|old| !new_legs.iter().any(|new| new.is(old))) {
-            self.pending_forget.entry(gone.net.overlay_id).or_default().addrs.insert(gone.addr);
+            self.stale.entry(gone.net.overlay_id).or_default().addrs.extend(&gone.addrs);
         }
         // The old resolver answers until the new one does.
         if let Some(attachment) = self.attachments.get_mut(id) {
@@ -80,22 +82,23 @@ impl Manager {
     }
 
     async fn make(&mut self, id: &str, record: &Record) -> Result<()> {
-        let plan = self.plan();
-        // Ports of this task first: if one is taken, the task cannot run here at all.
-        for (port, _) in plan.ports.iter().filter(|(_, f)| f.owner.as_deref() == Some(id)) {
-            self.ports.hold(&self.host, *port)?;
-        }
         for leg in record.legs()? {
-            self.build_network(leg.net).await?;
+            self.build_network(&leg.net).await?;
+        }
+        if !record.spec.host_ports.is_empty() {
+            // If one is taken, the task cannot run here at all.
+            for (port, forward) in self.new_plan().ports.iter().filter(|(_, f)| f.owner.as_deref() == Some(id)) {
+                self.hold(*port, forward)?;
+            }
         }
         // A namespace left by an attempt that failed half-way would be somebody's with old links.
         Netns::remove(&self.names.task_netns(id))?;
-        container::wire(&self.names, record, &self.networks).await?;
+        container::wire(&self.host(), record, &self.networks).await?;
         self.named(record);
         self.start_resolver(id)?;
         self.unsettled = true;
-        if !record.spec.host_ports.is_empty() {
-            // Its ports are open when the caller is told so.
+        if !record.spec.host_ports.is_empty() || self.networks.values().any(|network| network.shares.table.is_none()) {
+            // Its ports are open, and its networks have their rules, when the caller is told so.
             self.settle().await;
         }
         Ok(())
@@ -106,7 +109,7 @@ impl Manager {
         let Some(attachment) = self.attachments.remove(id) else { return Ok(()) };
         let record = attachment.record;
         for leg in record.legs()? {
-            self.pending_forget.entry(leg.net.overlay_id).or_default().addrs.insert(leg.addr);
+            self.stale.entry(leg.net.overlay_id).or_default().addrs.extend(&leg.addrs);
         }
         self.unsettled = true;
         self.named(&record);
@@ -117,7 +120,7 @@ impl Manager {
     /// The second half of attaching and detaching, once for all that came together: rules that name
     /// the tasks, ports of the host, networks that are no longer needed, connections of tasks gone.
     pub async fn settle(&mut self) {
-        if !std::mem::take(&mut self.unsettled) {
+        if !self.unsettled {
             return;
         }
         for error in self.reconcile().await {
@@ -138,6 +141,26 @@ impl Manager {
     pub fn attached(&self) -> Vec<String> {
         self.attachments.keys().cloned().collect()
     }
+
+    /// The namespace of what is attached, or with `None` the host's.
+    pub fn place(&self, id: Option<String>) -> Result<Netns> {
+        match id {
+            Some(id) if !self.attachments.contains_key(&id) => Err(FabricError::NotAttached(id)),
+            Some(id) => Ok(Netns::At(self.names.task_netns(&id))),
+            None => Ok(self.host.clone()),
+        }
+    }
+
+    /// What its resolver knows for `name`, IPv4 first.
+    pub fn resolve(&self, id: String, name: &str) -> Result<Vec<IpAddr>> {
+        let networks = self.attachments.get(&id).ok_or(FabricError::NotAttached(id))?.record.networks();
+        let ask = |question| match self.zones.borrow().answer(&networks, name, question, 0) {
+            Answer::Addresses { addresses, .. } => addresses,
+            Answer::Name { .. } | Answer::NoData | Answer::NoName | Answer::Forward => Vec::new(),
+        };
+        Ok([Question::A, Question::Aaaa].map(ask).concat())
+    }
+
     pub(super) fn start_resolver(&mut self, id: &str) -> Result<()> {
         let Some(attachment) = self.attachments.get_mut(id) else { return Ok(()) };
         let record = &attachment.record;
@@ -147,7 +170,7 @@ impl Manager {
         let options = ResolverOptions {
             networks: record.networks(),
             servers: record.spec.dns.nameservers.clone(),
-            forwards: record.legs()?.iter().any(|l| l.default),
+            forwards: record.legs()?.iter().any(|leg| !leg.default.is_empty()),
             host: self.host.clone(),
             host_resolv_conf: self.options.resolv_conf.clone(),
         };

@@ -1,6 +1,6 @@
 //! Between DNS messages (RFC 1035) and the answers of `swarm_core::dns`.
 
-use hickory_proto::op::{Message, MessageType, OpCode, ResponseCode};
+use hickory_proto::op::{Edns, Message, MessageType, OpCode, ResponseCode};
 use hickory_proto::rr::rdata::{A, AAAA, PTR};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 use std::net::IpAddr;
@@ -127,6 +127,14 @@ impl Request {
             Reply::NoName => out.metadata.response_code = ResponseCode::NXDomain,
             Reply::Failed | Reply::Forward => out.metadata.response_code = ResponseCode::ServFail,
         }
+        // RFC 6891, sections 6.1.1 and 6.1.3.
+        if let Some(asked) = &self.message.edns {
+            out.edns.insert(Edns::new()).set_max_payload(super::UDP_BYTES_MAX as u16);
+            if asked.version() > 0 {
+                out.answers.clear();
+                out.metadata.response_code = ResponseCode::BADVERS;
+            }
+        }
         // What cannot be encoded was not decoded either: an empty answer makes the client ask again.
         let encoded = out.to_vec().unwrap_or_default();
         if encoded.len() <= bytes_max {
@@ -134,6 +142,16 @@ impl Request {
         }
         out.truncate().to_vec().unwrap_or_default()
     }
+}
+
+/// An answer of another server. If it is negative it is not to be kept (RFC 2308, section 5): the name may be that of a
+/// service in a moment, and the root's servers say "no such name" for a day.
+pub(super) fn passed_on(answer: Vec<u8>) -> Vec<u8> {
+    let Some(mut negative) = Message::from_vec(&answer).ok().filter(|message| message.answers.is_empty()) else {
+        return answer;
+    };
+    negative.authorities.iter_mut().for_each(|record| record.ttl = 0);
+    negative.to_vec().unwrap_or(answer)
 }
 
 #[cfg(test)]
@@ -154,6 +172,9 @@ mod tests {
             internal: false,
             ingress: false,
             mtu_max: None,
+            further: Vec::new(),
+            parent: None,
+            policy: None,
         };
         state.networks.insert(NetworkId(1), network);
         let service = FabricService {
@@ -162,6 +183,8 @@ mod tests {
             vips: Vec::new(),
             aliases: Default::default(),
             ports: Vec::new(),
+            balance: Default::default(),
+            policy: None,
         };
         state.services.insert(ServiceId(1), service);
         for n in 0..tasks {
@@ -170,7 +193,7 @@ mod tests {
                 service: ServiceId(1),
                 node: NodeId(1),
                 name: format!("kv.{n}"),
-                attachments: vec![TaskAttachment { network: NetworkId(1), addr, aliases: Vec::new() }],
+                attachments: vec![TaskAttachment { network: NetworkId(1), addr, aliases: Vec::new(), addr6: None }],
                 receives: true,
                 host_ports: Vec::new(),
             };
@@ -205,6 +228,21 @@ mod tests {
     }
 
     #[test]
+    fn a_client_with_edns_is_answered_with_it_up_to_its_size() {
+        let ask = |bytes, version| {
+            let mut message = Message::query();
+            message.add_query(Query::query(Name::from_ascii("kv.").expect("name"), RecordType::A));
+            message.edns.insert(Edns::new()).set_max_payload(bytes).set_version(version);
+            let request = Request::parse(&message.to_vec().expect("encoded")).expect("a question");
+            let reply = request.answer(&zones(100), &[NetworkId(1)], 0);
+            let answer = Message::from_vec(&request.encode(&reply, request.udp_bytes())).expect("decoded");
+            assert_eq!(answer.edns.as_ref().map(Edns::version), Some(0));
+            (answer.answers.len(), answer.metadata.truncation, u16::from(answer.metadata.response_code))
+        };
+        assert_eq!([ask(4096, 0), ask(1232, 0), ask(4096, 1)], [(100, false, 0), (0, true, 0), (0, false, 16)]);
+    }
+
+    #[test]
     fn a_known_name_without_ipv6_is_no_error() {
         let answer = ask("kv.", RecordType::AAAA, 1, 512);
         assert_eq!((answer.metadata.response_code, answer.answers.len()), (ResponseCode::NoError, 0));
@@ -216,6 +254,18 @@ mod tests {
         assert_eq!(answer.answers[0].data, RData::PTR(PTR(Name::from_ascii("kv.0.").expect("name"))));
         let stranger = ask("99.1.0.10.in-addr.arpa.", RecordType::PTR, 1, 512);
         assert_eq!(stranger.metadata.response_code, ResponseCode::NXDomain);
+    }
+
+    #[test]
+    fn that_the_world_knows_no_such_name_is_not_to_be_kept() {
+        let soa = hickory_proto::rr::rdata::SOA::new(Name::root(), Name::root(), 1, 1, 1, 1, 86_400);
+        for (mut answer, ttl) in
+            [(ask("kv.", RecordType::AAAA, 1, 512), 0), (ask("kv.", RecordType::A, 1, 512), 86_400)]
+        {
+            answer.authorities.push(Record::from_rdata(Name::root(), 86_400, RData::SOA(soa.clone())));
+            let passed = Message::from_vec(&passed_on(answer.to_vec().expect("encoded"))).expect("decoded");
+            assert_eq!((passed.metadata.id, passed.authorities[0].ttl), (answer.metadata.id, ttl));
+        }
     }
 
     #[test]

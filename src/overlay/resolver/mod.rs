@@ -153,7 +153,7 @@ async fn serve_udp(socket: Arc<UdpSocket>, shared: Arc<Shared>) {
         let (query, socket, shared) = (query.to_vec(), socket.clone(), shared.clone());
         tokio::spawn(async move {
             let answer = match shared.upstreams.ask_udp(&query).await {
-                Some(answer) => answer,
+                Some(answer) => message::passed_on(answer),
                 None => request.encode(&Reply::Failed, request.udp_bytes()),
             };
             let _ = socket.send_to(&answer, from).await;
@@ -195,7 +195,7 @@ async fn serve_connection(mut stream: TcpStream, shared: &Shared) -> io::Result<
             Ok(request) => match shared.answer(&request) {
                 Some(reply) => request.encode(&reply, usize::from(u16::MAX)),
                 None => match shared.upstreams.ask_tcp(&query).await {
-                    Some(answer) => answer,
+                    Some(answer) => message::passed_on(answer),
                     None => request.encode(&Reply::Failed, usize::from(u16::MAX)),
                 },
             },

@@ -3,80 +3,71 @@
 //! A published port keeps the client's address: the task's node cannot see from a reply where it must
 //! go, so the data path remembers. Each packet of a client renews the memory; after a restart of the
 //! daemon a flow is known again with the client's next packet.
+//!
+//! A reply may be read by another shard than the one that saw the request, so all share one table of atomic words. It is
+//! a cache: what a race or a full row loses is searched for, and learnt again.
 
-use super::packet::{FlowKey, Fragment, Inner};
-use std::collections::HashMap;
-use std::hash::Hash;
-use std::net::Ipv4Addr;
+use super::SLOT_BITS;
+use super::packet::{Fragment, Inner};
+use std::hash::{BuildHasher, Hash, RandomState};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Flows per generation; two generations live, so 64 Ki to 128 Ki flows are remembered, about 5 MiB
-/// when full. As many as conntrack holds by default on a host with 1 GiB of memory.
-const FLOWS_PER_GENERATION: usize = 65_536;
-/// Datagrams in fragments per generation: they live for milliseconds.
-const FRAGMENTED_PER_GENERATION: usize = 512;
-
-/// A bounded map that forgets what was not used for the longest time, roughly: when the young
-/// generation is full it becomes the old one, and the old one is dropped.
-#[derive(Debug)]
-struct Generations<K, V> {
-    young: HashMap<K, V>,
-    old: HashMap<K, V>,
-    limit: usize,
-}
-
-impl<K: Eq + Hash, V: Copy> Generations<K, V> {
-    fn new(limit: usize) -> Self {
-        Self { young: HashMap::new(), old: HashMap::new(), limit }
-    }
-
-    fn put(&mut self, key: K, value: V) {
-        if self.young.len() >= self.limit && !self.young.contains_key(&key) {
-            std::mem::swap(&mut self.old, &mut self.young);
-            self.young.clear();
-        }
-        self.young.insert(key, value);
-    }
-
-    fn get(&mut self, key: K) -> Option<V> {
-        if let Some(value) = self.young.get(&key) {
-            return Some(*value);
-        }
-        let value = *self.old.get(&key)?;
-        self.put(key, value);
-        Some(value)
-    }
-}
+/// With 8 entries each: 256 Ki flows in 2 MiB, as many as conntrack holds by default on a large host.
+const ROWS: usize = 1 << 15;
+const ROW_ENTRIES: usize = 8;
+/// An entry has, from its highest bits: 36 of its key's hash, the epoch of its last use, and the slot.
+const HASH_SHIFT: u32 = SLOT_BITS + u8::BITS;
 
 /// The memory of one network: flow to peer slot.
-#[derive(Debug)]
-pub(crate) struct Flows {
-    flows: Generations<FlowKey, u32>,
-    fragmented: Generations<(Ipv4Addr, Ipv4Addr, u16), u32>,
+pub(super) struct Flows {
+    rows: Box<[[AtomicU64; ROW_ENTRIES]]>,
+    /// With a key, so that clients cannot choose whom they push out.
+    hasher: RandomState,
+    /// Entries made so far: one for each row is an epoch.
+    made: AtomicU64,
 }
 
 impl Flows {
     pub fn new() -> Self {
-        Self { flows: Generations::new(FLOWS_PER_GENERATION), fragmented: Generations::new(FRAGMENTED_PER_GENERATION) }
+        let rows = std::iter::repeat_with(Default::default).take(ROWS).collect();
+        Self { rows, hasher: RandomState::new(), made: AtomicU64::new(0) }
     }
 
     /// A client's packet came from the peer in `slot`.
-    pub fn learn(&mut self, packet: &Inner<'_>, slot: u32) {
+    pub fn learn(&self, packet: &Inner<'_>, slot: u32) {
         if let Some(key) = packet.request() {
-            self.flows.put(key, slot);
+            self.touch(key, Some(slot));
         }
     }
 
     /// Where a task's packet to a client must go.
-    pub fn find(&mut self, packet: &Inner<'_>) -> Option<u32> {
+    pub fn find(&self, packet: &Inner<'_>) -> Option<u32> {
         match packet.fragment {
-            Fragment::Whole => self.flows.get(packet.reply()?),
-            Fragment::First(id) => {
-                let slot = self.flows.get(packet.reply()?)?;
-                self.fragmented.put((packet.src, packet.dst, id), slot);
-                Some(slot)
-            }
-            Fragment::Later(id) => self.fragmented.get((packet.src, packet.dst, id)),
+            Fragment::Whole => self.touch(packet.reply()?, None),
+            Fragment::First(id) => self.touch((packet.src, packet.dst, id), self.touch(packet.reply()?, None)),
+            Fragment::Later(id) => self.touch((packet.src, packet.dst, id), None),
         }
+    }
+
+    /// The slot of `key`, which is `new` from now on if that is given.
+    fn touch(&self, key: impl Hash, new: Option<u32>) -> Option<u32> {
+        let hash = self.hasher.hash_one(key);
+        // Never 0, which is an entry that is free.
+        let (row, mark) = (&self.rows[hash as usize % ROWS], hash >> HASH_SHIFT | 1);
+        let epoch = (self.made.load(Relaxed) / ROWS as u64) as u8;
+        let entries = || row.iter().map(|entry| (entry, entry.load(Relaxed)));
+        let found = entries().find(|(_, word)| word >> HASH_SHIFT == mark);
+        let slot = new.or(found.map(|(_, word)| word as u32 % (1 << SLOT_BITS)))?;
+        let (entry, old) = found.or_else(|| {
+            self.made.fetch_add(1, Relaxed);
+            entries().max_by_key(|(_, word)| (*word == 0, epoch.wrapping_sub((word >> SLOT_BITS) as u8)))
+        })?;
+        let word = mark << HASH_SHIFT | u64::from(epoch) << SLOT_BITS | u64::from(slot);
+        // Mostly the same, and then the row stays in the caches of all cores.
+        if word != old {
+            entry.store(word, Relaxed);
+        }
+        Some(slot)
     }
 }
 
@@ -100,7 +91,7 @@ mod tests {
 
     #[test]
     fn a_reply_finds_the_peer_of_the_request_and_nothing_else_does() {
-        let mut flows = Flows::new();
+        let flows = Flows::new();
         flows.learn(&Inner::parse(&udp(CLIENT, TASK, (5000, 80), 0)).expect("IPv4"), 7);
         let reply = udp(TASK, CLIENT, (80, 5000), 0);
         assert_eq!(flows.find(&Inner::parse(&reply).expect("IPv4")), Some(7));
@@ -110,7 +101,7 @@ mod tests {
 
     #[test]
     fn every_fragment_of_a_reply_takes_the_way_of_the_first() {
-        let mut flows = Flows::new();
+        let flows = Flows::new();
         flows.learn(&Inner::parse(&udp(CLIENT, TASK, (5000, 80), 0)).expect("IPv4"), 7);
         let later = udp(TASK, CLIENT, (0xdead, 0xbeef), 185);
         assert_eq!(flows.find(&Inner::parse(&later).expect("IPv4")), None);
@@ -120,18 +111,14 @@ mod tests {
     }
 
     #[test]
-    fn a_full_memory_forgets_the_unused_and_stays_bounded() {
-        let mut map = Generations::new(4);
-        for key in 0..4 {
-            map.put(key, key);
+    fn a_full_memory_forgets_the_unused_first() {
+        let flows = Flows::new();
+        let known = |keys: std::ops::Range<usize>| keys.filter(|key| flows.touch(key, None) == Some(7)).count();
+        for key in 0..3 * ROWS * ROW_ENTRIES {
+            flows.touch(key, Some(7));
+            flows.touch(key % 100, None);
         }
-        map.put(4, 4);
-        assert_eq!(map.get(0), Some(0));
-        for key in 5..9 {
-            map.put(key, key);
-        }
-        assert_eq!(map.get(1), None);
-        assert_eq!(map.get(0), Some(0));
-        assert!(map.young.len() + map.old.len() <= 8);
+        let (used, unused) = (known(0..100), known(100..200));
+        assert!(used > 95 && unused < 5, "{used} and {unused} of 100");
     }
 }

@@ -3,7 +3,7 @@
 //! The header is an IPv4 header (RFC 791) because the tunnel carries nothing else: its source address
 //! field holds the network id, its type of service our flags. Both ends are authenticated by the tunnel.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 /// Bytes of our header.
 pub(crate) const HEADER_BYTES: usize = 20;
@@ -12,6 +12,15 @@ const PROTOCOL_IPIP: u8 = 4;
 const PROTOCOL_ICMP: u8 = 1;
 pub(super) const PROTOCOL_TCP: u8 = 6;
 pub(super) const PROTOCOL_UDP: u8 = 17;
+const PROTOCOL_ICMP6: u8 = 58;
+const PROTOCOL_SCTP: u8 = 132;
+// Headers between that of IPv6 and what it carries (RFC 8200, section 4).
+const HOP_OPTIONS: u8 = 0;
+const FRAGMENT: u8 = 44;
+const DESTINATION_OPTIONS: u8 = 60;
+/// Of those that are looked behind: no sender has more.
+const EXTENSIONS_MAX: usize = 4;
+pub(super) const IPV6_HEADER_BYTES: usize = 40;
 /// One of the two numbers that are free for private use (RFC 3692).
 const PROTOCOL_CONTROL: u8 = 253;
 
@@ -39,7 +48,7 @@ impl Header {
     /// The header and what is behind it; `None` if this is not ours, or has flags that we cannot honour.
     pub fn split(plain: &[u8]) -> Option<(Self, &[u8])> {
         let (header, rest) = plain.split_first_chunk::<HEADER_BYTES>()?;
-        let overlay_id = addr(header, 12)?.into();
+        let overlay_id = u32::from_be_bytes(array(header, 12)?);
         match (header[0], header[1], header[9]) {
             (0x45, flags @ (0 | 1), PROTOCOL_IPIP) => Some((Header::Packet { overlay_id, partial: flags == 1 }, rest)),
             (0x45, 0, PROTOCOL_CONTROL) => Some((Header::Control, rest)),
@@ -52,16 +61,15 @@ fn be16(bytes: &[u8], at: usize) -> Option<u16> {
     Some(u16::from_be_bytes([*bytes.get(at)?, *bytes.get(at + 1)?]))
 }
 
-fn addr(bytes: &[u8], at: usize) -> Option<Ipv4Addr> {
-    let b = bytes.get(at..at + 4)?;
-    Some(Ipv4Addr::new(b[0], b[1], b[2], b[3]))
+fn array<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
+    bytes.get(at..)?.first_chunk().copied()
 }
 
 /// One end of a flow and the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FlowKey {
-    pub client: Ipv4Addr,
-    pub task: Ipv4Addr,
+    pub client: IpAddr,
+    pub task: IpAddr,
     pub protocol: u8,
     pub client_port: u16,
     pub task_port: u16,
@@ -72,42 +80,72 @@ pub(crate) struct FlowKey {
 pub(crate) enum Fragment {
     Whole,
     /// The first of several; it has the ports.
-    First(u16),
+    First(u32),
     /// A later one, known by the datagram's identification only.
-    Later(u16),
+    Later(u32),
 }
 
-/// An IPv4 packet, looked at.
+impl Fragment {
+    fn new(id: u32, offset: u16, more: bool) -> Self {
+        match (offset, more) {
+            (0, false) => Fragment::Whole,
+            (0, true) => Fragment::First(id),
+            (1.., _) => Fragment::Later(id),
+        }
+    }
+}
+
+/// An IP packet, looked at.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Inner<'a> {
-    pub src: Ipv4Addr,
-    pub dst: Ipv4Addr,
+    pub src: IpAddr,
+    pub dst: IpAddr,
     pub fragment: Fragment,
     pub protocol: u8,
     pub body: &'a [u8],
 }
 
 impl<'a> Inner<'a> {
-    /// `None` unless `packet` is IPv4 with a whole header.
+    /// `None` unless `packet` is IP with whole headers.
     pub fn parse(packet: &'a [u8]) -> Option<Self> {
-        let first = *packet.first()?;
-        let header = usize::from(first & 0x0f) * 4;
-        if first >> 4 != 4 || header < 20 || packet.len() < header {
-            return None;
+        match *packet.first()? {
+            first @ 0x45..=0x4f => Self::v4(packet, usize::from(first & 0x0f) * 4),
+            0x60..=0x6f => Self::v6(packet),
+            _ => None,
         }
-        let fragment = be16(packet, 6)?;
-        let id = be16(packet, 4)?;
-        Some(Self {
-            src: addr(packet, 12)?,
-            dst: addr(packet, 16)?,
-            fragment: match (fragment & 0x1fff, fragment & 0x2000) {
-                (0, 0) => Fragment::Whole,
-                (0, _) => Fragment::First(id),
-                _ => Fragment::Later(id),
-            },
-            protocol: packet[9],
-            body: &packet[header..],
-        })
+    }
+
+    fn v4(packet: &'a [u8], header: usize) -> Option<Self> {
+        let (body, place) = (packet.get(header..)?, be16(packet, 6)?);
+        let fragment = Fragment::new(be16(packet, 4)?.into(), place & 0x1fff, place & 0x2000 != 0);
+        let (src, dst) = (array::<4>(packet, 12)?.into(), array::<4>(packet, 16)?.into());
+        Some(Self { src, dst, fragment, protocol: packet[9], body })
+    }
+
+    fn v6(packet: &'a [u8]) -> Option<Self> {
+        let (mut body, mut protocol, mut fragment) = (packet.get(IPV6_HEADER_BYTES..)?, packet[6], Fragment::Whole);
+        for _ in 0..EXTENSIONS_MAX {
+            let bytes = match protocol {
+                _ if matches!(fragment, Fragment::Later(_)) => break,
+                HOP_OPTIONS | DESTINATION_OPTIONS => (usize::from(*body.get(1)?) + 1) * 8,
+                FRAGMENT => {
+                    let place = be16(body, 2)?;
+                    fragment = Fragment::new(u32::from_be_bytes(array(body, 4)?), place >> 3, place & 1 != 0);
+                    8
+                }
+                _ => break,
+            };
+            (protocol, body) = (body[0], body.get(bytes..)?);
+        }
+        let (src, dst) = (array::<16>(packet, 8)?.into(), array::<16>(packet, 24)?.into());
+        Some(Self { src, dst, fragment, protocol, body })
+    }
+
+    /// Of an ICMP error (RFC 792, RFC 4443): the packet it complains about.
+    pub fn complaint(&self) -> Option<Self> {
+        let is_error =
+            matches!((self.protocol, self.body.first()?), (PROTOCOL_ICMP, 3 | 11 | 12) | (PROTOCOL_ICMP6, 1..=4));
+        Inner::parse(self.body.get(8..).filter(|_| is_error && self.fragment == Fragment::Whole)?)
     }
 
     /// The flow of a packet from a client to a task. `None` without ports.
@@ -119,18 +157,17 @@ impl<'a> Inner<'a> {
     /// The flow a packet from a task to a client answers; for an ICMP error (RFC 792) the flow of the
     /// packet it complains about.
     pub fn reply(&self) -> Option<FlowKey> {
-        if self.protocol == PROTOCOL_ICMP {
-            return match self.body.first()? {
-                3 | 11 | 12 => Inner::parse(self.body.get(8..)?)?.request(),
-                _ => None,
-            };
+        if let Some(about) = self.complaint() {
+            return about.request();
         }
         let (task_port, client_port) = self.ports()?;
         Some(FlowKey { client: self.dst, task: self.src, protocol: self.protocol, client_port, task_port })
     }
 
     fn ports(&self) -> Option<(u16, u16)> {
-        if !matches!(self.protocol, PROTOCOL_TCP | PROTOCOL_UDP) || matches!(self.fragment, Fragment::Later(_)) {
+        if !matches!(self.protocol, PROTOCOL_TCP | PROTOCOL_UDP | PROTOCOL_SCTP)
+            || matches!(self.fragment, Fragment::Later(_))
+        {
             return None;
         }
         Some((be16(self.body, 0)?, be16(self.body, 2)?))

@@ -1,5 +1,8 @@
 //! The loop of a shard: waits for packets, commands and time, and hands each to whom it concerns.
 
+use super::lanes::Role;
+use super::moderation::Moderation;
+use super::peer::{Identity, Peer};
 use super::peers::Peers;
 use super::router::{Network, Router};
 use super::socket::{Inbox, Outbox};
@@ -10,7 +13,7 @@ use std::io;
 use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use swarm_core::fabric::{Drops, Offloads};
+use swarm_core::fabric::{Drops, Offloads, PeerStatus};
 use tokio::sync::watch;
 
 /// Between two looks at WireGuard's timers, which count in seconds (WireGuard paper, section 6).
@@ -21,12 +24,14 @@ const EVENTS: usize = 64;
 /// The token of a device is the id of its network.
 const TOKEN_SOCKET: u64 = u64::MAX;
 const TOKEN_WAKE: u64 = u64::MAX - 1;
+const TOKEN_PASSED: u64 = u64::MAX - 2;
 
 /// All state of a shard.
 pub(super) struct Paths {
     epoll: Epoll,
     wake: Arc<EventFd>,
     inbox: Inbox,
+    moderation: Moderation,
     router: Router,
     next_tick: Instant,
     /// See `Peers::narrowest`.
@@ -34,19 +39,40 @@ pub(super) struct Paths {
 }
 
 impl Paths {
-    pub fn new(socket: UdpSocket, private_key: [u8; 32], allowed: Offloads, wake: Arc<EventFd>) -> io::Result<Self> {
+    pub fn new(
+        socket: UdpSocket,
+        own: Identity,
+        role: Role,
+        allowed: Offloads,
+        wake: Arc<EventFd>,
+    ) -> io::Result<Self> {
         let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?;
         epoll.add(&socket, EpollEvent::new(EpollFlags::EPOLLIN, TOKEN_SOCKET))?;
         epoll.add(&wake, EpollEvent::new(EpollFlags::EPOLLIN, TOKEN_WAKE))?;
-        let router = Router::new(Peers::new(private_key), Outbox::new(socket.try_clone()?, allowed.gso)?);
+        if let Role::First(lanes) = &role {
+            epoll.add(&lanes.passed, EpollEvent::new(EpollFlags::EPOLLIN, TOKEN_PASSED))?;
+        }
+        let router = Router::new(role, Peers::new(own), Outbox::new(socket.try_clone()?, allowed.gso)?);
         let inbox = Inbox::new(socket, allowed.gro);
-        Ok(Self { epoll, wake, inbox, router, next_tick: Instant::now() + TICK, narrowest: watch::Sender::new(None) })
+        Ok(Self {
+            epoll,
+            wake,
+            inbox,
+            moderation: Moderation::default(),
+            router,
+            next_tick: Instant::now() + TICK,
+            narrowest: watch::Sender::new(None),
+        })
     }
 
     /// Waits for packets or commands and handles the packets. True: there are commands.
     pub fn turn(&mut self) -> io::Result<bool> {
         let mut events = [EpollEvent::empty(); EVENTS];
-        let wait = self.next_tick.saturating_duration_since(Instant::now());
+        if let Some(pause) = self.moderation.pause() {
+            self.inbox.wait(pause);
+        }
+        let before = Instant::now();
+        let wait = self.next_tick.saturating_duration_since(before);
         // Rounded up, so that the tick is due after the wait.
         let wait = EpollTimeout::from(wait.as_millis() as u16 + 1);
         let count = match self.epoll.wait(&mut events, wait) {
@@ -54,37 +80,46 @@ impl Paths {
             Err(nix::errno::Errno::EINTR) => 0,
             Err(error) => return Err(error.into()),
         };
+        let now = Instant::now();
         // Before the packets: a process that was stopped must not use keys whose time is over.
-        self.tick();
+        self.tick(now);
         let mut commands = false;
         for event in &events[..count] {
             match event.data() {
                 TOKEN_SOCKET => {
                     self.inbox.receive(|datagram, from| _ = self.router.receive(datagram, from));
                     self.router.deliver();
+                    self.moderation.received();
                 }
                 TOKEN_WAKE => {
                     // An empty counter is a spurious wake: there is nothing to lose.
                     let _ = self.wake.read();
                     commands = true;
                 }
-                overlay_id => self.read_device(overlay_id as u32),
+                TOKEN_PASSED => {
+                    self.router.read_passed();
+                    self.moderation.received();
+                }
+                overlay_id => {
+                    let packets = self.read_device(overlay_id as u32);
+                    self.moderation.sent(now - before, packets);
+                }
             }
             self.router.outbox.flush();
         }
         Ok(commands)
     }
 
-    fn read_device(&mut self, overlay_id: u32) {
-        if let Err(error) = self.router.read_device(overlay_id) {
+    fn read_device(&mut self, overlay_id: u32) -> usize {
+        self.router.read_device(overlay_id).unwrap_or_else(|error| {
             tracing::debug!(overlay_id, %error, "the device of a network is gone");
             // It would be ready for ever. Mostly the command to remove its network is on the way.
             self.router.networks.remove(&overlay_id);
-        }
+            0
+        })
     }
 
-    fn tick(&mut self) {
-        let now = Instant::now();
+    fn tick(&mut self, now: Instant) {
         if now < self.next_tick {
             return;
         }
@@ -100,10 +135,16 @@ impl Paths {
         match command {
             Command::Peer { slot, peer } => peers.put(slot, peer, outbox),
             Command::RemovePeer { slot } => peers.remove(slot),
+            Command::Key(private) => peers.set_key(*private.expose(), outbox),
+            Command::Subnets { overlay_id, subnets } => {
+                if let Some(network) = networks.get_mut(&overlay_id) {
+                    network.subnets = subnets;
+                }
+            }
             Command::LinkMtu(mtu) => peers.set_ceiling(mtu),
-            Command::Network { overlay_id, tun, subnet, ingress } => {
+            Command::Network { overlay_id, tun, subnets, flows } => {
                 match self.epoll.add(&tun.file, EpollEvent::new(EpollFlags::EPOLLIN, overlay_id.into())) {
-                    Ok(()) => drop(networks.insert(overlay_id, Network::new(tun, subnet, ingress))),
+                    Ok(()) => drop(networks.insert(overlay_id, Network::new(tun, subnets, flows))),
                     Err(error) => tracing::error!(overlay_id, %error, "cannot wait for packets of a network"),
                 }
             }
@@ -126,12 +167,16 @@ impl Paths {
     }
 
     fn counters(&self) -> Counters {
-        let Router { peers, networks, outbox, drops, .. } = &self.router;
+        let Router { role, peers, networks, outbox, drops, .. } = &self.router;
+        let status = |peer: &Peer| match role {
+            Role::First(_) => peer.status(),
+            Role::Further(_) => PeerStatus { lanes: peer.is_proven().into(), ..peer.status() },
+        };
         let devices = networks.values().next().map(|network| network.tun.offloads).unwrap_or_default();
         Counters {
-            peers: peers.by_slot.iter().map(|(slot, peer)| (*slot, peer.status())).collect(),
-            networks: networks.iter().map(|(id, network)| (*id, network.rx_packets, network.tx_packets)).collect(),
-            drops: Drops { not_sent: outbox.refused, ..*drops },
+            peers: peers.by_slot.iter().map(|(slot, peer)| (*slot, status(peer))).collect(),
+            networks: networks.iter().map(|(id, network)| (*id, (network.rx_packets, network.tx_packets))).collect(),
+            drops: Drops { not_sent: drops.not_sent + outbox.refused, ..*drops },
             offloads: Offloads { gso: outbox.gso, gro: self.inbox.gro, ..devices },
         }
     }

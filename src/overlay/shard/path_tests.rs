@@ -1,10 +1,10 @@
 //! A shard whose peer is a plain WireGuard, played by the test; its device is one end of a pair of sockets.
 
 use super::*;
+use crate::shard::lanes::Lanes;
 use crate::shard::offload::VNET_BYTES;
 use crate::shard::packet::{HEADER_BYTES, Header};
 use crate::shard::peer::kind;
-use crate::shard::peers::HANDSHAKES_PER_SECOND;
 use crate::shard::socket;
 use crate::tun::Tun;
 use boringtun::noise::{Tunn, TunnResult};
@@ -13,6 +13,7 @@ use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixDatagram;
 use swarm_core::fabric::{FabricPeer, PeerStatus};
+use swarm_core::model::Subnet;
 use x25519_dalek::{PublicKey, StaticSecret};
 
 /// Less than boringtun's own 5 s between two initiations.
@@ -67,15 +68,16 @@ impl Stage {
         let (ours, wire) = (wire(), wire());
         let [at, endpoint] = [&ours, &wire].map(|socket| socket.local_addr().expect("address"));
         let (key, peer_key) = ([1; 32], StaticSecret::from([2; 32]));
-        let mut paths = Paths::new(ours, key, Offloads::ALL, wake).expect("a shard");
+        let role = Role::First(Lanes::new(UnixDatagram::unbound().expect("a socket")));
+        let mut paths = Paths::new(ours, Identity::new(key, 0), role, Offloads::ALL, wake).expect("a shard");
         let wireguard_key = PublicKey::from(&peer_key).to_bytes();
         let peer = FabricPeer { name: "peer".into(), endpoint, wireguard_key, aes_gcm: false };
         paths.command(Command::Peer { slot: 0, peer });
         let (device, other_end) = UnixDatagram::pair().expect("sockets");
         device.set_nonblocking(true).and(other_end.set_nonblocking(true)).expect("set");
-        let tun = Tun { file: OwnedFd::from(other_end).into(), offloads: Offloads::ALL };
+        let tun = Tun { file: OwnedFd::from(other_end).into(), detached: None, offloads: Offloads::ALL };
         let subnet = "10.0.0.0/24".parse().expect("a subnet");
-        paths.command(Command::Network { overlay_id: NETWORK, tun, subnet, ingress: false });
+        paths.command(Command::Network { overlay_id: NETWORK, tun, subnets: vec![Subnet::of(subnet)], flows: None });
         let changes = vec![([10, 0, 0, THEIRS].into(), Some(0)), ([10, 0, 0, OTHERS].into(), Some(1))];
         paths.command(Command::Routes { overlay_id: NETWORK, changes });
         let peer = Tunn::new(peer_key, PublicKey::from(&StaticSecret::from(key)), None, None, 1, None);
@@ -123,7 +125,7 @@ fn an_answer_that_is_proven_moves_the_endpoint_and_a_flood_of_replays_does_not()
     let address = moved.local_addr().expect("address");
     moved.send_to(&response, stage.at).expect("sent");
     stage.peer_when(|peer| peer.endpoint == address);
-    for _ in 0..3 * HANDSHAKES_PER_SECOND {
+    for _ in 0..3 * Identity::HANDSHAKES_PER_SECOND {
         thief.send_to(&response, stage.at).expect("sent");
     }
     // It was asked for a cookie: the shard is under load, and has looked at what it sent.

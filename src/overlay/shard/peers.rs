@@ -1,21 +1,15 @@
 //! All peers of a shard, and whose a datagram claims to be.
 
 use super::MTU_DEFAULT;
-use super::peer::{Peer, kind};
+use super::peer::{Identity, Peer, kind, word};
 use super::socket::Outbox;
 use boringtun::noise::handshake::parse_handshake_anon;
-use boringtun::noise::rate_limiter::RateLimiter;
 use boringtun::noise::{Packet, TunnResult};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Instant;
 use swarm_core::fabric::FabricPeer;
-use x25519_dalek::{PublicKey, StaticSecret};
 
-/// Handshakes a second before cookies are asked for. Each is checked twice here; at 1000 nodes that
-/// all come back at once this still admits them within seconds.
-pub(super) const HANDSHAKES_PER_SECOND: u64 = 400;
 /// Paths that are probed at once: less than 1 MB a tick at worst, and 1,000 usual ones in half a minute.
 const SEARCHES_MAX: usize = 16;
 /// boringtun takes the lowest 8 of an index's 32 bits for itself.
@@ -26,31 +20,41 @@ pub(super) struct Peers {
     slot_by_key: BTreeMap<[u8; 32], u32>,
     /// Indexes are drawn at random: who does not see the wire cannot make us try a key on his datagrams.
     slot_by_index: BTreeMap<u32, u32>,
-    private: StaticSecret,
-    public: PublicKey,
-    limiter: Arc<RateLimiter>,
+    own: Identity,
     ceiling: u16,
 }
 
 impl Peers {
-    pub fn new(private_key: [u8; 32]) -> Self {
-        let private = StaticSecret::from(private_key);
-        let public = PublicKey::from(&private);
-        let limiter = Arc::new(RateLimiter::new(&public, HANDSHAKES_PER_SECOND));
+    pub fn new(own: Identity) -> Self {
         let (by_slot, slot_by_key, slot_by_index) = Default::default();
-        Self { by_slot, slot_by_key, slot_by_index, private, public, limiter, ceiling: MTU_DEFAULT }
+        Self { by_slot, slot_by_key, slot_by_index, own, ceiling: MTU_DEFAULT }
+    }
+
+    pub fn set_key(&mut self, private: [u8; 32], outbox: &mut Outbox) {
+        self.own = Identity::new(private, self.own.lane);
+        self.by_slot.values_mut().for_each(|peer| peer.change_keys(&self.own, outbox));
     }
 
     pub fn put(&mut self, slot: u32, known: FabricPeer, outbox: &mut Outbox) {
         let key = known.wireguard_key;
-        if let Some(peer) = self.by_slot.get_mut(&slot).filter(|peer| peer.known.wireguard_key == key) {
-            return peer.update(known);
+        // Another port is of another daemon, which has none of the sessions.
+        if let Some(peer) =
+            self.by_slot.get_mut(&slot).filter(|peer| peer.known.endpoint.port() == known.endpoint.port())
+        {
+            let has_other_key = peer.known.wireguard_key != key;
+            peer.update(known);
+            if has_other_key {
+                self.slot_by_key.retain(|_, other| *other != slot);
+                self.slot_by_key.insert(key, slot);
+                peer.change_keys(&self.own, outbox);
+            }
+            return;
         }
         self.remove(slot);
         let drawn = rand::random_range(0..INDEXES);
         let index = (drawn..INDEXES).chain(0..drawn).find(|index| !self.slot_by_index.contains_key(index));
         let index = index.unwrap_or(drawn);
-        let mut peer = Peer::new(known, index, self.ceiling, &self.private, &self.limiter);
+        let mut peer = Peer::new(known, index, self.ceiling, &self.own);
         // At once: the peer may hold a session of a daemon before this one, which nothing else ends.
         peer.initiate(outbox);
         self.by_slot.insert(slot, Box::new(peer));
@@ -78,13 +82,12 @@ impl Peers {
 
     pub fn tick(&mut self, now: Instant, outbox: &mut Outbox) {
         // It knows itself when a second is over.
-        self.limiter.reset_count();
-        self.begin_searches(now);
+        self.own.limiter.reset_count();
         self.by_slot.values_mut().for_each(|peer| peer.tick(now, outbox));
     }
 
     /// For the paths that have waited longest.
-    fn begin_searches(&mut self, now: Instant) {
+    pub fn begin_searches(&mut self, now: Instant) {
         let running = self.by_slot.values().filter(|peer| peer.mtu.searches()).count();
         let due = self.by_slot.values_mut().filter(|peer| peer.mtu.due(now).is_some() && peer.has_session());
         let mut due: Vec<_> = due.map(|peer| &mut peer.mtu).collect();
@@ -94,12 +97,12 @@ impl Peers {
 
     /// The peer a datagram is from and its slot, by what it claims; authentication comes after.
     pub fn sender(&mut self, datagram: &[u8], from: SocketAddr, outbox: &mut Outbox) -> Option<(u32, &mut Peer)> {
-        let named = |at: usize| self.slot_by_index.get(&(u32::from_le_bytes(*datagram.get(at..)?.first_chunk()?) >> 8));
+        let named = |number| self.slot_by_index.get(&(word(datagram, number)? >> 8));
         // WireGuard paper, section 5.4: all but the initiation name the receiver's index, which we chose.
         let slot = *match kind::of(datagram) {
             kind::INITIATION => self.slot_by_key.get(&self.initiator(datagram, from, outbox)?),
-            kind::RESPONSE => named(8),
-            kind::COOKIE | kind::DATA | kind::GCM => named(4),
+            kind::RESPONSE => named(2),
+            kind::COOKIE | kind::DATA | kind::GCM => named(1),
             _ => None,
         }?;
         Some((slot, self.by_slot.get_mut(&slot)?))
@@ -107,9 +110,9 @@ impl Peers {
 
     /// The key in an initiation. Under load its sender is first asked to show that the address is its own.
     fn initiator(&self, datagram: &[u8], from: SocketAddr, outbox: &mut Outbox) -> Option<[u8; 32]> {
-        match self.limiter.verify_packet(Some(from.ip()), datagram, outbox.space()) {
+        match self.own.limiter.verify_packet(Some(from.ip()), datagram, outbox.space()) {
             Ok(Packet::HandshakeInit(init)) => {
-                Some(parse_handshake_anon(&self.private, &self.public, &init).ok()?.peer_static_public)
+                Some(parse_handshake_anon(&self.own.private, &self.own.public, &init).ok()?.peer_static_public)
             }
             Err(TunnResult::WriteToNetwork(cookie)) => {
                 let bytes = cookie.len();

@@ -2,57 +2,68 @@
 //! source to the device. Nothing here allocates, waits or logs for a packet.
 
 use super::flow::Flows;
+use super::lanes::Role;
 use super::offload::{Coalescer, FRAME_AT, PACKET_BYTES_MAX, segment};
-use super::packet::{HEADER_BYTES, Inner};
+use super::packet::{HEADER_BYTES, IPV6_HEADER_BYTES, Inner};
 use super::peers::Peers;
 use super::socket::{DATAGRAM_BYTES_MAX, Outbox};
 use crate::tun::Tun;
-use ipnet::Ipv4Net;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Instant;
 use swarm_core::fabric::Drops;
+use swarm_core::model::Subnet;
 
-/// Packets sent for one network before the others and the socket get their turn: some hundred microseconds.
-const PACKETS_PER_TURN: usize = 256;
+/// Packets sent for one network before the others and the socket get their turn: about a millisecond, as a turn of the
+/// socket takes at most. A quarter of it costs eight streams 3 to 5 %.
+const PACKETS_PER_TURN: usize = 1024;
 /// Datagrams per tick that are sent in search of a flow: enough to wake stalled connections after a restart, too few for
 /// a flood to be multiplied.
 const SEARCHES_PER_TICK: usize = 4096;
+/// Frames that are open at once; all but the last are acknowledgments, each of another flow.
+const FRAMES_MAX: usize = 16;
 
 /// A network, as the data path knows it.
 pub(super) struct Network {
     pub tun: Tun,
-    subnet: Ipv4Net,
-    ingress: bool,
+    pub subnets: Vec<Subnet>,
     /// Remote addresses and the slots of their peers.
-    pub routes: BTreeMap<Ipv4Addr, u32>,
-    flows: Flows,
+    pub routes: BTreeMap<IpAddr, u32>,
+    /// On the network of published ports.
+    flows: Option<Arc<Flows>>,
     pub rx_packets: u64,
     pub tx_packets: u64,
 }
 
 impl Network {
-    pub fn new(tun: Tun, subnet: Ipv4Net, ingress: bool) -> Self {
-        Self { tun, subnet, ingress, routes: BTreeMap::new(), flows: Flows::new(), rx_packets: 0, tx_packets: 0 }
+    pub fn new(tun: Tun, subnets: Vec<Subnet>, flows: Option<Arc<Flows>>) -> Self {
+        Self { tun, subnets, routes: BTreeMap::new(), flows, rx_packets: 0, tx_packets: 0 }
     }
 
-    /// Whether `addr` is that of a client of a published port.
-    fn is_client(&self, addr: Ipv4Addr) -> bool {
-        self.ingress && !self.subnet.contains(&addr)
+    /// The flows, if `addr` is that of a client of a published port.
+    fn flows_of(&self, addr: IpAddr) -> Option<&Flows> {
+        self.flows.as_deref().filter(|_| !self.subnets.iter().any(|subnet| subnet.net.contains(&addr)))
     }
 
     /// Whether the peer in `slot` may send from the source of `packet`.
-    fn admits(&mut self, packet: &Inner<'_>, slot: u32) -> bool {
-        if self.is_client(packet.src) {
-            self.flows.learn(packet, slot);
+    fn admits(&self, packet: &Inner<'_>, slot: u32) -> bool {
+        if let Some(flows) = self.flows_of(packet.src) {
+            flows.learn(packet, slot);
             return true;
         }
-        self.routes.get(&packet.src) == Some(&slot)
+        let is_there = |addr| self.routes.get(&addr) == Some(&slot);
+        // Every host has the gateway's address, and may complain from it about what was sent its way.
+        let was_sent_there = |about: Inner<'_>| is_there(about.dst) || self.flows_of(about.dst).is_some();
+        is_there(packet.src)
+            || (self.subnets.iter().any(|own| own.gateway == packet.src)
+                && packet.complaint().is_some_and(was_sent_there))
     }
 }
 
 pub(super) struct Router {
+    pub role: Role,
     pub peers: Peers,
     pub networks: BTreeMap<u32, Network>,
     pub outbox: Outbox,
@@ -67,29 +78,52 @@ pub(super) struct Router {
 }
 
 impl Router {
-    pub fn new(peers: Peers, outbox: Outbox) -> Self {
+    pub fn new(role: Role, peers: Peers, outbox: Outbox) -> Self {
         Self {
+            role,
             peers,
             networks: BTreeMap::new(),
             outbox,
             drops: Drops::default(),
             searches: 0,
-            outgoing: vec![0; HEADER_BYTES + PACKET_BYTES_MAX],
+            outgoing: vec![0; HEADER_BYTES + IPV6_HEADER_BYTES + PACKET_BYTES_MAX],
             incoming: vec![0; DATAGRAM_BYTES_MAX],
-            arrivals: Arrivals { coalescer: Coalescer::new(), way: None },
+            arrivals: Arrivals {
+                frames: std::array::from_fn(|_| Coalescer::new()),
+                ways: Vec::with_capacity(FRAMES_MAX),
+            },
         }
     }
 
     pub fn tick(&mut self, now: Instant) {
         self.searches = 0;
+        match &mut self.role {
+            Role::First(lanes) => {
+                self.peers.begin_searches(now);
+                lanes.tick(&mut self.peers, &mut self.outbox);
+            }
+            Role::Further(_) => self.peers.by_slot.values_mut().for_each(|peer| peer.prove(now, &mut self.outbox)),
+        }
         self.peers.tick(now, &mut self.outbox);
     }
 
-    /// Sends what the device of a network has, for one turn.
+    /// Sends what other shards have no lane for, for one turn.
+    pub fn read_passed(&mut self) {
+        let mut packets = 0;
+        while packets < PACKETS_PER_TURN
+            && let Role::First(lanes) = &self.role
+            && let Ok(end) = lanes.passed.recv(&mut self.outgoing)
+            && let Some(overlay_id) = self.outgoing.first_chunk()
+        {
+            packets += self.send(u32::from_ne_bytes(*overlay_id), end).unwrap_or(1);
+        }
+    }
+
+    /// Sends what the device of a network has, for one turn. Returns the number of packets.
     ///
     /// # Errors
     /// The device is gone.
-    pub fn read_device(&mut self, overlay_id: u32) -> io::Result<()> {
+    pub fn read_device(&mut self, overlay_id: u32) -> io::Result<usize> {
         let mut packets = 0;
         while packets < PACKETS_PER_TURN
             && let Some(network) = self.networks.get_mut(&overlay_id)
@@ -102,19 +136,30 @@ impl Router {
                 Err(_) => dropped(&mut self.drops.malformed).unwrap_or(1),
             };
         }
-        Ok(())
+        Ok(packets)
     }
 
     /// Sends the frame in `outgoing`, which ends at `end`. The number of its packets; `None` when it was dropped.
     fn send(&mut self, overlay_id: u32, end: usize) -> Option<usize> {
-        let Self { networks, peers, outbox, drops, searches, outgoing, .. } = self;
+        let Self { role, networks, peers, outbox, drops, searches, outgoing, .. } = self;
         let network = networks.get_mut(&overlay_id)?;
         let inner = outgoing.get(HEADER_BYTES..end).and_then(Inner::parse).or_else(|| dropped(&mut drops.malformed))?;
         let slot = match network.routes.get(&inner.dst) {
             Some(slot) => Some(*slot),
-            None if network.is_client(inner.dst) => network.flows.find(&inner),
-            None => return dropped(&mut drops.no_route),
+            // What the kernel says of itself on any link with IPv6.
+            None if inner.dst.is_multicast() => return None,
+            None => network.flows_of(inner.dst).or_else(|| dropped(&mut drops.no_route))?.find(&inner),
         };
+        if let Role::Further(first) = role
+            && !slot.and_then(|slot| peers.by_slot.get(&slot)).is_some_and(|peer| peer.is_proven())
+        {
+            *outgoing.first_chunk_mut()? = overlay_id.to_ne_bytes();
+            return first
+                .send(&outgoing[..end])
+                .ok()
+                .map(|bytes| bytes.div_ceil(super::MTU_DEFAULT.into()))
+                .or_else(|| dropped(&mut drops.not_sent));
+        }
         let sent = match slot {
             Some(slot) => {
                 let peer = peers.by_slot.get_mut(&slot).or_else(|| dropped(&mut drops.no_peer))?;
@@ -145,17 +190,21 @@ impl Router {
         let (slot, peer) = sender.or_else(|| dropped(&mut drops.foreign))?;
         let (overlay_id, packet, partial) = peer.receive(datagram, from, incoming, outbox)?;
         // What joins a frame has the peer, network, addresses and ports of its first packet, which was checked.
-        if partial && arrivals.way == Some((slot, overlay_id)) && arrivals.coalescer.append(packet) {
+        let mut open = arrivals.ways.iter().zip(&mut arrivals.frames).rev();
+        if partial && open.any(|(way, frame)| *way == (slot, overlay_id) && frame.append(packet)) {
             return Some(());
         }
-        arrivals.deliver(networks, drops);
+        let open = &arrivals.frames[..arrivals.ways.len()];
+        if open.len() == FRAMES_MAX || !open.iter().all(|frame| frame.waits_beside(packet)) {
+            arrivals.deliver(networks, drops);
+        }
         let network = networks.get_mut(&overlay_id).or_else(|| dropped(&mut peer.drops.unknown_network))?;
         let inner = Inner::parse(packet).or_else(|| dropped(&mut peer.drops.malformed))?;
         if !network.admits(&inner, slot) {
             return dropped(&mut peer.drops.spoofed);
         }
-        arrivals.coalescer.begin(packet, partial, network.tun.offloads.uso);
-        arrivals.way = Some((slot, overlay_id));
+        arrivals.frames[arrivals.ways.len()].begin(packet, partial, network.tun.offloads.uso);
+        arrivals.ways.push((slot, overlay_id));
         Some(())
     }
 
@@ -165,20 +214,22 @@ impl Router {
     }
 }
 
-/// The frame that is not written yet.
+/// The frames that are not written yet.
 struct Arrivals {
-    coalescer: Coalescer,
-    /// The slot it is from and the network it is for.
-    way: Option<(u32, u32)>,
+    frames: [Coalescer; FRAMES_MAX],
+    /// Of those that are open: the slot that each is from and the network it is for.
+    ways: Vec<(u32, u32)>,
 }
 
 impl Arrivals {
     fn deliver(&mut self, networks: &mut BTreeMap<u32, Network>, drops: &mut Drops) {
-        let Some(network) = self.way.take().and_then(|(_, overlay_id)| networks.get_mut(&overlay_id)) else { return };
-        let (frame, packets) = self.coalescer.finish();
-        match network.tun.file.write(frame) {
-            Ok(bytes) if bytes == frame.len() => network.rx_packets += packets as u64,
-            Ok(_) | Err(_) => drops.not_delivered += packets as u64,
+        for ((_, overlay_id), frame) in self.ways.drain(..).zip(&mut self.frames) {
+            let Some(network) = networks.get_mut(&overlay_id) else { continue };
+            let (frame, packets) = frame.finish();
+            match network.tun.writer().write(frame) {
+                Ok(bytes) if bytes == frame.len() => network.rx_packets += packets as u64,
+                Ok(_) | Err(_) => drops.not_delivered += packets as u64,
+            }
         }
     }
 }

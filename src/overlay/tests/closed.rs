@@ -103,3 +103,21 @@ async fn a_host_in_two_networks_does_not_become_a_way_between_them() {
     lab.host(1).fabric().teardown().await.expect("torn down");
     assert_eq!(forwards().trim(), "0");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_port_at_loopback_is_not_reached_by_a_neighbour_that_routes_loopback_there() {
+    let mut lab = Lab::new(1).await;
+    lab.network(INGRESS, false);
+    let mut published = port(8080, Protocol::Tcp, PublishMode::Ingress);
+    published.host_ip = Some(Ipv4Addr::LOCALHOST.into());
+    lab.service(1, "web", EndpointMode::Vip, &[], vec![published]);
+    lab.task(1, 1, &[(INGRESS, [10, 0, 9, 5])]).await;
+    lab.apply().await;
+    for command in
+        ["ip addr flush dev lo", "sysctl net.ipv4.conf.all.route_localnet=1", "ip route add 127.0.0.1 via 192.0.2.1"]
+    {
+        lab::run_in(&lab.outside, command);
+    }
+    lab::call(&lab.host(1).netns, (Ipv4Addr::LOCALHOST, 8080));
+    assert!(lab::is_shut(&lab.outside, (Ipv4Addr::LOCALHOST, 8080)));
+}

@@ -69,7 +69,7 @@ fn bad_line(lab: &Lab) -> SocketAddr {
 async fn loss_and_delay_change_no_byte_and_are_no_narrow_path() {
     let mut lab = Lab::new(2).await;
     let line = bad_line(&lab);
-    lab.state.peers.values_mut().for_each(|peer| peer.endpoint = line);
+    lab.hosts.iter().for_each(|host| lab.state.peers[&host.node()].endpoint = line);
     let stream = connect(&lab.two_tasks().await.0, FAR);
     for aes_gcm in [false, true] {
         lab.use_aes_gcm(aes_gcm).await;
@@ -105,7 +105,7 @@ async fn keys_are_renewed_under_load_and_a_partition_outlasts_every_session() {
 async fn a_thousand_endpoints_are_replaced_around_a_connection_within_ten_seconds() {
     let mut lab = Lab::new(2).await;
     lab.network(1, false);
-    lab.state.networks.values_mut().for_each(|network| network.subnet = "10.0.0.0/16".parse().expect("a subnet"));
+    lab.state.networks[&lab::network_id(1)].subnet = "10.0.0.0/16".parse().expect("a subnet");
     let near = lab.task(1, 1, &[(1, NEAR)]).await;
     lab.task(2, 2, &[(1, FAR)]).await;
     // A hundred services of ten tasks; the third byte of an address counts the tasks of one.

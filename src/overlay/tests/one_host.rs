@@ -209,14 +209,14 @@ async fn a_daemon_inside_its_hosts_namespace_needs_no_path_to_it() {
     let mut options = lab.host(1).options.clone();
     options.host_netns = None;
     options.listen.set_port(4790);
-    let (netns, state) = (lab.host(1).netns.clone(), std::sync::Arc::new(lab.state.clone()));
+    let (netns, state) = (lab.host(1).netns.clone(), lab.state.clone());
     // Threads start in the namespace of the thread that starts them.
     inside(&netns, || {
         tokio::runtime::Runtime::new().expect("runtime").block_on(async {
             let fabric = overlay::Fabric::start(options).await.expect("started");
             let task = fabric.attach(TaskId(1), spec).await.expect("attached");
             serve(&task.netns, 80, "t1");
-            let errors = fabric.apply(state).await;
+            let errors = fabric.apply(state, Default::default()).await;
             assert!(errors.is_empty(), "{errors:?}");
             assert_eq!(greet(&lab.outside, (lab.host(1).addr(), 8080)).expect("greeted").0, "t1");
             assert_eq!(greet(&netns, (Ipv4Addr::LOCALHOST, 8080)).expect("greeted").0, "t1");
@@ -229,7 +229,7 @@ async fn a_daemon_inside_its_hosts_namespace_needs_no_path_to_it() {
 async fn a_container_finds_its_node_as_host_gateway_and_its_packets_are_no_larger_than_the_network_takes() {
     let mut lab = Lab::new(1).await;
     lab.network(1, false);
-    lab.state.networks.values_mut().for_each(|network| network.mtu_max = Some(1300));
+    lab.state.networks[&lab::network_id(1)].mtu_max = Some(1300);
     serve(&lab.host(1).netns, 80, "node");
     let spec = AttachSpec { extra_hosts: vec!["host-gateway node".into()], ..lab.spec(&[(1, A)]) };
     let a = lab.host(1).fabric().attach(TaskId(1), spec).await.expect("attached");

@@ -8,7 +8,6 @@ use overlay::FabricError;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::Ipv4Addr;
-use std::sync::Arc;
 use swarm_core::model::{EndpointMode, Protocol, PublishMode};
 use swarm_core::{ServiceId, TaskId};
 
@@ -190,7 +189,7 @@ async fn a_port_of_another_process_is_left_to_it_and_taken_when_it_ends() {
     let ports = vec![port(8080, Protocol::Tcp, PublishMode::Ingress), port(8081, Protocol::Tcp, PublishMode::Ingress)];
     lab.service(1, "web", EndpointMode::Vip, &[], ports);
     lab.task(1, 1, &[(INGRESS, [10, 0, 9, 11])]).await;
-    let errors = lab.host(1).fabric().apply(Arc::new(lab.state.clone())).await;
+    let errors = lab.host(1).fabric().apply(lab.state.clone(), Default::default()).await;
     assert!(matches!(errors.as_slice(), [FabricError::PortInUse { port: 8080, .. }]), "{errors:?}");
     greet(&lab.outside, (lab.host(1).addr(), 8081)).expect("the other port works");
     drop(other);
@@ -240,18 +239,18 @@ async fn two_daemons_share_a_host_without_touching_each_other() {
     let tasks = published(&mut lab).await;
     let mut state = lab.state.clone();
     state.peers.clear();
-    state.services.values_mut().for_each(|s| s.ports.iter_mut().for_each(|p| p.published_port = 9090));
-    state.endpoints.values_mut().for_each(|e| e.node = options.node);
-    state.endpoints.retain(|id, _| *id == TaskId(1));
+    state.services[&ServiceId(1)].ports.iter_mut().for_each(|p| p.published_port = 9090);
+    state.endpoints[&TaskId(1)].node = options.node;
+    state.endpoints = state.endpoints.take(1);
     let netns = second.attach(TaskId(1), lab.spec(&[(1, [10, 0, 1, 11]), (INGRESS, [10, 0, 9, 11])])).await;
     lab::serve(&netns.expect("attached").netns, 80, "second");
-    assert!(second.apply(Arc::new(state.clone())).await.is_empty());
+    assert!(second.apply(state.clone(), Default::default()).await.is_empty());
     assert_eq!(greet(&lab.outside, (lab.host(1).addr(), 9090)).expect("greeted").0, "second");
     assert_ne!(greet(&lab.outside, (lab.host(1).addr(), 8080)).expect("greeted").0, "second");
     assert_eq!(greet(&tasks[1], (Ipv4Addr::new(10, 0, 1, 11), 80)).expect("greeted").0, "t1");
     // A port of the other one is in use.
-    state.services.values_mut().for_each(|s| s.ports.iter_mut().for_each(|p| p.published_port = 8080));
-    let errors = second.apply(Arc::new(state)).await;
+    state.services[&ServiceId(1)].ports.iter_mut().for_each(|p| p.published_port = 8080);
+    let errors = second.apply(state, Default::default()).await;
     assert!(errors.iter().all(|e| matches!(e, FabricError::PortInUse { port: 8080, .. })), "{errors:?}");
     assert_eq!(errors.len(), 2);
     second.teardown().await.expect("torn down");

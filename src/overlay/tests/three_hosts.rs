@@ -7,7 +7,6 @@ use lab::{INGRESS, Lab, greet, greet_udp, inside, serve, wait};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use swarm_core::TaskId;
 use swarm_core::model::EndpointMode;
@@ -92,8 +91,8 @@ async fn a_service_address_spreads_over_receiving_tasks_and_reaches_its_own_task
     assert_eq!(count(&tasks[0], 6).into_keys().collect::<Vec<_>>(), ["t1", "t3"]);
     // It is still reached by its own address.
     assert_eq!(greet(&tasks[0], (at(12).into(), 80)).expect("greeted").0, "t2");
-    for endpoint in lab.state.endpoints.values_mut() {
-        endpoint.receives = false;
+    for id in lab.state.endpoints.clone().keys() {
+        lab.state.endpoints[id].receives = false;
     }
     lab.apply().await;
     let begin = Instant::now();
@@ -199,7 +198,7 @@ async fn a_peer_cannot_send_for_addresses_that_are_not_its_own() {
     // Host 2 is told that 10.0.1.5 is nobody's: what host 1 sends from it must not arrive.
     let mut state = lab.state.clone();
     state.endpoints.remove(&TaskId(1));
-    let errors = lab.host(2).fabric().apply(Arc::new(state)).await;
+    let errors = lab.host(2).fabric().apply(state, Default::default()).await;
     assert!(errors.is_empty(), "{errors:?}");
     assert!(greet(&a, (at(6).into(), 80)).is_err());
     let status = lab.host(2).fabric().status().await.expect("status");

@@ -199,6 +199,8 @@ impl Page {
         }
         self.line(2, "Data Path:", "");
         self.pair(3, "Peers", &int(path, "/Peers").to_string());
+        self.pair(3, "Shards", &int(path, "/Shards").to_string());
+        texts(path, "/Troubles").iter().for_each(|trouble| self.pair(3, "Trouble", trouble));
         for name in ["Sessions", "Offloads", "Drops"] {
             let words = path[name].as_object().into_iter().flatten().map(|(what, value)| match value.as_bool() {
                 Some(on) => format!("{what} {}", if on { "on" } else { "off" }),

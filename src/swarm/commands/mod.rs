@@ -17,6 +17,7 @@ pub mod login;
 pub mod man;
 pub mod network;
 pub mod node;
+pub mod policy;
 mod prune;
 pub mod rebalance;
 pub mod rehearsal;

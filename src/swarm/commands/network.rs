@@ -1,10 +1,12 @@
 //! `swarm network`.
 
 mod connect;
+mod diagnose;
 
 use crate::cli::Context;
 use crate::client::{Client, segment};
 use crate::commands::common::{InspectArgs, ListArgs, each, label_map, labels, natural, pairs};
+use crate::commands::policy::PolicyOptions;
 use crate::commands::prune;
 use crate::error::{CliError, Result};
 use crate::filter;
@@ -56,6 +58,12 @@ pub enum NetworkCommand {
     Disconnect(DisconnectArgs),
     /// Remove all networks that nothing uses
     Prune(PruneArgs),
+    /// Try step by step whether one service reaches another
+    Ping(diagnose::PingArgs),
+    /// Try step by step how a service is reached, by its name and by its ports
+    Trace(diagnose::TraceArgs),
+    /// List what the policies on a network have refused
+    Denied(diagnose::DeniedArgs),
 }
 
 #[derive(Debug, Args)]
@@ -120,6 +128,8 @@ pub struct CreateArgs {
     /// Let containers be attached by hand
     #[arg(long)]
     attachable: bool,
+    #[command(flatten)]
+    policy: PolicyOptions,
     #[arg(value_name = "NETWORK")]
     name: String,
 }
@@ -156,6 +166,9 @@ pub async fn run(context: &Context, command: NetworkCommand) -> Result<()> {
     match command {
         NetworkCommand::Connect(args) => connect::connect(&context.client().await?, args).await,
         NetworkCommand::Disconnect(args) => connect::disconnect(&context.client().await?, args).await,
+        NetworkCommand::Ping(args) => diagnose::ping(&context.client().await?, args).await,
+        NetworkCommand::Trace(args) => diagnose::trace(&context.client().await?, args).await,
+        NetworkCommand::Denied(args) => diagnose::denied(&context.client().await?, args).await,
         NetworkCommand::Prune(args) => prune(context, args).await,
         NetworkCommand::Ls(args) => ls(&context.client().await?, args).await,
         NetworkCommand::Create(args) => create(&context.client().await?, args).await,
@@ -222,6 +235,7 @@ async fn create(client: &Client, args: CreateArgs) -> Result<()> {
     set_some(&mut request, "/EnableIPv6", args.ipv6);
     set_some(&mut request, "/ConfigFrom/Network", args.config_from.clone());
     set_some(&mut request, "/Scope", args.scope.clone());
+    args.policy.apply(&mut request)?;
     let created = client.post("/networks/create", &[], Some(&request)).await?;
     if !text(&created, "/Warning").is_empty() {
         eprintln!("WARNING: {}", text(&created, "/Warning"));

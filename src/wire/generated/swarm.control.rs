@@ -49,6 +49,8 @@ pub struct NetworkWish {
     pub aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, tag = "3")]
     pub address: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub address6: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AttachContainer {
@@ -105,7 +107,7 @@ pub struct Leader {
     #[prost(uint64, tag = "3")]
     pub term: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ContainerNetwork {
     #[prost(message, optional, tag = "1")]
     pub place: ::core::option::Option<super::objects::TaskAttachment>,
@@ -121,6 +123,12 @@ pub struct ContainerNetwork {
     pub internal: bool,
     #[prost(uint32, optional, tag = "7")]
     pub mtu_max: ::core::option::Option<u32>,
+    #[prost(message, repeated, tag = "8")]
+    pub further: ::prost::alloc::vec::Vec<super::objects::Subnet>,
+    #[prost(string, optional, tag = "9")]
+    pub parent: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "10")]
+    pub policy: ::core::option::Option<super::objects::Policy>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ContainerAttached {

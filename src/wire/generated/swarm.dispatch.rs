@@ -218,7 +218,7 @@ pub struct FabricPeer {
     #[prost(bool, tag = "5")]
     pub aes_gcm: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FabricNetwork {
     #[prost(bytes = "vec", tag = "1")]
     pub id: ::prost::alloc::vec::Vec<u8>,
@@ -236,6 +236,12 @@ pub struct FabricNetwork {
     pub ingress: bool,
     #[prost(uint32, optional, tag = "8")]
     pub mtu_max: ::core::option::Option<u32>,
+    #[prost(message, repeated, tag = "9")]
+    pub further: ::prost::alloc::vec::Vec<super::objects::Subnet>,
+    #[prost(string, optional, tag = "10")]
+    pub parent: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "11")]
+    pub policy: ::core::option::Option<super::objects::Policy>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Aliases {
@@ -258,6 +264,10 @@ pub struct FabricService {
     pub aliases: ::prost::alloc::vec::Vec<Aliases>,
     #[prost(message, repeated, tag = "6")]
     pub ports: ::prost::alloc::vec::Vec<super::objects::PortConfig>,
+    #[prost(enumeration = "super::objects::Balance", optional, tag = "7")]
+    pub balance: ::core::option::Option<i32>,
+    #[prost(message, optional, tag = "8")]
+    pub policy: ::core::option::Option<super::objects::Policy>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FabricEndpoint {

@@ -305,6 +305,28 @@ pub struct Config {
     #[prost(message, repeated, tag = "5")]
     pub older: ::prost::alloc::vec::Vec<ConfigContent>,
 }
+/// Parties are names of services or subnets; ports are such as "80/tcp" and "8000-8100/udp".
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PolicyRule {
+    #[prost(string, repeated, tag = "1")]
+    pub from: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "2")]
+    pub to: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "3")]
+    pub ports: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Policy {
+    #[prost(message, repeated, tag = "1")]
+    pub allow: ::prost::alloc::vec::Vec<PolicyRule>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Subnet {
+    #[prost(string, tag = "1")]
+    pub net: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub gateway: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct IpamSubnet {
     #[prost(string, tag = "1")]
@@ -345,8 +367,12 @@ pub struct NetworkSpec {
     pub ipv6: bool,
     #[prost(message, repeated, tag = "9")]
     pub ipam: ::prost::alloc::vec::Vec<IpamSubnet>,
+    #[prost(bool, tag = "10")]
+    pub ipv6_only: bool,
+    #[prost(message, optional, tag = "11")]
+    pub policy: ::core::option::Option<Policy>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NetworkAllocation {
     #[prost(string, tag = "1")]
     pub subnet: ::prost::alloc::string::String,
@@ -354,6 +380,8 @@ pub struct NetworkAllocation {
     pub gateway: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
     pub overlay_id: u32,
+    #[prost(message, repeated, tag = "4")]
+    pub further: ::prost::alloc::vec::Vec<Subnet>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Network {
@@ -763,6 +791,8 @@ pub struct NetworkTarget {
     >,
     #[prost(string, optional, tag = "4")]
     pub address: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub address6: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LogDriver {
@@ -828,6 +858,8 @@ pub struct PortConfig {
     pub mode: i32,
     #[prost(string, optional, tag = "6")]
     pub host_ip: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "7")]
+    pub proxy_protocol: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EndpointSpec {
@@ -835,6 +867,10 @@ pub struct EndpointSpec {
     pub mode: i32,
     #[prost(message, repeated, tag = "2")]
     pub ports: ::prost::alloc::vec::Vec<PortConfig>,
+    #[prost(enumeration = "Balance", optional, tag = "3")]
+    pub balance: ::core::option::Option<i32>,
+    #[prost(message, optional, tag = "4")]
+    pub policy: ::core::option::Option<Policy>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Dependency {
@@ -892,6 +928,8 @@ pub struct VirtualIp {
     pub network: ::prost::alloc::vec::Vec<u8>,
     #[prost(string, tag = "2")]
     pub addr: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub addr6: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Endpoint {
@@ -1088,6 +1126,8 @@ pub struct TaskAttachment {
     pub addr: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "3")]
     pub aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub addr6: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestartHistory {
@@ -1308,6 +1348,8 @@ pub enum NetworkDriver {
     Host = 2,
     None = 3,
     Bridge = 4,
+    Macvlan = 5,
+    LocalMacvlan = 6,
 }
 impl NetworkDriver {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1321,6 +1363,8 @@ impl NetworkDriver {
             Self::Host => "NETWORK_DRIVER_HOST",
             Self::None => "NETWORK_DRIVER_NONE",
             Self::Bridge => "NETWORK_DRIVER_BRIDGE",
+            Self::Macvlan => "NETWORK_DRIVER_MACVLAN",
+            Self::LocalMacvlan => "NETWORK_DRIVER_LOCAL_MACVLAN",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1331,6 +1375,8 @@ impl NetworkDriver {
             "NETWORK_DRIVER_HOST" => Some(Self::Host),
             "NETWORK_DRIVER_NONE" => Some(Self::None),
             "NETWORK_DRIVER_BRIDGE" => Some(Self::Bridge),
+            "NETWORK_DRIVER_MACVLAN" => Some(Self::Macvlan),
+            "NETWORK_DRIVER_LOCAL_MACVLAN" => Some(Self::LocalMacvlan),
             _ => None,
         }
     }
@@ -1639,6 +1685,38 @@ impl PublishMode {
             "PUBLISH_MODE_UNSPECIFIED" => Some(Self::Unspecified),
             "PUBLISH_MODE_INGRESS" => Some(Self::Ingress),
             "PUBLISH_MODE_HOST" => Some(Self::Host),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Balance {
+    Unspecified = 0,
+    RoundRobin = 1,
+    SourceHash = 2,
+    LeastConnections = 3,
+}
+impl Balance {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "BALANCE_UNSPECIFIED",
+            Self::RoundRobin => "BALANCE_ROUND_ROBIN",
+            Self::SourceHash => "BALANCE_SOURCE_HASH",
+            Self::LeastConnections => "BALANCE_LEAST_CONNECTIONS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "BALANCE_UNSPECIFIED" => Some(Self::Unspecified),
+            "BALANCE_ROUND_ROBIN" => Some(Self::RoundRobin),
+            "BALANCE_SOURCE_HASH" => Some(Self::SourceHash),
+            "BALANCE_LEAST_CONNECTIONS" => Some(Self::LeastConnections),
             _ => None,
         }
     }

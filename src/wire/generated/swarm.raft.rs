@@ -200,7 +200,7 @@ pub struct AttachmentAllocatedChange {
     #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NetworkAllocatedChange {
     #[prost(bytes = "vec", tag = "1")]
     pub network: ::prost::alloc::vec::Vec<u8>,

@@ -116,6 +116,7 @@ fn service(text: &str, number: u64) -> Service {
         published_port: 5353,
         mode: PublishMode::Host,
         host_ip: Some("127.0.0.1".parse().expect("address")),
+        proxy_protocol: true,
     };
     let update = UpdateConfig {
         parallelism: number,
@@ -167,6 +168,7 @@ fn service(text: &str, number: u64) -> Service {
                 aliases: vec!["db".into()],
                 driver_options: [("k".into(), "v".into())].into(),
                 address: "10.0.1.9".parse().ok(),
+                address6: "fd00::5".parse().ok(),
             }],
             log_driver: Some(LogDriver {
                 name: "json-file".into(),
@@ -179,7 +181,18 @@ fn service(text: &str, number: u64) -> Service {
         mode: ServiceMode::ReplicatedJob { max_concurrent: 1, total_completions: number },
         update: Some(update.clone()),
         rollback: Some(update),
-        endpoint: EndpointSpec { mode: EndpointMode::Dnsrr, ports: vec![port.clone()] },
+        endpoint: EndpointSpec {
+            mode: EndpointMode::Dnsrr,
+            ports: vec![port.clone()],
+            balance: Balance::SourceHash,
+            policy: Some(Policy {
+                allow: vec![PolicyRule {
+                    from: vec![Party::Service("web".into())],
+                    to: vec!["fd00::/64".parse().expect("valid")],
+                    ports: vec!["53-54/udp".parse().expect("valid")],
+                }],
+            }),
+        },
         depends_on: vec![Dependency {
             service: text.into(),
             condition: DependencyCondition::Completed,
@@ -206,7 +219,11 @@ fn service(text: &str, number: u64) -> Service {
         endpoint: Endpoint {
             spec: spec.endpoint.clone(),
             ports: vec![port],
-            vips: vec![VirtualIp { network: NetworkId(11), addr: "10.0.1.2".parse().expect("address") }],
+            vips: vec![VirtualIp {
+                network: NetworkId(11),
+                addr: "10.0.1.2".parse().expect("address"),
+                addr6: "fd00::5".parse().ok(),
+            }],
             pending_reason: text.into(),
         },
         update_status: Some(UpdateStatus {
@@ -276,6 +293,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
         network: NetworkId(1),
         addr: "10.0.0.9".parse().expect("address"),
         aliases: vec![text.into()],
+        addr6: "fd00::5".parse().ok(),
     };
     let endpoint = service.endpoint.clone();
     let update = service.update_status.clone().expect("has one");
@@ -351,6 +369,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 subnet: "10.0.1.0/24".parse().expect("subnet"),
                 gateway: "10.0.1.1".parse().expect("address"),
                 overlay_id: 4097,
+                further: vec![Subnet::of("fd00::/64".parse().expect("subnet"))],
             }),
             reason: text.into(),
         },

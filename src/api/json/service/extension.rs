@@ -9,6 +9,7 @@ use crate::error::ApiError;
 use crate::json::container::nanos;
 use crate::json::fields::Fields;
 use crate::json::object::Object;
+use crate::json::policy::{read_policy, write_policy};
 use serde_json::{Value, json};
 use std::time::Duration;
 use swarm_core::model::*;
@@ -35,6 +36,8 @@ pub(super) fn read_extension(mut object: Object, spec: &mut ServiceSpec) -> Read
     }
     spec.depends_on = object.objects("DependsOn")?.into_iter().map(read_dependency).collect::<Read<_>>()?;
     spec.autoscale = object.object("Autoscale")?.map(read_autoscale).transpose()?;
+    spec.endpoint.balance = object.word("Balance", &Balance::NAMES)?;
+    spec.endpoint.policy = read_policy(&mut object)?;
     read_host(&mut object, &mut spec.task)?;
     object.finish()
 }
@@ -116,6 +119,8 @@ pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
         .opt("Liveness", container.liveness.as_ref().map(write_probe))
         .opt("Canary", canary.map(write_canary))
         .filled("DependsOn", spec.depends_on.iter().map(write_dependency).collect::<Vec<_>>())
+        .opt("Balance", Some(spec.endpoint.balance).filter(|balance| *balance != Balance::default()).map(Balance::name))
+        .opt("Policy", spec.endpoint.policy.as_ref().map(write_policy))
         .opt("Autoscale", spec.autoscale.as_ref().map(write_autoscale));
     let fields = write_host(fields, &spec.task);
     (!fields.is_empty() || has_own_fields(spec)).then(|| fields.into())
@@ -126,7 +131,7 @@ fn has_own_fields(spec: &ServiceSpec) -> bool {
     let container = &spec.task.container;
     container.privileged
         || container.shm_size_bytes > 0
-        || spec.endpoint.ports.iter().any(|port| port.host_ip.is_some())
+        || spec.endpoint.ports.iter().any(|port| port.host_ip.is_some() || port.proxy_protocol)
         || spec.task.has_own_address()
 }
 
@@ -181,6 +186,8 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.task.container.liveness.clone_from(&old.task.container.liveness);
     new.depends_on.clone_from(&old.depends_on);
     new.autoscale.clone_from(&old.autoscale);
+    new.endpoint.balance = old.endpoint.balance;
+    new.endpoint.policy.clone_from(&old.endpoint.policy);
     keep_host(&old.task, &mut new.task);
     let (container, kept) = (&mut new.task.container, &old.task.container);
     container.privileged |= kept.privileged;
@@ -191,6 +198,7 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     for network in &mut new.task.networks {
         let same = old.task.networks.iter().find(|old| old.target == network.target);
         network.address = network.address.or(same.and_then(|old| old.address));
+        network.address6 = network.address6.or(same.and_then(|old| old.address6));
     }
 }
 
@@ -201,5 +209,6 @@ fn keep_host_ips(old: &[PortConfig], new: &mut [PortConfig]) {
     for port in new {
         let same = left.iter().position(|old| told(old) == told(port)).map(|at| left.remove(at));
         port.host_ip = port.host_ip.or(same.and_then(|old| old.host_ip));
+        port.proxy_protocol |= same.is_some_and(|old| old.proxy_protocol);
     }
 }

@@ -9,7 +9,6 @@ use crate::error::ApiError;
 use crate::json::container::{read_container, warn_of_log};
 use crate::json::object::Object;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use swarm_core::model::*;
 use swarm_core::store::View;
 
@@ -231,31 +230,18 @@ fn read_networks(objects: Vec<Object>, view: &View) -> Read<Vec<NetworkTarget>> 
         let place = object.path("Target");
         let network = crate::lookup::network(view, &target)
             .map_err(|error| ApiError { message: format!("{place}: {}", error.message), ..error })?;
+        // Beyond the API, in the form in which it has those of a single container.
+        let [address, address6] = crate::json::endpoint::read_asked(&mut object)?;
         networks.push(NetworkTarget {
             target: network.id,
             aliases: object.strings("Aliases")?,
             driver_options: read_driver_options(&mut object)?,
-            address: read_address(&mut object)?,
+            address,
+            address6,
         });
         object.finish()?;
     }
     Ok(networks)
-}
-
-/// Beyond the API, in the form in which it has the address of a single container (`EndpointSettings.IPAMConfig`).
-fn read_address(object: &mut Object) -> Read<Option<IpAddr>> {
-    let Some(mut ipam) = object.object("IPAMConfig")? else { return Ok(None) };
-    let mut address = None;
-    for name in ["IPv4Address", "IPv6Address"] {
-        if let Some(text) = ipam.opt_string(name)?.filter(|text| !text.is_empty()) {
-            let bad = |_| ApiError::bad(format!("{}: invalid address \"{text}\"", ipam.path(name)));
-            if address.replace(text.parse().map_err(bad)?).is_some() {
-                return Err(ApiError::bad(format!("{}: a task has one address on a network", ipam.path(name))));
-            }
-        }
-    }
-    ipam.finish()?;
-    Ok(address)
 }
 
 fn read_driver_options(object: &mut Object) -> Read<BTreeMap<String, String>> {
@@ -291,7 +277,7 @@ fn read_endpoint(mut object: Object) -> Read<EndpointSpec> {
     let mode = object.word("Mode", &[("vip", EndpointMode::Vip), ("dnsrr", EndpointMode::Dnsrr)])?;
     let ports = object.objects("Ports")?.into_iter().map(read_port).collect::<Read<_>>()?;
     object.finish()?;
-    Ok(EndpointSpec { mode, ports })
+    Ok(EndpointSpec { mode, ports, ..EndpointSpec::default() })
 }
 
 fn read_port(mut object: Object) -> Read<PortConfig> {
@@ -310,6 +296,7 @@ fn read_port(mut object: Object) -> Read<PortConfig> {
         published_port: object.number("PublishedPort", "a port, 0 to 65535")?,
         mode: object.word("PublishMode", &PUBLISH_MODES)?,
         host_ip,
+        proxy_protocol: object.bool("ProxyProtocol")?,
     };
     object.finish()?;
     Ok(port)

@@ -4,12 +4,11 @@ use super::extension::write_extension;
 use super::{CONDITIONS, FAILURE_ACTIONS, ORDERS, word_of};
 use crate::json::container::{nanos, write_container};
 use crate::json::fields::{Fields, strings};
-use crate::json::network::prefix_len;
+use crate::json::network::with_prefix;
 use crate::json::node::write_amount;
 use crate::json::task::{port_fields, write_version};
 use crate::json::time::rfc3339_ms;
 use serde_json::Value;
-use std::net::IpAddr;
 use swarm_core::model::*;
 use swarm_core::plan::service_reason;
 use swarm_core::store::View;
@@ -69,10 +68,9 @@ fn contents_of(spec: &ServiceSpec) -> impl Iterator<Item = (Fields, ContentId, u
 
 fn write_endpoint(service: &Service, view: &View) -> Fields {
     let endpoint = &service.endpoint;
-    let vips = endpoint.vips.iter().map(|vip| {
-        let prefix = prefix_len(view, vip.network);
-        Fields::new().set("NetworkID", vip.network.to_string()).set("Addr", format!("{}/{prefix}", vip.addr))
-    });
+    let vips = endpoint.vips.iter().flat_map(|vip| vip.addrs().map(|addr| (vip.network, addr)));
+    let vips =
+        vips.map(|(id, addr)| Fields::new().set("NetworkID", id.to_string()).set("Addr", with_prefix(view, id, addr)));
     Fields::new()
         .set("Spec", write_endpoint_spec(&endpoint.spec))
         .filled("Ports", endpoint.ports.iter().map(port_fields).collect::<Vec<_>>())
@@ -201,12 +199,7 @@ fn write_network_target(network: &NetworkTarget) -> Fields {
         .set("Target", network.target.to_string())
         .filled("Aliases", &network.aliases)
         .filled("DriverOpts", strings(&network.driver_options))
-        .opt("IPAMConfig", network.address.map(write_address))
-}
-
-fn write_address(address: IpAddr) -> Fields {
-    let name = if address.is_ipv4() { "IPv4Address" } else { "IPv6Address" };
-    Fields::new().set(name, address.to_string())
+        .opt("IPAMConfig", crate::json::write_asked(network.asked()))
 }
 
 fn write_log_driver(driver: &LogDriver) -> Fields {

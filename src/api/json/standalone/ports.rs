@@ -14,11 +14,7 @@ pub(super) fn read_ports(host: &mut Object, spec: &mut StandaloneSpec) -> Read<(
     for name in bindings.names() {
         let wrong = || ApiError::bad(format!("{place}: invalid port \"{name}\""));
         let (port, protocol) = name.split_once('/').unwrap_or((&name, "tcp"));
-        let protocol = match protocol {
-            "tcp" => Protocol::Tcp,
-            "udp" => Protocol::Udp,
-            _ => return Err(ApiError::bad(format!("{place}: {name}: only tcp and udp are supported"))),
-        };
+        let protocol = Protocol::named(protocol).ok_or_else(wrong)?;
         let target_port: u16 = port.parse().ok().filter(|port| *port != 0).ok_or_else(wrong)?;
         let mut places = bindings.objects(&name)?;
         if places.is_empty() {
@@ -31,13 +27,10 @@ pub(super) fn read_ports(host: &mut Object, spec: &mut StandaloneSpec) -> Read<(
                 "" => None,
                 ip => Some(ip.parse().map_err(|_| ApiError::bad(format!("{place}: invalid IP address {ip}")))?),
             };
-            if host_ip.is_some_and(|ip| ip.is_ipv6()) {
-                return Err(ApiError::bad(format!("{place}: {ip}: addresses of IPv6 are not supported")));
-            }
             let wrong = || ApiError::bad(format!("{place}: \"{published}\" is neither a port nor a range of ports"));
             let (published_port, last) = numbers(&published).ok_or_else(wrong)?;
             let (mode, name) = (PublishMode::Host, String::new());
-            let port = PortConfig { name, protocol, target_port, published_port, mode, host_ip };
+            let port = PortConfig { name, protocol, target_port, published_port, mode, host_ip, proxy_protocol: false };
             match last == published_port {
                 true => spec.ports.push(port),
                 false => spec.port_ranges.push(PortRange { port, last }),

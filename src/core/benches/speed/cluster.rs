@@ -154,7 +154,7 @@ pub fn networked(tasks: u128, services: u128, nodes: u128) -> Store {
     let mut objects = objects(tasks, services, nodes, 0, |number, task| {
         run(number, nodes, task);
         let addr = std::net::Ipv4Addr::from_bits(0x0a00_0002 + u32::try_from(number).expect("an address"));
-        let attachment = TaskAttachment { network: NETWORK, addr: addr.into(), aliases: Vec::new() };
+        let attachment = TaskAttachment { network: NETWORK, addr: addr.into(), aliases: Vec::new(), addr6: None };
         task.attachments = vec![attachment];
     });
     let Object::Network(mut shop) = network(NETWORK) else { panic!("a network") };
@@ -162,6 +162,7 @@ pub fn networked(tasks: u128, services: u128, nodes: u128) -> Store {
         subnet: "10.0.0.0/8".parse().expect("a subnet"),
         gateway: "10.0.0.1".parse().expect("an address"),
         overlay_id: 9,
+        further: Vec::new(),
     });
     objects.push(Object::Network(shop));
     Store::restore(1, objects)

@@ -1,7 +1,7 @@
 //! Keys of what a file declares beside its services: networks, volumes, secrets, configs.
 
 use super::Kind::*;
-use super::{Key, Merge, ignored, key, merged, refused};
+use super::{Key, Merge, ignored, kept, key, merged, refused};
 
 pub(super) static NETWORK: &[Key] = &[
     key("name", Text),
@@ -13,8 +13,17 @@ pub(super) static NETWORK: &[Key] = &[
     key("attachable", Bool),
     key("enable_ipv6", Bool),
     key("labels", Pairs { nulls: false }),
-    refused("enable_ipv4", "not honoured; networks have IPv4"),
+    kept("enable_ipv4", Bool),
+    POLICY,
 ];
+
+/// Of a network or a service. An empty one allows nothing.
+pub(super) const POLICY: Key = kept("x-policy", Object(ALLOWED));
+
+/// Rules that were appended could only ever allow more.
+const ALLOWED: &[Key] = &[Key { merge: Merge::Replace, ..kept("allow", List(&Object(RULE))) }];
+
+const RULE: &[Key] = &[kept("from", Texts), kept("to", Texts), kept("ports", Scalars)];
 
 static IPAM: &[Key] = &[
     ignored("driver", Text, "ignored; subnets are given by the cluster"),

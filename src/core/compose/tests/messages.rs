@@ -82,11 +82,6 @@ fn what_docker_drops_and_a_service_needs_is_printed_with_a_warning_and_not_deplo
         ("network_mode: 'container:db'", "19: services.web.network_mode: ", "service:NAME"),
         ("network_mode: front", "19: services.web.network_mode: ", "below networks:"),
         ("external_links: [other_db_1]", "21: services.web.external_links: ", "networks.*.aliases"),
-        (
-            "networks: {default: {ipv6_address: '2001:db8::5'}}",
-            "40: services.web.networks.default.ipv6_address: ",
-            "the service name",
-        ),
     ];
     for (line, place, words) in cases {
         let (said, warned) = (errors(&service(line)), config_warnings(&service(line)));
@@ -242,7 +237,7 @@ fn what_the_cluster_would_refuse_is_refused_with_a_place() {
             "stack.yml:2:29: networks.n.driver_opts: Options.mtu: is not supported; only com.docker.network.driver.mtu is, and encrypted, which every overlay network is",
         ]
     );
-    assert!(with("{enable_ipv6: true}")[0].starts_with("stack.yml:2:29: networks.n.enable_ipv6: "));
+    assert!(with("{enable_ipv4: false}")[0].starts_with("stack.yml:2:29: networks.n.enable_ipv4: "));
     let said = errors(&service("networks: {default: {driver_opts: {mtu: 1400}}}"));
     let place = "stack.yml:4:15: services.web.networks: TaskTemplate.Networks[0].DriverOpts.mtu: is not supported";
     assert_eq!(said, [place]);
@@ -260,11 +255,11 @@ fn what_is_declared_and_not_used_is_told_when_it_could_not_be_made() {
     );
     let said = with("volumes: {used: , odd: {driver_opts: {a: b}}}");
     assert!(said[0].starts_with("stack.yml:5:38: volumes.odd.driver_opts: invalid option: \"a\""), "{said:?}");
-    let networks = "volumes: {used: }\nnetworks: {n: {driver: macvlan, driver_opts: {encrypted: '', mtu: 9}}, m: {driver: bridge}}";
+    let networks = "volumes: {used: }\nnetworks: {n: {driver: flannel, driver_opts: {encrypted: '', mtu: 9}}, m: {driver: bridge}}";
     assert_eq!(
         with(networks),
         [
-            format!("stack.yml:6:24: networks.n.driver: unknown driver; only overlay is supported; {not}"),
+            format!("stack.yml:6:24: networks.n.driver: unknown driver; overlay and macvlan are supported; {not}"),
             format!("stack.yml:6:62: networks.n.driver_opts.mtu: is not supported; {not}"),
         ]
     );

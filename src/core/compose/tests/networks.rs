@@ -86,13 +86,11 @@ fn an_address_is_given_to_a_service_and_kept_from_others() {
 }
 
 #[test]
-fn of_several_subnets_the_first_is_used_and_the_others_are_named() {
+fn a_network_has_all_the_subnets_that_are_written() {
     let text = service("networks: [back]")
         + "networks: {back: {ipam: {config: [{subnet: 10.9.0.0/24}, {subnet: 10.10.0.0/24}]}}}\n";
     let loaded = loaded(&[&text]);
-    assert_eq!(loaded.stack.networks[0].ipam.len(), 1);
-    let said: Vec<String> = loaded.warnings.iter().map(ToString::to_string).collect();
-    assert!(said.len() == 1 && said[0].contains("networks.back.ipam.config[1]: a network has one subnet"), "{said:?}");
+    assert_eq!((loaded.stack.networks[0].ipam.len(), loaded.warnings.len()), (2, 0));
 }
 
 #[test]
@@ -143,4 +141,41 @@ fn a_volume_has_the_options_of_docker_s_local_driver() {
         said[0].starts_with("stack.yml:4:14: services.web.volumes: ") && said[0].ends_with("option: \"device\""),
         "{said:?}"
     );
+}
+
+#[test]
+fn a_policy_names_services_of_the_stack_by_their_keys_and_an_empty_one_is_not_lost() {
+    let policy = |text: &str| loaded(&[text]).stack.services[0].spec.endpoint.policy.clone();
+    let text = service("x-policy: {allow: [{from: [web, mon_agent, 10.1.0.0/16], ports: [80, 53/udp]}]}");
+    let rule = &policy(&text).expect("it has one").allow[0];
+    assert_eq!(rule.from, ["shop_web", "mon_agent", "10.1.0.0/16"].map(|party| party.parse().unwrap()));
+    assert_eq!(rule.ports, ["80/tcp", "53/udp"].map(|port| port.parse().unwrap()));
+    assert_eq!(policy(&canonical(&[&text])), policy(&text));
+    let later = loaded(&[&text, &service("x-policy: {allow: []}")]).stack;
+    assert_eq!(later.services[0].spec.endpoint.policy, Some(Default::default()));
+    for closed in ["x-policy: {allow: []}", "x-policy: {}"] {
+        let text = service(closed) + &format!("networks: {{default: {{{closed}}}}}");
+        for text in [canonical(&[&text]), text] {
+            assert_eq!(policy(&text), Some(Default::default()), "{text}");
+            assert_eq!(loaded(&[&text]).stack.networks[0].policy, Some(Default::default()), "{text}");
+        }
+    }
+}
+
+#[test]
+fn what_would_not_be_enforced_or_balanced_as_it_is_written_is_refused() {
+    for (lines, words) in [
+        ("x-policy: {allow: [{from: []}]}", "x-policy.allow[0].from: is empty"),
+        ("x-policy: {allow: [{form: [web]}]}", "x-policy.allow[0].form"),
+        ("x-policy: {allow: [{ports: [http]}]}", "\"http\" is no port"),
+        ("x-policy: {allow: [{to: [web]}]}", "about connections to that service"),
+        ("x-policy: {}\nnetwork_mode: host", "nothing would enforce it"),
+        ("deploy: {x-policy: {}}", "beside deploy"),
+        ("deploy: {x-balance: random}", "must be one of round-robin"),
+        ("deploy: {x-balance: source-hash, endpoint_mode: dnsrr}", "use the mode vip"),
+        ("ports: [{target: 53, protocol: udp, x-proxy-protocol: true}]", "is for tcp"),
+    ] {
+        let said = errors(&service(lines));
+        assert!(said.len() == 1 && said[0].contains(words), "{lines}: {said:?}");
+    }
 }

@@ -13,8 +13,8 @@ pub use history::find_stack;
 use super::service::{HISTORY_BYTES_MAX, bound_history_to, spec_bytes};
 use super::{ContentWish, Refusal, txn};
 use super::{
-    create_config, create_network, create_secret, create_service, remove_service, update_config, update_secret,
-    update_service,
+    create_config, create_network, create_secret, create_service, remove_service, set_network_policy, update_config,
+    update_secret, update_service,
 };
 use crate::model::*;
 use crate::spec;
@@ -179,14 +179,19 @@ impl Deployment {
         self.take(txn, done).map_err(|refusal| of("remove", "service", name, refusal))
     }
 
-    /// Makes a network; one of the stack's that is there stays as it is.
+    /// Makes a network; one of the stack's that is there stays as it is, but for its policy.
     pub fn network(&mut self, spec: NetworkSpec, id: NetworkId) -> Result<(), Refused> {
         let view = self.view();
         let name = spec.name.clone();
         if let Some(old) = view.network_by_name(&name) {
             self.check_own("network", &name, &old.spec.labels)?;
-            self.keep(ObjectRef::Network(old.id), &name);
-            return Ok(());
+            if old.spec.policy == spec.policy {
+                self.keep(ObjectRef::Network(old.id), &name);
+                return Ok(());
+            }
+            let done = Done { object: ObjectRef::Network(old.id), name: name.clone(), deed: Deed::Update };
+            let made = set_network_policy(old, spec.policy, self.now).and_then(|txn| self.take(txn, done));
+            return made.map_err(|refusal| of("update", "network", &name, refusal));
         }
         let done = Done { object: ObjectRef::Network(id), name: name.clone(), deed: Deed::Create };
         let made = create_network(&view, spec, id, self.now).and_then(|txn| self.take(txn, done));

@@ -26,7 +26,10 @@ fn service_and_tasks_get_addresses_after_the_gateway() {
     let given = view.network(net).and_then(|n| n.allocation.clone()).expect("an allocation");
     assert_eq!(given.subnet.to_string(), "10.0.1.0/24", "ingress has the first");
     assert_eq!(given.gateway.to_string(), "10.0.1.1");
-    assert_eq!(world.service(web).endpoint.vips, [VirtualIp { network: net, addr: "10.0.1.2".parse().unwrap() }]);
+    assert_eq!(
+        world.service(web).endpoint.vips,
+        [VirtualIp { network: net, addr: "10.0.1.2".parse().unwrap(), addr6: None }]
+    );
     let attachments: Vec<String> =
         world.tasks(web).iter().map(|t| format!("{} {:?}", t.attachments[0].addr, t.attachments[0].aliases)).collect();
     assert_eq!(attachments, ["10.0.1.3 [\"alias\"]", "10.0.1.4 [\"alias\"]"]);
@@ -316,4 +319,52 @@ proptest::proptest! {
         proptest::prop_assert_eq!(addresses(&world, db), ["10.9.0.5"]);
         proptest::prop_assert!(!addresses(&world, web).contains(&"10.9.0.5".to_owned()));
     }
+}
+
+#[test]
+fn a_network_whose_subnet_was_drawn_doubles_whenever_it_is_full() {
+    let mut world = World::new(1);
+    let net = world.network(NetworkSpec { ipv6: true, ..overlay("shop", None) });
+    let web = world.create(on(net, replicated("web", "web:1", 520)));
+    world.settle();
+    let view = world.view();
+    let network = view.network(net).expect("it is there");
+    let v4 = network.subnets().filter(|subnet| subnet.family() == Family::V4).map(|subnet| subnet.net.to_string());
+    assert_eq!(v4.collect::<Vec<_>>(), ["10.0.1.0/24", "10.0.2.0/24", "10.0.4.0/23"]);
+    let addrs: BTreeSet<IpAddr> = world.tasks(web).iter().flat_map(|task| task.attachments[0].addrs()).collect();
+    assert_eq!(addrs.len(), 2 * 520);
+    assert!(addrs.iter().all(|addr| network.subnet_of(*addr).is_some_and(|own| !own.reserved().contains(addr))));
+}
+
+#[test]
+fn subnets_that_were_named_are_used_up_one_after_the_other_and_a_task_gets_both_addresses_or_none() {
+    let mut world = World::new(1);
+    let ipam = ["fd00::/124", "10.9.0.0/29", "10.8.0.0/29"].map(|subnet| IpamSubnet::of(subnet.parse().unwrap()));
+    let net = world.network(NetworkSpec { ipv6: true, ipam: ipam.into(), ..overlay("shop", None) });
+    let web = world.create(on(net, replicated("web", "web:1", 10)));
+    world.settle();
+    let (served, waiting): (Vec<_>, Vec<_>) =
+        world.tasks(web).into_iter().partition(|task| !task.attachments.is_empty());
+    assert_eq!(served.iter().filter(|task| task.attachments[0].addr6.is_some()).count(), 9);
+    assert_eq!(waiting[0].status.err, "network \"shop\" is full: 10 of 10 addresses in use");
+}
+
+#[test]
+fn two_networks_have_one_subnet_and_no_service_is_on_both() {
+    let mut world = World::new(1);
+    let nets = ["a", "b"].map(|name| world.network(overlay(name, Some("10.9.0.0/24"))));
+    let services = [0, 1].map(|at| world.create(on(nets[at], replicated(&format!("web{at}"), "web:1", 1))));
+    world.settle();
+    assert_eq!(services.map(|id| world.running(id)[0].attachments[0].addr.to_string()), ["10.9.0.3"; 2]);
+    let mut both = replicated("both", "web:1", 1);
+    both.task.networks = nets.map(NetworkTarget::on).into();
+    let refused = crate::control::create_service(&world.view(), both, crate::ServiceId(1), crate::WallTime(0))
+        .unwrap_err()
+        .to_string();
+    assert!(refused.contains("networks a and b both have addresses of 10.9.0.0/24"), "{refused}");
+    let third = |subnet, rules| {
+        crate::store::fits::network(&world.view(), &overlay("c", Some(subnet)), NetworkId(u128::MAX), rules)
+    };
+    assert!(third("10.9.0.0/16", 4).is_ok() && third("10.9.0.0/16", 3).is_err(), "an old log is read as it was");
+    assert!(third("10.0.0.0/16", 4).is_err(), "that of published ports");
 }

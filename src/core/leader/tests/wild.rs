@@ -196,6 +196,7 @@ impl Wild {
             host_ip: self.maybe(|w| {
                 w.pick(&["127.0.0.1".parse().unwrap()], &["0.0.0.0".parse().unwrap(), "::1".parse().unwrap()])
             }),
+            proxy_protocol: false,
         }
     }
 
@@ -239,6 +240,7 @@ impl Wild {
                         aliases: w.texts(&["db"]),
                         driver_options: BTreeMap::new(),
                         address: None,
+                        address6: None,
                     }]
                 })
                 .unwrap_or_default(),
@@ -283,6 +285,8 @@ impl Wild {
             endpoint: EndpointSpec {
                 mode: self.pick(&[EndpointMode::Vip], &[EndpointMode::Dnsrr]),
                 ports: (0..self.rng.random_range(0..2)).map(|_| self.port()).collect(),
+                balance: Default::default(),
+                policy: None,
             },
             depends_on: self
                 .seldom(|w| {

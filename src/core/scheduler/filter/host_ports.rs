@@ -1,6 +1,5 @@
 //! The ports the task binds on its node are free there.
 
-use crate::model::Protocol;
 use crate::scheduler::demand::Demand;
 use crate::scheduler::nodes::{BoundPort, NodeInfo};
 
@@ -23,10 +22,5 @@ pub fn taken(demand: &Demand, node: &NodeInfo) -> impl Iterator<Item = usize> {
 
 pub fn words(demand: &Demand, at: usize) -> String {
     let Some(port) = wanted(demand).nth(at) else { return String::new() };
-    let protocol = match port.protocol {
-        Protocol::Tcp => "tcp",
-        Protocol::Udp => "udp",
-        Protocol::Sctp => "sctp",
-    };
-    format!("have host port {}/{protocol} in use", port.port)
+    format!("have host port {}/{} in use", port.port, port.protocol)
 }

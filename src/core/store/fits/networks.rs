@@ -24,14 +24,19 @@ pub(super) fn networks(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result
         if !seen.insert(attachment.target) {
             return invalid(format!("{place}: network {name} is given twice"));
         }
+        if spec.endpoint.policy.is_some() && network.spec.driver.is_exposed() {
+            return invalid(format!(
+                "Swarm.Policy: nothing would enforce it on the network {name}, which is no overlay"
+            ));
+        }
         match network.spec.driver {
-            NetworkDriver::Overlay => {
-                if let Some(address) = attachment.address {
-                    let place = format!("TaskTemplate.Networks[{at}].IPAMConfig.IPv4Address");
+            NetworkDriver::Overlay | NetworkDriver::Macvlan => {
+                for address in attachment.asked() {
+                    let place = format!("TaskTemplate.Networks[{at}].IPAMConfig.{}Address", Family::of(address).name());
                     own_address(view, network, address, id).or_else(|why| invalid(format!("{place}: {why}")))?;
                 }
             }
-            NetworkDriver::Host | NetworkDriver::None | NetworkDriver::Bridge => {
+            NetworkDriver::Host | NetworkDriver::None | NetworkDriver::Bridge | NetworkDriver::LocalMacvlan => {
                 if spec.task.networks.len() > 1 {
                     return invalid(format!(
                         "{place}: a service on the network {name} can be on no other: remove it, or the others"
@@ -42,6 +47,9 @@ pub(super) fn networks(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result
                 sysctls(network.spec.driver, &spec.task.container)?;
             }
         }
+    }
+    if spec.endpoint.policy.is_some() && !spec.task.network_of.is_empty() {
+        return invalid(format!("Swarm.Policy: give it to {}, whose network this service is in", spec.task.network_of));
     }
     Ok(())
 }
@@ -54,7 +62,7 @@ fn without_own(network: &Network, at: usize, attachment: &NetworkTarget) -> Resu
             "TaskTemplate.Networks[{at}].Aliases: nobody would find {alias} on the network {name}: leave it out"
         ));
     }
-    match attachment.address {
+    match attachment.asked().next() {
         Some(address) => invalid(format!(
             "TaskTemplate.Networks[{at}].IPAMConfig: no address is given on the network {name}: leave {address} out"
         )),
@@ -75,6 +83,11 @@ fn ports(driver: NetworkDriver, endpoint: &EndpointSpec) -> Result<(), Refusal> 
             return invalid(format!(
                 "{place}.PublishMode: a service on the network host listens at port {target} of its nodes by itself: leave \
                  it out, or use mode host, which keeps two such tasks on different nodes"
+            ));
+        }
+        if port.proxy_protocol {
+            return invalid(format!(
+                "{place}.ProxyProtocol: nothing stands before a service on the network host: leave it out"
             ));
         }
         if port.published_port != target {
@@ -99,23 +112,26 @@ fn sysctls(driver: NetworkDriver, container: &ContainerSpec) -> Result<(), Refus
 /// Why the service can't have this address to itself, in words.
 fn own_address(view: &View, network: &Network, address: IpAddr, id: ServiceId) -> Result<(), String> {
     let name = &network.spec.name;
-    // As in Docker: one that is drawn may be another when the network is made anew.
-    let Some(ipam) = network.spec.ipam.first() else {
-        return Err(format!("network {name} has a subnet that was drawn for it: make it with one to choose addresses"));
-    };
-    let subnet = ipam.subnet;
-    if !subnet.contains(&address) {
-        return Err(format!("{address} is not in {subnet}, the subnet of network {name}"));
+    let family = Family::of(address);
+    if !network.spec.has(family) {
+        return Err(format!("network {name} has no {}: make it with a subnet that {address} is in", family.name()));
     }
-    let gateway = ipam.gateway.or(subnet.hosts().next());
-    if address == subnet.network() || address == subnet.broadcast() || Some(address) == gateway {
+    // As in Docker: one that is drawn may be another when the network is made anew.
+    if network.spec.draws(family) {
+        return Err(format!("network {name} has a subnet that was drawn for it: make it with one to choose addresses"));
+    }
+    let Some(ipam) = network.spec.ipam_of(address) else {
+        let subnets: Vec<String> = network.spec.ipam.iter().map(|ipam| ipam.subnet.to_string()).collect();
+        return Err(format!("{address} is not in {}, the subnet of network {name}", subnets.join(" or ")));
+    };
+    if ipam.given().reserved().contains(&address) {
         return Err(format!("{address} is the subnet's own or its gateway's"));
     }
     if let Some((other, _)) = ipam.auxiliary.iter().find(|(_, addr)| **addr == address) {
         return Err(format!("{address} is kept for {other} (AuxiliaryAddresses of network {name})"));
     }
     let asks = |other: &ServiceSpec| {
-        other.task.networks.iter().any(|to| to.target == network.id && to.address == Some(address))
+        other.task.networks.iter().any(|to| to.target == network.id && to.asked().any(|asked| asked == address))
     };
     match view.users(ObjectRef::Network(network.id)).find(|other| other.id != id && asks(&other.spec)) {
         Some(other) => Err(format!("{address} is the address of service {}", other.spec.name)),

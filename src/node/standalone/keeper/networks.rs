@@ -12,7 +12,7 @@ use std::sync::Arc;
 use swarm_core::NetworkId;
 use swarm_core::model::{Network, NetworkSpec, NetworkWish, TaskAttachment};
 use swarm_core::standalone::Phase;
-use swarm_core::standalone::networks::{BRIDGE, Networks, Taken, address, create, find};
+use swarm_core::standalone::networks::{BRIDGE, Networks, Taken, create, find, place};
 
 /// A change of a container's networks that waits for its turn.
 pub(super) type Due = (Rewire, Option<Answer<()>>);
@@ -139,16 +139,15 @@ impl Keeper {
         for (wish, network) in own.into_iter().filter_map(|(wish, network)| Some((wish, network?))) {
             // What stays is not moved.
             let there = record.places.iter().find(|place| place.network == network.id);
-            let addr = match there {
-                Some(place) => place.addr,
+            places.push(match there {
+                Some(there) => TaskAttachment { aliases: wish.aliases.clone(), ..*there },
                 None => {
                     let all = self.entries.values().flat_map(|entry| &entry.record.places);
                     let used: BTreeSet<_> =
-                        all.filter(|place| place.network == network.id).map(|place| place.addr).collect();
-                    address(network, &used, wish.address)?
+                        all.filter(|at| at.network == network.id).flat_map(|at| at.addrs()).collect();
+                    place(network, &used, wish)?
                 }
-            };
-            places.push(TaskAttachment { network: network.id, addr, aliases: wish.aliases.clone() });
+            });
         }
         Ok(places)
     }
@@ -279,7 +278,13 @@ impl Keeper {
         let (networks, spec) = (self.networks.borrow(), self.maker.engine.containers.spec(id));
         let notes = spec.map(|spec| Notes::of(&spec).networks).unwrap_or_default();
         let own = notes.into_iter().filter(|note| networks.contains_key(&note.id));
-        own.map(|NetworkNote { id, addr, aliases, .. }| TaskAttachment { network: id, addr, aliases }).collect()
+        own.map(|NetworkNote { id, addr, addr6, aliases, .. }| TaskAttachment {
+            network: id,
+            addr,
+            aliases,
+            addr6: addr6.map(|(addr, _)| addr),
+        })
+        .collect()
     }
 
     /// The overlay serves the names and ports of containers that run still; of others nothing is left on it.

@@ -1,20 +1,21 @@
 //! The overlay between containers of two hosts, beside other WireGuards in user space between the same two hosts.
 //!
 //! Every figure is the median of several runs, in each of which all take their turn. BENCHMARKS.md says how each is taken.
-//! usage: cargo bench -p overlay --bench network -- [RUNS] [tcp] [udp] [flood] [dns]
+//! usage: cargo bench -p overlay --bench network -- [RUNS] [tcp] [udp] [flood] [dns] [updates]
 
 mod dns;
 #[path = "../../tests/lab/mod.rs"]
 mod lab;
 mod peers;
 mod traffic;
+mod updates;
 
 use lab::Lab;
 use traffic::Way;
 
 /// Odd, so that the median is a run.
 const RUNS: usize = 3;
-const PARTS: [&str; 4] = ["tcp", "udp", "flood", "dns"];
+const PARTS: [&str; 5] = ["tcp", "udp", "flood", "dns", "updates"];
 
 /// What was measured, with its unit, and how much.
 type Figure = (&'static str, f64);
@@ -52,6 +53,9 @@ async fn main() {
             if *aes_gcm == Some(false) {
                 column.extend(wanted("flood").then(|| way.flooded(&lab)).into_iter().flatten());
                 column.extend(wanted("dns").then(|| dns::measure(&way.from, "s1.2.")).into_iter().flatten());
+                if wanted("updates") {
+                    column.extend(updates::measure(&mut lab).await);
+                }
             }
         }
     }

@@ -13,22 +13,24 @@ mod tests;
 pub(super) use coalesce::Coalescer;
 pub(super) use segment::{FRAME_AT, segment};
 
-use super::packet::{Fragment, Inner, PROTOCOL_TCP, PROTOCOL_UDP};
+use super::packet::{Fragment, IPV6_HEADER_BYTES, Inner, PROTOCOL_TCP, PROTOCOL_UDP};
 
 /// Bytes of the header before each packet of the device.
 pub(super) const VNET_BYTES: usize = 10;
-/// Bytes of the largest IPv4 packet.
+/// Bytes of the largest packet that is put together.
 pub(super) const PACKET_BYTES_MAX: usize = 65_535;
 
 const NEEDS_CHECKSUM: u8 = 1;
 const GSO_NONE: u8 = 0;
 const GSO_TCP: u8 = 1;
+const GSO_TCP6: u8 = 4;
 const GSO_UDP: u8 = 5;
 /// Beside `GSO_TCP`: the packet has CWR set.
 const GSO_ECN: u8 = 0x80;
 
 // Places in a TCP header, and its flags (RFC 9293, section 3.1).
 const TCP_SEQUENCE: usize = 4;
+const TCP_ACKNOWLEDGED: usize = 8;
 const TCP_FLAGS: usize = 13;
 const FIN: u8 = 0x01;
 const PSH: u8 = 0x08;
@@ -66,6 +68,7 @@ impl Vnet {
 /// Where the parts of a whole packet of TCP or UDP are. The packet it was made of has all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Layout {
+    v6: bool,
     tcp: bool,
     transport: usize,
     payload: usize,
@@ -82,8 +85,10 @@ impl Layout {
             _ => return None,
         };
         let transport = packet.len() - body.len();
-        let is_whole = header <= body.len() && usize::from(get16(packet, 2)) == packet.len();
-        is_whole.then_some(Self { tcp: inner.protocol == PROTOCOL_TCP, transport, payload: transport + header })
+        let v6 = inner.src.is_ipv6();
+        let length = if v6 { usize::from(get16(packet, 4)) + IPV6_HEADER_BYTES } else { get16(packet, 2).into() };
+        let is_whole = header <= body.len() && length == packet.len();
+        is_whole.then_some(Self { v6, tcp: inner.protocol == PROTOCOL_TCP, transport, payload: transport + header })
     }
 
     /// What the kernel is told of such a packet with a partial checksum.
@@ -94,30 +99,43 @@ impl Layout {
     }
 
     fn gso(self) -> u8 {
-        if self.tcp { GSO_TCP } else { GSO_UDP }
+        match (self.tcp, self.v6) {
+            (true, false) => GSO_TCP,
+            (true, true) => GSO_TCP6,
+            (false, _) => GSO_UDP,
+        }
     }
 
     fn sequence(self, packet: &[u8]) -> u32 {
-        let at = self.transport + TCP_SEQUENCE;
-        u32::from(get16(packet, at)) << 16 | u32::from(get16(packet, at + 2))
+        get32(packet, self.transport + TCP_SEQUENCE)
     }
 
     /// Makes lengths and checksums true of a packet that has become shorter or longer.
     fn resize(self, packet: &mut [u8]) {
         let body = (packet.len() - self.transport) as u16;
-        put16(packet, 2, packet.len() as u16);
-        put16(packet, 10, 0);
-        put16(packet, 10, !checksum::sum(&packet[..self.transport], 0));
+        if self.v6 {
+            put16(packet, 4, (packet.len() - IPV6_HEADER_BYTES) as u16);
+        } else {
+            put16(packet, 2, packet.len() as u16);
+            put16(packet, 10, 0);
+            put16(packet, 10, !checksum::sum(&packet[..self.transport], 0));
+        }
         if !self.tcp {
             put16(packet, self.transport + 4, body);
         }
-        let pseudo = checksum::sum(&packet[12..20], u32::from(packet[9]) + u32::from(body));
+        let addresses = if self.v6 { 8..IPV6_HEADER_BYTES } else { 12..20 };
+        let protocol = if self.tcp { PROTOCOL_TCP } else { PROTOCOL_UDP };
+        let pseudo = checksum::sum(&packet[addresses], u32::from(protocol) + u32::from(body));
         put16(packet, self.transport + usize::from(self.vnet().checksum_offset), pseudo);
     }
 }
 
 fn get16(bytes: &[u8], at: usize) -> u16 {
     u16::from_be_bytes([bytes[at], bytes[at + 1]])
+}
+
+fn get32(bytes: &[u8], at: usize) -> u32 {
+    u32::from(get16(bytes, at)) << 16 | u32::from(get16(bytes, at + 2))
 }
 
 fn put16(bytes: &mut [u8], at: usize, value: u16) {

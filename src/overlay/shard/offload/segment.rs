@@ -7,8 +7,8 @@ use crate::shard::packet::{HEADER_BYTES, Header};
 
 /// Where in a buffer the device's frame is read to, so that its packet lies just behind the place of our header.
 pub(in crate::shard) const FRAME_AT: usize = HEADER_BYTES - VNET_BYTES;
-/// Bytes of an IPv4 and a TCP header with all options.
-const HEADERS_BYTES_MAX: usize = 120;
+/// Bytes of the headers of a packet that is cut: twice what IPv4 and TCP have with all options.
+const HEADERS_BYTES_MAX: usize = 240;
 /// Segments of one packet. TCP at its smallest segment size makes 1,365; a container that writes its own frames could
 /// ask for 65,000, and keep the shard from everybody else.
 const SEGMENTS_MAX: usize = 2048;
@@ -42,14 +42,17 @@ fn cut(buffer: &mut [u8], layout: Layout, size: usize, mut send: impl FnMut(&mut
     let before_payload = HEADER_BYTES + layout.payload;
     let payload = buffer.len() - before_payload;
     let count = (size > 0).then(|| payload.div_ceil(size)).filter(|count| (1..=SEGMENTS_MAX).contains(count))?;
-    let headers = &mut [0; HEADERS_BYTES_MAX][..layout.payload];
+    let mut headers = [0; HEADERS_BYTES_MAX];
+    let headers = headers.get_mut(..layout.payload)?;
     headers.copy_from_slice(&buffer[HEADER_BYTES..before_payload]);
     for index in 0..count {
         let at = index * size;
         let plain = &mut buffer[at..before_payload + payload.min(at + size)];
         let packet = &mut plain[HEADER_BYTES..];
         packet[..layout.payload].copy_from_slice(headers);
-        put16(packet, 4, get16(headers, 4).wrapping_add(index as u16));
+        if !layout.v6 {
+            put16(packet, 4, get16(headers, 4).wrapping_add(index as u16));
+        }
         if layout.tcp {
             let tcp = &mut packet[layout.transport..];
             let sequence = layout.sequence(headers).wrapping_add(at as u32);

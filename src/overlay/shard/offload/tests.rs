@@ -4,14 +4,24 @@ use proptest::prelude::*;
 
 /// A frame as the kernel hands it over; of TCP with these flags and a sequence number about to wrap, or of UDP.
 fn frame(flags: Option<u8>, payload: usize, size: u16) -> Vec<u8> {
+    frame_of(false, flags, payload, size)
+}
+
+fn frame_of(v6: bool, flags: Option<u8>, payload: usize, size: u16) -> Vec<u8> {
     let protocol = if flags.is_some() { PROTOCOL_TCP } else { PROTOCOL_UDP };
     let mut packet =
         vec![0x45, 0, 0, 0, 0xff, 0xfe, 0x40, 0, 64, protocol, 0, 0, 10, 0, 0, 1, 10, 0, 0, 2, 0, 9, 0, 80];
+    if v6 {
+        // With a header of options.
+        packet
+            .splice(..20, [&[0x60, 0, 0, 1, 0, 0, 60, 64][..], &[0xfd; 32], &[protocol, 0, 1, 4, 0, 0, 0, 0]].concat());
+    }
+    let transport = packet.len() - 4;
     match flags {
         Some(flags) => packet.extend([0xff, 0xff, 0xff, 0, 0, 0, 0, 7, 0x60, flags, 1, 0, 0, 0, 0, 0, 1, 1, 1, 1]),
         None => packet.extend([0; 4]),
     }
-    let layout = Layout { tcp: flags.is_some(), transport: 20, payload: packet.len() };
+    let layout = Layout { v6, tcp: flags.is_some(), transport, payload: packet.len() };
     packet.extend((0..payload).map(|at| (at % 251) as u8));
     layout.resize(&mut packet);
     let mut frame = [&[0; VNET_BYTES][..], &packet].concat();
@@ -66,6 +76,32 @@ fn any_difference_that_cutting_would_lose_keeps_packets_apart() {
 }
 
 #[test]
+fn an_acknowledgment_stands_for_an_earlier_one_only_if_nothing_is_lost_by_that() {
+    let (timestamp, sack, ece) = (8, 5, 0x40);
+    let ack = |number: u32, flags, option| {
+        let mut packet = frame(Some(flags), 8, 0).split_off(VNET_BYTES);
+        packet[28..32].copy_from_slice(&number.to_be_bytes());
+        (packet[32], packet[42], packet[43]) = (0x80, option, 10);
+        packet
+    };
+    let (first, later, mut coalescer) = (ack(u32::MAX, ACK, timestamp), ack(9, ACK, timestamp), Coalescer::new());
+    coalescer.begin(&first, true, true);
+    let other_flow = [&later[..20], &[7], &later[21..]].concat();
+    assert!(coalescer.waits_beside(&other_flow) && !coalescer.waits_beside(&first));
+    assert!(coalescer.append(&later));
+    assert_eq!(cut(coalescer.finish().0), std::slice::from_ref(&later));
+    assert!(!joins(&first, &first) && !joins(&later, &first));
+    for (flags, option) in [(ACK, sack), (ACK | ece, timestamp), (ACK | FIN, timestamp)] {
+        assert!(!joins(&first, &ack(9, flags, option)) && !joins(&ack(1, flags, option), &later));
+    }
+    for at in 12..28 {
+        let mut other = later.clone();
+        other[at] ^= 1;
+        assert!(!joins(&first, &other), "byte {at}");
+    }
+}
+
+#[test]
 fn datagrams_keep_their_bounds() {
     let segments = cut(&frame(None, 150, 100));
     let (long, short) = (&segments[0], &segments[1]);
@@ -98,22 +134,22 @@ fn a_frame_cannot_ask_for_segments_without_end() {
 
 proptest! {
     #[test]
-    fn what_is_cut_and_put_together_is_what_it_was(tcp: bool, size in 1..1400u16, whole in 1..45usize, rest: usize) {
+    fn what_is_cut_and_put_together_is_what_it_was(v6: bool, tcp: bool, size in 1..1400u16, whole in 1..45usize, rest: usize) {
         let payload = whole * usize::from(size) + rest % usize::from(size) + 1;
-        let frame = frame(tcp.then_some(ACK | PSH), payload, size);
+        let frame = frame_of(v6, tcp.then_some(ACK | PSH), payload, size);
         let segments = cut(&frame);
         let mut coalescer = Coalescer::new();
         coalescer.begin(&segments[0], true, true);
         for next in &segments[1..] {
-            prop_assert_eq!(checksum::sum(&next[..20], 0), 0xffff);
+            prop_assert!(v6 || checksum::sum(&next[..20], 0) == 0xffff);
             prop_assert!(coalescer.append(next));
         }
         prop_assert_eq!(coalescer.finish(), (&frame[..], whole + 1));
     }
 
     #[test]
-    fn no_frame_panics(tcp: bool, changes in prop::collection::vec((0..54usize, any::<u8>()), 0..4), keep in 0..900usize) {
-        let mut frame = frame(tcp.then_some(ACK), 100, 30);
+    fn no_frame_panics(v6: bool, tcp: bool, changes in prop::collection::vec((0..82usize, any::<u8>()), 0..4), keep in 0..900usize) {
+        let mut frame = frame_of(v6, tcp.then_some(ACK), 100, 30);
         changes.into_iter().for_each(|(at, byte)| frame[at] = byte);
         frame.truncate(keep);
         packets(&frame);

@@ -13,6 +13,8 @@ pub(super) enum Control {
     Offer { id: u64, key: Sensitive<[u8; 32]> },
     /// It may, in datagrams that name `index`.
     Accept { id: u64, index: u32 },
+    /// The UDP ports of the sender's shards after the first.
+    Lanes { ports: Vec<u16> },
 }
 
 impl Control {
@@ -22,6 +24,9 @@ impl Control {
             Control::Arrived { bytes } => [&[2][..], &bytes.to_le_bytes()].concat(),
             Control::Offer { id, key } => [&[3][..], &id.to_le_bytes(), key.expose()].concat(),
             Control::Accept { id, index } => [&[4][..], &id.to_le_bytes(), &index.to_le_bytes()].concat(),
+            Control::Lanes { ports } => {
+                [5].into_iter().chain(ports.iter().flat_map(|port| port.to_le_bytes())).collect()
+            }
         }
     }
 
@@ -33,6 +38,7 @@ impl Control {
             2 => Control::Arrived { bytes: u16::from_le_bytes(*fields.first_chunk()?) },
             3 => Control::Offer { id: id()?, key: Sensitive::new(*fields.get(8..)?.first_chunk()?) },
             4 => Control::Accept { id: id()?, index: u32::from_le_bytes(*fields.get(8..)?.first_chunk()?) },
+            5 => Control::Lanes { ports: fields.as_chunks().0.iter().copied().map(u16::from_le_bytes).collect() },
             _ => return None,
         })
     }
@@ -49,6 +55,7 @@ mod tests {
             Control::Arrived { bytes: 1420 },
             Control::Offer { id: u64::MAX - 1, key: Sensitive::new([7; 32]) },
             Control::Accept { id: 5, index: 0x0102_0304 },
+            Control::Lanes { ports: vec![40_000, 50_000] },
         ] {
             let bytes = message.encode();
             assert!((0..bytes.len()).all(|end| Control::decode(&bytes[..end]).as_ref() != Some(&message)));

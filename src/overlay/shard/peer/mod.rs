@@ -7,22 +7,25 @@ mod window;
 mod wireguard;
 
 pub use gcm::has_aes;
+pub(super) use wireguard::Identity;
 
 use super::packet::{HEADER_BYTES, Header};
 use super::socket::{DATAGRAM_BYTES_MAX, Outbox};
-use boringtun::noise::rate_limiter::RateLimiter;
 use control::Control;
 use gcm::Gcm;
 use mtu::PathMtu;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use swarm_core::fabric::{Drops, FabricPeer, PeerStatus};
 use wireguard::WireGuard;
-use x25519_dalek::StaticSecret;
 
 /// Bytes that sealing adds, with either cipher.
 const SEAL_BYTES: usize = 32;
+
+/// Times that the peer is told of our lanes with each session: a tick apart, and not acknowledged.
+const LANES_TOLD: u8 = 3;
+/// How long an answer proves that a lane works both ways. In the second half of that the next is asked for, each tick.
+const PROOF: Duration = Duration::from_secs(6);
 
 /// The first four bytes of a datagram (WireGuard paper, section 5.4).
 pub(super) mod kind {
@@ -35,8 +38,13 @@ pub(super) mod kind {
 
     /// 0, which is none, for a datagram that is too short.
     pub fn of(datagram: &[u8]) -> u32 {
-        datagram.first_chunk().map_or(0, |kind| u32::from_le_bytes(*kind))
+        super::word(datagram, 0).unwrap_or(0)
     }
+}
+
+/// A datagram begins with words of four bytes: its kind, then one or two indexes.
+pub(super) fn word(datagram: &[u8], number: usize) -> Option<u32> {
+    datagram.as_chunks().0.get(number).copied().map(u32::from_le_bytes)
 }
 
 /// A way to protect data on the wire. `out` has room for the input and `SEAL_BYTES`.
@@ -63,7 +71,12 @@ pub(super) struct Peer {
     pub drops: Drops,
     pub mtu: PathMtu,
     /// Where it was last heard from.
-    endpoint: SocketAddr,
+    pub endpoint: SocketAddr,
+    /// The ports of its shards after the first.
+    pub lanes: Vec<u16>,
+    lanes_to_tell: u8,
+    /// When it has last answered a probe, if that is less than `PROOF` ago.
+    answered: Option<Instant>,
     wireguard: WireGuard,
     gcm: Gcm,
     rx_bytes: u64,
@@ -72,10 +85,13 @@ pub(super) struct Peer {
 
 impl Peer {
     /// `index`: the 24 bits that its datagrams will name. `mtu`: see `set_ceiling`.
-    pub fn new(known: FabricPeer, index: u32, mtu: u16, private: &StaticSecret, limiter: &Arc<RateLimiter>) -> Self {
+    pub fn new(known: FabricPeer, index: u32, mtu: u16, own: &Identity) -> Self {
         let mut peer = Self {
             endpoint: known.endpoint,
-            wireguard: WireGuard::new(private, known.wireguard_key, index, limiter),
+            wireguard: WireGuard::new(own, known.wireguard_key, index),
+            lanes: Vec::new(),
+            lanes_to_tell: 0,
+            answered: None,
             gcm: Gcm::new(index),
             mtu: PathMtu::new(mtu, Instant::now()),
             known: known.clone(),
@@ -87,13 +103,40 @@ impl Peer {
         peer
     }
 
-    /// Takes what the managers say now, of a peer with the same key. An address that it has left is not gone back to.
+    /// Takes what the managers say now. An address that it has left is not gone back to.
     pub fn update(&mut self, known: FabricPeer) {
         if known.endpoint != self.known.endpoint {
             self.endpoint = known.endpoint;
         }
         self.gcm.want(known.aes_gcm && has_aes());
         self.known = known;
+    }
+
+    /// After our static key has changed, or its.
+    pub fn change_keys(&mut self, own: &Identity, outbox: &mut Outbox) {
+        self.wireguard.change_keys(own, self.known.wireguard_key);
+        self.initiate(outbox);
+    }
+
+    /// Of a lane: packets get there and back.
+    pub fn is_proven(&self) -> bool {
+        self.answered.is_some()
+    }
+
+    /// What the first shard does with each tick.
+    pub fn tell_lanes(&mut self, ports: &[u16], outbox: &mut Outbox) {
+        if self.lanes_to_tell > 0 && self.has_session() {
+            self.lanes_to_tell -= 1;
+            self.tell(&Control::Lanes { ports: ports.to_vec() }, outbox);
+        }
+    }
+
+    /// What the others do.
+    pub fn prove(&mut self, now: Instant, outbox: &mut Outbox) {
+        self.answered.take_if(|at| now >= *at + PROOF);
+        if self.answered.is_none_or(|at| now >= at + PROOF / 2) && self.has_session() {
+            self.tell(&Control::Probe { bytes: 1 }, outbox);
+        }
     }
 
     /// Probes the path anew, up to packets of `mtu` bytes.
@@ -179,6 +222,7 @@ impl Peer {
         if answer != kind::COOKIE {
             // A new session has new keys; and the peer may be a new daemon that knows none of the old.
             self.gcm.retire();
+            self.lanes_to_tell = LANES_TOLD;
         }
         // Only a response proves where the peer is now: to a daemon that has just started, any old initiation looks new.
         if answer == kind::DATA {
@@ -198,7 +242,11 @@ impl Peer {
     fn told(&mut self, message: &[u8], outbox: &mut Outbox) {
         match Control::decode(message) {
             Some(Control::Probe { bytes }) => self.tell(&Control::Arrived { bytes: self.mtu.answer(bytes) }, outbox),
-            Some(Control::Arrived { bytes }) => self.mtu.arrived(bytes),
+            Some(Control::Arrived { bytes }) => {
+                self.answered = Some(Instant::now());
+                self.mtu.arrived(bytes);
+            }
+            Some(Control::Lanes { ports }) => self.lanes = ports,
             Some(Control::Offer { id, key }) => {
                 if let Some(answer) = self.gcm.offered(id, &key, Instant::now()) {
                     self.tell(&answer, outbox);
@@ -247,6 +295,7 @@ impl Peer {
             endpoint: self.endpoint,
             last_handshake: self.wireguard.age(),
             aes_gcm: self.gcm.seals(),
+            lanes: self.has_session().into(),
             path_mtu: self.mtu.found,
             rx_bytes: self.rx_bytes,
             tx_bytes: self.tx_bytes,

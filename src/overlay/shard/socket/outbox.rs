@@ -1,7 +1,7 @@
 //! Datagrams that are to leave. With `UDP_SEGMENT` (udp(7), Linux 4.18) a row of one size to one peer is one message.
 
-use super::DATAGRAM_BYTES_MAX;
 use super::raw::{self, Ancillary, Parts};
+use super::{DATAGRAM_BYTES_MAX, SEGMENTS_MAX};
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::ops::Range;
@@ -9,8 +9,7 @@ use std::os::fd::AsRawFd;
 
 /// Messages per system call.
 const MESSAGES: usize = 32;
-/// Datagrams and bytes of a message that every kernel takes.
-const SEGMENTS_MAX: usize = 64;
+/// Bytes of a message that every kernel takes.
 const MESSAGE_BYTES_MAX: usize = 65_000;
 /// Bytes that wait for one system call: four messages, which are still in the processor's cache when they are copied.
 const ARENA_BYTES: usize = 4 * MESSAGE_BYTES_MAX + DATAGRAM_BYTES_MAX;

@@ -3,20 +3,22 @@
 
 #![allow(dead_code, reason = "each test binary uses its part")]
 
+mod talk;
+
+pub use talk::*;
+
 use nix::sched::{CloneFlags, setns};
 use overlay::{AttachSpec, Attached, Fabric, FabricOptions, keys};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Read, Write};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use swarm_core::fabric::{
-    FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, FabricStatus, Offloads,
+    Doubts, FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, FabricStatus, Offloads,
 };
-use swarm_core::model::{EndpointMode, PortConfig, Protocol, PublishMode, TaskAttachment, VirtualIp};
+use swarm_core::model::{EndpointMode, PortConfig, Protocol, PublishMode, Subnet, TaskAttachment, VirtualIp};
 use swarm_core::{NetworkId, NodeId, Sensitive, ServiceId, TaskId};
 
 /// A hard limit on anything waited for.
@@ -94,6 +96,7 @@ pub struct Lab {
     pub outside: PathBuf,
     pub bridge: PathBuf,
     pub state: FabricState,
+    pub doubts: Doubts,
 }
 
 impl Lab {
@@ -114,6 +117,7 @@ impl Lab {
             names,
             hosts: Vec::new(),
             state: FabricState::default(),
+            doubts: Doubts::new(),
         };
         for name in &lab.names {
             run(&format!("ip netns add {name}"));
@@ -148,6 +152,7 @@ impl Lab {
         run(&format!("ip -n {bridge} link add p{last} type veth peer name eth0 netns {ns}"));
         run(&format!("ip -n {bridge} link set p{last} master br0 up"));
         run(&format!("ip -n {ns} addr add 192.0.2.{last}/24 dev eth0"));
+        run(&format!("ip -n {ns} addr add {}/64 dev eth0 nodad", six([192, 0, 2, last])));
         run(&format!("ip -n {ns} link set eth0 up"));
         run(&format!("ip -n {ns} route add default dev eth0"));
     }
@@ -169,6 +174,7 @@ impl Lab {
             reached_by_host: false,
             offloads: Offloads::ALL,
             host_netns: Some(netns.clone()),
+            shards: 1,
         };
         Host { index, netns, options, fabric: None }
     }
@@ -206,7 +212,7 @@ impl Lab {
 
     /// Asks for a cipher, and waits until all hosts use it as far as this processor lets them.
     pub async fn use_aes_gcm(&mut self, wanted: bool) {
-        self.state.peers.values_mut().for_each(|peer| peer.aes_gcm = wanted);
+        self.hosts.iter().for_each(|host| self.state.peers[&host.node()].aes_gcm = wanted);
         self.apply().await;
         let used = wanted && overlay::has_aes();
         for host in &self.hosts {
@@ -218,7 +224,7 @@ impl Lab {
     pub async fn apply(&mut self) {
         self.state.index += 1;
         for host in &self.hosts {
-            let errors = host.fabric().apply(Arc::new(self.state.clone())).await;
+            let errors = host.fabric().apply(self.state.clone(), self.doubts.clone()).await;
             assert!(errors.is_empty(), "h{}: {errors:?}", host.index);
         }
     }
@@ -238,8 +244,25 @@ impl Lab {
             internal,
             ingress: id == INGRESS,
             mtu_max: None,
+            further: Vec::new(),
+            parent: None,
+            policy: None,
         };
         self.state.networks.insert(network_id(id), network);
+    }
+
+    /// Gives a network one more subnet. With one of IPv6, what is placed there has the address that `six` gives too.
+    pub fn add_subnet(&mut self, id: u8, subnet: &str) {
+        self.state.networks[&network_id(id)].further.push(Subnet::of(subnet.parse().expect("subnet")));
+    }
+
+    fn places(&self, at: &[(u8, [u8; 4])]) -> Vec<TaskAttachment> {
+        let place = |(id, addr): &(u8, [u8; 4])| {
+            let (network, addr6) = (network_id(*id), six(*addr));
+            let addr6 = self.state.networks.get(&network).and_then(|known| known.subnet_of(addr6)).map(|_| addr6);
+            TaskAttachment { network, addr: (*addr).into(), addr6, aliases: Vec::new() }
+        };
+        at.iter().map(place).collect()
     }
 
     pub fn service(
@@ -250,9 +273,20 @@ impl Lab {
         vips: &[(u8, [u8; 4])],
         ports: Vec<PortConfig>,
     ) {
-        let vips: Vec<VirtualIp> =
-            vips.iter().map(|(n, a)| VirtualIp { network: network_id(*n), addr: IpAddr::from(*a) }).collect();
-        let service = FabricService { name: name.into(), mode, vips, aliases: BTreeMap::new(), ports };
+        let vips: Vec<VirtualIp> = self
+            .places(vips)
+            .iter()
+            .map(|at| VirtualIp { network: at.network, addr: at.addr, addr6: at.addr6 })
+            .collect();
+        let service = FabricService {
+            name: name.into(),
+            mode,
+            vips,
+            aliases: BTreeMap::new(),
+            ports,
+            balance: Default::default(),
+            policy: None,
+        };
         self.state.services.insert(ServiceId(id), service);
     }
 
@@ -262,7 +296,7 @@ impl Lab {
             service: ServiceId(service),
             node: self.host(host).node(),
             name: format!("s{service}.{task}"),
-            attachments: attachments(at),
+            attachments: self.places(at),
             receives: true,
             host_ports: Vec::new(),
         };
@@ -270,7 +304,7 @@ impl Lab {
     }
 
     pub fn spec(&self, at: &[(u8, [u8; 4])]) -> AttachSpec {
-        let attachments = attachments(at);
+        let attachments = self.places(at);
         AttachSpec {
             networks: attachments.iter().map(|a| (a.network, self.state.networks[&a.network].clone())).collect(),
             attachments,
@@ -322,104 +356,11 @@ pub fn network_id(id: u8) -> NetworkId {
     NetworkId(u128::from(id))
 }
 
-pub fn attachments(at: &[(u8, [u8; 4])]) -> Vec<TaskAttachment> {
-    at.iter()
-        .map(|(n, a)| TaskAttachment { network: network_id(*n), addr: IpAddr::from(*a), aliases: Vec::new() })
-        .collect()
+/// 10.0.1.5 is fd0a:1::5.
+pub fn six([a, _, c, d]: [u8; 4]) -> IpAddr {
+    Ipv6Addr::new(0xfd00 | u16::from(a), c.into(), 0, 0, 0, 0, 0, d.into()).into()
 }
 
 pub fn port(published: u16, protocol: Protocol, mode: PublishMode) -> PortConfig {
     PortConfig { target_port: 80, published_port: published, protocol, mode, ..PortConfig::default() }
-}
-
-/// Serves TCP and UDP on all addresses: each client is told `name` and the address it is seen with.
-pub fn serve(netns: &Path, port: u16, name: &str) {
-    let (listener, socket) = inside(netns, || {
-        (TcpListener::bind(("0.0.0.0", port)).expect("bind"), UdpSocket::bind(("0.0.0.0", port)).expect("bind"))
-    });
-    let text = name.to_owned();
-    std::thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            let text = text.clone();
-            std::thread::spawn(move || talk(stream, &text));
-        }
-    });
-    let text = name.to_owned();
-    std::thread::spawn(move || {
-        let mut buffer = [0; 2048];
-        while let Ok((bytes, from)) = socket.recv_from(&mut buffer) {
-            let mut answer = format!("{text} {} ", from.ip()).into_bytes();
-            answer.extend(&buffer[..bytes]);
-            let _ = socket.send_to(&answer, from);
-        }
-    });
-}
-
-/// Says who it is, then echoes until the client is done.
-fn talk(mut stream: TcpStream, name: &str) -> io::Result<()> {
-    let peer = stream.peer_addr()?.ip();
-    stream.write_all(format!("{name} {peer}\n").as_bytes())?;
-    let mut buffer = [0; 65536];
-    loop {
-        let bytes = stream.read(&mut buffer)?;
-        if bytes == 0 {
-            return Ok(());
-        }
-        stream.write_all(&buffer[..bytes])?;
-    }
-}
-
-/// The first line of the server at `to`: its name and the client as it sees it.
-pub fn greet(netns: &Path, to: (Ipv4Addr, u16)) -> io::Result<(String, Ipv4Addr)> {
-    inside(netns, || {
-        let stream = TcpStream::connect_timeout(&SocketAddr::from(to), CONNECT)?;
-        stream.set_read_timeout(Some(CONNECT))?;
-        let mut line = String::new();
-        io::BufRead::read_line(&mut io::BufReader::new(stream), &mut line)?;
-        words(&line)
-    })
-}
-
-/// A connection to the server at port 80 of `to`, after its greeting.
-pub fn connect(netns: &Path, to: [u8; 4]) -> TcpStream {
-    let mut stream = inside(netns, || TcpStream::connect_timeout(&(to, 80).into(), PATIENCE)).expect("connected");
-    stream.set_read_timeout(Some(PATIENCE)).and(stream.set_write_timeout(Some(PATIENCE))).expect("set");
-    let mut byte = [0];
-    while byte != *b"\n" {
-        stream.read_exact(&mut byte).expect("greeted");
-    }
-    stream
-}
-
-/// Sends so many bytes, which must all come back as they were.
-pub fn echo(stream: &TcpStream, bytes: u32) {
-    let sent: Vec<u8> = (0..bytes).map(|i| (i.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
-    let (mut got, mut writer, mut reader) = (vec![0; sent.len()], stream, stream);
-    std::thread::scope(|scope| {
-        scope.spawn(|| writer.write_all(&sent).expect("written"));
-        reader.read_exact(&mut got).expect("read");
-    });
-    assert!(got == sent, "bytes were changed on the way");
-}
-
-/// The same over UDP.
-pub fn greet_udp(netns: &Path, to: (Ipv4Addr, u16), payload: &[u8]) -> io::Result<(String, Ipv4Addr)> {
-    inside(netns, || {
-        let socket = UdpSocket::bind(("0.0.0.0", 0))?;
-        socket.set_read_timeout(Some(CONNECT))?;
-        // Connected: an answer from any other address does not count.
-        socket.connect(to)?;
-        socket.send(payload)?;
-        let mut buffer = [0; 4096];
-        let bytes = socket.recv(&mut buffer)?;
-        words(&String::from_utf8_lossy(&buffer[..bytes]))
-    })
-}
-
-fn words(line: &str) -> io::Result<(String, Ipv4Addr)> {
-    let mut words = line.split_whitespace();
-    match (words.next(), words.next().and_then(|w| w.parse().ok())) {
-        (Some(name), Some(addr)) => Ok((name.into(), addr)),
-        _ => Err(io::Error::other(format!("no greeting: {line:?}"))),
-    }
 }

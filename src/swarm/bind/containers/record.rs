@@ -52,6 +52,7 @@ fn wished(wish: &NetworkWish, standalone: &Standalone) -> ContainerNetwork {
         prefix_len: 0,
         gateway: None,
         aliases: wish.aliases.clone(),
+        addr6: None,
     }
 }
 
@@ -106,6 +107,7 @@ fn described(id: String, spec: ContainerSpec) -> ContainerRecord {
         addr: network.addr,
         prefix_len: network.prefix_len,
         gateway: Some(network.gateway),
+        addr6: network.addr6,
         aliases: network.aliases.clone(),
     });
     let host = host(&spec, &notes);

@@ -2,11 +2,13 @@
 //!
 //! All of it is in one object of the specification: an update that sends it means all of it.
 
+use crate::commands::policy::PolicyOptions;
 use crate::error::{CliError, Result};
 use crate::json::{set, set_some};
 use crate::units::parse_duration_ns;
 use clap::Args;
 use serde_json::{Value, json};
+use swarm_core::model::Balance;
 
 /// How far a service must be, and Compose's word for it.
 const CONDITIONS: [(&str, &str); 3] =
@@ -28,6 +30,11 @@ pub struct BeyondOptions {
     /// Service whose network the tasks are in, each in that of the task with its number and on its node ("": in their own)
     #[arg(long, value_name = "SERVICE")]
     network_of: Option<String>,
+    /// Which task a new connection goes to [default: round-robin]
+    #[arg(long, value_name = "HOW", value_parser = Balance::NAMES.map(|(name, _)| name))]
+    balance: Option<String>,
+    #[command(flatten)]
+    policy: PolicyOptions,
 }
 
 impl BeyondOptions {
@@ -36,6 +43,8 @@ impl BeyondOptions {
         set_some(spec, "/Swarm/AtMostOne", self.at_most_one);
         set_some(spec, "/Swarm/RestartBackoffMax", self.restart_backoff_max);
         set_some(spec, "/Swarm/NetworkOf", self.network_of.clone());
+        set_some(spec, "/Swarm/Balance", self.balance.clone());
+        self.policy.apply(spec)?;
         if !self.depends_on.is_empty() {
             let named = self.depends_on.iter().filter(|word| !word.is_empty());
             let list = named.map(|word| dependency(word)).collect::<Result<Vec<Value>>>()?;

@@ -196,7 +196,14 @@ impl Page<'_> {
             "" => {}
             lender => self.line("Network Of:\t", lender),
         }
+        match self.text("Swarm/Balance").as_str() {
+            "" => {}
+            balance => self.line("Balance:\t", balance),
+        }
         let service = self.service;
+        if let Some(policy) = service.pointer("/Spec/Swarm/Policy") {
+            self.line("Allow:\t\t", &crate::commands::policy::in_words(policy));
+        }
         let dependencies = list(service, "/Spec/Swarm/DependsOn").iter();
         let words = dependencies.map(|on| format!(" {} ({})", text(on, "/Service"), text(on, "/Condition")));
         let words: Vec<String> = words.collect();

@@ -54,6 +54,10 @@ fn long_publish(text: &str) -> Result<Vec<Value>> {
             "protocol" => set(&mut port, "/Protocol", protocol(text, &value)?),
             "mode" if value == "ingress" || value == "host" => set(&mut port, "/PublishMode", value),
             "mode" => return Err(bad_port(text, "mode is ingress or host")),
+            "proxy_protocol" if value == "true" || value == "false" => {
+                set(&mut port, "/ProxyProtocol", value == "true")
+            }
+            "proxy_protocol" => return Err(bad_port(text, "proxy_protocol is true or false")),
             "host_ip" => set(&mut port, "/HostIP", value),
             other => return Err(bad_port(text, &format!("unknown field {other}"))),
         }
@@ -183,6 +187,7 @@ pub fn network(text: &str) -> Result<Value> {
             "name" => set(&mut network, "/Target", value),
             "alias" => crate::json::list_mut(&mut network, "/Aliases").push(Value::from(value)),
             "driver-opt" => option(&mut network, "/DriverOpts", &value),
+            "ip6" => set(&mut network, "/IPAMConfig/IPv6Address", value),
             "ip" => set(&mut network, "/IPAMConfig/IPv4Address", value),
             other => return Err(CliError::usage(format!("invalid network \"{text}\": unexpected key {other}"))),
         }

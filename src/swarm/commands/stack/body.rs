@@ -1,13 +1,13 @@
 //! A stack as the request that deploys it: all of it by name, for the cluster knows the ids.
 
 use crate::error::{CliError, Result};
-use crate::json::{drop_empty, list_mut, object_mut, set, text};
+use crate::json::{drop_empty, list_mut, object_mut, set, set_some, text};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use swarm_core::compose::{Lookup, Stack, StackService};
-use swarm_core::model::{Labels, NetworkSpec};
+use swarm_core::model::{Labels, NetworkDriver, NetworkSpec};
 use swarm_core::{ConfigId, NetworkId, SecretId};
 
 /// Networks, secrets, configs and services.
@@ -44,13 +44,16 @@ pub fn network(network: &NetworkSpec) -> Value {
     let config: Vec<Value> = network.ipam.iter().map(|ipam| api::json::write_subnet(ipam).into()).collect();
     let mut request = json!({
         "Name": network.name,
-        "Driver": "overlay",
+        "Driver": network.driver.name(),
         "Labels": network.labels,
         "Options": network.driver_options,
         "Internal": network.internal,
         "Attachable": network.attachable,
         "EnableIPv6": network.ipv6,
     });
+    set_some(&mut request, "/Scope", (network.driver == NetworkDriver::Macvlan).then_some("swarm"));
+    set_some(&mut request, "/EnableIPv4", network.ipv6_only.then_some(false));
+    set_some(&mut request, "/Swarm/Policy", network.policy.as_ref().map(api::json::write_policy));
     if !config.is_empty() {
         set(&mut request, "/IPAM", json!({ "Driver": "default", "Config": config }));
     }

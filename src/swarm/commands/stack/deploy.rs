@@ -154,6 +154,7 @@ pub(super) fn lines(told: &Value, all: bool) -> String {
             // Docker writes each service anew, and says so.
             ("keep", "service") if !all => format!("Updating service {name} (id: {})\n", text(object, "/ID")),
             ("update", "service") => format!("Updating service {name} (id: {})\n", text(object, "/ID")),
+            ("update", "network") => format!("Updating the policy of network {name}\n"),
             ("update", _) if all => format!("Updating {kind} {name}\n"),
             ("remove", _) => format!("Removing {kind} {name}\n"),
             _ => String::new(),

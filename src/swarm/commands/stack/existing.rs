@@ -53,9 +53,11 @@ fn named(source: &MountSource) -> Option<(&str, &MountSource)> {
 
 /// What of the network `found`, as the API has it, is another than the file's; empty: nothing.
 fn of_network(found: &Value, wanted: &NetworkSpec) -> Vec<String> {
-    let after = body::network(wanted);
+    // The policy is the one thing that a deploy changes.
+    let mut after = body::network(&NetworkSpec { policy: None, ..wanted.clone() });
     let mut before = json!({ "Name": wanted.name });
-    for key in ["Driver", "Labels", "Internal", "Attachable", "EnableIPv6"] {
+    let keys = ["Driver", "Scope", "Labels", "Internal", "Attachable", "EnableIPv4", "EnableIPv6"];
+    for key in keys.into_iter().filter(|key| after.get(key).is_some() || found[key] == false) {
         set(&mut before, &format!("/{key}"), found.get(key).cloned().unwrap_or_default());
     }
     let options = object(found, "/Options").into_iter().flatten();
@@ -63,18 +65,16 @@ fn of_network(found: &Value, wanted: &NetworkSpec) -> Vec<String> {
         options.filter(|(key, _)| !key.starts_with(GIVEN_OPTIONS) || wanted.driver_options.contains_key(*key));
     set(&mut before, "/Options", options.map(|(key, value)| (key.clone(), value.clone())).collect::<Value>());
     // A network of which the file says no address has one of the cluster's.
-    if let Some(config) = list(&after, "/IPAM/Config").first() {
-        let first = list(found, "/IPAM/Config").first();
+    let there = list(found, "/IPAM/Config");
+    let mut pairs = list(&after, "/IPAM/Config").iter().enumerate().map(|(at, config)| {
+        let same = there.iter().find(|one| one.get("Subnet") == config.get("Subnet")).or(there.get(at));
         let keys = config.as_object().into_iter().flatten().map(|(key, _)| key);
-        let same: Value = keys
-            .map(|key| (key.clone(), first.and_then(|first| first.get(key)).cloned().unwrap_or_default()))
-            .collect();
-        set(&mut before, "/IPAM", json!({ "Driver": "default", "Config": same }));
-    }
-    let mut after = after;
-    if let Some(config) = list(&after, "/IPAM/Config").first().cloned() {
-        set(&mut after, "/IPAM/Config", config);
-    }
+        (keys.map(|key| (key.clone(), same.and_then(|same| same.get(key)).cloned())).collect::<Value>(), config.clone())
+    });
+    // The first that differs is told.
+    let (was, is) = pairs.find(|(was, is)| was != is).unwrap_or_default();
+    set(&mut before, "/IPAM", json!({ "Config": was }));
+    set(&mut after, "/IPAM", json!({ "Config": is }));
     differences(&before, &after)
 }
 

@@ -85,7 +85,7 @@ fn changes(before: &Value, after: &Value) -> Vec<String> {
         out.extend(old.keys().filter(|name| !new.contains_key(*name)).map(|name| format!("-{kind} {name}")));
         for (name, (old, new)) in new.iter().filter_map(|(name, new)| Some((name, (old.get(name)?, new)))) {
             match kind {
-                "service" => {
+                "service" | "network" => {
                     let words = differences(old, new);
                     out.extend((!words.is_empty()).then(|| format!("{name}: {}", words.join(", "))));
                 }

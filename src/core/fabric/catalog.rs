@@ -1,0 +1,156 @@
+//! A node's state by service, so that a change costs the service it is of and no other.
+//!
+//! Here gossip comes in: new connections avoid hosts that are not heard, also while there is no manager to say so. It
+//! only subtracts; addresses and open connections stay until the managers decide.
+
+use super::delta::changes;
+use super::{FabricDelta, FabricEndpoint, FabricState};
+use crate::{NodeId, ServiceId, TaskId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What gossip has against a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Doubt {
+    /// It has missed a probe.
+    Suspected,
+    /// And has not spoken up since.
+    Lost,
+}
+
+pub type Doubts = BTreeMap<NodeId, Doubt>;
+
+/// An endpoint among those of its service.
+#[derive(Clone, Copy, Debug)]
+pub struct Member<'a> {
+    pub endpoint: &'a FabricEndpoint,
+    /// Why others stand in for it.
+    pub avoided: Option<Doubt>,
+}
+
+impl Member<'_> {
+    /// New connections go to it.
+    pub fn receives(&self) -> bool {
+        self.endpoint.receives && self.avoided.is_none()
+    }
+}
+
+/// A state and its indexes. Containers without a service are under `ServiceId(0)`.
+#[derive(Clone, Debug, Default)]
+pub struct Catalog {
+    state: FabricState,
+    by_service: BTreeSet<(ServiceId, TaskId)>,
+    by_node: BTreeSet<(NodeId, TaskId)>,
+    doubts: Doubts,
+}
+
+impl Catalog {
+    pub fn of(state: &FabricState) -> Self {
+        let mut catalog = Self::default();
+        catalog.advance(state, &mut BTreeSet::new());
+        catalog
+    }
+
+    pub fn state(&self) -> &FabricState {
+        &self.state
+    }
+
+    /// Goes on to `state`. Returns the difference, and adds to `touched` the services that have changed or whose
+    /// endpoints have.
+    pub fn advance(&mut self, state: &FabricState, touched: &mut BTreeSet<ServiceId>) -> FabricDelta {
+        let delta = changes(&self.state, state);
+        touched.extend(delta.services.keys().chain(&delta.removed_services));
+        for id in delta.endpoints.keys().chain(&delta.removed_endpoints) {
+            if let Some(old) = self.state.endpoints.get(id) {
+                self.by_service.remove(&(old.service, *id));
+                self.by_node.remove(&(old.node, *id));
+                touched.insert(old.service);
+            }
+        }
+        for (id, new) in &delta.endpoints {
+            self.by_service.insert((new.service, *id));
+            self.by_node.insert((new.node, *id));
+            touched.insert(new.service);
+        }
+        self.state = state.clone();
+        delta
+    }
+
+    /// Takes what gossip says now, and adds to `touched` the services that it may concern.
+    pub fn doubt(&mut self, doubts: Doubts, touched: &mut BTreeSet<ServiceId>) {
+        let changed = self.doubts.keys().chain(doubts.keys()).filter(|node| self.doubts.get(node) != doubts.get(node));
+        touched.extend(changed.flat_map(|node| self.on_node(*node)).map(|endpoint| endpoint.service));
+        self.doubts = doubts;
+    }
+
+    /// All services that are there or have endpoints.
+    pub fn services(&self) -> BTreeSet<ServiceId> {
+        self.state.services.keys().chain(self.by_service.iter().map(|(service, _)| service)).copied().collect()
+    }
+
+    pub fn on_node(&self, node: NodeId) -> impl Iterator<Item = &FabricEndpoint> {
+        self.under(&self.by_node, node)
+    }
+
+    /// The endpoints of a service. One is avoided only where another is less in doubt: else there is nothing to lose,
+    /// and it may be gossip alone that does not get through.
+    pub fn members(&self, service: ServiceId) -> Vec<Member<'_>> {
+        let doubt = |endpoint: &FabricEndpoint| self.doubts.get(&endpoint.node).copied();
+        let all = || self.under(&self.by_service, service);
+        // Containers without a service do not stand in for each other.
+        let least = all().filter(|endpoint| endpoint.receives && service != ServiceId(0)).map(doubt).min();
+        let avoided = |endpoint| doubt(endpoint).filter(|own| least.is_some_and(|least| least < Some(*own)));
+        all().map(|endpoint| Member { endpoint, avoided: avoided(endpoint) }).collect()
+    }
+
+    fn under<'a, K: Ord + Copy>(
+        &'a self,
+        index: &'a BTreeSet<(K, TaskId)>,
+        key: K,
+    ) -> impl Iterator<Item = &'a FabricEndpoint> {
+        index.range((key, TaskId(0))..=(key, TaskId(u128::MAX))).filter_map(|(_, id)| self.state.endpoints.get(id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn state(endpoints: &[(u128, u128, bool)]) -> FabricState {
+        let endpoint = |(service, node, receives): &(u128, u128, bool)| FabricEndpoint {
+            service: ServiceId(*service),
+            node: NodeId(*node),
+            name: String::new(),
+            attachments: Vec::new(),
+            receives: *receives,
+            host_ports: Vec::new(),
+        };
+        FabricState {
+            endpoints: (0..).map(TaskId).zip(endpoints.iter().map(endpoint)).collect(),
+            ..FabricState::default()
+        }
+    }
+
+    #[test]
+    fn a_task_is_avoided_where_one_that_is_less_in_doubt_stands_in() {
+        let receive = |service, other: (u128, bool)| {
+            let mut catalog = Catalog::of(&state(&[(service, 2, true), (service, other.0, other.1)]));
+            catalog.doubt([(NodeId(2), Doubt::Suspected), (NodeId(3), Doubt::Lost)].into(), &mut BTreeSet::new());
+            catalog.members(ServiceId(service)).iter().map(Member::receives).collect::<Vec<_>>()
+        };
+        assert_eq!(receive(1, (1, true)), [false, true]);
+        assert_eq!(receive(1, (1, false)), [true, false]);
+        assert_eq!(receive(1, (3, true)), [true, false]);
+        assert_eq!(receive(0, (1, true)), [true, true], "they have no service");
+    }
+
+    #[test]
+    fn a_change_touches_its_own_service_alone() {
+        let mut state = state(&[(1, 1, true), (2, 2, true), (3, 3, true)]);
+        let (mut catalog, mut touched) = (Catalog::of(&state), BTreeSet::new());
+        state.endpoints.remove(&TaskId(0));
+        catalog.advance(&state, &mut touched);
+        catalog.doubt([(NodeId(3), Doubt::Lost)].into(), &mut touched);
+        assert_eq!(touched, [ServiceId(1), ServiceId(3)].into());
+        assert_eq!(catalog.services(), [ServiceId(2), ServiceId(3)].into());
+    }
+}

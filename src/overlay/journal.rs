@@ -1,0 +1,97 @@
+//! The last state on disk, so that a daemon that starts without any manager in reach goes on with what it had.
+//!
+//! Lines of JSON: a whole state, then the changes since. Not synced: containers do not outlive a crash of the machine.
+
+use crate::error::{FabricError, Result};
+use crate::keys::replace;
+use std::fs;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use swarm_core::fabric::{FabricDelta, FabricState};
+
+pub(crate) struct Journal {
+    pub path: PathBuf,
+    /// Bytes of changes that may still follow: as many as the state has, so that writing that anew costs no more than they.
+    room: usize,
+}
+
+impl Journal {
+    pub fn new(state_dir: &Path) -> Self {
+        Self { path: state_dir.join("fabric.json"), room: 0 }
+    }
+
+    /// As far as it can be read: the last line may be cut short.
+    pub fn load(&self) -> FabricState {
+        let text = fs::read(&self.path).unwrap_or_default();
+        let mut lines = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+        let mut state = FabricState::default();
+        let mut read = || -> Result<(), Box<dyn std::error::Error>> {
+            state = lines.next().map(serde_json::from_slice).transpose()?.unwrap_or_default();
+            lines.try_for_each(|line| Ok(state.apply_delta(serde_json::from_slice(line)?)?))
+        };
+        if let Err(error) = read() {
+            tracing::warn!(path = %self.path.display(), %error, "not all of the last state can be read; the next one replaces it");
+        }
+        state
+    }
+
+    /// Notes that `delta` has led to `state`.
+    pub fn save(&mut self, state: &FabricState, delta: &FabricDelta) -> Result<()> {
+        // After an error nobody knows what the file ends with.
+        let room = std::mem::take(&mut self.room);
+        let written = self.write(state, delta, room);
+        self.room = written.map_err(|source| FabricError::File {
+            path: self.path.display().to_string(),
+            what: "write it",
+            source,
+        })?;
+        Ok(())
+    }
+
+    fn write(&self, state: &FabricState, delta: &FabricDelta, room: usize) -> io::Result<usize> {
+        let line = [b"\n".to_vec(), serde_json::to_vec(delta)?].concat();
+        if let Some(room) = room.checked_sub(line.len()) {
+            return fs::OpenOptions::new().append(true).open(&self.path)?.write_all(&line).map(|()| room);
+        }
+        let whole = serde_json::to_vec(state)?;
+        replace(&self.path, &whole, false).map(|()| whole.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use swarm_core::NodeId;
+    use swarm_core::fabric::{FabricPeer, diff};
+
+    #[test]
+    fn what_was_saved_is_loaded_but_for_a_line_that_is_cut_short() {
+        let dir = tempfile::tempdir().expect("directory");
+        let (mut journal, mut old, mut appended) = (Journal::new(dir.path()), FabricState::default(), 0);
+        for index in 1..100u16 {
+            let peer = FabricPeer {
+                name: String::new(),
+                endpoint: ([0; 4], index).into(),
+                wireguard_key: [0; 32],
+                aes_gcm: false,
+            };
+            let new = FabricState {
+                index: index.into(),
+                peers: old.peers.update(NodeId((index % 20).into()), peer),
+                ..old.clone()
+            };
+            journal.save(&new, &diff(&old, &new).expect("a change")).expect("saved");
+            assert_eq!(journal.load(), new);
+            let text = fs::read(&journal.path).expect("read");
+            assert!(text.len() < 10_000, "it grows without end");
+            if text.contains(&b'\n') {
+                appended += 1;
+                fs::write(&journal.path, &text[..text.len() - 1]).expect("cut");
+                assert_eq!(journal.load(), old);
+                fs::write(&journal.path, text).expect("mended");
+            }
+            old = new;
+        }
+        assert!(appended > 70, "{appended}");
+    }
+}

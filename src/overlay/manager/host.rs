@@ -1,0 +1,115 @@
+//! What is ours in the host's own namespace: its ports, its tables, and rules in the firewalls of others.
+
+use super::Manager;
+use crate::error::{FabricError, Result};
+use crate::plan::{Forward, HostPort, Passage, Plan};
+use crate::relay::Target;
+use crate::rules::host::{self, HostContent};
+use crate::rules::{Elements, Table, no_table};
+use crate::{conntrack, firewall, forwarding, nft};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use swarm_core::model::Family;
+
+impl Manager {
+    pub(super) fn sync_host(&mut self, plan: &Plan, errors: &mut Vec<FabricError>) {
+        self.ports.retain(|port| plan.ports.contains_key(port));
+        for family in Family::BOTH {
+            let mut ports = BTreeMap::new();
+            for (port, forward) in plan.ports.iter().filter(|((addr, ..), _)| Family::of(*addr) == family) {
+                match self.hold(*port, forward) {
+                    Ok(to) => ports.extend(to.map(|to| (*port, to))),
+                    // A port published at one address is for the node that has the address.
+                    Err(FabricError::Socket { source, .. })
+                        if forward.owner.is_none() && source.kind() == std::io::ErrorKind::AddrNotAvailable => {}
+                    Err(error) => errors.push(error),
+                }
+            }
+            let networks = self.networks.values().filter(|network| network.net.has(family));
+            let links = networks.filter_map(|network| Some(network.uplink?.addr(family))).collect();
+            let (own, apart) = (self.own_addr(family), forwarding::apart(&self.names, family));
+            errors.extend(self.write_host(family, HostContent { own, ports, links, apart }).err());
+        }
+    }
+
+    /// Takes a port of the host, once its network is built. Returns where the rules are to send its packets.
+    pub(super) fn hold(&mut self, port: HostPort, forward: &Forward) -> Result<Option<SocketAddr>> {
+        let Some(end) = self.networks.get(&forward.overlay_id).and_then(|network| network.uplink) else {
+            return Ok(None);
+        };
+        let (family, _, number) = forward.link_port;
+        let to = SocketAddr::new(end.addr(family), number);
+        let relayed = match forward.passage {
+            Passage::Nat => None,
+            Passage::Relay { header } => Some((Target { to, header }, &self.runtime)),
+        };
+        self.ports.hold(&self.host, port, relayed).map(|()| relayed.is_none().then_some(to))
+    }
+
+    fn own_addr(&self, family: Family) -> Option<IpAddr> {
+        let stated = self.catalog.state().peers.get(&self.options.node).map(|own| own.endpoint.ip());
+        // A node that is known by IPv6 must not look like the other nodes by IPv4: one of the reserved 240.0.0.0/5.
+        let made_up = Ipv4Addr::from(0xf000_0000 | (self.options.node.0 % (1 << 27)) as u32);
+        let made_up = stated.filter(IpAddr::is_ipv6).map(|_| made_up.into());
+        let mut known = [stated, self.options.advertise, Some(self.options.listen.ip()), made_up].into_iter().flatten();
+        // A loopback address means nothing to a container.
+        known.find(|addr| Family::of(*addr) == family && !addr.is_unspecified() && !addr.is_loopback())
+    }
+
+    fn write_host(&mut self, family: Family, new: HostContent) -> Result<()> {
+        let (name, old) = (self.names.host_table(), self.host_contents.remove(&family));
+        let from = |old: Elements| Table::default().change(&name, &old, &new.elements(family));
+        let script = match &old {
+            Some(old) if *old == new => String::new(),
+            Some(_) | None if new.is_void() => no_table(family, &name),
+            Some(old) if old.own == new.own && !old.is_void() => from(old.elements(family)),
+            // Old content goes and new content comes in one step.
+            Some(_) | None => {
+                host::base(family, &name, &self.names.link_prefix(), new.own) + &from(Elements::default())
+            }
+        };
+        let applied = nft::apply(&self.host, "this host", &script);
+        // A kernel without IPv6 has no such table to remove.
+        applied.or_else(|error| if new.is_void() && family == Family::V6 { Ok(()) } else { Err(error) })?;
+        self.forget_host_connections(&old.unwrap_or_default(), &new);
+        self.host_contents.insert(family, new);
+        Ok(())
+    }
+
+    /// After a change from `old` to `new`: senders to ports of the host that lead elsewhere now.
+    fn forget_host_connections(&self, old: &HostContent, new: &HostContent) {
+        if new.ports == old.ports {
+            return;
+        }
+        let forgotten = self
+            .host_addresses()
+            .and_then(|local| conntrack::forget(&self.host, |c| new.misleads(c, &local, &old.links)));
+        if let Err(error) = forgotten {
+            tracing::warn!(error = %crate::error::chain(&error), "stale connections to ports of this host stay");
+        }
+    }
+
+    fn host_addresses(&self) -> Result<BTreeSet<IpAddr>> {
+        let list = || -> nix::Result<BTreeSet<IpAddr>> {
+            let all = nix::ifaddrs::getifaddrs()?.filter_map(|link| link.address);
+            Ok(all
+                .filter_map(|at| {
+                    at.as_sockaddr_in().map(|v4| v4.ip().into()).or(at.as_sockaddr_in6().map(|v6| v6.ip().into()))
+                })
+                .collect())
+        };
+        let failed =
+            |e: nix::errno::Errno| FabricError::Socket { what: "list the host's addresses".into(), source: e.into() };
+        self.host.enter(list)?.map_err(failed)
+    }
+
+    /// Others' firewalls are others': what cannot be changed there stops nothing here, and is said once.
+    pub(super) fn open_firewalls(&mut self) {
+        let errors = firewall::open(&self.host, &self.names.link_prefix());
+        let said: Vec<String> = errors.iter().map(|error| crate::error::chain(error)).collect();
+        if said != self.firewalls_said {
+            said.iter().for_each(|error| tracing::warn!(%error, "a firewall of this host may stop containers"));
+            self.firewalls_said = said;
+        }
+    }
+}

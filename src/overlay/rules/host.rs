@@ -1,0 +1,91 @@
+//! The table on the host: its ports lead to ports of the uplinks, tasks have their way out, and nothing else goes to an
+//! uplink.
+
+use super::table::Value;
+use super::{Elements, no_table, number, words};
+use crate::plan::HostPort;
+use crate::uplink::End;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use swarm_core::model::Family;
+
+/// What the table of one family holds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HostContent {
+    /// What tasks see for clients on this host, whose own addresses (loopback, uplinks) mean nothing on another node.
+    pub own: Option<IpAddr>,
+    /// Ports of the host to addresses and ports of uplinks.
+    pub ports: BTreeMap<HostPort, SocketAddr>,
+    /// Addresses of all uplinks.
+    pub links: BTreeSet<IpAddr>,
+    /// Links of the host that nothing passes between.
+    pub apart: BTreeSet<String>,
+}
+
+impl HostContent {
+    /// No table is needed for it.
+    pub fn is_void(&self) -> bool {
+        self.links.is_empty() && self.apart.is_empty()
+    }
+
+    pub fn elements(&self, family: Family) -> Elements {
+        let mut all = Elements::default();
+        for ((addr, protocol, port), to) in &self.ports {
+            let (map, at) =
+                if addr.is_unspecified() { ("ports", String::new()) } else { ("ports_at", format!("{addr} . ")) };
+            let to = Value::Data(format!("{} . {}", to.ip(), to.port()));
+            all.put(family, map, format!("{at}{} . {port}", number(*protocol)), to);
+        }
+        self.links.iter().for_each(|link| all.put(family, "links", link, Value::None));
+        self.apart.iter().for_each(|name| all.put(family, "apart", format!("\"{name}\""), Value::None));
+        all
+    }
+}
+
+/// The table without content; replaces one that is there.
+pub(crate) fn base(family: Family, table: &str, link_prefix: &str, own: Option<IpAddr>) -> String {
+    let ((ip, addr), mut s) = (words(family), no_table(family, table));
+    line!(s, "table {ip} {table} {{");
+    line!(s, "map ports {{ type inet_proto . inet_service : {addr} . inet_service; }}");
+    line!(s, "map ports_at {{ type {addr} . inet_proto . inet_service : {addr} . inet_service; }}");
+    line!(s, "set links {{ type {addr}; }}");
+    line!(s, "set apart {{ type ifname; }}");
+    line!(s, "chain publish {{");
+    if family == Family::V6 {
+        // Neither is forwarded. Whoever has asked for `localhost` is refused at once, and goes on to 127.0.0.1.
+        line!(s, "ip6 daddr {{ ::1, fe80::/10 }} return");
+    }
+    line!(s, "dnat {ip} to {ip} daddr . meta l4proto . th dport map @ports_at");
+    line!(s, "dnat {ip} to meta l4proto . th dport map @ports\n}}");
+    // Just before the usual priorities of NAT (-100 and 100): ports are reserved, so nobody else's rule
+    // for the same port can be meant.
+    line!(s, "chain prerouting {{\ntype nat hook prerouting priority -105; policy accept;");
+    if family == Family::V4 {
+        // A neighbour can send to that address too, and NAT comes before the kernel would drop it.
+        line!(s, "ip daddr 127.0.0.0/8 return");
+    }
+    line!(s, "fib daddr type local jump publish\n}}");
+    line!(s, "chain output {{\ntype nat hook output priority -105; policy accept;");
+    line!(s, "fib daddr type local jump publish\n}}");
+    line!(s, "chain postrouting {{\ntype nat hook postrouting priority 95; policy accept;");
+    let unknown = family.pick("masquerade", "snat to ct original ip6 daddr");
+    let source = own.map_or_else(|| unknown.to_owned(), |own| format!("snat to {own}"));
+    if family == Family::V4 {
+        // The second is a relay.
+        line!(s, "oifname \"{link_prefix}*\" ip saddr {{ 127.0.0.0/8, {} }} ip daddr @links {source}", End::HOST.0);
+    }
+    line!(s, "oifname \"{link_prefix}*\" {ip} saddr @links {source}");
+    line!(s, "oifname != \"{link_prefix}*\" {ip} saddr @links masquerade\n}}");
+    // What goes to a network was sent to a port of the host or answers a task. An uplink's own address,
+    // which neighbours and tasks of other networks can send to, would get around where a port is bound.
+    line!(s, "chain forward {{\ntype filter hook forward priority filter; policy accept;");
+    line!(s, "oifname \"{link_prefix}*\" ct state established,related accept");
+    line!(s, "oifname \"{link_prefix}*\" ct status dnat accept");
+    line!(s, "oifname \"{link_prefix}*\" drop");
+    // But for what another's rules send that way, which they mean to pass.
+    line!(s, "iifname @apart oifname @apart ct state established,related accept");
+    line!(s, "iifname @apart oifname @apart ct status dnat accept");
+    line!(s, "iifname @apart oifname @apart drop\n}}");
+    line!(s, "}}");
+    s
+}

@@ -1,0 +1,53 @@
+//! Rule sets as text for `nft`, and the least change from one content to the next. Pure.
+//!
+//! Each family has a table of its own, of fixed rules and of maps. What comes and goes with services is elements of those
+//! maps: `nft` reads all chains and sets from the kernel before any change, but not their elements.
+
+/// Adds a line.
+macro_rules! line {
+    ($out:expr, $($arg:tt)*) => {{ $out.push_str(&format!($($arg)*)); $out.push('\n'); }};
+}
+
+pub(crate) mod host;
+pub(crate) mod network;
+pub(crate) mod policy;
+mod table;
+
+pub(crate) use table::{Elements, Table};
+
+use swarm_core::model::{Family, Protocol};
+
+/// The words of nft(8) for a family: of its tables and headers, and the type of its addresses.
+pub(crate) fn words(family: Family) -> (&'static str, &'static str) {
+    family.pick(("ip", "ipv4_addr"), ("ip6", "ipv6_addr"))
+}
+
+/// In place of a name, which `nft` would look for in a file that a host need not have.
+pub(crate) fn number(protocol: Protocol) -> libc::c_int {
+    match protocol {
+        Protocol::Tcp => libc::IPPROTO_TCP,
+        Protocol::Udp => libc::IPPROTO_UDP,
+        Protocol::Sctp => libc::IPPROTO_SCTP,
+    }
+}
+
+/// Removes `table`, there or not.
+pub(crate) fn no_table(family: Family, table: &str) -> String {
+    let (ip, _) = words(family);
+    format!("add table {ip} {table}\ndelete table {ip} {table}\n")
+}
+
+/// A container's table: questions to 127.0.0.11:53 go to the resolver's own ports, so that port 53
+/// stays free for a name server in the container. Ports are rewritten as packets pass, without
+/// connection tracking, which would cost every packet of the container.
+pub(crate) fn resolver(table: &str, udp: u16, tcp: u16) -> String {
+    let mut s = no_table(Family::V4, table);
+    line!(s, "table ip {table} {{");
+    line!(s, "chain output {{\ntype filter hook output priority raw; policy accept;");
+    for (transport, port) in [("udp", udp), ("tcp", tcp)] {
+        line!(s, "ip daddr 127.0.0.11 {transport} dport 53 {transport} dport set {port}");
+        line!(s, "ip saddr 127.0.0.11 {transport} sport {port} {transport} sport set 53");
+    }
+    line!(s, "}}\n}}");
+    s
+}

@@ -1,0 +1,170 @@
+//! The table in the namespace of a network.
+//!
+//! A new connection to a virtual address (`vips`) or to a port of the uplink (`ports`) jumps to a chain that draws a
+//! number into the packet's mark, and is sent to the task that has this number (`vip_tasks`, `port_tasks`). The client's
+//! address stays. Without any task it goes to the gateway, where nothing listens: the client is refused at once.
+//! A task that is drawn for its own connection (`hairpin`) sees the gateway as the client.
+
+use super::table::Value;
+use super::{Elements, Table, no_table, policy, words};
+use crate::api::Net;
+use crate::balance::Pick;
+use crate::names::{NETWORK_TABLE, TUN, UPLINK, fnv};
+use crate::share::{Front, Share};
+use crate::uplink::End;
+use std::net::IpAddr;
+use swarm_core::model::Family;
+
+/// Mark, and routing table, of replies that go back through the tunnel.
+pub(crate) const REPLY_MARK: u32 = 1;
+pub(crate) const REPLY_TABLE: u32 = 100;
+/// The set that counts new connections by port of the uplink.
+pub(crate) const COUNTED: &str = "counted";
+/// The number of the first task: a mark that means nothing else.
+const FIRST: usize = 0x100;
+/// Counters that the fronts with one number of tasks share for their turns, so that chains do not become more with
+/// services. Two on one counter are balanced unevenly only while they are called strictly by turns.
+const COUNTERS: u64 = 64;
+
+/// The tables of `net`, without content; they replace those that are there.
+pub(crate) fn base(net: &Net, uplink: Option<End>, guarded: bool) -> String {
+    let mut s = String::new();
+    for gateway in Family::BOTH.into_iter().filter_map(|family| net.gateway(family)) {
+        let family = Family::of(gateway);
+        let (ip, addr) = words(family);
+        s += &no_table(family, NETWORK_TABLE);
+        line!(s, "table {ip} {NETWORK_TABLE} {{");
+        line!(s, "set subnets {{ type {addr}; flags interval; }}");
+        line!(s, "set gateways {{ type {addr}; }}");
+        line!(s, "set hairpin {{ type {addr} . {addr}; }}");
+        balancing(&mut s, gateway);
+        translation(&mut s, gateway, uplink, net.ingress);
+        if guarded {
+            policy::base(&mut s, family);
+        }
+        filter(&mut s, family, net.ingress, guarded);
+        line!(s, "}}");
+    }
+    s
+}
+
+fn balancing(s: &mut String, gateway: IpAddr) {
+    let ((ip, addr), icmp) = (words(Family::of(gateway)), Family::of(gateway).pick("icmp", "icmpv6"));
+    // A change of the maps between the two look-ups may take a number away, but never the first.
+    let send = |key: &str, map: &str| {
+        let rule = format!("dnat {ip} to {key} . meta mark map @{map}");
+        format!("{rule}\nmeta mark set {FIRST} {rule}")
+    };
+    line!(s, "map vips {{ type {addr} : verdict; }}");
+    line!(s, "map vip_tasks {{ type {addr} . mark : {addr}; }}");
+    line!(s, "chain vip {{\n{icmp} type echo-request dnat to {gateway}");
+    line!(s, "{}\n}}", send(&format!("{ip} daddr"), "vip_tasks"));
+    line!(s, "map ports {{ type inet_proto . inet_service : verdict; }}");
+    line!(s, "map port_tasks {{ type inet_proto . inet_service . mark : {addr} . inet_service; }}");
+    line!(s, "set {COUNTED} {{ type inet_proto . inet_service; counter; }}");
+    // NAT chains see the first packet of a connection only.
+    line!(s, "chain by_port {{\nmeta l4proto . th dport @{COUNTED} meta l4proto . th dport vmap @ports");
+    line!(s, "{}\n}}", send("meta l4proto . th dport", "port_tasks"));
+}
+
+fn translation(s: &mut String, gateway: IpAddr, uplink: Option<End>, ingress: bool) {
+    let family = Family::of(gateway);
+    let ((ip, _), host) = (words(family), End::HOST.addr(family));
+    line!(s, "chain prerouting {{\ntype nat hook prerouting priority dstnat; policy accept;");
+    if let Some(end) = uplink {
+        line!(s, "iifname {UPLINK} {ip} daddr {} goto by_port", end.addr(family));
+    }
+    line!(s, "iifname != {TUN} {ip} daddr vmap @vips\nmeta mark != 0 goto vip");
+    if uplink.is_some() && !ingress {
+        // As with a bridge of Docker: whoever asks its gateway for something means the host.
+        line!(s, "iifname != {{ {TUN}, {UPLINK} }} {ip} daddr @gateways meta l4proto {{ tcp, udp }} dnat to {host}");
+    }
+    line!(s, "}}\nchain postrouting {{\ntype nat hook postrouting priority srcnat; policy accept;");
+    line!(s, "{ip} saddr . {ip} daddr @hairpin snat to {gateway}");
+    if let Some(end) = uplink {
+        line!(s, "oifname {UPLINK} {ip} saddr @subnets snat to {}", end.addr(family));
+    }
+    line!(s, "}}");
+    if ingress {
+        line!(s, "chain replies {{\ntype filter hook prerouting priority mangle; policy accept;");
+        line!(s, "iifname {TUN} {ip} saddr != @subnets ct mark set {REPLY_MARK}");
+        line!(s, "iifname != {TUN} ct direction reply ct mark {REPLY_MARK} meta mark set {REPLY_MARK}\n}}");
+    }
+}
+
+fn filter(s: &mut String, family: Family, ingress: bool, guarded: bool) {
+    let ((ip, _), host) = (words(family), End::HOST.addr(family));
+    if family == Family::V6 {
+        // What `rp_filter` is to IPv4: a container sends from its own address only.
+        line!(s, "chain sources {{\ntype filter hook prerouting priority raw; policy accept;");
+        line!(s, "iifname \"c*\" ip6 saddr != {{ ::, fe80::/10 }} fib saddr . iif oif missing drop\n}}");
+    }
+    line!(s, "chain forward {{\ntype filter hook forward priority filter; policy accept;");
+    // The narrower of the routes there and back: neither end has to learn it from ICMP, which clients often never get.
+    line!(s, "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu");
+    line!(s, "iifname {TUN} oifname {TUN} drop");
+    if guarded {
+        line!(s, "iifname != {UPLINK} oifname != {UPLINK} goto guard");
+    }
+    line!(s, "ct state established,related accept");
+    line!(s, "iifname {TUN} oifname {UPLINK} drop");
+    line!(s, "iifname {UPLINK} ct status dnat accept");
+    // Of the host itself, where it has a way here: nobody else comes by its end of the link.
+    line!(s, "iifname {UPLINK} {ip} saddr {host} accept\niifname {UPLINK} drop");
+    if ingress {
+        // Tasks of unrelated services: they reach the outside and published ports, not each other.
+        line!(s, "iifname != {TUN} oifname != {UPLINK} drop");
+    }
+    line!(s, "}}");
+}
+
+/// The rules that draw one of so many numbers for the front `key`. Comments keep apart what must count by itself.
+fn draw(pick: &Pick, count: usize, family: Family, key: &str) -> String {
+    let in_turn = format!("meta mark set numgen inc mod {count} offset {FIRST}");
+    match pick {
+        Pick::InTurn if count == 1 => format!("meta mark set {FIRST}"),
+        Pick::InTurn => format!("{in_turn} comment \"counter {}\"", fnv(key.as_bytes()) % COUNTERS),
+        // Without a seed each node would draw its own.
+        Pick::BySource => format!("meta mark set jhash {} saddr mod {count} seed 1 offset {FIRST}", words(family).0),
+        Pick::Steered { first, stamp } => {
+            let list: Vec<String> =
+                first.iter().zip(0..).map(|(task, turn)| format!("{turn} : {}", FIRST + task)).collect();
+            let (endless, list) = (i32::MAX, list.join(", "));
+            format!(
+                "meta mark set numgen inc mod {endless} map {{ {list} }} return comment \"{key} at {stamp}\"\n{in_turn}"
+            )
+        }
+    }
+}
+
+/// What `share` is in the tables of `net`.
+pub(crate) fn elements(net: &Net, share: &Share, table: &Table) -> Elements {
+    let mut all = Elements::default();
+    for (front, backends) in &share.fronts {
+        let family = front.family();
+        let Some(gateway) = net.gateway(family) else { continue };
+        let (fronts, tasks, key) = match front {
+            Front::Vip(vip) => ("vips", "vip_tasks", vip.to_string()),
+            Front::Port((_, protocol, port)) => {
+                let key = format!("{} . {port}", super::number(*protocol));
+                all.put(family, COUNTED, &key, Value::None);
+                ("ports", "port_tasks", key)
+            }
+        };
+        let list = if backends.receiving.is_empty() { vec![gateway] } else { backends.pick.list(&backends.receiving) };
+        all.put(family, fronts, &key, Value::Chain(draw(&backends.pick, list.len(), family, &key)));
+        let port = backends.port.map_or(String::new(), |port| format!(" . {port}"));
+        for (number, task) in (FIRST..).zip(list) {
+            all.put(family, tasks, format!("{key} . {number}"), Value::Data(format!("{task}{port}")));
+        }
+    }
+    for addr in &share.local {
+        all.put(Family::of(*addr), "hairpin", format!("{addr} . {addr}"), Value::None);
+    }
+    for subnet in &share.subnets {
+        all.put(subnet.family(), "subnets", subnet.net, Value::None);
+        all.put(subnet.family(), "gateways", subnet.gateway, Value::None);
+    }
+    share.guards.iter().for_each(|(addr, guard)| policy::put(&mut all, *addr, guard, table));
+    all
+}

@@ -1,0 +1,165 @@
+//! All shards of a host as one: started, told, counted and stopped together.
+
+use super::flow::Flows;
+use super::lanes::{Lanes, Role};
+use super::path::Paths;
+use super::peer::Identity;
+use super::{Command, Counters, Mailbox, run, socket};
+use crate::api::{FabricOptions, Net};
+use crate::error::{FabricError, Result};
+use crate::netns::Netns;
+use crate::tun::Tun;
+use nix::sys::eventfd::{EfdFlags, EventFd};
+use std::io;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::os::unix::net::UnixDatagram;
+use std::sync::Arc;
+use std::sync::mpsc::sync_channel;
+use std::thread::JoinHandle;
+use std::time::Duration;
+use swarm_core::Sensitive;
+use swarm_core::fabric::FabricPeer;
+use tokio::sync::watch;
+
+/// Each has a session with every peer and two descriptors for every network.
+pub const SHARDS_MAX: u8 = 16;
+/// Commands that may wait; the sender waits when there are more. A whole state fits: one command per
+/// changed peer or network.
+const COMMANDS_MAX: usize = 1024;
+/// How long a status may take: a shard answers between two batches of packets.
+const STATUS_WAIT: Duration = Duration::from_secs(2);
+
+/// One for every two cores, since packets cost their containers as much again; 8 at most.
+pub fn shards_default() -> u8 {
+    std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2).min(8) as u8)
+}
+
+/// Methods fail with `Stopped` when a thread has ended. Dropping it stops them.
+pub(crate) struct Shards {
+    /// By number.
+    threads: Vec<(Mailbox, JoinHandle<()>)>,
+    /// Bytes of the largest packet that reaches all peers, if a path is narrower than this host's own link.
+    pub narrowest: watch::Receiver<Option<u16>>,
+}
+
+impl Shards {
+    /// # Errors
+    /// `Socket`, as when the port is taken.
+    pub fn start(host: &Netns, options: &FabricOptions) -> Result<Self> {
+        let bind = |at: SocketAddr| {
+            let what = format!("bind the overlay's port {at}/udp");
+            host.enter(|| socket::bind(at))?.map_err(|source| FabricError::Socket { what, source })
+        };
+        let first = bind(options.listen)?;
+        let further = (1..options.shards.min(SHARDS_MAX)).map(|_| bind(SocketAddr::new(options.listen.ip(), 0)));
+        Self::start_on(first, further.collect::<Result<_>>()?, options)
+            .map_err(|source| FabricError::Socket { what: "start the overlay's data path".into(), source })
+    }
+
+    fn start_on(first: UdpSocket, further: Vec<UdpSocket>, options: &FabricOptions) -> io::Result<Self> {
+        let (pass, passed) = UnixDatagram::pair()?;
+        pass.set_nonblocking(true).and(passed.set_nonblocking(true)).and(socket::enlarge(&pass))?;
+        let (mut shards, mut lanes) =
+            (Self { threads: Vec::new(), narrowest: watch::channel(None).1 }, Lanes::new(passed));
+        for (lane, socket) in (1..).zip(further) {
+            lanes.add(
+                socket.local_addr()?.port(),
+                shards.spawn(lane, socket, Role::Further(pass.try_clone()?), options)?,
+            );
+        }
+        shards.spawn(0, first, Role::First(lanes), options)?;
+        shards.threads.rotate_right(1);
+        Ok(shards)
+    }
+
+    fn spawn(&mut self, lane: u8, socket: UdpSocket, role: Role, options: &FabricOptions) -> io::Result<Mailbox> {
+        let wake = Arc::new(EventFd::from_value_and_flags(0, EfdFlags::EFD_NONBLOCK | EfdFlags::EFD_CLOEXEC)?);
+        let own = Identity::new(*options.wireguard_private_key.expose(), lane);
+        let paths = Paths::new(socket, own, role, options.offloads, wake.clone())?;
+        if lane == 0 {
+            self.narrowest = paths.narrowest.subscribe();
+        }
+        let (commands, inbox) = sync_channel(COMMANDS_MAX);
+        let thread = std::thread::Builder::new().name(format!("overlay-{lane}")).spawn(move || run(paths, &inbox))?;
+        let mailbox = Mailbox { commands, wake };
+        self.threads.push((mailbox.clone(), thread));
+        Ok(mailbox)
+    }
+
+    pub fn count(&self) -> usize {
+        self.threads.len()
+    }
+
+    fn tell_all(&self, command: impl Fn() -> Command) -> Result<()> {
+        self.threads.iter().try_for_each(|(mailbox, _)| mailbox.send(command()))
+    }
+
+    pub fn set_key(&self, private: &Sensitive<[u8; 32]>) -> Result<()> {
+        self.tell_all(|| Command::Key(private.clone()))
+    }
+
+    /// `None` removes. The first shard tells the others, a tick later: a slot must not be another peer's so soon.
+    pub fn set_peer(&self, slot: u32, peer: Option<FabricPeer>) -> Result<()> {
+        self.threads[0].0.send(peer.map_or(Command::RemovePeer { slot }, |peer| Command::Peer { slot, peer }))
+    }
+
+    pub fn set_link_mtu(&self, bytes: u16) -> Result<()> {
+        self.threads[0].0.send(Command::LinkMtu(bytes))
+    }
+
+    /// With a queue of its device for each shard.
+    pub fn add_network(&self, net: &Net, queues: Vec<Tun>) -> Result<()> {
+        let (overlay_id, flows) = (net.overlay_id, net.ingress.then(|| Arc::new(Flows::new())));
+        self.threads.iter().zip(queues).try_for_each(|((mailbox, _), tun)| {
+            mailbox.send(Command::Network { overlay_id, tun, subnets: net.subnets.clone(), flows: flows.clone() })
+        })
+    }
+
+    pub fn set_subnets(&self, net: &Net) -> Result<()> {
+        self.tell_all(|| Command::Subnets { overlay_id: net.overlay_id, subnets: net.subnets.clone() })
+    }
+
+    pub fn remove_network(&self, overlay_id: u32) -> Result<()> {
+        self.tell_all(|| Command::RemoveNetwork { overlay_id })
+    }
+
+    pub fn route(&self, overlay_id: u32, changes: &[(IpAddr, Option<u32>)]) -> Result<()> {
+        self.tell_all(|| Command::Routes { overlay_id, changes: changes.to_vec() })
+    }
+
+    /// The sums of all, with the sessions and offloads of the first.
+    pub fn counters(&self) -> Result<Counters> {
+        let of = |(mailbox, _): &(Mailbox, _)| {
+            let (answer, counters) = sync_channel(1);
+            mailbox.send(Command::Status(answer))?;
+            counters.recv_timeout(STATUS_WAIT).map_err(|_| FabricError::Stopped)
+        };
+        let mut all = of(&self.threads[0])?;
+        for thread in &self.threads[1..] {
+            let one = of(thread)?;
+            all.drops += one.drops;
+            for (overlay_id, (rx, tx)) in one.networks {
+                all.networks.entry(overlay_id).and_modify(|sum| *sum = (sum.0 + rx, sum.1 + tx));
+            }
+            for (slot, lane) in one.peers {
+                let Some(peer) = all.peers.get_mut(&slot) else { continue };
+                peer.lanes += lane.lanes;
+                peer.rx_bytes += lane.rx_bytes;
+                peer.tx_bytes += lane.tx_bytes;
+                peer.drops += lane.drops;
+            }
+        }
+        Ok(all)
+    }
+}
+
+impl Drop for Shards {
+    fn drop(&mut self) {
+        for (mailbox, thread) in self.threads.drain(..) {
+            let _ = mailbox.send(Command::Stop);
+            if thread.join().is_err() {
+                tracing::error!("the overlay's data path panicked");
+            }
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! More than one thread in the data path, and static keys that change under it.
+
+mod lab;
+
+use lab::*;
+use overlay::keys;
+use std::net::UdpSocket;
+use std::path::Path;
+use swarm_core::NodeId;
+use swarm_core::model::{EndpointMode, Protocol, PublishMode};
+
+async fn reshard(lab: &mut Lab, shards: [u8; 2]) {
+    for (host, shards) in (1..).zip(shards) {
+        lab.hosts[usize::from(host) - 1].options.shards = shards;
+        lab.restart(host).await;
+    }
+}
+
+async fn lanes(lab: &Lab, count: usize) {
+    for host in [1, 2] {
+        lab.status_when(host, |status| status.peers.values().all(|peer| peer.lanes == count)).await;
+    }
+}
+
+/// Flows enough for every shard, whose two ends send at once: all arrives, and in order.
+fn nothing_is_lost_or_late(near: &Path, far: &Path) {
+    for port in 2000..2032 {
+        let ends = [(near, FAR), (far, NEAR)].map(|(netns, other)| {
+            let socket = inside(netns, || UdpSocket::bind(("0.0.0.0", port))).expect("bound");
+            socket
+                .connect((std::net::Ipv4Addr::from(other), port))
+                .and(socket.set_read_timeout(Some(CONNECT)))
+                .expect("set");
+            socket
+        });
+        let turns = || (0..100u8).flat_map(|number| ends.iter().map(move |end| (number, end)));
+        turns().for_each(|(number, end)| assert_eq!(end.send(&[number]).expect("sent"), 1));
+        for (number, end) in turns() {
+            let mut heard = [0];
+            assert_eq!(end.recv(&mut heard).map(|_| heard[0]).expect("none is lost"), number);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flows_keep_their_order_whatever_numbers_of_shards_two_hosts_have() {
+    let mut lab = Lab::new(2).await;
+    let (near, far) = lab.two_tasks().await;
+    let stream = connect(&near, FAR);
+    for (shards, shared) in [([4, 4], 4), ([4, 2], 2), ([1, 3], 1)] {
+        reshard(&mut lab, shards).await;
+        lanes(&lab, shared).await;
+        nothing_is_lost_or_late(&near, &far);
+        echo(&stream, 4 << 20);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lanes_get_through_a_firewall_that_lets_answers_in_and_give_way_to_one_that_does_not() {
+    let mut lab = Lab::new(2).await;
+    for host in &lab.hosts {
+        run_in(&host.netns, "nft add table ip f { chain c { type filter hook input priority 0 ; policy drop ; } ; }");
+        run_in(
+            &host.netns,
+            "nft add rule ip f c udp dport 4789 accept ; add rule ip f c ct state established counter accept",
+        );
+    }
+    reshard(&mut lab, [3, 3]).await;
+    let (near, far) = lab.two_tasks().await;
+    lanes(&lab, 3).await;
+    nothing_is_lost_or_late(&near, &far);
+    let rules = run_in(&lab.host(1).netns, "nft list table ip f");
+    let bytes =
+        rules.split_whitespace().skip_while(|word| *word != "bytes").nth(1).and_then(|bytes| bytes.parse::<u32>().ok());
+    assert!(bytes > Some(40_000), "the lanes have carried nothing: {rules}");
+    run_in(&lab.host(1).netns, "nft insert rule ip f c udp dport != 4789 drop");
+    lanes(&lab, 1).await;
+    nothing_is_lost_or_late(&near, &far);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_shard_finds_the_way_back_to_a_client() {
+    let mut lab = Lab::new(3).await;
+    reshard(&mut lab, [2, 4]).await;
+    lab.network(INGRESS, false);
+    lab.service(1, "web", EndpointMode::Vip, &[], vec![port(8080, Protocol::Tcp, PublishMode::Ingress)]);
+    lab.task(1, 2, &[(INGRESS, [10, 0, 9, 5])]).await;
+    lab.apply().await;
+    lab.status_when(2, |status| status.peers.values().map(|peer| peer.lanes).eq([2, 1])).await;
+    (0..32).for_each(|_| echo(&call(&lab.outside, ([192, 0, 2, 1], 8080)).0, 1 << 16));
+    let status = lab.host(2).fabric().status().await.expect("status");
+    assert_eq!(status.peers[&NodeId(3)].tx_bytes, 0, "replies went in search of their flow");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_packet_is_lost_over_a_change_of_keys_whichever_end_hears_of_it_first() {
+    let mut lab = Lab::new(2).await;
+    reshard(&mut lab, [2, 2]).await;
+    let (near, far) = lab.two_tasks().await;
+    lanes(&lab, 2).await;
+    for order in [[true, false], [false, true]] {
+        let key = keys::generate();
+        for is_owner in order {
+            if is_owner {
+                lab.host(2).fabric().set_key(key.clone()).await.expect("set");
+            } else {
+                lab.state.peers[&NodeId(2)].wireguard_key = keys::public_key(&key);
+                lab.apply().await;
+            }
+            nothing_is_lost_or_late(&near, &far);
+        }
+    }
+    // It has none of the old sessions, and knows the newest key alone.
+    lab.restart(1).await;
+    lanes(&lab, 2).await;
+    nothing_is_lost_or_late(&near, &far);
+}
