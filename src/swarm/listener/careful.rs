@@ -158,10 +158,13 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_does_not_read_gets_it_all_the_same() {
         let (mut ours, mut theirs) = pair();
-        ours.write_all(HEAD).await.expect("the head is written");
+        // Before the head: the patience runs from when that is written.
         let begun = Instant::now();
+        ours.write_all(HEAD).await.expect("the head is written");
+        let Stage::Head { until, .. } = ours.stage else { panic!("it does not wait for the head to be read") };
         ours.write_all(b"stream").await.expect("the stream is written");
         assert!(begun.elapsed() >= PATIENCE);
+        assert!(Instant::now() >= until);
         let mut bytes = vec![0; HEAD.len() + 6];
         theirs.read_exact(&mut bytes).await.expect("both are there");
         assert!(bytes.ends_with(b"stream"));
