@@ -193,17 +193,12 @@ fn elsewhere(call: &Call, view: &View, own: NodeId, task: &Task) -> Option<Elsew
         path.push('/');
         path.push_str(segment);
     }
-    Some(Elsewhere { node, name: node_name(view, node), path })
+    Some(Elsewhere { node, name: view.node_name(node), path })
 }
 
 /// As the client wrote it, without the version.
 fn raw_path(call: &Call) -> &str {
     version::split(call.uri.path()).map_or("", |(_, path)| path)
-}
-
-/// The name people know a node by.
-pub fn node_name(view: &View, node: NodeId) -> String {
-    view.node(node).map_or_else(|| node.to_string(), |node| node.display_name())
 }
 
 /// An id for an exec of this node: any manager sees in it where the exec is. Half of it stays random.
@@ -219,7 +214,7 @@ pub fn locate_exec(call: &Call, id: &str) -> Option<Elsewhere> {
     let node = NodeId(u128::from_str_radix(node, 16).ok()?);
     let view = call.ports.cluster.known()?;
     view.node(node).filter(|_| node != own)?;
-    Some(Elsewhere { node, name: node_name(&view, node), path: raw_path(call).to_owned() })
+    Some(Elsewhere { node, name: view.node_name(node), path: raw_path(call).to_owned() })
 }
 
 /// Takes the request there, and its answer back.

@@ -8,7 +8,7 @@ mod others;
 mod record;
 
 use crate::call::{Call, Outcome};
-use crate::carry::{self, Origin, node_name};
+use crate::carry::{self, Origin};
 use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::gather::{NODE_ID_LABEL, NODE_NAME_LABEL};
@@ -152,7 +152,7 @@ fn happened_here(event: LocalEvent, cluster: &dyn Cluster) -> Record {
     if let Some(node) = cluster.status().node {
         record.attributes.insert(NODE_ID_LABEL.to_owned(), node.to_string());
         if let Some(view) = cluster.known() {
-            record.attributes.insert(NODE_NAME_LABEL.to_owned(), node_name(&view, node));
+            record.attributes.insert(NODE_NAME_LABEL.to_owned(), view.node_name(node));
         }
     }
     record

@@ -4,7 +4,7 @@
 //! is told from the store instead, and said to be: nothing vanishes from the list because a cable was pulled.
 
 use crate::call::Call;
-use crate::carry::{self, Elsewhere, container_id, node_name};
+use crate::carry::{self, Elsewhere, container_id};
 use crate::containers::{Wanted, find, write_summary};
 use crate::error::ApiError;
 use crate::filters::Filters;
@@ -77,7 +77,7 @@ impl Gather {
         if self.nodes.is_empty() {
             return true;
         }
-        let (id, name) = (node.to_string(), node_name(&self.view, node));
+        let (id, name) = (node.to_string(), self.view.node_name(node));
         self.nodes.iter().any(|wanted| *wanted == id || *wanted == name)
     }
 
@@ -97,7 +97,7 @@ impl Gather {
         for node in missing.keys() {
             // One that is down is known not to answer.
             if self.view.node(*node).is_some_and(|node| node.status.state != NodeState::Down) {
-                asked.push(Elsewhere::list(*node, node_name(&self.view, *node)));
+                asked.push(Elsewhere::list(*node, self.view.node_name(*node)));
             }
         }
         let query = query(call, filters, wanted.all());
@@ -141,7 +141,7 @@ impl Gather {
     fn stored_rows(&self, node: NodeId, tasks: &[Arc<Task>], wanted: &Wanted, now: WallTime) -> Vec<Value> {
         let down = self.view.node(node).is_some_and(|node| node.status.state == NodeState::Down);
         let why = if down { "is down" } else { "did not answer" };
-        let why = format!("node {} {why}", node_name(&self.view, node));
+        let why = format!("node {} {why}", self.view.node_name(node));
         let records = tasks.iter().map(|task| record(&self.view, node, task));
         let wanted = records.filter(|record| wanted.matches(record));
         let row = |record: ContainerRecord| {
@@ -156,7 +156,7 @@ impl Gather {
         let Some(labels) = row.get_mut("Labels").and_then(Value::as_object_mut) else { return };
         let node = labels.get(NODE_ID_LABEL).and_then(Value::as_str).and_then(|node| node.parse().ok());
         if let Some(node) = node {
-            labels.insert(NODE_NAME_LABEL.to_owned(), node_name(&self.view, node).into());
+            labels.insert(NODE_NAME_LABEL.to_owned(), self.view.node_name(node).into());
         }
     }
 }

@@ -30,7 +30,7 @@ pub async fn carry_out(call: Call) -> Outcome {
 }
 
 fn write(view: &View, shifts: &[Shift]) -> Value {
-    let name = |id: NodeId| view.node(id).map_or_else(|| id.to_string(), |node| node.display_name());
+    let name = |id: NodeId| view.node_name(id);
     let one = |shift: &Shift| {
         let task = view.task(shift.task);
         Value::from(

@@ -221,7 +221,7 @@ fn data(object: &store::Object) -> &[u8] {
 }
 
 fn write_action(action: &Action, view: &View) -> Value {
-    let hostname = |id: NodeId| view.node(id).map_or_else(|| id.to_string(), |node| node.display_name());
+    let hostname = |id: NodeId| view.node_name(id);
     let mut fields = Fields::new()
         .set("Step", action.step)
         .set("After", u64::try_from(action.after.as_nanos()).unwrap_or(u64::MAX))

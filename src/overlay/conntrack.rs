@@ -7,6 +7,7 @@
 
 use crate::error::{FabricError, Result};
 use crate::netns::Netns;
+use crate::rules::numbered;
 use rtnetlink::sys::protocols::NETLINK_NETFILTER;
 use rtnetlink::sys::{Socket, SocketAddr};
 use std::io;
@@ -108,12 +109,7 @@ fn entry(attrs: &[u8]) -> Option<Tracked> {
         client: end(orig, SOURCE)?.ip(),
         asked: end(orig, [CTA_IP_V4_DST, CTA_IP_V6_DST, CTA_PROTO_DST_PORT])?,
         answers: end(reply, SOURCE)?,
-        protocol: match u8::from_be_bytes(nested(orig, &[CTA_TUPLE_PROTO, CTA_PROTO_NUM])?).into() {
-            libc::IPPROTO_TCP => Some(Protocol::Tcp),
-            libc::IPPROTO_UDP => Some(Protocol::Udp),
-            libc::IPPROTO_SCTP => Some(Protocol::Sctp),
-            _ => None,
-        },
+        protocol: numbered(u8::from_be_bytes(nested(orig, &[CTA_TUPLE_PROTO, CTA_PROTO_NUM])?).into()),
         tcp_state: nested(attrs, &TCP_STATE).map(u8::from_be_bytes),
     })
 }
@@ -234,7 +230,9 @@ mod tests {
         let gone = Ipv4Addr::new(127, 0, 0, 2);
         assert_eq!(forget(&place, |a| a.answers.ip() == gone).expect("forgotten"), 1);
         assert_eq!(forget(&place, |a| a.answers.ip() == gone).expect("forgotten"), 0);
-        let other = |c: &Tracked| c.asked == ([127, 0, 0, 3], 9).into() && c.protocol == Some(Protocol::Udp);
+        let other = |c: &Tracked| {
+            c.asked == ([127, 0, 0, 3], 9).into() && c.answers.port() == 9 && c.protocol == Some(Protocol::Udp)
+        };
         assert_eq!(forget(&place, other).expect("forgotten"), 1);
         Netns::remove(&path).expect("removed");
     }

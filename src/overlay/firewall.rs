@@ -10,7 +10,7 @@
 use crate::error::{FabricError, Result};
 use crate::names::HOST_TABLE_PREFIX;
 use crate::netns::Netns;
-use crate::nft;
+use crate::nft::{self, objects};
 use serde_json::Value;
 use std::process::Command;
 
@@ -24,10 +24,6 @@ struct Chain {
 
 fn text<'a>(value: &'a Value, key: &str) -> &'a str {
     value.get(key).and_then(Value::as_str).unwrap_or("")
-}
-
-fn objects<'a>(listing: &'a Value, kind: &'a str) -> impl Iterator<Item = &'a Value> {
-    listing.get("nftables").and_then(Value::as_array).into_iter().flatten().filter_map(move |o| o.get(kind))
 }
 
 fn forward_chains(listing: &Value) -> Vec<Chain> {

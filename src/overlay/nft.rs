@@ -5,6 +5,7 @@
 
 use crate::error::{FabricError, Result};
 use crate::netns::Netns;
+use serde_json::Value;
 use std::io::{self, Write};
 use std::process::{Command, Stdio};
 
@@ -47,11 +48,16 @@ pub(crate) fn apply(place: &Netns, what: &str, script: &str) -> Result<()> {
 }
 
 /// What `nft -j ARGS` prints, as JSON.
-pub(crate) fn list(place: &Netns, args: &[&str]) -> Result<serde_json::Value> {
+pub(crate) fn list(place: &Netns, args: &[&str]) -> Result<Value> {
     let output = place.enter(|| Command::new("nft").arg("-j").args(args).output())?.map_err(started)?;
     let failed = |message: String| FabricError::Nft { what: args.join(" "), message };
     if !output.status.success() {
         return Err(failed(String::from_utf8_lossy(&output.stderr).chars().take(MESSAGE_BYTES_MAX).collect()));
     }
     serde_json::from_slice(&output.stdout).map_err(|e| failed(format!("unreadable answer: {e}")))
+}
+
+/// Those of one kind (`chain`, `rule`, `set`) in what [`list`] returned.
+pub(crate) fn objects<'a>(listing: &'a Value, kind: &'a str) -> impl Iterator<Item = &'a Value> {
+    listing.get("nftables").and_then(Value::as_array).into_iter().flatten().filter_map(move |o| o.get(kind))
 }

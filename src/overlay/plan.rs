@@ -143,11 +143,11 @@ impl Plan {
         let publishes = state.services.values().flat_map(|s| &s.ports).any(|p| p.mode == PublishMode::Ingress);
         let stated =
             state.networks.iter().filter(|(id, network)| wanted.contains(id) || (publishes && network.ingress));
-        let guarded = state.services.iter().filter(|(_, service)| service.policy.is_some());
-        let places = guarded.flat_map(|(id, _)| catalog.members(*id)).flat_map(|member| &member.endpoint.attachments);
-        let mut guarded: BTreeSet<NetworkId> = places.map(|place| place.network).collect();
-        let guarding = state.services.values().filter(|service| service.policy.is_some());
-        guarded.extend(guarding.flat_map(|service| service.aliases.keys()));
+        let mut guarded = BTreeSet::new();
+        for (id, service) in state.services.iter().filter(|(_, service)| service.policy.is_some()) {
+            let places = catalog.members(*id).into_iter().flat_map(|member| &member.endpoint.attachments);
+            guarded.extend(places.map(|place| place.network).chain(service.aliases.keys().copied()));
+        }
         // A task may know of a network, or of a subnet of it, before the state does.
         for (id, network) in stated.chain(attached).filter(|(_, network)| network.parent.is_none()) {
             let net = Net::new(*id, network);

@@ -6,7 +6,7 @@ use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::ports::{ContainerRecord, ContainerState, Failure};
 use regex::{Regex, RegexBuilder};
-use swarm_core::model::PortConfig;
+use swarm_core::model::{PortConfig, Protocol};
 
 /// `node` is beyond the API: an id or a name.
 pub const FILTERS: [&str; 16] = [
@@ -44,10 +44,7 @@ impl Ports {
         let wrong = || ApiError::bad(format!("invalid filter '{key}={text}'"));
         let (range, protocol) = match text.split_once('/') {
             None => (text, None),
-            Some((range, word)) => {
-                let known = ["tcp", "udp", "sctp"].into_iter().find(|known| *known == word);
-                (range, Some(known.ok_or_else(wrong)?))
-            }
+            Some((range, word)) => (range, Some(Protocol::named(word).ok_or_else(wrong)?.name())),
         };
         let (first, last) = range.split_once('-').unwrap_or((range, range));
         let number = |text: &str| text.parse::<u16>().map_err(|_| wrong());

@@ -8,7 +8,7 @@
 
 use super::record::Record;
 use super::{BEHIND_EVENTS_MAX, HISTORY_EVENTS};
-use crate::carry::{self, Elsewhere, node_name};
+use crate::carry::{self, Elsewhere};
 use crate::error::ApiError;
 use crate::gather::{NODE_ID_LABEL, NODE_NAME_LABEL};
 use crate::ports::Cluster;
@@ -133,7 +133,7 @@ impl Others {
     fn nodes(&self) -> Vec<Elsewhere> {
         let Some((own, view)) = self.cluster.status().node.zip(self.cluster.known()) else { return Vec::new() };
         let others = view.nodes().filter(|node| node.id != own && node.status.state != NodeState::Down);
-        others.map(|node| Elsewhere::events(node.id, node_name(&view, node.id))).collect()
+        others.map(|node| Elsewhere::events(node.id, view.node_name(node.id))).collect()
     }
 }
 

@@ -2,7 +2,6 @@
 
 use super::overlay::{AT_ONCE, ask};
 use crate::call::{Call, Outcome, ok};
-use crate::carry::node_name;
 use crate::lookup;
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
@@ -34,7 +33,7 @@ pub async fn list(call: Call, name: &str) -> Outcome {
         let answer = answer.map_err(|words| warnings.push(words)).unwrap_or_default();
         packets = packets.saturating_add(answer["Packets"].as_u64().unwrap_or(0));
         for mut flow in answer["Flows"].as_array().into_iter().flatten().filter(|flow| flow.is_object()).cloned() {
-            flow["Node"] = node_name(view, node).into();
+            flow["Node"] = view.node_name(node).into();
             for end in ["From", "To"] {
                 flow[format!("{end}Name")] = json!(flow[end].as_str().and_then(|addr| names.get(addr)));
             }

@@ -1,7 +1,7 @@
 //! `/overlay`: what a manager asks of a node's network for `ping`, `trace` and `denied`. Not for clients.
 
 use crate::call::{Call, Outcome, Query, ok};
-use crate::carry::{Elsewhere, node_name};
+use crate::carry::Elsewhere;
 use crate::error::ApiError;
 use crate::gather;
 use crate::json::write_network_data_path;
@@ -22,7 +22,7 @@ pub async fn route(call: Call, question: &str) -> Outcome {
 
 /// What `node`, which may be this one, answers. The error names it.
 pub(super) async fn ask(call: &Call, view: &View, node: NodeId, question: &str, query: &str) -> Result<Value, String> {
-    let there = Elsewhere::overlay(node, node_name(view, node));
+    let there = Elsewhere::overlay(node, view.node_name(node));
     let path = format!("{}/{question}?{query}", there.path());
     let asked = async {
         if call.ports.cluster.status().node != Some(node) {

@@ -4,7 +4,6 @@
 
 use super::overlay::{AT_ONCE, ask};
 use crate::call::{Call, Outcome, ok};
-use crate::carry::node_name;
 use crate::error::ApiError;
 use crate::lookup;
 use futures_util::{StreamExt as _, stream};
@@ -80,7 +79,7 @@ fn sessions(view: &View, status: &Value, wanted: &BTreeSet<NodeId>) -> Result<St
     }
     let mut reached = Vec::new();
     for id in wanted {
-        let (name, id) = (node_name(view, *id), id.to_string());
+        let (name, id) = (view.node_name(*id), id.to_string());
         let peer = status["Peers"].as_array().into_iter().flatten().find(|peer| peer["NodeID"] == id);
         let peer = peer.ok_or_else(|| format!("it has not heard of {name}"))?;
         if peer["Session"] == "none" {

@@ -126,11 +126,10 @@ struct Pool<'a> {
 impl<'a> Pool<'a> {
     fn new(network: &'a Network, family: Family, held: Option<&'a Held>) -> Self {
         let subnets = network.subnets().filter(|subnet| subnet.family() == family);
-        let parts = subnets.clone().map(|subnet| network.spec.range_of(&subnet));
+        let parts = subnets.map(|subnet| network.spec.range_of(&subnet));
         let mut ranges: Vec<_> = parts.map(|part| number(part.network())..=number(part.broadcast())).collect();
         ranges.sort_by_key(|range| *range.start());
-        let others = network.spec.ipam.iter().flat_map(|ipam| ipam.auxiliary.values().copied());
-        let reserved = subnets.flat_map(|subnet| subnet.reserved()).chain(others).map(number).collect();
+        let reserved = network.reserved(family).map(number).collect();
         let cursor = held.and_then(|held| held.given.0.keys().next_back()).copied();
         Self {
             name: &network.spec.name,

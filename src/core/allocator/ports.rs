@@ -19,14 +19,6 @@ pub(super) struct PortTable<'a> {
     by_number: BTreeMap<(Protocol, u16), BTreeSet<ServiceId>>,
 }
 
-fn protocol(protocol: Protocol) -> &'static str {
-    match protocol {
-        Protocol::Tcp => "tcp",
-        Protocol::Udp => "udp",
-        Protocol::Sctp => "sctp",
-    }
-}
-
 impl<'a> PortTable<'a> {
     pub fn of(view: &'a View) -> Self {
         Self { view, served: BTreeMap::new(), by_number: BTreeMap::new() }
@@ -57,11 +49,9 @@ impl<'a> PortTable<'a> {
     fn check(&self, service: ServiceId, port: &PortConfig) -> Result<(), String> {
         match self.holder(service, port) {
             None => Ok(()),
-            Some(holder) => Err(format!(
-                "port {}/{} is already published by {holder}",
-                port.published_port,
-                protocol(port.protocol)
-            )),
+            Some(holder) => {
+                Err(format!("port {}/{} is already published by {holder}", port.published_port, port.protocol))
+            }
         }
     }
 
@@ -102,7 +92,7 @@ impl<'a> PortTable<'a> {
             let all = DYNAMIC_PORTS.len();
             format!(
                 "no free port to publish: {all} of {all} {} ports from {} to {} in use",
-                protocol(port.protocol),
+                port.protocol,
                 DYNAMIC_PORTS.start(),
                 DYNAMIC_PORTS.end()
             )

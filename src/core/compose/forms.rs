@@ -6,6 +6,7 @@ use super::normal::Normal;
 use super::parse::brief;
 use super::schema;
 use super::value::{Map, Node, Pos, Value};
+use crate::model::Protocol;
 use std::net::IpAddr;
 
 /// Most ports one service may publish: what ranges expand to.
@@ -138,7 +139,7 @@ fn range(text: &str) -> Result<(u16, u16), String> {
 fn short_ports(text: &str) -> Result<Vec<Port>, String> {
     let (rest, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let protocol = protocol.to_ascii_lowercase();
-    if !["tcp", "udp", "sctp"].contains(&protocol.as_str()) {
+    if Protocol::named(&protocol).is_none() {
         return Err("the protocol must be tcp, udp or sctp".to_owned());
     }
     let (rest, target) = rest.rsplit_once(':').unwrap_or(("", rest));

@@ -8,6 +8,7 @@ use crate::store::View;
 use std::net::Ipv6Addr;
 
 pub(super) fn buildable(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {
+    beside_overlay(view, spec)?;
     let (targets, ports) = (&spec.task.networks, &spec.endpoint.ports);
     apart(view, targets).or_else(|why| invalid(format!("TaskTemplate.Networks: {why}")))?;
     let is_macvlan =
@@ -32,6 +33,18 @@ pub(super) fn buildable(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> 
         }
     }
     Ok(())
+}
+
+/// Every node listens there for the traffic of containers. It is set when the cluster is made, and never changes.
+fn beside_overlay(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {
+    let own = view.cluster().map_or(0, |cluster| cluster.spec.data_path_port);
+    let taken = |port: &PortConfig| port.protocol == Protocol::Udp && own != 0 && port.published_port == own;
+    match spec.endpoint.ports.iter().position(taken) {
+        Some(index) => invalid(format!(
+            "EndpointSpec.Ports[{index}].PublishedPort: port {own}/udp is used by the cluster itself on every node"
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Why one container can't be on all of these, in words.

@@ -21,7 +21,6 @@ pub fn create_service(view: &View, mut spec: ServiceSpec, id: ServiceId, now: Wa
     fill_contents(view, &mut spec.task, None);
     log_limits(&spec)?;
     fits::service(view, &spec, id)?;
-    beside_overlay(view, &spec)?;
     super::reach::buildable(view, &spec)?;
     if view.service_by_name(&spec.name).is_some() {
         return Err(exists(&spec.name));
@@ -37,18 +36,6 @@ fn log_limits(spec: &ServiceSpec) -> Result<(), Refusal> {
     match limits {
         Ok(_) => Ok(()),
         Err(words) => invalid(format!("TaskTemplate.LogDriver.Options.{words}")),
-    }
-}
-
-/// Every node listens there for the traffic of containers. It is set when the cluster is made, and never changes.
-fn beside_overlay(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {
-    let own = view.cluster().map_or(0, |cluster| cluster.spec.data_path_port);
-    let taken = |port: &PortConfig| port.protocol == Protocol::Udp && own != 0 && port.published_port == own;
-    match spec.endpoint.ports.iter().position(taken) {
-        Some(index) => invalid(format!(
-            "EndpointSpec.Ports[{index}].PublishedPort: port {own}/udp is used by the cluster itself on every node"
-        )),
-        None => Ok(()),
     }
 }
 
@@ -101,7 +88,6 @@ pub fn update_service(
         log_limits(&spec)?;
     }
     fits::service(view, &spec, id)?;
-    beside_overlay(view, &spec)?;
     super::reach::buildable(view, &spec)?;
     // A job runs again only when what it runs changes (as `--force` does).
     let job = old.job.map(|job| match task_changed {

@@ -129,7 +129,7 @@ pub fn ping(view: &View, from: &str, to: &str, port: Option<(Protocol, u16)>) ->
         steps.say("source", Check::Fails, format!("nothing of {from} runs; swarm service ps says why"));
         return Ok(steps.all);
     };
-    steps.say("source", Check::Holds, format!("{} on {}", source.name, steps.node(source.node)));
+    steps.say("source", Check::Holds, format!("{} on {}", source.name, view.node_name(source.node)));
     let targets = steps.receiving(to, targets);
     let Some(network) = targets.first().and_then(|target| steps.shared(source, target)) else { return Ok(steps.all) };
     let (node, id, service) = (source.node, source.id, view.service_by_name(to));
@@ -195,10 +195,6 @@ impl<'a> Steps<'a> {
         }
     }
 
-    fn node(&self, id: NodeId) -> String {
-        self.view.node(id).map_or_else(|| id.to_string(), |node| node.display_name())
-    }
-
     fn some_of<T>(&mut self, kind: &'static str, mut all: Vec<T>) -> Vec<T> {
         if all.len() > TRIED_MAX {
             self.say(kind, Check::Note, format!("{TRIED_MAX} of {} are tried", all.len()));
@@ -243,7 +239,7 @@ impl<'a> Steps<'a> {
 
     fn node_reaches(&mut self, node: NodeId, ends: &[End<'_>]) {
         let peers = ends.iter().map(|end| end.node).filter(|peer| *peer != node).collect();
-        self.say("node", Check::Node { node, peers }, self.node(node));
+        self.say("node", Check::Node { node, peers }, self.view.node_name(node));
     }
 
     fn allows(&mut self, network: &Network, source: &End<'_>, target: &End<'_>, port: Option<(Protocol, u16)>) -> bool {
@@ -296,7 +292,7 @@ impl<'a> Steps<'a> {
         for (node, number) in entrances.into_iter().filter(|(_, number)| *number != 0) {
             let own = self.view.node(node).and_then(|node| node.status.addr);
             if let Some(addr) = host_ip.filter(|addr| !addr.is_unspecified()).or(own) {
-                self.probe("port", &self.node(node), (node, None), addr, Some(number));
+                self.probe("port", &self.view.node_name(node), (node, None), addr, Some(number));
             }
         }
     }

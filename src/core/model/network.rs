@@ -175,6 +175,13 @@ impl Network {
         self.allocation.iter().flat_map(NetworkAllocation::subnets).chain(asked)
     }
 
+    /// What no container gets: what the subnets of `family` keep for themselves, and all auxiliary addresses.
+    pub fn reserved(&self, family: Family) -> impl Iterator<Item = IpAddr> {
+        let subnets = self.subnets().filter(move |subnet| subnet.family() == family);
+        let auxiliary = self.spec.ipam.iter().flat_map(|ipam| ipam.auxiliary.values().copied());
+        subnets.flat_map(|subnet| subnet.reserved()).chain(auxiliary)
+    }
+
     /// The subnet that `addr` is in.
     pub fn subnet_of(&self, addr: IpAddr) -> Option<Subnet> {
         self.subnets().find(|subnet| subnet.net.contains(&addr))

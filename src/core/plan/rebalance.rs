@@ -339,7 +339,7 @@ impl<'a> Census<'a> {
 
     fn carry_out(&mut self, view: &View, board: &Board, task: &Task, from: NodeId, to: NodeId) -> Shift {
         let service = task.service;
-        let name = |id: NodeId| view.node(id).map_or_else(|| id.to_string(), |node| node.display_name());
+        let name = |id: NodeId| view.node_name(id);
         let load = |id: NodeId| format!("{} has {} tasks ({} of it)", name(id), self.total(id), self.on(service, id));
         let why = format!("{}, {}", load(from), load(to));
         if let Some(tasks) = self.movable.get_mut(&from) {

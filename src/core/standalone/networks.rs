@@ -127,8 +127,7 @@ fn address(
     asked: Option<IpAddr>,
 ) -> Result<IpAddr, Refusal> {
     let (spec, subnets) = (&network.spec, network.subnets().filter(|subnet| subnet.family() == family));
-    let others = spec.ipam.iter().flat_map(|ipam| ipam.auxiliary.values().copied());
-    let kept: BTreeSet<IpAddr> = subnets.clone().flat_map(|subnet| subnet.reserved()).chain(others).collect();
+    let kept: BTreeSet<IpAddr> = network.reserved(family).collect();
     let is_free = |addr: &IpAddr| !used.contains(addr) && !kept.contains(addr);
     let Some(asked) = asked else {
         // The first and last of a range are addresses like others.

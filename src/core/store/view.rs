@@ -93,6 +93,11 @@ impl View {
     table!(stack, stacks, StackId, Stack);
     table!(attachment, attachments, TaskId, Attachment);
 
+    /// The name people know a node by; its id if it is gone.
+    pub fn node_name(&self, id: NodeId) -> String {
+        self.node(id).map_or_else(|| id.to_string(), |node| node.display_name())
+    }
+
     /// The service of this name.
     pub fn service_by_name(&self, name: &str) -> Option<&Arc<Service>> {
         self.service(ServiceId(*self.names.get(&(Named::Service, name.to_owned()))?))

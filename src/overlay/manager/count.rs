@@ -7,7 +7,7 @@ use crate::network::Network;
 use crate::nft;
 use crate::rules::network::COUNTED;
 use crate::rules::policy::{DENIED, DENIED_FLOWS, REMEMBERED};
-use crate::rules::{number, words};
+use crate::rules::{numbered, words};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -71,9 +71,8 @@ impl Manager {
 
 /// One object of a network's table as libnftables-json(5) has it, with protocols by their numbers.
 fn listed(network: &Network, family: Family, kind: &str, name: &str) -> Result<Value> {
-    let mut all = nft::list(&network.place, &["-p", "list", kind, words(family).0, NETWORK_TABLE, name])?;
-    let mut objects = all.get_mut("nftables").and_then(Value::as_array_mut).into_iter().flatten();
-    Ok(objects.find_map(|object| object.get_mut(kind)).map(Value::take).unwrap_or_default())
+    let all = nft::list(&network.place, &["-p", "list", kind, words(family).0, NETWORK_TABLE, name])?;
+    Ok(nft::objects(&all, kind).next().cloned().unwrap_or_default())
 }
 
 /// Of a set: the parts of each key, and the whole element.
@@ -82,7 +81,7 @@ fn elements(set: &Value) -> impl Iterator<Item = (&Value, &Value)> {
 }
 
 fn protocol(listed: &Value) -> Option<Protocol> {
-    [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].into_iter().find(|protocol| *listed == number(*protocol))
+    numbered(listed.as_i64()?.try_into().ok()?)
 }
 
 fn denial((key, element): (&Value, &Value)) -> Option<Denial> {

@@ -231,6 +231,11 @@ impl Manager {
         self.edit_zones(|zones| {
             services.iter().for_each(|id| zones.put(Some(*id), dns::Names::of(&self.catalog, *id)))
         });
+        self.touch_shares(services);
+    }
+
+    /// The rules and routes of these services are worked out anew with the next pass.
+    fn touch_shares(&mut self, services: &BTreeSet<ServiceId>) {
         self.networks.values_mut().for_each(|network| network.shares.touched.extend(services));
     }
 

@@ -20,7 +20,7 @@ impl Manager {
             let slot = self.peers.remove(&id).map_or_else(|| self.next_slot(), |(slot, _)| slot);
             self.shards.set_peer(slot, wanted.get(&id).cloned())?;
             self.peers.extend(wanted.get(&id).map(|peer| (id, (slot, peer.clone()))));
-            self.touch(&self.catalog.on_node(id).map(|endpoint| endpoint.service).collect());
+            self.touch_shares(&self.catalog.on_node(id).map(|endpoint| endpoint.service).collect());
             self.mtu_unknown = true;
         }
         Ok(())

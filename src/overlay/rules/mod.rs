@@ -31,6 +31,11 @@ pub(crate) fn number(protocol: Protocol) -> libc::c_int {
     }
 }
 
+/// The reverse of [`number`]; `None` for a protocol without ports.
+pub(crate) fn numbered(wanted: libc::c_int) -> Option<Protocol> {
+    [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].into_iter().find(|protocol| number(*protocol) == wanted)
+}
+
 /// Removes `table`, there or not.
 pub(crate) fn no_table(family: Family, table: &str) -> String {
     let (ip, _) = words(family);

@@ -105,7 +105,7 @@ impl Gatherer {
         };
         let one = |(node, services): (NodeId, BTreeMap<TaskId, ServiceId>)| NodeLog {
             node,
-            name: view.node(node).map_or_else(|| node.to_string(), |node| node.display_name()),
+            name: view.node_name(node),
             place: Box::new(Place {
                 endpoint: self.member.endpoint.clone(),
                 addresses: self.member.addresses.clone(),
