@@ -350,7 +350,8 @@ fn placed_where_allowed(view: &View, found: &mut Vec<String>) {
             let moving = slots.values().any(|slot| slot.iter().any(|task| is_moving(task, slot)));
             serves(task) && (moving || slots.values().flatten().any(|other| follows(&other)))
         };
-        if (!fits || lost) && !waits_its_turn() {
+        // One in another's network goes when that one does, which is looked at in its turn: see `beside_their_lenders`.
+        if (!fits || lost) && task.network_of.is_none() && !waits_its_turn() {
             found.push(format!("task {} on node {}", task.id, node.id));
         }
     }

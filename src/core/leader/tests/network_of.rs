@@ -209,3 +209,22 @@ fn a_network_that_is_another_s_itself_is_not_lent_on() {
     let said = world.tasks(third)[0].status.err.clone();
     assert_eq!(said, "waits for beside to have a network: that is in the network of web; name web");
 }
+
+#[test]
+fn one_stays_on_a_drained_node_for_as_long_as_the_other_serves_there() {
+    let mut world = World::new(2);
+    let update = Some(UpdateConfig { order: UpdateOrder::StartFirst, ..UpdateConfig::default() });
+    let web = world.create(ServiceSpec { update, ..replicated("web", "web:1", 2) });
+    let inside = world.create(beside(ServiceMode::Replicated { replicas: 2 }));
+    world.settle();
+    world.edit_node(2, |node| node.spec.availability = Availability::Pause);
+    world.edit_node(1, |node| node.spec.availability = Availability::Drain);
+    world.pass(Duration::from_secs(60));
+    assert_eq!(world.spread(inside), [(1, 1), (2, 1)].into());
+    assert_together(&world, web, inside, 2);
+
+    world.edit_node(2, |node| node.spec.availability = Availability::Active);
+    world.pass(Duration::from_secs(60));
+    assert_eq!(world.spread(inside), [(2, 2)].into());
+    assert_together(&world, web, inside, 2);
+}
