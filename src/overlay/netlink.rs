@@ -5,13 +5,15 @@
 
 use crate::error::{FabricError, Result};
 use crate::netns::Netns;
-use futures_util::TryStreamExt;
+use futures_util::{StreamExt, TryStreamExt};
 use ipnet::IpNet;
-use rtnetlink::packet_route::AddressFamily;
+use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use rtnetlink::packet_route::address::AddressHeaderFlags;
 use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkInfo, MacVlanMode};
 use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteScope, RouteType};
 use rtnetlink::packet_route::rule::RuleAction;
+use rtnetlink::packet_route::tc::{TcAttribute, TcHandle, TcMessage};
+use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 use rtnetlink::{Error, Handle, LinkMacVlan, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -96,6 +98,8 @@ pub(crate) struct Link {
     pub name: String,
     pub mtu: u32,
     pub bridge: bool,
+    /// The kernel knows packets of IPv4 that are longer than 64 KiB.
+    pub knows_big_tcp: bool,
 }
 
 /// Requests to one namespace.
@@ -135,11 +139,13 @@ impl Netlink {
     }
 
     fn link_of(message: &rtnetlink::packet_route::link::LinkMessage) -> Link {
-        let mut link = Link { index: message.header.index, name: String::new(), mtu: 0, bridge: false };
+        let mut link =
+            Link { index: message.header.index, name: String::new(), mtu: 0, bridge: false, knows_big_tcp: false };
         for attribute in &message.attributes {
             match attribute {
                 LinkAttribute::IfName(name) => link.name.clone_from(name),
                 LinkAttribute::Mtu(mtu) => link.mtu = *mtu,
+                LinkAttribute::GsoIpv4MaxSize(_) => link.knows_big_tcp = true,
                 LinkAttribute::LinkInfo(info) => {
                     link.bridge = info.iter().any(|i| matches!(i, LinkInfo::Kind(InfoKind::Bridge)));
                 }
@@ -204,6 +210,29 @@ impl Netlink {
         let mut message = LinkUnspec::new_with_index(link.index).build();
         message.attributes.push(LinkAttribute::TxQueueLen(packets));
         unless(self.handle.link().set(message).execute().await, &[], || format!("set the queue of {}", link.name))
+    }
+
+    /// Packets go straight to the driver of `link`.
+    pub async fn remove_qdisc(&self, link: &Link) -> Result<()> {
+        let mut message = TcMessage::with_index(link.index.cast_signed());
+        message.header.parent = TcHandle::ROOT;
+        message.attributes.push(TcAttribute::Kind("noqueue".into()));
+        let mut request = NetlinkMessage::from(RouteNetlinkMessage::NewQueueDiscipline(message));
+        request.header.flags = NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE;
+        let answered = async {
+            match self.handle.clone().request(request)?.next().await.map(|answer| answer.payload) {
+                Some(NetlinkPayload::Error(error)) if error.code.is_some() => Err(Error::NetlinkError(error)),
+                Some(_) | None => Ok(()),
+            }
+        };
+        unless(answered.await, &[], || format!("remove the queueing discipline of {}", link.name))
+    }
+
+    /// Packets of IPv4 up to so many bytes leave by `link` uncut; a kernel that knows no such setting passes it over.
+    pub async fn set_gso_max(&self, link: &Link, bytes: u32) -> Result<()> {
+        let mut message = LinkUnspec::new_with_index(link.index).build();
+        message.attributes.push(LinkAttribute::GsoIpv4MaxSize(bytes));
+        unless(self.handle.link().set(message).execute().await, &[], || format!("let {} take big packets", link.name))
     }
 
     /// Removes the link `name`; none is fine.

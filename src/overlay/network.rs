@@ -23,9 +23,11 @@ use swarm_core::spec::IPV6_MTU_MIN;
 
 /// The next hop of IPv6 on each link that we make: unlike ARP, neighbour discovery answers for no other link's address.
 pub(crate) const ROUTER6: IpAddr = IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1));
-/// Packets that may wait for the shard: 20 ms of a gigabit of UDP. The kernel's 500 run over whenever another thread has
+/// Packets that may wait for the shard: 20 ms of two gigabits of UDP. The kernel's 500 run over whenever another thread has
 /// the shard's core for one time slice.
-const TUN_QUEUE_PACKETS: u32 = 2048;
+const TUN_QUEUE_PACKETS: u32 = 4096;
+/// Bytes that the link to a container passes on in one piece: the shard's largest, with room for the link's own header.
+const GSO_BYTES_MAX: u32 = crate::shard::BIG_BYTES_MAX as u32 + 64;
 
 /// A network that is built.
 pub(crate) struct Network {
@@ -79,7 +81,8 @@ impl Network {
             (setting("default/send_redirects"), "0"),
         ])?;
         let netlink = Netlink::open(&place)?;
-        let open = || tun::open(&place, TUN, host.shards, host.offloads);
+        let big_tcp = host.offloads.big_tcp && netlink.link("lo").await?.knows_big_tcp;
+        let open = || tun::open(&place, TUN, host.shards, Offloads { big_tcp, ..host.offloads });
         let queues = match open() {
             Err(FabricError::Tun { source, .. }) if source.raw_os_error() == Some(libc::EINVAL) => {
                 netlink.remove(TUN).await?;
@@ -89,7 +92,12 @@ impl Network {
         };
         // ICMP errors of other hosts come from the gateway's address, which this one has too.
         place.sysctl(&[(setting(&format!("{TUN}/accept_local")), "1")])?;
-        netlink.set_queue(&netlink.link(TUN).await?, TUN_QUEUE_PACKETS).await?;
+        let device = netlink.link(TUN).await?;
+        netlink.set_queue(&device, TUN_QUEUE_PACKETS).await?;
+        // The queue is the driver's, which drops when it is full: one before it stays empty, and costs each packet a lock.
+        if let Err(error) = netlink.remove_qdisc(&device).await {
+            tracing::debug!(error = %crate::error::chain(&error), "the tunnel keeps a queue that it has no use for");
+        }
         let shares = Shares::default();
         let mut network =
             Self { net: net.clone(), place, netlink, uplink: None, shares, mtu: Mtu::default(), is_followed: false };
@@ -137,6 +145,7 @@ impl Network {
     /// The link of a container that was moved to its namespace: set up, and its addresses routed to it.
     pub async fn admit(&self, link: &Link, addrs: &[IpAddr]) -> Result<()> {
         self.netlink.set_up(link, link.mtu).await?;
+        self.netlink.set_gso_max(link, GSO_BYTES_MAX).await?;
         // Strict: a task sends from its own address only. For IPv6 a rule sees to that.
         self.place.sysctl(&[(format!("ipv4/conf/{}/rp_filter", link.name), "1")])?;
         for addr in addrs {

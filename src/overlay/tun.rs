@@ -21,7 +21,7 @@ pub(crate) struct Tun {
     /// To write to, where there are several queues. The kernel moves a flow to the queue that its last answer was written
     /// to, past its packets that wait in another; not so when that one is detached.
     pub detached: Option<File>,
-    /// `tso` and `uso` are what it has.
+    /// `tso`, `uso` and `big_tcp` are what it has.
     pub offloads: Offloads,
 }
 

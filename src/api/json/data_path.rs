@@ -19,6 +19,7 @@ pub fn write_data_path(status: &FabricStatus) -> Fields {
     let offloads = Fields::new()
         .opt("TSO", of_devices(status.offloads.tso))
         .opt("USO", of_devices(status.offloads.uso))
+        .opt("BigTCP", of_devices(status.offloads.big_tcp))
         .set("GSO", status.offloads.gso)
         .set("GRO", status.offloads.gro);
     let sessions = status.peers.values().filter(|peer| peer.last_handshake.is_some());

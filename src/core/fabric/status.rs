@@ -96,6 +96,8 @@ pub struct Offloads {
     pub tso: bool,
     /// They hand over and take UDP in the same way.
     pub uso: bool,
+    /// They take TCP over IPv4 in packets of more than 64 KiB.
+    pub big_tcp: bool,
     /// The socket takes rows of datagrams.
     pub gso: bool,
     /// It hands over rows of datagrams.
@@ -103,7 +105,7 @@ pub struct Offloads {
 }
 
 impl Offloads {
-    pub const ALL: Self = Self { tso: true, uso: true, gso: true, gro: true };
+    pub const ALL: Self = Self { tso: true, uso: true, big_tcp: true, gso: true, gro: true };
 }
 
 /// One peer.

@@ -4,6 +4,7 @@
 //! Called by the fabric's thread through [`Shards`]: a bounded channel and an eventfd to wake it.
 //! It must never do anything that can wait for another thread, a file or the network's other end.
 
+mod arrivals;
 mod flow;
 mod handle;
 mod lanes;
@@ -18,6 +19,7 @@ mod socket;
 
 pub(crate) use handle::Shards;
 pub use handle::{SHARDS_MAX, shards_default};
+pub(crate) use offload::BIG_BYTES_MAX;
 pub use peer::has_aes;
 
 use crate::error::{FabricError, Result};

@@ -1,9 +1,10 @@
 //! The way of a packet: from the device of a network to the peer that has its destination, and from a peer that has its
 //! source to the device. Nothing here allocates, waits or logs for a packet.
 
+use super::arrivals::{Arrivals, Way};
 use super::flow::Flows;
 use super::lanes::Role;
-use super::offload::{Coalescer, FRAME_AT, PACKET_BYTES_MAX, segment};
+use super::offload::{Arrived, Coalescer, FRAME_AT, PACKET_BYTES_MAX, segment};
 use super::packet::{HEADER_BYTES, IPV6_HEADER_BYTES, Inner};
 use super::peers::Peers;
 use super::socket::{DATAGRAM_BYTES_MAX, Outbox};
@@ -13,7 +14,7 @@ use std::io::{self, Read, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
-use swarm_core::fabric::Drops;
+use swarm_core::fabric::{Drops, Offloads};
 use swarm_core::model::Subnet;
 
 /// Packets sent for one network before the others and the socket get their turn: about a millisecond, as a turn of the
@@ -22,8 +23,6 @@ const PACKETS_PER_TURN: usize = 1024;
 /// Datagrams per tick that are sent in search of a flow: enough to wake stalled connections after a restart, too few for
 /// a flood to be multiplied.
 const SEARCHES_PER_TICK: usize = 4096;
-/// Frames that are open at once; all but the last are acknowledgments, each of another flow.
-const FRAMES_MAX: usize = 16;
 
 /// A network, as the data path knows it.
 pub(super) struct Network {
@@ -88,10 +87,7 @@ impl Router {
             searches: 0,
             outgoing: vec![0; HEADER_BYTES + IPV6_HEADER_BYTES + PACKET_BYTES_MAX],
             incoming: vec![0; DATAGRAM_BYTES_MAX],
-            arrivals: Arrivals {
-                frames: std::array::from_fn(|_| Coalescer::new()),
-                ways: Vec::with_capacity(FRAMES_MAX),
-            },
+            arrivals: Arrivals::new(),
         }
     }
 
@@ -189,48 +185,35 @@ impl Router {
         let sender = peers.sender(datagram, from, outbox).filter(|_| datagram.len() <= incoming.len());
         let (slot, peer) = sender.or_else(|| dropped(&mut drops.foreign))?;
         let (overlay_id, packet, partial) = peer.receive(datagram, from, incoming, outbox)?;
+        let (way, arrived) = (Way { slot, overlay_id }, Arrived::new(packet, partial));
         // What joins a frame has the peer, network, addresses and ports of its first packet, which was checked.
-        let mut open = arrivals.ways.iter().zip(&mut arrivals.frames).rev();
-        if partial && open.any(|(way, frame)| *way == (slot, overlay_id) && frame.append(packet)) {
+        if arrivals.join(way, arrived, to_devices(networks, drops)) {
             return Some(());
-        }
-        let open = &arrivals.frames[..arrivals.ways.len()];
-        if open.len() == FRAMES_MAX || !open.iter().all(|frame| frame.waits_beside(packet)) {
-            arrivals.deliver(networks, drops);
         }
         let network = networks.get_mut(&overlay_id).or_else(|| dropped(&mut peer.drops.unknown_network))?;
         let inner = Inner::parse(packet).or_else(|| dropped(&mut peer.drops.malformed))?;
         if !network.admits(&inner, slot) {
             return dropped(&mut peer.drops.spoofed);
         }
-        arrivals.frames[arrivals.ways.len()].begin(packet, partial, network.tun.offloads.uso);
-        arrivals.ways.push((slot, overlay_id));
+        // What goes on to a client leaves by a card, which cuts the usual frames itself but not a big one.
+        let big_tcp = network.tun.offloads.big_tcp && network.flows_of(inner.dst).is_none();
+        arrivals.begin(way, arrived, Offloads { big_tcp, ..network.tun.offloads }, to_devices(networks, drops));
         Some(())
     }
 
     /// Hands over what has been received; nothing waits for packets that may follow.
     pub fn deliver(&mut self) {
-        self.arrivals.deliver(&mut self.networks, &mut self.drops);
+        self.arrivals.end_all(to_devices(&mut self.networks, &mut self.drops));
     }
 }
 
-/// The frames that are not written yet.
-struct Arrivals {
-    frames: [Coalescer; FRAMES_MAX],
-    /// Of those that are open: the slot that each is from and the network it is for.
-    ways: Vec<(u32, u32)>,
-}
-
-impl Arrivals {
-    fn deliver(&mut self, networks: &mut BTreeMap<u32, Network>, drops: &mut Drops) {
-        for ((_, overlay_id), frame) in self.ways.drain(..).zip(&mut self.frames) {
-            let Some(network) = networks.get_mut(&overlay_id) else { continue };
-            let (frame, packets) = frame.finish();
-            match network.tun.writer().write(frame) {
-                Ok(bytes) if bytes == frame.len() => network.rx_packets += packets as u64,
-                Ok(_) | Err(_) => drops.not_delivered += packets as u64,
-            }
-        }
+/// Writes a frame to the device of its network.
+fn to_devices(networks: &mut BTreeMap<u32, Network>, drops: &mut Drops) -> impl FnMut(u32, &mut Coalescer) {
+    move |overlay_id, frame| {
+        let Some(network) = networks.get_mut(&overlay_id) else { return };
+        let (taken, lost) = frame.finish(|frame| network.tun.writer().write(frame).ok() == Some(frame.len()));
+        network.rx_packets += taken as u64;
+        drops.not_delivered += lost as u64;
     }
 }
 

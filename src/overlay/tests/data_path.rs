@@ -47,8 +47,11 @@ async fn checksums_are_right_whichever_offloads_a_host_has() {
         row_of_datagrams(&near, &far);
         greet_udp(&near, (FAR.into(), 80), &[7; 1900]).expect("fragments pass");
         let told = lab.status_when(1, |_| true).await.offloads;
-        // Kernels before 6.2 have no USO.
-        assert_eq!(told, Offloads { uso: told.uso && offloads.uso, ..offloads });
+        // Kernels before 6.2 have no USO, and those before 6.3 no BIG TCP.
+        assert_eq!(
+            told,
+            Offloads { uso: told.uso && offloads.uso, big_tcp: told.big_tcp && offloads.big_tcp, ..offloads }
+        );
     }
     for task in [&near, &far] {
         let counted = run_in(task, "nstat -as *CsumErrors IpInHdrErrors");
@@ -67,6 +70,26 @@ async fn the_kernel_handles_many_packets_of_a_stream_as_one() {
         let count = |what: &str| shown[0]["stats64"][way][what].as_u64().expect("a counter");
         assert!(count("bytes") / count("packets") > 3 * 1420, "{way}: {shown}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_container_gets_more_than_64_kib_as_one_packet_where_the_kernel_has_big_tcp() {
+    let mut lab = Lab::new(2).await;
+    let (near, far) = lab.two_tasks().await;
+    let release = lab::run("uname -r");
+    let version: Vec<u32> = release.split('.').take(2).map(|number| number.parse().expect("a number")).collect();
+    assert!(lab.status_when(2, |_| true).await.offloads.big_tcp || version < vec![6, 3]);
+    run_in(
+        &far,
+        "nft add table ip t { chain c { type filter hook input priority 0 ; meta length > 65535 counter ; } ; }",
+    );
+    let stream = connect(&near, FAR);
+    lab::wait("a big packet", || {
+        echo(&stream, 8 << 20);
+        // Before that a TUN device may refuse them.
+        (version < vec![6, 6] || !run_in(&far, "nft list table ip t").contains("packets 0 ")).then_some(())
+    });
+    assert!(run_in(&network_of(&lab, 2).0, "ip link show ovl0").contains("noqueue"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,61 +1,86 @@
 //! Packets that follow one another in a flow into one frame for the device (GRO).
 //!
-//! One frame with data is open at a time. That loses little: a peer sends the segments of one packet in a row,
-//! and the socket hands them over in a row.
+//! A frame of TCP over IPv4 may be longer than IP can say (BIG TCP, Linux 6.3): its length is then 0. The receiver is woken
+//! and acknowledges that much less often.
 //!
 //! Of bare acknowledgments that come together the last says all, and alone goes on (RFC 3449, section 5.2.1). A stream has
 //! some six in a row, each of which would cost a system call and a pass through two namespaces.
 
-use super::{ACK, Layout, PACKET_BYTES_MAX, PSH, TCP_ACKNOWLEDGED, TCP_FLAGS, VNET_BYTES, Vnet, get16, get32};
+use super::segment::{FRAME_AT, cut};
+use super::{ACK, BIG_BYTES_MAX, Layout, PACKET_BYTES_MAX, PSH, TCP_ACKNOWLEDGED, TCP_FLAGS, Vnet, get16, get32};
+use crate::shard::packet::HEADER_BYTES;
 use crate::shard::socket::SEGMENTS_MAX;
+use swarm_core::fabric::Offloads;
 
 /// In byte 6 of an IPv4 header. The identification of such a packet means nothing (RFC 6864), and may be lost.
 const DONT_FRAGMENT: u8 = 0x40;
 
-/// The frame that is being put together.
+/// A packet that has come.
+#[derive(Clone, Copy)]
+pub(in crate::shard) struct Arrived<'a> {
+    packet: &'a [u8],
+    /// Of one with a partial checksum. Any other stays alone: nobody has verified its checksum yet.
+    layout: Option<Layout>,
+}
+
+impl<'a> Arrived<'a> {
+    pub fn new(packet: &'a [u8], partial: bool) -> Self {
+        Self { packet, layout: Layout::of(packet).filter(|_| partial) }
+    }
+
+    /// Both, of a packet that may share a frame.
+    pub fn ports(self) -> Option<u32> {
+        self.layout.map(|layout| get32(self.packet, layout.transport))
+    }
+}
+
+/// A frame that is being put together.
 pub(in crate::shard) struct Coalescer {
-    frame: Vec<u8>,
-    /// Of a first packet with a partial checksum. Any other stays alone: nobody has verified its checksum yet.
+    /// The packet begins at `HEADER_BYTES`, as one that is to be cut.
+    buffer: Vec<u8>,
     layout: Option<Layout>,
     segment_bytes: usize,
     segments: usize,
-    /// More may follow.
+    big: bool,
     open: bool,
 }
 
 impl Coalescer {
     pub fn new() -> Self {
-        let frame = Vec::with_capacity(VNET_BYTES + PACKET_BYTES_MAX);
-        Self { frame, layout: None, segment_bytes: 0, segments: 0, open: false }
+        let buffer = Vec::with_capacity(HEADER_BYTES + BIG_BYTES_MAX);
+        Self { buffer, layout: None, segment_bytes: 0, segments: 0, big: false, open: false }
     }
 
-    /// Begins a frame with `packet`, in place of the last. `udp`: the device takes several datagrams as one.
-    pub fn begin(&mut self, packet: &[u8], partial: bool, udp: bool) {
-        self.frame.resize(VNET_BYTES, 0);
-        self.frame.extend_from_slice(packet);
-        self.layout = Layout::of(packet).filter(|_| partial);
-        self.segment_bytes = self.layout.map_or(0, |layout| packet.len() - layout.payload);
+    /// Begins a frame, in place of the last, for a device with these offloads.
+    pub fn begin(&mut self, Arrived { packet, layout }: Arrived<'_>, device: Offloads) {
+        self.buffer.resize(HEADER_BYTES, 0);
+        self.buffer.extend_from_slice(packet);
+        self.layout = layout;
+        self.segment_bytes = layout.map_or(0, |layout| packet.len() - layout.payload);
         self.segments = 1;
-        self.open = self.layout.is_some_and(|layout| {
-            let goes_on = if layout.tcp { packet[layout.transport + TCP_FLAGS] == ACK } else { udp };
+        self.big = device.big_tcp && layout.is_some_and(|layout| layout.tcp && !layout.v6);
+        self.open = layout.is_some_and(|layout| {
+            let goes_on = if layout.tcp { packet[layout.transport + TCP_FLAGS] == ACK } else { device.uso };
             goes_on && (layout.v6 || packet[6] == DONT_FRAGMENT)
         });
     }
 
-    /// Adds `packet`, whose checksum is partial, if cutting the frame would give it back or if it supersedes the frame.
-    /// Says whether it did.
-    pub fn append(&mut self, packet: &[u8]) -> bool {
-        let Some(layout) = self.layout.filter(|layout| self.open && Layout::of(packet) == Some(*layout)) else {
-            return false;
-        };
-        let (so_far, payload) = (&mut self.frame[VNET_BYTES..], &packet[layout.payload..]);
+    /// More may follow.
+    pub fn is_open(&self) -> bool {
+        self.open
+    }
+
+    /// Adds a packet if cutting the frame would give it back or if it supersedes the frame. Says whether it did.
+    pub fn append(&mut self, Arrived { packet, layout }: Arrived<'_>) -> bool {
+        let Some(layout) = layout.filter(|_| self.open && layout == self.layout) else { return false };
+        let (so_far, payload) = (&mut self.buffer[HEADER_BYTES..], &packet[layout.payload..]);
         if layout.tcp && self.segment_bytes == 0 && payload.is_empty() && supersedes(layout, so_far, packet) {
             so_far.copy_from_slice(packet);
             self.segments += 1;
             return true;
         }
-        let fits =
-            (1..=self.segment_bytes).contains(&payload.len()) && so_far.len() + payload.len() <= PACKET_BYTES_MAX;
+        let bytes_max = if self.big { BIG_BYTES_MAX } else { PACKET_BYTES_MAX };
+        let fits = (1..=self.segment_bytes).contains(&payload.len()) && so_far.len() + payload.len() <= bytes_max;
         if !fits || !follows(layout, so_far, packet) {
             return false;
         }
@@ -63,29 +88,41 @@ impl Coalescer {
         if pushes {
             so_far[layout.transport + TCP_FLAGS] |= PSH;
         }
-        self.frame.extend_from_slice(payload);
+        self.buffer.extend_from_slice(payload);
         self.segments += 1;
-        self.open = !pushes && payload.len() == self.segment_bytes && self.segments < SEGMENTS_MAX;
+        // Linux ends each 64 KiB with a push. That marks no record, and several may become one (RFC 9293, section 3.9.1.2).
+        self.open = (self.big || !pushes)
+            && payload.len() == self.segment_bytes
+            && self.segments < bytes_max / PACKET_BYTES_MAX * SEGMENTS_MAX;
         true
     }
 
-    /// Whether the frame is a bare acknowledgment that can wait for the next of its flow, which `packet` is not of.
-    pub fn waits_beside(&self, packet: &[u8]) -> bool {
-        let own = self.layout.filter(|layout| layout.tcp && self.open && self.segment_bytes == 0);
-        let own_ports = own.map(|own| get32(&self.frame, VNET_BYTES + own.transport));
-        own_ports.is_some_and(|ports| Layout::of(packet).is_some_and(|other| get32(packet, other.transport) != ports))
-    }
-
-    /// The frame that was begun, as the device takes it, and the number of packets in it.
-    pub fn finish(&mut self) -> (&[u8], usize) {
-        let mut vnet = self.layout.map_or(Vnet::default(), Layout::vnet);
-        if let Some(layout) = self.layout.filter(|_| self.segments > 1 && self.segment_bytes > 0) {
-            (vnet.gso, vnet.segment_bytes) = (layout.gso(), self.segment_bytes as u16);
-            layout.resize(&mut self.frame[VNET_BYTES..]);
-        }
-        vnet.write(&mut self.frame);
+    /// Hands the frame that was begun to `write`, which says whether the device took it. Returns how many packets were
+    /// taken, and how many were not.
+    pub fn finish(&mut self, mut write: impl FnMut(&[u8]) -> bool) -> (usize, usize) {
         self.open = false;
-        (&self.frame, self.segments)
+        let (size, mut vnet) = (self.segment_bytes, self.layout.map_or(Vnet::default(), Layout::vnet));
+        if let Some(layout) = self.layout.filter(|_| self.segments > 1 && size > 0) {
+            (vnet.gso, vnet.segment_bytes) = (layout.gso(), size as u16);
+            layout.resize(&mut self.buffer[HEADER_BYTES..]);
+        }
+        let mut offer = |buffer: &mut [u8]| {
+            vnet.write(&mut buffer[FRAME_AT..]);
+            write(&buffer[FRAME_AT..])
+        };
+        if offer(&mut self.buffer) {
+            return (self.segments, 0);
+        }
+        // The kernel needs long runs of free pages for a big frame, and any pages for the usual ones.
+        let mut taken = 0;
+        if let Some(layout) = self.layout.filter(|_| self.buffer.len() > HEADER_BYTES + PACKET_BYTES_MAX) {
+            cut(&mut self.buffer, layout, (PACKET_BYTES_MAX - layout.payload) / size * size, |piece| {
+                if offer(piece) {
+                    taken += (piece.len() - HEADER_BYTES - layout.payload).div_ceil(size);
+                }
+            });
+        }
+        (taken, self.segments - taken)
     }
 }
 

@@ -10,15 +10,17 @@ mod segment;
 #[cfg(test)]
 mod tests;
 
-pub(super) use coalesce::Coalescer;
+pub(super) use coalesce::{Arrived, Coalescer};
 pub(super) use segment::{FRAME_AT, segment};
 
 use super::packet::{Fragment, IPV6_HEADER_BYTES, Inner, PROTOCOL_TCP, PROTOCOL_UDP};
 
 /// Bytes of the header before each packet of the device.
 pub(super) const VNET_BYTES: usize = 10;
-/// Bytes of the largest packet that is put together.
+/// Bytes of the largest packet that IP can say the length of.
 pub(super) const PACKET_BYTES_MAX: usize = 65_535;
+/// And of the largest with BIG TCP. The kernel's limit is eight times that.
+pub(crate) const BIG_BYTES_MAX: usize = 7 * PACKET_BYTES_MAX;
 
 const NEEDS_CHECKSUM: u8 = 1;
 const GSO_NONE: u8 = 0;
@@ -112,20 +114,20 @@ impl Layout {
 
     /// Makes lengths and checksums true of a packet that has become shorter or longer.
     fn resize(self, packet: &mut [u8]) {
-        let body = (packet.len() - self.transport) as u16;
+        let body = (packet.len() - self.transport) as u32;
         if self.v6 {
             put16(packet, 4, (packet.len() - IPV6_HEADER_BYTES) as u16);
         } else {
-            put16(packet, 2, packet.len() as u16);
+            put16(packet, 2, packet.len().try_into().unwrap_or(0));
             put16(packet, 10, 0);
             put16(packet, 10, !checksum::sum(&packet[..self.transport], 0));
         }
         if !self.tcp {
-            put16(packet, self.transport + 4, body);
+            put16(packet, self.transport + 4, body as u16);
         }
         let addresses = if self.v6 { 8..IPV6_HEADER_BYTES } else { 12..20 };
         let protocol = if self.tcp { PROTOCOL_TCP } else { PROTOCOL_UDP };
-        let pseudo = checksum::sum(&packet[addresses], u32::from(protocol) + u32::from(body));
+        let pseudo = checksum::sum(&packet[addresses], u32::from(protocol) + body);
         put16(packet, self.transport + usize::from(self.vnet().checksum_offset), pseudo);
     }
 }

@@ -38,7 +38,8 @@ pub(in crate::shard) fn segment(buffer: &mut [u8], overlay_id: u32, mut send: im
     Some(1)
 }
 
-fn cut(buffer: &mut [u8], layout: Layout, size: usize, mut send: impl FnMut(&mut [u8])) -> Option<usize> {
+/// The packet in `buffer[HEADER_BYTES..]` into those with `size` bytes of payload, each behind as much room.
+pub(super) fn cut(buffer: &mut [u8], layout: Layout, size: usize, mut send: impl FnMut(&mut [u8])) -> Option<usize> {
     let before_payload = HEADER_BYTES + layout.payload;
     let payload = buffer.len() - before_payload;
     let count = (size > 0).then(|| payload.div_ceil(size)).filter(|count| (1..=SEGMENTS_MAX).contains(count))?;

@@ -1,6 +1,8 @@
 use super::*;
+use crate::shard::arrivals::{Arrivals, Way};
 use crate::shard::packet::Header;
 use proptest::prelude::*;
+use swarm_core::fabric::Offloads;
 
 /// A frame as the kernel hands it over; of TCP with these flags and a sequence number about to wrap, or of UDP.
 fn frame(flags: Option<u8>, payload: usize, size: u16) -> Vec<u8> {
@@ -43,10 +45,50 @@ fn cut(frame: &[u8]) -> Vec<Vec<u8>> {
     packets(frame).expect("a good frame").into_iter().map(|(packet, _)| packet).collect()
 }
 
-fn joins(first: &[u8], next: &[u8]) -> bool {
+fn partial(packet: &[u8]) -> Arrived<'_> {
+    Arrived::new(packet, true)
+}
+
+fn begun(first: Arrived<'_>, device: Offloads) -> Coalescer {
     let mut coalescer = Coalescer::new();
-    coalescer.begin(first, true, true);
-    coalescer.append(next)
+    coalescer.begin(first, device);
+    coalescer
+}
+
+/// With as many of them as it takes.
+fn joined(packets: &[Vec<u8>], device: Offloads) -> Coalescer {
+    let mut coalescer = begun(partial(&packets[0]), device);
+    let _ = packets[1..].iter().all(|next| coalescer.append(partial(next)));
+    coalescer
+}
+
+fn joins(first: &[u8], next: &[u8]) -> bool {
+    begun(partial(first), Offloads::ALL).append(partial(next))
+}
+
+/// What a device gets that takes packets of so many bytes, and how many are counted as taken and as lost.
+fn written(coalescer: &mut Coalescer, bytes_max: usize) -> (Vec<Vec<u8>>, (usize, usize)) {
+    let mut frames = Vec::new();
+    let counts = coalescer.finish(|frame| {
+        let fits = frame.len() <= VNET_BYTES + bytes_max;
+        frames.extend(fits.then(|| frame.to_vec()));
+        fits
+    });
+    (frames, counts)
+}
+
+/// So many segments of 1,000 bytes from `port`, with a push at every fortieth.
+fn stream(v6: bool, port: u16, count: u32) -> Vec<Vec<u8>> {
+    let one = |number: u32| {
+        let flags = if number % 40 == 39 { ACK | PSH } else { ACK };
+        let mut packet = frame_of(v6, Some(flags), 1000, 0).split_off(VNET_BYTES);
+        let layout = Layout::of(&packet).expect("a good packet");
+        put16(&mut packet, layout.transport, port);
+        packet[layout.transport + TCP_SEQUENCE..][..4].copy_from_slice(&(number * 1000).to_be_bytes());
+        packet[layout.payload..].fill(number as u8);
+        packet
+    };
+    (0..count).map(one).collect()
 }
 
 #[test]
@@ -84,12 +126,9 @@ fn an_acknowledgment_stands_for_an_earlier_one_only_if_nothing_is_lost_by_that()
         (packet[32], packet[42], packet[43]) = (0x80, option, 10);
         packet
     };
-    let (first, later, mut coalescer) = (ack(u32::MAX, ACK, timestamp), ack(9, ACK, timestamp), Coalescer::new());
-    coalescer.begin(&first, true, true);
-    let other_flow = [&later[..20], &[7], &later[21..]].concat();
-    assert!(coalescer.waits_beside(&other_flow) && !coalescer.waits_beside(&first));
-    assert!(coalescer.append(&later));
-    assert_eq!(cut(coalescer.finish().0), std::slice::from_ref(&later));
+    let (first, later) = (ack(u32::MAX, ACK, timestamp), ack(9, ACK, timestamp));
+    let (frames, _) = written(&mut joined(&[first.clone(), later.clone()], Offloads::ALL), PACKET_BYTES_MAX);
+    assert_eq!(cut(&frames[0]), std::slice::from_ref(&later));
     assert!(!joins(&first, &first) && !joins(&later, &first));
     for (flags, option) in [(ACK, sack), (ACK | ece, timestamp), (ACK | FIN, timestamp)] {
         assert!(!joins(&first, &ack(9, flags, option)) && !joins(&ack(1, flags, option), &later));
@@ -106,15 +145,57 @@ fn datagrams_keep_their_bounds() {
     let segments = cut(&frame(None, 150, 100));
     let (long, short) = (&segments[0], &segments[1]);
     assert!(!joins(short, long));
-    let mut coalescer = Coalescer::new();
-    coalescer.begin(long, true, true);
+    let (whole, long, short) = (Arrived::new(long, false), partial(long), partial(short));
+    let mut coalescer = begun(long, Offloads::ALL);
     assert!(coalescer.append(short) && !coalescer.append(short));
-    coalescer.begin(long, true, false);
-    assert!(!coalescer.append(long), "the device does not take them as one");
-    coalescer.begin(long, false, true);
-    assert!(!coalescer.append(long), "its checksum is for the kernel to verify");
-    coalescer.begin(long, true, true);
+    assert!(!begun(long, Offloads::default()).append(long), "the device does not take them as one");
+    assert!(!begun(whole, Offloads::ALL).append(long), "its checksum is for the kernel to verify");
+    assert!(!begun(long, Offloads::ALL).append(whole));
+    coalescer.begin(long, Offloads::ALL);
     assert_eq!((0..100).filter(|_| coalescer.append(long)).count(), 63);
+}
+
+#[test]
+fn only_tcp_over_ipv4_goes_past_64_kib_and_only_to_a_device_that_takes_it() {
+    for (v6, big_tcp, segments) in [(false, true, 448), (false, false, 40), (true, true, 40)] {
+        let mut coalescer = joined(&stream(v6, 9, 500), Offloads { big_tcp, ..Offloads::ALL });
+        let (frames, counts) = written(&mut coalescer, BIG_BYTES_MAX);
+        assert_eq!((frames.len(), counts), (1, (segments, 0)));
+        assert_eq!(get16(&frames[0], VNET_BYTES + 2) == 0, segments > 64);
+    }
+}
+
+#[test]
+fn a_big_frame_that_the_kernel_refuses_goes_in_pieces() {
+    let sent = stream(false, 9, 150);
+    let (frames, counts) = written(&mut joined(&sent, Offloads::ALL), PACKET_BYTES_MAX);
+    assert_eq!((frames.len(), counts), (3, (150, 0)));
+    let content = |packet: Vec<u8>| (get32(&packet, 24), packet[44..].to_vec());
+    assert!(frames.iter().flat_map(|frame| cut(frame)).map(content).eq(sent.iter().cloned().map(content)));
+    assert_eq!(written(&mut joined(&sent, Offloads::ALL), 30_000).1, (20, 130));
+}
+
+/// The source port, the first sequence number and the number of packets of each frame that one batch becomes.
+fn batch<'a>(packets: impl Iterator<Item = Arrived<'a>>) -> Vec<(u16, u32, usize)> {
+    let (mut arrivals, way, mut all) = (Arrivals::new(), Way { slot: 1, overlay_id: 7 }, Vec::new());
+    let mut done = |_, frame: &mut Coalescer| {
+        let (frames, (count, _)) = written(frame, BIG_BYTES_MAX);
+        all.push((get16(&frames[0], VNET_BYTES + 20), get32(&frames[0], VNET_BYTES + 24), count));
+    };
+    for packet in packets {
+        if !arrivals.join(way, packet, &mut done) {
+            arrivals.begin(way, packet, Offloads::ALL, &mut done);
+        }
+    }
+    arrivals.end_all(done);
+    all
+}
+
+#[test]
+fn flows_that_take_turns_have_a_frame_each() {
+    let (one, other) = (stream(false, 1, 100), stream(false, 2, 100));
+    let by_turns = one.iter().zip(&other).flat_map(|(one, other)| [partial(one), partial(other)]);
+    assert_eq!(batch(by_turns), [(1, 0, 100), (2, 0, 100)]);
 }
 
 #[test]
@@ -138,13 +219,22 @@ proptest! {
         let payload = whole * usize::from(size) + rest % usize::from(size) + 1;
         let frame = frame_of(v6, tcp.then_some(ACK | PSH), payload, size);
         let segments = cut(&frame);
-        let mut coalescer = Coalescer::new();
-        coalescer.begin(&segments[0], true, true);
-        for next in &segments[1..] {
-            prop_assert!(v6 || checksum::sum(&next[..20], 0) == 0xffff);
-            prop_assert!(coalescer.append(next));
+        prop_assert!(v6 || segments.iter().all(|one| checksum::sum(&one[..20], 0) == 0xffff));
+        prop_assert_eq!(written(&mut joined(&segments, Offloads::ALL), BIG_BYTES_MAX), (vec![frame], (whole + 1, 0)));
+    }
+
+    #[test]
+    fn each_flow_arrives_whole_and_in_order(turns in prop::collection::vec((0..24u16, prop::bool::weighted(0.97)), 0..150)) {
+        let count = |port| turns.iter().filter(|turn| turn.0 == port).count() as u32;
+        let streams: Vec<_> = (0..24).map(|port| stream(false, port, count(port))).collect();
+        let mut rest: Vec<_> = streams.iter().map(|stream| stream.iter()).collect();
+        let packets = turns.iter().filter_map(|(port, partial)| Some(Arrived::new(rest[usize::from(*port)].next()?, *partial)));
+        let mut arrived = [0; 24];
+        for (port, sequence, packets) in batch(packets) {
+            prop_assert_eq!(sequence, arrived[usize::from(port)] * 1000);
+            arrived[usize::from(port)] += packets as u32;
         }
-        prop_assert_eq!(coalescer.finish(), (&frame[..], whole + 1));
+        prop_assert!((0..24).map(count).eq(arrived));
     }
 
     #[test]
@@ -154,9 +244,6 @@ proptest! {
         frame.truncate(keep);
         packets(&frame);
         let packet = frame.get(VNET_BYTES..).unwrap_or_default();
-        let mut coalescer = Coalescer::new();
-        coalescer.begin(packet, true, true);
-        coalescer.append(packet);
-        coalescer.finish();
+        joined(&[packet.to_vec(), packet.to_vec()], Offloads::ALL).finish(|_| false);
     }
 }
