@@ -39,6 +39,8 @@ pub struct FabricOptions {
     pub offloads: Offloads,
     /// Threads of the data path, 1 to [`crate::SHARDS_MAX`].
     pub shards: u8,
+    /// A program that runs [`crate::holder::main`] when its argument is [`crate::holder::COMMAND`].
+    pub holder: PathBuf,
     /// The namespace that is "the host"; `None` is the process's own. Other values are for tests.
     pub host_netns: Option<PathBuf>,
 }

@@ -45,4 +45,5 @@ pub use api::{AttachSpec, Attached, FabricOptions, PORT_DEFAULT};
 pub use error::{FabricError, Result, chain};
 pub use fabric::Fabric;
 pub use reach::connect;
+pub use relay::holder;
 pub use shard::{SHARDS_MAX, has_aes, shards_default};

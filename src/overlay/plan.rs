@@ -47,7 +47,7 @@ impl NetworkPlan {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Passage {
     Nat,
-    /// Through the daemon; with `header`, behind one of the PROXY protocol.
+    /// Through a relay; with `header`, behind one of the PROXY protocol.
     Relay {
         header: bool,
     },

@@ -7,13 +7,12 @@
 use crate::error::{FabricError, Result};
 use crate::netns::Netns;
 use crate::plan::HostPort;
-use crate::relay::{Relay, Target};
+use crate::relay::{Relay, Relays, Target};
 use socket2::{Domain, Socket, Type};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Shutdown, SocketAddr};
 use swarm_core::model::Protocol;
-use tokio::runtime::Handle;
 
 /// Keeps a port by being there.
 #[derive(Debug)]
@@ -64,11 +63,11 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// Holds `port`, and relays its connections on a runtime if told where to; held so already is fine.
+    /// Holds `port`, and relays its connections if told where to; held so already is fine.
     ///
     /// # Errors
     /// `PortInUse`; `Socket` for an address this host does not have.
-    pub fn hold(&mut self, host: &Netns, port: HostPort, relayed: Option<(Target, &Handle)>) -> Result<()> {
+    pub fn hold(&mut self, host: &Netns, port: HostPort, relayed: Option<(Target, &Relays)>) -> Result<()> {
         let target = relayed.map(|(target, _)| target);
         if self.held.get(&port).is_some_and(|(held, _)| *held == target) {
             return Ok(());
@@ -77,8 +76,8 @@ impl Ports {
         let (addr, protocol, number) = port;
         let at = SocketAddr::new(addr, number);
         let held = host.enter(|| bind(at, protocol, target.is_some()))?.and_then(|socket| match (socket, relayed) {
-            (Some(socket), Some((target, runtime))) => {
-                Ok(Held::Relayed { _relay: Relay::start(socket.into(), target, host.clone(), runtime)? })
+            (Some(socket), Some((target, relays))) => {
+                Ok(Held::Relayed { _relay: Relay::start(socket.into(), target, host.clone(), relays)? })
             }
             (socket, _) => Ok(Held::Bound { _socket: socket }),
         });

@@ -5,8 +5,9 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     // A shim must have one thread and little memory: nothing else may happen before it.
     let mut args = std::env::args_os().skip(1);
-    if args.next().is_some_and(|word| word == "shim") {
-        return runtime::shim::main(args);
+    match args.next() {
+        Some(word) if word == "shim" => runtime::shim::main(args),
+        Some(word) if word == overlay::holder::COMMAND => overlay::holder::main(),
+        Some(_) | None => swarm_cli::run(),
     }
-    swarm_cli::run()
 }

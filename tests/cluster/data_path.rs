@@ -71,18 +71,23 @@ fn a_connection_between_hosts_goes_on_as_soon_as_a_killed_daemon_is_back() {
     let cluster = Cluster::up_with("stall", 3, &["--data-path-shards=3"]);
     cluster.load_app(1);
     let place = format!("{{placement: {{constraints: ['node.id=={}']}}}}", cluster.node_id(2));
-    let echo = format!("{{image: 'app:1', command: nc -ll -p 7 -e cat, ports: ['7007:7'], deploy: {place}}}");
+    let ports = "['7007:7', {published: 7008, target: 7, x-proxy-protocol: true}]";
+    let echo = format!("{{image: 'app:1', command: nc -ll -p 7 -e cat, ports: {ports}, deploy: {place}}}");
     cluster.deploy(1, "shop", &format!("services: {{echo: {echo}}}"));
-    let mut stream = wait_for("it listens", SOON, || TcpStream::connect((cluster.host(3).address, 7007)).ok());
-    stream.set_read_timeout(Some(SOON)).expect("set");
+    let mut streams = [7007, 7008].map(|port| {
+        let stream = wait_for("it listens", SOON, || TcpStream::connect((cluster.host(3).address, port)).ok());
+        stream.set_read_timeout(Some(SOON)).expect("set");
+        stream
+    });
+    streams[1].read_exact(&mut [0; 28]).expect("the header of the PROXY protocol comes back");
     // That of the task, and that by which the client comes.
     for host in ["2", "3"] {
         let killed = Instant::now();
         cluster.dev(&["kill", host]);
-        stream.write_all(b"x").expect("written");
+        streams.iter_mut().for_each(|stream| stream.write_all(b"x").expect("written"));
         cluster.dev(&["start", host]);
         let away = killed.elapsed();
-        stream.read_exact(&mut [0]).expect("the connection lives");
+        streams.iter_mut().for_each(|stream| stream.read_exact(&mut [0]).expect("the connection lives"));
         println!("host {host}: away for {away:?}, answered after {:?}", killed.elapsed());
         // TCP doubles its pauses. How long a daemon takes to start is the machine's affair.
         assert!(killed.elapsed() < Duration::from_secs(2).max(3 * away));

@@ -73,6 +73,7 @@ impl AgentFabric for Net {
                 resolv_conf: PathBuf::from("/etc/resolv.conf"),
                 reached_by_host: false,
                 offloads: Offloads::ALL,
+                holder: PathBuf::from("/proc/self/exe"),
                 host_netns: None,
             };
             let fabric = Fabric::start(options).await.map_err(|error| line(&error))?;

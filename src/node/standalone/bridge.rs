@@ -46,6 +46,7 @@ impl Bridge {
                 resolv_conf: PathBuf::from("/etc/resolv.conf"),
                 reached_by_host: true,
                 offloads: Offloads::ALL,
+                holder: PathBuf::from("/proc/self/exe"),
                 host_netns: None,
             };
             Fabric::start(options).await.map_err(|error| format!("the network bridge did not start: {}", chain(&error)))

@@ -41,7 +41,7 @@ impl Manager {
         let to = SocketAddr::new(end.addr(family), number);
         let relayed = match forward.passage {
             Passage::Nat => None,
-            Passage::Relay { header } => Some((Target { to, header }, &self.runtime)),
+            Passage::Relay { header } => Some((Target { to, header }, &self.relays)),
         };
         self.ports.hold(&self.host, port, relayed).map(|()| relayed.is_none().then_some(to))
     }

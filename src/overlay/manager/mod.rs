@@ -23,6 +23,8 @@ use crate::nft;
 use crate::plan::{Plan, networks_of};
 use crate::ports::Ports;
 use crate::record::Record;
+use crate::relay::Relays;
+use crate::relay::holder::Holder;
 use crate::resolver::Resolver;
 use crate::rules::host::HostContent;
 use crate::shard::{MTU_DEFAULT, Shards};
@@ -60,6 +62,7 @@ pub(crate) struct Manager {
     peers: BTreeMap<NodeId, (u32, FabricPeer)>,
     last_slot: u32,
     ports: Ports,
+    relays: Relays,
     /// What the host's tables hold, where that is known.
     host_contents: BTreeMap<Family, HostContent>,
     /// What was said last about others' firewalls.
@@ -90,6 +93,7 @@ impl Manager {
             host,
             host_netlink,
             shards,
+            relays: Relays { runtime: runtime.clone(), holder: Arc::new(Holder::new(options.holder.clone())) },
             runtime,
             zones: watch::Sender::new(Arc::new(Zones::default())),
             catalog: Catalog::default(),

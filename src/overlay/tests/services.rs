@@ -6,7 +6,7 @@ use lab::*;
 use socket2::{Domain, Socket, Type};
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
 use std::time::Duration;
 use swarm_core::fabric::Doubt;
@@ -113,6 +113,31 @@ async fn a_task_is_told_of_its_client_by_the_proxy_protocol() {
     lab.state.services[&WEB].ports[0].proxy_protocol = false;
     lab.apply().await;
     echo(&call(&lab.outside, at(2)).0, 100);
+}
+
+/// The holders that this process has started and that still run.
+fn holders() -> Vec<String> {
+    let own = std::process::id().to_string();
+    let found = std::process::Command::new("pgrep").args(["-P", &own, "-x", "swarm-relay"]).output().expect("pgrep");
+    String::from_utf8_lossy(&found.stdout).lines().map(Into::into).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_holder_stays_for_its_last_connection_and_one_that_was_killed_is_replaced() {
+    let port = PortConfig { host_ip: Some(Ipv6Addr::LOCALHOST.into()), ..published(Protocol::Tcp) };
+    let (mut lab, _) = behind(port, Balance::RoundRobin, 1).await;
+    let host = lab.host(1).netns.clone();
+    let relayed = || call(&host, (Ipv6Addr::LOCALHOST, 8080)).0;
+    let old = [relayed(), relayed()];
+    lab.restart(1).await;
+    let mut new = relayed();
+    assert_eq!(holders().len(), 2);
+    old.into_iter().for_each(|stream| echo(&stream, 1 << 20));
+    let left = wait("the first ends", || Some(holders()).filter(|left| left.len() == 1));
+    run(&format!("kill -9 {}", left[0]));
+    assert_eq!(new.read(&mut [0]).expect("closed"), 0);
+    wait("the second ends", || holders().is_empty().then_some(()));
+    echo(&relayed(), 100);
 }
 
 /// An INIT or INIT ACK (RFC 9260, sections 3.1 and 3.3.2), by hand: a kernel can pass SCTP on without having sockets for it.

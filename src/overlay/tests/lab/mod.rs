@@ -175,6 +175,7 @@ impl Lab {
             offloads: Offloads::ALL,
             host_netns: Some(netns.clone()),
             shards: 1,
+            holder: env!("CARGO_BIN_EXE_overlay-holder").into(),
         };
         Host { index, netns, options, fabric: None }
     }

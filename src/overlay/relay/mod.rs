@@ -1,16 +1,19 @@
-//! A port of the host whose connections pass through the daemon, for what the kernel cannot do: to put a header of the
-//! PROXY protocol before them. They go on to a port of an uplink, where they are balanced as all others.
+//! A port of the host whose connections the daemon takes, for what the kernel cannot do: to put a header of the PROXY
+//! protocol before them, or to answer at `::1`. They go on to a port of an uplink, where they are balanced as all others.
 //!
-//! Unlike those, they end with the daemon.
+//! Once both ends are connected they are passed to the [`holder`], so that they do not end with the daemon.
+
+pub mod holder;
 
 use crate::netns::Netns;
 use crate::reach;
-use nix::sys::resource::{Resource, getrlimit};
-use nix::sys::socket::{Shutdown, setsockopt, shutdown, sockopt};
+use holder::Holder;
+use nix::sys::socket::{Shutdown, shutdown};
+use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -18,13 +21,10 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
-/// Of all ports at once, with two descriptors and 16 KiB each; more wait in the kernel's queue.
-const CONNECTIONS_MAX: u64 = 32_768;
-/// Whoever can reach a port must not take more than half of the daemon's descriptors.
-static PLACES: LazyLock<Semaphore> = LazyLock::new(|| {
-    let descriptors = getrlimit(Resource::RLIMIT_NOFILE).map_or(1024, |(soft, _)| soft);
-    Semaphore::new(CONNECTIONS_MAX.min(descriptors / 4) as usize)
-});
+/// For connections that are not passed on yet, of all ports; more wait in the kernel's queue.
+static PLACES: LazyLock<Semaphore> = LazyLock::new(holder::places);
+/// Of silence, before an end is asked whether it is there: a host that vanishes must not keep its place for ever.
+const IDLE: Duration = Duration::from_secs(60);
 /// To reach a task: TCP has tried four times by then.
 const CONNECT: Duration = Duration::from_secs(10);
 /// After a connection could not be taken, mostly for want of descriptors.
@@ -37,6 +37,13 @@ pub(crate) struct Target {
     pub header: bool,
 }
 
+/// What the relays of one fabric share.
+#[derive(Clone)]
+pub(crate) struct Relays {
+    pub runtime: Handle,
+    pub holder: Arc<Holder>,
+}
+
 /// Dropping it frees the port; connections that are open go on.
 #[derive(Debug)]
 pub(crate) struct Relay {
@@ -46,10 +53,11 @@ pub(crate) struct Relay {
 
 impl Relay {
     /// `socket` listens and does not block.
-    pub fn start(socket: OwnedFd, target: Target, host: Netns, runtime: &Handle) -> io::Result<Self> {
+    pub fn start(socket: OwnedFd, target: Target, host: Netns, relays: &Relays) -> io::Result<Self> {
+        let Relays { runtime, holder } = relays.clone();
         let _inside = runtime.enter();
         let listener = TcpListener::from_std(socket.try_clone()?.into())?;
-        Ok(Self { socket, accepting: runtime.spawn(accept(listener, target, host)) })
+        Ok(Self { socket, accepting: runtime.spawn(accept(listener, target, host, holder)) })
     }
 }
 
@@ -61,33 +69,32 @@ impl Drop for Relay {
     }
 }
 
-async fn accept(listener: TcpListener, target: Target, host: Netns) {
+async fn accept(listener: TcpListener, target: Target, host: Netns, holder: Arc<Holder>) {
     loop {
         let Ok((client, _)) = listener.accept().await else {
             tokio::time::sleep(PAUSE).await;
             continue;
         };
-        let (host, place) = (host.clone(), PLACES.acquire().await);
+        let (host, holder, place) = (host.clone(), holder.clone(), PLACES.acquire().await);
         tokio::spawn(async move {
-            if let Err(error) = pass(client, target, host).await {
-                tracing::debug!(%error, "a relayed connection broke");
+            if let Err(error) = pass(client, target, host, &holder).await {
+                tracing::debug!(%error, "a connection cannot be relayed");
             }
             drop(place);
         });
     }
 }
 
-async fn pass(mut client: TcpStream, target: Target, host: Netns) -> io::Result<()> {
+async fn pass(client: TcpStream, target: Target, host: Netns, holder: &Holder) -> io::Result<()> {
     let mut task = tokio::time::timeout(CONNECT, reach::connect_from(host, target.to)).await??;
     for stream in [&client, &task] {
         stream.set_nodelay(true)?;
-        // So that a host that vanishes does not keep its place for ever.
-        setsockopt(stream, sockopt::KeepAlive, &true)?;
+        SockRef::from(stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(IDLE))?;
     }
     if target.header {
         task.write_all(&header(client.peer_addr()?, client.local_addr()?)).await?;
     }
-    tokio::io::copy_bidirectional(&mut client, &mut task).await.map(drop)
+    holder.take([client.into_std()?, task.into_std()?]).await
 }
 
 /// "The PROXY protocol, versions 1 & 2" (HAProxy), section 2.2.
