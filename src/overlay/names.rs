@@ -81,6 +81,11 @@ impl Names {
         self.run_dir.join(family.pick("forwarding", "forwarding6"))
     }
 
+    /// See `Plan::renumbered`.
+    pub fn renumbered_ports(&self) -> PathBuf {
+        self.record_dir().join("renumbered-ports")
+    }
+
     pub fn network_netns(&self, overlay_id: u32) -> PathBuf {
         self.netns_dir().join(format!("net-{overlay_id}"))
     }

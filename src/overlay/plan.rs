@@ -3,6 +3,7 @@
 use crate::api::Net;
 use crate::error::{FabricError, Result};
 use crate::record::Record;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use swarm_core::fabric::{Catalog, FabricEndpoint, FabricService, FabricState};
@@ -44,7 +45,7 @@ impl NetworkPlan {
 }
 
 /// How connections get from a port of the host to an uplink.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Passage {
     Nat,
     /// Through a relay; with `header`, behind one of the PROXY protocol.
@@ -54,7 +55,7 @@ pub(crate) enum Passage {
 }
 
 /// Where a port of the host leads.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Forward {
     pub overlay_id: u32,
     pub link_port: LinkPort,
@@ -123,6 +124,11 @@ impl Plan {
         }
         records.for_each(|record| plan.add_record(record));
         plan
+    }
+
+    /// The ports that have another number at their uplink: all that the next plan needs of this one to give the same.
+    pub fn renumbered(&self) -> Vec<(&HostPort, &Forward)> {
+        self.ports.iter().filter(|(at, forward)| at.2 != forward.link_port.2).collect()
     }
 
     /// Whether `endpoint` has a policy and is on a network that is planned without any.

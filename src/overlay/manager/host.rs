@@ -2,6 +2,7 @@
 
 use super::Manager;
 use crate::error::{FabricError, Result};
+use crate::keys::replace;
 use crate::plan::{Forward, HostPort, Passage, Plan};
 use crate::relay::Target;
 use crate::rules::host::{self, HostContent};
@@ -44,6 +45,27 @@ impl Manager {
             Passage::Relay { header } => Some((Target { to, header }, &self.relays)),
         };
         self.ports.hold(&self.host, port, relayed).map(|()| relayed.is_none().then_some(to))
+    }
+
+    /// For the next daemon, before any rule goes by `plan`.
+    pub(super) fn save_renumbered(&self, plan: &Plan) -> Result<()> {
+        if self.troubles.is_empty() && plan.renumbered() == self.plan.renumbered() {
+            return Ok(());
+        }
+        let path = self.names.renumbered_ports();
+        let text = serde_json::to_vec(&plan.renumbered()).map_err(Into::into);
+        text.and_then(|text| replace(&path, &text, false)).map_err(|source| FabricError::File {
+            path: path.display().to_string(),
+            what: "write it",
+            source,
+        })
+    }
+
+    /// What is known of the last daemon's plan. Without the file the ports are numbered anew.
+    pub(super) fn load_renumbered(&self) -> Plan {
+        let text = std::fs::read(self.names.renumbered_ports()).unwrap_or_default();
+        let ports: Vec<_> = serde_json::from_slice(&text).unwrap_or_default();
+        Plan { ports: ports.into_iter().collect(), ..Plan::default() }
     }
 
     fn own_addr(&self, family: Family) -> Option<IpAddr> {

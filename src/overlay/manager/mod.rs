@@ -154,6 +154,7 @@ impl Manager {
                 self.forget_record(&record.id)?;
             }
         }
+        self.plan = Arc::new(self.load_renumbered());
         self.catalog = Catalog::of(&self.journal.load());
         self.touch(&self.catalog.services());
         self.tell_names();

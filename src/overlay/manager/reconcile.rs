@@ -27,6 +27,7 @@ impl Manager {
             if !plan.networks.is_empty() {
                 errors.extend(self.make_dirs().err());
             }
+            errors.extend(self.save_renumbered(&plan).err());
             self.replan(plan);
             errors.extend(self.sync_peers().err());
             if self.mtu_unknown {

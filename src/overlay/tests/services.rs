@@ -115,6 +115,20 @@ async fn a_task_is_told_of_its_client_by_the_proxy_protocol() {
     echo(&call(&lab.outside, at(2)).0, 100);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn two_ports_of_one_number_do_not_change_places_at_a_restart() {
+    let bound = |addr: [u8; 4]| PortConfig { host_ip: Some(addr.into()), ..published(Protocol::Tcp) };
+    let (mut lab, _) = behind(bound([192, 0, 2, 1]), Balance::RoundRobin, 1).await;
+    lab.state.services[&WEB].ports.insert(0, bound([127, 0, 0, 1]));
+    lab.apply().await;
+    for _ in 0..2 {
+        lab.restart(1).await;
+        let rules = run_in(&lab.host(1).netns, "nft list maps ip");
+        let leads_to = rules.split("127.0.0.1 . tcp . 8080 : ").nth(1).and_then(|rest| rest.split(" . ").nth(1));
+        assert!(leads_to.is_some_and(|port| port.starts_with("65535")), "{rules}");
+    }
+}
+
 /// The holders that this process has started and that still run.
 fn holders() -> Vec<String> {
     let own = std::process::id().to_string();
