@@ -10,7 +10,7 @@ use crate::rules::{Elements, Table, no_table};
 use crate::{conntrack, firewall, forwarding, nft};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use swarm_core::model::Family;
+use swarm_core::model::{Family, Protocol};
 
 impl Manager {
     pub(super) fn sync_host(&mut self, plan: &Plan, errors: &mut Vec<FabricError>) {
@@ -44,6 +44,9 @@ impl Manager {
             Passage::Nat => None,
             Passage::Relay { header } => Some((Target { to, header }, &self.relays)),
         };
+        if let (_, Protocol::Udp, number) = port {
+            self.shards.vacate(&self.host, self.options.listen.ip(), number)?;
+        }
         self.ports.hold(&self.host, port, relayed).map(|()| relayed.is_none().then_some(to))
     }
 

@@ -38,6 +38,8 @@ pub fn shards_default() -> u8 {
 pub(crate) struct Shards {
     /// By number.
     threads: Vec<(Mailbox, JoinHandle<()>)>,
+    /// Of all but the first.
+    lane_ports: Vec<u16>,
     /// Bytes of the largest packet that reaches all peers, if a path is narrower than this host's own link.
     pub narrowest: watch::Receiver<Option<u16>>,
 }
@@ -46,12 +48,8 @@ impl Shards {
     /// # Errors
     /// `Socket`, as when the port is taken.
     pub fn start(host: &Netns, options: &FabricOptions) -> Result<Self> {
-        let bind = |at: SocketAddr| {
-            let what = format!("bind the overlay's port {at}/udp");
-            host.enter(|| socket::bind(at))?.map_err(|source| FabricError::Socket { what, source })
-        };
-        let first = bind(options.listen)?;
-        let further = (1..options.shards.min(SHARDS_MAX)).map(|_| bind(SocketAddr::new(options.listen.ip(), 0)));
+        let first = bind(host, options.listen)?;
+        let further = (1..options.shards.min(SHARDS_MAX)).map(|_| bind(host, SocketAddr::new(options.listen.ip(), 0)));
         Self::start_on(first, further.collect::<Result<_>>()?, options)
             .map_err(|source| FabricError::Socket { what: "start the overlay's data path".into(), source })
     }
@@ -59,14 +57,17 @@ impl Shards {
     fn start_on(first: UdpSocket, further: Vec<UdpSocket>, options: &FabricOptions) -> io::Result<Self> {
         let (pass, passed) = UnixDatagram::pair()?;
         pass.set_nonblocking(true).and(passed.set_nonblocking(true)).and(socket::enlarge(&pass))?;
-        let (mut shards, mut lanes) =
-            (Self { threads: Vec::new(), narrowest: watch::channel(None).1 }, Lanes::new(passed));
+        let (mut shards, mut lanes) = (
+            Self { threads: Vec::new(), lane_ports: Vec::new(), narrowest: watch::channel(None).1 },
+            Lanes::new(passed),
+        );
         for (lane, socket) in (1..).zip(further) {
             lanes.add(
                 socket.local_addr()?.port(),
                 shards.spawn(lane, socket, Role::Further(pass.try_clone()?), options)?,
             );
         }
+        shards.lane_ports.clone_from(&lanes.ports);
         shards.spawn(0, first, Role::First(lanes), options)?;
         shards.threads.rotate_right(1);
         Ok(shards)
@@ -84,6 +85,22 @@ impl Shards {
         let mailbox = Mailbox { commands, wake };
         self.threads.push((mailbox.clone(), thread));
         Ok(mailbox)
+    }
+
+    /// Moves the lane that has `port`, if one has, to another at `listen`: the kernel does not know what will be published.
+    ///
+    /// # Errors
+    /// `Socket`; the lane stays then.
+    pub fn vacate(&mut self, host: &Netns, listen: IpAddr, port: u16) -> Result<()> {
+        let Some(index) = self.lane_ports.iter().position(|taken| *taken == port) else { return Ok(()) };
+        let failed = |source| FabricError::Socket { what: format!("move the overlay off the port {port}/udp"), source };
+        let socket = bind(host, SocketAddr::new(listen, 0))?;
+        let (new, (answer, moved)) = (socket.local_addr().map_err(failed)?.port(), sync_channel(1));
+        self.threads[index + 1].0.send(Command::Socket(socket, answer))?;
+        // Without a limit, as for room in its mailbox: it would move all the same, and the peers not be told.
+        moved.recv().map_err(|_| FabricError::Stopped)?.map_err(failed)?;
+        self.lane_ports[index] = new;
+        self.threads[0].0.send(Command::LanePorts(self.lane_ports.clone()))
     }
 
     pub fn count(&self) -> usize {
@@ -151,6 +168,11 @@ impl Shards {
         }
         Ok(all)
     }
+}
+
+fn bind(host: &Netns, at: SocketAddr) -> Result<UdpSocket> {
+    let what = format!("bind the overlay's port {at}/udp");
+    host.enter(|| socket::bind(at))?.map_err(|source| FabricError::Socket { what, source })
 }
 
 impl Drop for Shards {

@@ -23,7 +23,7 @@ pub(super) enum Role {
 /// What the first shard has of the others.
 pub(super) struct Lanes {
     pub passed: UnixDatagram,
-    ports: Vec<u16>,
+    pub ports: Vec<u16>,
     /// And the peers that each was told of, by slot.
     others: Vec<(Mailbox, BTreeMap<u32, FabricPeer>)>,
 }

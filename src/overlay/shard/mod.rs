@@ -28,7 +28,8 @@ use flow::Flows;
 use nix::sys::eventfd::EventFd;
 use path::Paths;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::io;
+use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender};
 use swarm_core::Sensitive;
@@ -78,6 +79,10 @@ enum Command {
         overlay_id: u32,
         changes: Vec<(IpAddr, Option<u32>)>,
     },
+    /// To a further shard: its socket from now on. Answered when the last is closed.
+    Socket(UdpSocket, SyncSender<io::Result<()>>),
+    /// To the first: the ports of the others.
+    LanePorts(Vec<u16>),
     Status(SyncSender<Counters>),
     Stop,
 }

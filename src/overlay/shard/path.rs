@@ -131,7 +131,7 @@ impl Paths {
     }
 
     pub fn command(&mut self, command: Command) {
-        let Router { peers, networks, outbox, .. } = &mut self.router;
+        let Router { role, peers, networks, outbox, .. } = &mut self.router;
         match command {
             Command::Peer { slot, peer } => peers.put(slot, peer, outbox),
             Command::RemovePeer { slot } => peers.remove(slot),
@@ -159,11 +159,26 @@ impl Paths {
                     };
                 }
             }
+            Command::Socket(socket, answer) => drop(answer.try_send(self.move_to(socket))),
+            Command::LanePorts(ports) => {
+                if let Role::First(lanes) = role {
+                    lanes.ports = ports;
+                    peers.by_slot.values_mut().for_each(|peer| peer.tell_lanes_again());
+                }
+            }
             // Nobody waits for it any more: nothing to do.
             Command::Status(answer) => drop(answer.try_send(self.counters())),
             Command::Stop => {}
         }
         self.router.outbox.flush();
+    }
+
+    fn move_to(&mut self, socket: UdpSocket) -> io::Result<()> {
+        let outbox = Outbox::new(socket.try_clone()?, self.router.outbox.gso)?;
+        self.epoll.add(&socket, EpollEvent::new(EpollFlags::EPOLLIN, TOKEN_SOCKET))?;
+        self.router.drops.not_sent += std::mem::replace(&mut self.router.outbox, outbox).refused;
+        self.inbox = Inbox::new(socket, self.inbox.gro);
+        Ok(())
     }
 
     fn counters(&self) -> Counters {

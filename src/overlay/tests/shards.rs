@@ -79,6 +79,26 @@ async fn lanes_get_through_a_firewall_that_lets_answers_in_and_give_way_to_one_t
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_lane_gives_its_port_to_a_service_that_publishes_it() {
+    let mut lab = Lab::new(2).await;
+    reshard(&mut lab, [2, 2]).await;
+    let (near, _) = lab.two_tasks().await;
+    lanes(&lab, 2).await;
+    let sockets = run_in(&lab.host(1).netns, "ss -Hlun");
+    let mut ports = sockets.split_whitespace().filter_map(|word| word.strip_prefix("0.0.0.0:")?.parse().ok());
+    let wanted: u16 = ports.find(|port| *port != 4789).expect("the lane has one");
+    lab.network(INGRESS, false);
+    lab.service(1, "web", EndpointMode::Vip, &[], vec![port(wanted, Protocol::Udp, PublishMode::Ingress)]);
+    lab.task(3, 1, &[(INGRESS, [10, 0, 9, 5])]).await;
+    lab.apply().await;
+    assert_eq!(greet_udp(&lab.outside, (lab.host(1).addr(), wanted), b"x").expect("answered").0, "t3");
+    (0..16).for_each(|_| echo(&connect(&near, FAR), 1 << 16));
+    // One that has never heard from the new port finds it only by being told.
+    lab.restart(2).await;
+    lanes(&lab, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn any_shard_finds_the_way_back_to_a_client() {
     let mut lab = Lab::new(3).await;
     reshard(&mut lab, [2, 4]).await;

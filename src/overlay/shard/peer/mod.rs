@@ -123,6 +123,10 @@ impl Peer {
         self.answered.is_some()
     }
 
+    pub fn tell_lanes_again(&mut self) {
+        self.lanes_to_tell = LANES_TOLD;
+    }
+
     /// What the first shard does with each tick.
     pub fn tell_lanes(&mut self, ports: &[u16], outbox: &mut Outbox) {
         if self.lanes_to_tell > 0 && self.has_session() {
@@ -222,7 +226,7 @@ impl Peer {
         if answer != kind::COOKIE {
             // A new session has new keys; and the peer may be a new daemon that knows none of the old.
             self.gcm.retire();
-            self.lanes_to_tell = LANES_TOLD;
+            self.tell_lanes_again();
         }
         // Only a response proves where the peer is now: to a daemon that has just started, any old initiation looks new.
         if answer == kind::DATA {
