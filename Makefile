@@ -85,7 +85,7 @@ fuzz: ## the fuzz targets, a minute each; FUZZ_SECONDS=n, FUZZ_TARGETS="compose 
 test-cluster: ## the real binary on three hosts made of network namespaces
 	$(CARGO) nextest run --locked --workspace --profile cluster
 
-test-vm: ## the runtime's tests and one whole node on a cgroup v2 host, a virtual machine (minutes; not in `make test`)
+test-vm: ## the tests of runtime and overlay and one whole node on a cgroup v2 host, a virtual machine (minutes; not in `make test`)
 	scripts/setup.sh vm
 	scripts/vm-test.sh
 

@@ -124,7 +124,7 @@ for part in "$@"; do
             } ;;
         # A machine to boot, what makes its disks, and what goes onto them.
         vm) packages cc=gcc qemu-system-x86_64=qemu-system-x86 mke2fs=e2fsprogs cpio=cpio depmod=kmod zstd=zstd strip=binutils \
-            busybox=busybox-static ip=iproute2 nft=nftables ;;
+            busybox=busybox-static ip=iproute2 nft=nftables ethtool=ethtool pgrep=procps ;;
         check) packages cc=gcc; cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;

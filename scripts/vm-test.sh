@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs the runtime's tests and the whole binary on a real cgroup v2 host: a virtual machine with the
+# Runs the tests of runtime and overlay and the whole binary on a real cgroup v2 host: a virtual machine with the
 # distribution's kernel, in which cgroup2 is the only hierarchy. For machines that boot with v1 or both.
-# usage: scripts/vm-test.sh [runtime|swarm]...       VM_FILTER=NAME: only the tests with NAME in theirs
+# usage: scripts/vm-test.sh [runtime|overlay|swarm]...       VM_FILTER=NAME: only the tests with NAME in theirs
 # Downloads distribution packages only and installs none of them; everything is in target/vm. Needs what
 # `scripts/setup.sh vm` installs, and no root. The processor is emulated; VM_ACCEL=kvm is faster where it works
 # (a /dev/kvm inside a virtual machine often does not).
@@ -20,7 +20,7 @@ die() { say "$*"; exit 1; }
 top=$(cd "$(dirname "$0")/.." && pwd)
 vm=$top/target/vm root=$top/target/vm/root boot=$top/target/vm/boot
 [ "$(uname -m)" = x86_64 ] || die "only x86_64 is known here"
-[ $# -gt 0 ] || set -- runtime swarm
+[ $# -gt 0 ] || set -- runtime overlay swarm
 
 # unpack PACKAGE...: the files of each package in target/vm/PACKAGE, downloaded once per version.
 unpack() {
@@ -83,21 +83,29 @@ make_root() {
     [ ! -x "$top/target/tools/docker-registry" ] || put "$top/target/tools/docker-registry" /usr/bin/docker-registry
     echo 'root:x:0:0:root:/root:/bin/sh' > "$root/etc/passwd"; echo 'root:x:0:' > "$root/etc/group"
     echo '127.0.0.1 localhost' > "$root/etc/hosts"; install -D /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/ca-certificates.crt"
-    modules_into "$root" net lib crypto arch/x86/crypto fs/{overlayfs,fuse} drivers/net/{tun,veth,dummy}
+    modules_into "$root" net lib crypto arch/x86/crypto fs/{overlayfs,fuse} drivers/net/{tun,veth,dummy,macvlan}
     install -m 755 "$top"/scripts/vm/*.sh "$root/tests/"
 }
 
-# What was built, stripped: the disk holds a copy.
-put_runtime() {
-    local test path
-    say "building the runtime's tests"
-    path=$(cd "$top" && cargo build --locked --quiet -p runtime --bins && cargo test --locked -p runtime --no-run 2>&1) \
+# put_tests CRATE PROGRAM [CARGO ARG]...: its tests and the program that they start, stripped: the disk holds a copy.
+put_tests() {
+    local crate=$1 program=$top/target/debug/$2 test path; shift 2
+    say "building the $crate's tests"
+    path=$(cd "$top" && cargo build --locked --quiet -p "$crate" --bins && cargo test --locked -p "$crate" --no-run "$@" 2>&1) \
         || die "the tests do not build: $path"
     for test in $(sed -n 's/.*Executable .*(\(.*\))/\1/p' <<< "$path"); do
-        path=$(basename "$test"); put "$top/$test" "/tests/runtime-tests/${path%-*}"
+        path=$(basename "$test"); put "$top/$test" "/tests/$crate-tests/${path%-*}"
     done
-    put "$top/target/debug/runtime-shim"
-    strip "$root"/tests/runtime-tests/* "$root$top/target/debug/runtime-shim"
+    put "$program"
+    strip "$root/tests/$crate-tests"/* "$root$program"
+}
+
+# Those that depend most on the kernel: the distribution's is older than a developer's, and has SCTP.
+put_overlay() {
+    local program
+    put_tests overlay overlay-holder --test data_path --test services --test shards --test addresses
+    for program in ethtool nstat ss pgrep; do put "$(found $program)" "/usr/bin/$program"; done
+    ln -s ../run "$root/var/run"
 }
 
 put_swarm() {
@@ -139,9 +147,10 @@ found qemu-system-x86_64 >/dev/null
 mkdir -p "$vm"; fetch_kernel; make_root
 for part in "$@"; do
     case $part in
-        runtime) put_runtime ;;
+        runtime) put_tests runtime runtime-shim ;;
+        overlay) put_overlay ;;
         swarm) put_swarm ;;
-        *) die "unknown part '$part'; known: runtime swarm" ;;
+        *) die "unknown part '$part'; known: runtime overlay swarm" ;;
     esac
 done
 make_disks; run_machine "$@"

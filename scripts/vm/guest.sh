@@ -19,7 +19,7 @@ echo '+memory +pids' > /sys/fs/cgroup/system.slice/cgroup.subtree_control
 echo $$ > $service/cgroup.procs
 ulimit -n 65536
 
-failed=
+failed= filter=$(sed 's/.*filter=//' /proc/cmdline)
 # The limits again for a daemon in a container, which sees its own group as the top.
 nested() {
     echo "vm: limits in a container"
@@ -31,7 +31,6 @@ nested() {
 }
 runtime() {
     cd /tests || return
-    filter=$(sed 's/.*filter=//' /proc/cmdline)
     for test in runtime-tests/*; do
         name=${test##*/}
         echo "vm: $name"
@@ -39,6 +38,14 @@ runtime() {
     done
     nested || failed="$failed nested"
     echo "vm: cgroups left: $(cd /sys/fs/cgroup && ls -d swarm* 2>/dev/null)"
+}
+# Each in a process of its own, whose number its hosts are named after.
+overlay() {
+    for test in /tests/overlay-tests/*; do
+        for name in $("$test" --list $filter | sed -n 's/: test$//p'); do
+            timeout -s KILL 300 "$test" --exact --nocapture "$name" || failed="$failed $name"
+        done
+    done
 }
 swarm() { echo "vm: swarm"; timeout -s KILL 600 sh /tests/swarm.sh || failed="$failed swarm"; }
 

@@ -7,7 +7,7 @@ use socket2::{Domain, Socket, Type};
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use swarm_core::fabric::Doubt;
 use swarm_core::model::{Balance, EndpointMode, Policy, PolicyRule, PortConfig, Protocol, PublishMode};
@@ -167,11 +167,30 @@ fn sctp(ports: [u16; 2], tag: u8, chunk: u8) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread")]
 async fn sctp_reaches_a_task_on_another_node_from_the_clients_address_and_is_answered() {
     let (lab, tasks) = behind(published(Protocol::Sctp), Balance::RoundRobin, 1).await;
-    // A kernel that does have SCTP would abort what it knows nothing of.
-    let quiet =
-        "nft add table ip q { chain c { type filter hook output priority 0 ; ip protocol 132 @th,96,8 6 drop ; } ; }";
-    let [client, task] = [&lab.outside, &tasks[0]].map(|netns| {
-        run_in(netns, quiet);
+    let socket = |netns| inside(netns, || Socket::new(Domain::IPV4, Type::STREAM, Some(libc::IPPROTO_SCTP.into())));
+    match (socket(&lab.outside), socket(&tasks[0])) {
+        (Ok(client), Ok(task)) => associate(client, &task),
+        _ => begin_by_hand(&lab, &tasks[0]),
+    }
+}
+
+fn associate(mut client: Socket, task: &Socket) {
+    task.bind(&SocketAddr::from(([0; 4], 80)).into()).and(task.listen(1)).expect("it listens");
+    client.connect_timeout(&at(2).into(), PATIENCE).expect("associated");
+    let (mut server, from) = task.accept().expect("accepted");
+    assert_eq!(from.as_socket().map(|from| from.ip()), Some(at(100).ip()));
+    let (sent, mut got) = ([7; 1000], [0; 1000]);
+    server.write_all(&sent).and(client.set_read_timeout(Some(PATIENCE))).expect("sent");
+    client.read_exact(&mut got).expect("it came");
+    assert_eq!(got, sent);
+    // Of several packets, the first of which is too large for the tunnel.
+    client.write_all(&[8; 20_000]).and(server.set_read_timeout(Some(PATIENCE))).expect("sent");
+    server.read_exact(&mut [0; 20_000]).expect("it came");
+    println!("with the kernel's sockets");
+}
+
+fn begin_by_hand(lab: &Lab, task: &Path) {
+    let [client, task] = [&lab.outside, task].map(|netns| {
         let raw =
             inside(netns, || Socket::new(Domain::IPV4, Type::from(libc::SOCK_RAW), Some(libc::IPPROTO_SCTP.into())));
         UdpSocket::from(raw.expect("a raw socket"))
