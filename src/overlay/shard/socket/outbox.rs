@@ -25,8 +25,11 @@ struct Message {
 impl Message {
     fn takes(&self, bytes: usize, to: SocketAddr) -> bool {
         let is_even = self.bytes.len() == self.segments * self.segment_bytes;
-        let has_room = self.segments < SEGMENTS_MAX && self.bytes.len() + bytes <= MESSAGE_BYTES_MAX;
-        self.to == to && bytes <= self.segment_bytes && is_even && has_room
+        self.to == to && bytes <= self.segment_bytes && is_even && self.has_room(bytes)
+    }
+
+    fn has_room(&self, bytes: usize) -> bool {
+        self.segments < SEGMENTS_MAX && self.bytes.len() + bytes <= MESSAGE_BYTES_MAX
     }
 }
 
@@ -56,7 +59,10 @@ impl Outbox {
 
     /// Room for one datagram of the largest size; `queue` takes it.
     pub fn space(&mut self) -> &mut [u8] {
-        if self.messages.len() == MESSAGES || self.used() + DATAGRAM_BYTES_MAX > ARENA_BYTES {
+        // Rather with a message that is full: one of a single datagram costs the kernel nearly as much.
+        let is_full = |last: &Message| !last.has_room(last.segment_bytes);
+        let needed = DATAGRAM_BYTES_MAX + if self.messages.last().is_some_and(is_full) { MESSAGE_BYTES_MAX } else { 0 };
+        if self.messages.len() == MESSAGES || self.used() + needed > ARENA_BYTES {
             self.flush();
         }
         let used = self.used();

@@ -33,6 +33,19 @@ fn datagrams_arrive_whole_and_in_order_whichever_end_has_offloads() {
 }
 
 #[test]
+fn a_long_row_leaves_in_full_messages() {
+    let ((receiver, to), mut outbox) = (socket(), Outbox::new(socket().0, true).expect("a socket"));
+    raw::set(&receiver, libc::SOL_UDP, libc::UDP_GRO, 1).and(receiver.set_nonblocking(false)).expect("set");
+    receiver.set_read_timeout(Some(Duration::from_secs(5))).expect("set");
+    for _ in 0..10 * 44 {
+        outbox.space();
+        outbox.queue(1472, to);
+    }
+    outbox.flush();
+    (0..10).for_each(|_| assert_eq!(receiver.recv(&mut [0; 1 << 16]).expect("it came"), 44 * 1472));
+}
+
+#[test]
 fn rows_that_the_kernel_refuses_leave_one_by_one() {
     let (sender, _) = socket();
     // It cuts nothing for a socket without checksums.
