@@ -83,7 +83,7 @@ impl Names {
 
     /// See `Plan::renumbered`.
     pub fn renumbered_ports(&self) -> PathBuf {
-        self.record_dir().join("renumbered-ports")
+        self.run_dir.join("renumbered-ports.json")
     }
 
     pub fn network_netns(&self, overlay_id: u32) -> PathBuf {

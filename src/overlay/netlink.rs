@@ -228,10 +228,11 @@ impl Netlink {
         unless(answered.await, &[], || format!("remove the queueing discipline of {}", link.name))
     }
 
-    /// Packets of IPv4 up to so many bytes leave by `link` uncut; a kernel that knows no such setting passes it over.
+    /// Packets up to so many bytes leave by `link` uncut, which must know BIG TCP.
     pub async fn set_gso_max(&self, link: &Link, bytes: u32) -> Result<()> {
         let mut message = LinkUnspec::new_with_index(link.index).build();
-        message.attributes.push(LinkAttribute::GsoIpv4MaxSize(bytes));
+        // Some kernels hold IPv4 to the first, too.
+        message.attributes.extend([LinkAttribute::GsoMaxSize(bytes), LinkAttribute::GsoIpv4MaxSize(bytes)]);
         unless(self.handle.link().set(message).execute().await, &[], || format!("let {} take big packets", link.name))
     }
 

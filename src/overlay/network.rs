@@ -145,7 +145,9 @@ impl Network {
     /// The link of a container that was moved to its namespace: set up, and its addresses routed to it.
     pub async fn admit(&self, link: &Link, addrs: &[IpAddr]) -> Result<()> {
         self.netlink.set_up(link, link.mtu).await?;
-        self.netlink.set_gso_max(link, GSO_BYTES_MAX).await?;
+        if link.knows_big_tcp {
+            self.netlink.set_gso_max(link, GSO_BYTES_MAX).await?;
+        }
         // Strict: a task sends from its own address only. For IPv6 a rule sees to that.
         self.place.sysctl(&[(format!("ipv4/conf/{}/rp_filter", link.name), "1")])?;
         for addr in addrs {

@@ -74,11 +74,13 @@ pub(crate) async fn purge(names: &Names, host: Option<(&Netns, &Netlink)>, state
             Ok(()) | Err(_) => {}
         }
     }
-    match fs::remove_file(state) {
-        Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
-            keep(Err(FabricError::File { path: state.display().to_string(), what: "remove it", source: e }));
+    for file in [state, &names.renumbered_ports()] {
+        match fs::remove_file(file) {
+            Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
+                keep(Err(FabricError::File { path: file.display().to_string(), what: "remove it", source: e }));
+            }
+            Ok(()) | Err(_) => {}
         }
-        Ok(()) | Err(_) => {}
     }
     result
 }

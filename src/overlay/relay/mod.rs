@@ -25,7 +25,7 @@ use tokio::task::JoinHandle;
 static PLACES: LazyLock<Semaphore> = LazyLock::new(holder::places);
 /// Of silence, before an end is asked whether it is there: a host that vanishes must not keep its place for ever.
 const IDLE: Duration = Duration::from_secs(60);
-/// To reach a task: TCP has tried four times by then.
+/// To reach a task: TCP has tried four times by then. As long again for a place with the holder.
 const CONNECT: Duration = Duration::from_secs(10);
 /// After a connection could not be taken, mostly for want of descriptors.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -94,7 +94,7 @@ async fn pass(client: TcpStream, target: Target, host: Netns, holder: &Holder) -
     if target.header {
         task.write_all(&header(client.peer_addr()?, client.local_addr()?)).await?;
     }
-    holder.take([client.into_std()?, task.into_std()?]).await
+    tokio::time::timeout(CONNECT, holder.take([client.into_std()?, task.into_std()?])).await?
 }
 
 /// "The PROXY protocol, versions 1 & 2" (HAProxy), section 2.2.

@@ -141,3 +141,16 @@ async fn a_path_that_is_narrower_in_silence_is_found_and_tcp_is_told() {
     echo(&after, 1 << 20);
     echo(&before, 1 << 20);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_error_of_the_other_hosts_gateway_reaches_the_sender() {
+    let mut lab = Lab::new(2).await;
+    let socket = inside(&lab.two_tasks().await.0, || UdpSocket::bind("0.0.0.0:0")).expect("bound");
+    setsockopt(&socket, sockopt::Ipv4RecvErr, &true).expect("set");
+    socket.connect(SocketAddr::from((FAR, 80))).and(socket.set_read_timeout(Some(lab::PATIENCE))).expect("set");
+    // Each host is one hop.
+    for (hops, error) in [(3, None), (2, Some(std::io::ErrorKind::HostUnreachable))] {
+        socket.set_ttl(hops).and(socket.send(b"x")).expect("sent");
+        assert_eq!(socket.recv(&mut [0; 64]).err().map(|error| error.kind()), error);
+    }
+}

@@ -87,14 +87,18 @@ async fn a_lane_gives_its_port_to_a_service_that_publishes_it() {
     let sockets = run_in(&lab.host(1).netns, "ss -Hlun");
     let mut ports = sockets.split_whitespace().filter_map(|word| word.strip_prefix("0.0.0.0:")?.parse().ok());
     let wanted: u16 = ports.find(|port| *port != 4789).expect("the lane has one");
+    let initiations = format!("udp dport != {{ 4789, {wanted} }} @th,64,8 1 counter");
+    run_in(&lab.host(1).netns, "nft add table ip t { chain c { type filter hook input priority 0 ; } ; }");
+    run_in(&lab.host(1).netns, &format!("nft add rule ip t c {initiations}"));
     lab.network(INGRESS, false);
     lab.service(1, "web", EndpointMode::Vip, &[], vec![port(wanted, Protocol::Udp, PublishMode::Ingress)]);
     lab.task(3, 1, &[(INGRESS, [10, 0, 9, 5])]).await;
     lab.apply().await;
     assert_eq!(greet_udp(&lab.outside, (lab.host(1).addr(), wanted), b"x").expect("answered").0, "t3");
     (0..16).for_each(|_| echo(&connect(&near, FAR), 1 << 16));
-    // One that has never heard from the new port finds it only by being told.
-    lab.restart(2).await;
+    wait("the peer is told of the new port, and calls it", || {
+        (!run_in(&lab.host(1).netns, "nft list table ip t").contains("packets 0 ")).then_some(())
+    });
     lanes(&lab, 2).await;
 }
 
