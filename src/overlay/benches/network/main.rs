@@ -59,6 +59,7 @@ async fn main() {
             }
         }
     }
+    println!("By {}.\n", lab::run("iperf3 --version").split(" (").next().unwrap_or_default());
     let names: Vec<&str> = ways.iter().map(|(name, ..)| *name).collect();
     println!("| what | {} |\n|---|{}", names.join(" | "), "---|".repeat(names.len()));
     for (what, _) in &columns[0][..columns[0].len() / runs] {

@@ -40,6 +40,12 @@ fn number(value: &Value) -> f64 {
     value.as_f64().expect("iperf3 tells it")
 }
 
+/// For the sockets of iperf3, whose own losses would count as the tunnel's: 4 MiB, or what the kernel allows.
+fn socket_bytes() -> u32 {
+    let limit = |name| std::fs::read_to_string(format!("/proc/sys/net/core/{name}")).ok()?.trim().parse().ok();
+    ["rmem_max", "wmem_max"].into_iter().filter_map(limit).fold(4 << 20, u32::min)
+}
+
 impl Way {
     /// The summary of one run.
     fn iperf(&self, args: &str) -> Value {
@@ -89,7 +95,7 @@ impl Way {
         let ((mut low, mut high), mut best) = (UDP_RATES, 0.0_f64);
         for _ in 0..UDP_STEPS {
             let rate = (low * high).sqrt();
-            let end = self.iperf(&format!("-u -l 1372 -w 2M -t 1 -b {rate:.0}M"));
+            let end = self.iperf(&format!("-u -l 1372 -w {} -t 1 -b {rate:.0}M", socket_bytes()));
             if number(&end["sum_received"]["lost_packets"]) == 0.0 {
                 (low, best) = (rate, best.max(number(&end["sum_received"]["bits_per_second"]) / 1e9));
             } else {
