@@ -68,7 +68,8 @@ async fn the_kernel_handles_many_packets_of_a_stream_as_one() {
     let shown: serde_json::Value = serde_json::from_str(&shown).expect("JSON");
     for way in ["rx", "tx"] {
         let count = |what: &str| shown[0]["stats64"][way][what].as_u64().expect("a counter");
-        assert!(count("bytes") / count("packets") > 3 * 1420, "{way}: {shown}");
+        // More than any single packet has. How much more depends on the acknowledgments between, so on the machine.
+        assert!(count("bytes") / count("packets") > 1420, "{way}: {shown}");
     }
 }
 

@@ -123,8 +123,8 @@ async fn two_ports_of_one_number_do_not_change_places_at_a_restart() {
     lab.apply().await;
     for _ in 0..2 {
         lab.restart(1).await;
-        let rules = run_in(&lab.host(1).netns, "nft list maps ip");
-        let leads_to = rules.split("127.0.0.1 . tcp . 8080 : ").nth(1).and_then(|rest| rest.split(" . ").nth(1));
+        let rules = run_in(&lab.host(1).netns, "nft --numeric list maps ip");
+        let leads_to = rules.split("127.0.0.1 . 6 . 8080 : ").nth(1).and_then(|rest| rest.split(" . ").nth(1));
         assert!(leads_to.is_some_and(|port| port.starts_with("65535")), "{rules}");
     }
 }

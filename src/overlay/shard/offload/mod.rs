@@ -19,7 +19,7 @@ use super::packet::{Fragment, IPV6_HEADER_BYTES, Inner, PROTOCOL_TCP, PROTOCOL_U
 pub(super) const VNET_BYTES: usize = 10;
 /// Bytes of the largest packet that IP can say the length of.
 pub(super) const PACKET_BYTES_MAX: usize = 65_535;
-/// And of the largest with BIG TCP. The kernel's limit is eight times that.
+/// And of the largest with BIG TCP. The kernel's limit is 512 KiB.
 pub(crate) const BIG_BYTES_MAX: usize = 7 * PACKET_BYTES_MAX;
 
 const NEEDS_CHECKSUM: u8 = 1;
