@@ -134,6 +134,20 @@ fn an_answer_that_is_proven_moves_the_endpoint_and_a_flood_of_replays_does_not()
 }
 
 #[test]
+fn a_session_outlives_the_news_of_another_port_only_if_it_was_made_from_there() {
+    let mut stage = Stage::new();
+    let (response, moved) = (stage.answer(), wire());
+    moved.send_to(&response, stage.at).expect("sent");
+    stage.peer_when(|peer| peer.last_handshake.is_some());
+    let known = stage.paths.router.peers.by_slot[&0].known.clone();
+    for (socket, stays) in [(&moved, true), (&wire(), false)] {
+        let peer = FabricPeer { endpoint: socket.local_addr().expect("address"), ..known.clone() };
+        stage.paths.command(Command::Peer { slot: 0, peer });
+        assert_eq!(stage.paths.counters().peers[&0].last_handshake.is_some(), stays);
+    }
+}
+
+#[test]
 fn an_initiation_from_elsewhere_is_answered_and_moves_nothing() {
     let mut stage = Stage::new();
     stage.shake_hands();

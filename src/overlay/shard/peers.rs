@@ -37,10 +37,9 @@ impl Peers {
 
     pub fn put(&mut self, slot: u32, known: FabricPeer, outbox: &mut Outbox) {
         let key = known.wireguard_key;
-        // Another port is of another daemon, which has none of the sessions.
-        if let Some(peer) =
-            self.by_slot.get_mut(&slot).filter(|peer| peer.known.endpoint.port() == known.endpoint.port())
-        {
+        // Another port is of another daemon, which has none of the sessions; unless it has called from there already.
+        let is_same = |peer: &Peer| [peer.known.endpoint.port(), peer.endpoint.port()].contains(&known.endpoint.port());
+        if let Some(peer) = self.by_slot.get_mut(&slot).filter(|peer| is_same(peer)) {
             let has_other_key = peer.known.wireguard_key != key;
             peer.update(known);
             if has_other_key {
