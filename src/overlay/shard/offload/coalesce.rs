@@ -25,7 +25,7 @@ pub(in crate::shard) struct Arrived<'a> {
 
 impl<'a> Arrived<'a> {
     pub fn new(packet: &'a [u8], partial: bool) -> Self {
-        Self { packet, layout: Layout::of(packet).filter(|_| partial) }
+        Self { packet, layout: partial.then_some(packet).and_then(Layout::of) }
     }
 
     /// Both, of a packet that may share a frame.
@@ -58,11 +58,10 @@ impl Coalescer {
         self.layout = layout;
         self.segment_bytes = layout.map_or(0, |layout| packet.len() - layout.payload);
         self.segments = 1;
-        self.big = device.big_tcp && layout.is_some_and(|layout| layout.tcp && !layout.v6);
-        self.open = layout.is_some_and(|layout| {
-            let goes_on = if layout.tcp { packet[layout.transport + TCP_FLAGS] == ACK } else { device.uso };
-            goes_on && (layout.v6 || packet[6] == DONT_FRAGMENT)
-        });
+        self.big =
+            device.big_tcp && layout.is_some_and(|layout| layout.tcp && !layout.v6 && packet[6] == DONT_FRAGMENT);
+        self.open = layout
+            .is_some_and(|layout| if layout.tcp { packet[layout.transport + TCP_FLAGS] == ACK } else { device.uso });
     }
 
     /// More may follow.
@@ -81,7 +80,11 @@ impl Coalescer {
         }
         let bytes_max = if self.big { BIG_BYTES_MAX } else { PACKET_BYTES_MAX };
         let fits = (1..=self.segment_bytes).contains(&payload.len()) && so_far.len() + payload.len() <= bytes_max;
-        if !fits || !follows(layout, so_far, packet) {
+        // Cutting counts the identification up. Datagrams that a program has sent in a row (`UDP_SEGMENT`) may be fragmented.
+        let keeps_id = layout.v6
+            || packet[6] == DONT_FRAGMENT
+            || get16(packet, 4) == get16(so_far, 4).wrapping_add(self.segments as u16);
+        if !fits || !keeps_id || !follows(layout, so_far, packet) {
             return false;
         }
         let pushes = layout.tcp && packet[layout.transport + TCP_FLAGS] & PSH != 0;

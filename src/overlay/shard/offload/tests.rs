@@ -156,6 +156,16 @@ fn datagrams_keep_their_bounds() {
 }
 
 #[test]
+fn packets_that_may_be_fragmented_join_only_if_they_keep_their_identification() {
+    let mut frame = frame(None, 400, 100);
+    frame[VNET_BYTES + 6] = 0;
+    let sent = cut(&frame);
+    let (frames, _) = written(&mut joined(&sent, Offloads::ALL), PACKET_BYTES_MAX);
+    assert_eq!(cut(&frames[0]), sent);
+    assert!(!joins(&sent[0], &sent[2]) && !joins(&sent[0], &sent[0]));
+}
+
+#[test]
 fn only_tcp_over_ipv4_goes_past_64_kib_and_only_to_a_device_that_takes_it() {
     for (v6, big_tcp, segments) in [(false, true, 448), (false, false, 40), (true, true, 40)] {
         let mut coalescer = joined(&stream(v6, 9, 500), Offloads { big_tcp, ..Offloads::ALL });
