@@ -59,7 +59,7 @@ pub struct DaemonArgs {
     /// Generic resource of this host, KIND=AMOUNT or KIND=NAME (may be repeated)
     #[arg(long = "node-generic-resource", value_name = "KIND=VALUE")]
     pub generic_resources: Vec<String>,
-    /// Threads that carry the packets between hosts [default: one for two cores, at most 8]
+    /// Threads that carry the packets between hosts [default: one for two cores, 2 to 8; 1 on a single core]
     #[arg(long, value_name = "N", env = "SWARM_DATA_PATH_SHARDS", value_parser = clap::value_parser!(u8).range(1..=i64::from(overlay::SHARDS_MAX)))]
     pub data_path_shards: Option<u8>,
     /// How much is logged: error, warn, info, debug, trace

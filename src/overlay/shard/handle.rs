@@ -29,9 +29,10 @@ const COMMANDS_MAX: usize = 1024;
 /// How long a status may take: a shard answers between two batches of packets.
 const STATUS_WAIT: Duration = Duration::from_secs(2);
 
-/// One for every two cores, since packets cost their containers as much again; 8 at most.
+/// One for every two cores, since packets cost their containers as much again; 8 at most. Two cores have two: with one they
+/// are idle for a part of the time while several flows wait.
 pub fn shards_default() -> u8 {
-    std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2).min(8) as u8)
+    std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2).clamp(2, 8).min(cores.get()) as u8)
 }
 
 /// Methods fail with `Stopped` when a thread has ended. Dropping it stops them.
@@ -161,6 +162,7 @@ impl Shards {
             for (slot, lane) in one.peers {
                 let Some(peer) = all.peers.get_mut(&slot) else { continue };
                 peer.lanes += lane.lanes;
+                peer.aes_gcm &= lane.aes_gcm || lane.lanes == 0;
                 peer.rx_bytes += lane.rx_bytes;
                 peer.tx_bytes += lane.tx_bytes;
                 peer.drops += lane.drops;

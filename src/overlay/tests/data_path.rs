@@ -4,7 +4,8 @@ mod lab;
 
 use lab::{FAR, Lab, connect, echo, greet_udp, inside, run_in};
 use nix::sys::socket::{getsockopt, setsockopt, sockopt};
-use std::net::{SocketAddr, UdpSocket};
+use std::io::{self, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 use swarm_core::fabric::Offloads;
 
@@ -27,6 +28,13 @@ fn network_of(lab: &Lab, host: u8) -> (std::path::PathBuf, Vec<String>) {
     let netns = lab.host(host).options.run_dir.join("netns/net-1");
     let links = run_in(&netns, "ip -brief link");
     (netns, links.lines().filter(|line| line.starts_with('c')).map(|line| line[..13].to_owned()).collect())
+}
+
+/// How many the tunnel's device of network 1 has had on a host; `way` is `rx` or `tx`.
+fn frames(lab: &Lab, host: u8, way: &str) -> u64 {
+    let shown = run_in(&network_of(lab, host).0, "ip -json -stats link show ovl0");
+    let shown: serde_json::Value = serde_json::from_str(&shown).expect("JSON");
+    shown[0]["stats64"][way]["packets"].as_u64().expect("a counter")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -62,15 +70,27 @@ async fn checksums_are_right_whichever_offloads_a_host_has() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_kernel_handles_many_packets_of_a_stream_as_one() {
     let mut lab = Lab::new(2).await;
-    let (near, _) = lab.two_tasks().await;
-    echo(&connect(&near, FAR), 8 << 20);
-    let shown = run_in(&network_of(&lab, 2).0, "ip -json -stats link show ovl0");
-    let shown: serde_json::Value = serde_json::from_str(&shown).expect("JSON");
-    for way in ["rx", "tx"] {
-        let count = |what: &str| shown[0]["stats64"][way][what].as_u64().expect("a counter");
-        // More than any single packet has. How much more depends on the acknowledgments between, so on the machine.
-        assert!(count("bytes") / count("packets") > 1420, "{way}: {shown}");
+    let (near, far) = lab.two_tasks().await;
+    // In one direction only, so that no acknowledgments are counted.
+    let listener = inside(&far, || TcpListener::bind("0.0.0.0:7000").expect("bound"));
+    let mut stream = inside(&near, || TcpStream::connect(SocketAddr::from((FAR, 7000))).expect("connected"));
+    std::thread::spawn(move || stream.write_all(&vec![0; 8 << 20]));
+    assert_eq!(io::copy(&mut listener.accept().expect("called").0, &mut io::sink()).expect("read"), 8 << 20);
+    for (host, way) in [(1, "tx"), (2, "rx")] {
+        let frames = frames(&lab, host, way);
+        assert!((8 << 20) / frames > 3 * 1420, "{way}: {frames} frames");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_of_datagrams_stays_one_frame_where_the_kernel_has_uso() {
+    let mut lab = Lab::new(2).await;
+    let (near, far) = lab.two_tasks().await;
+    lab.lanes(1).await;
+    let before = frames(&lab, 2, "rx");
+    row_of_datagrams(&near, &far);
+    let has_uso = lab.status_when(2, |_| true).await.offloads.uso;
+    assert_eq!(frames(&lab, 2, "rx") - before, if has_uso { 1 } else { 21 });
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,20 +9,14 @@ use std::path::Path;
 use swarm_core::NodeId;
 use swarm_core::model::{EndpointMode, Protocol, PublishMode};
 
-async fn reshard(lab: &mut Lab, shards: [u8; 2]) {
-    for (host, shards) in (1..).zip(shards) {
-        lab.hosts[usize::from(host) - 1].options.shards = shards;
-        lab.restart(host).await;
-    }
-}
-
-async fn lanes(lab: &Lab, count: usize) {
-    for host in [1, 2] {
-        lab.status_when(host, |status| status.peers.values().all(|peer| peer.lanes == count)).await;
-    }
+/// And what comes to the first shard.
+fn let_only_answers_in(host: &Path) {
+    run_in(host, "nft add table ip f { chain c { type filter hook input priority 0 ; policy drop ; } ; }");
+    run_in(host, "nft add rule ip f c udp dport 4789 accept ; add rule ip f c ct state established counter accept");
 }
 
 /// Flows enough for every shard, whose two ends send at once: all arrives, and in order.
+#[track_caller]
 fn nothing_is_lost_or_late(near: &Path, far: &Path) {
     for port in 2000..2032 {
         let ends = [(near, FAR), (far, NEAR)].map(|(netns, other)| {
@@ -33,11 +27,12 @@ fn nothing_is_lost_or_late(near: &Path, far: &Path) {
                 .expect("set");
             socket
         });
-        let turns = || (0..100u8).flat_map(|number| ends.iter().map(move |end| (number, end)));
-        turns().for_each(|(number, end)| assert_eq!(end.send(&[number]).expect("sent"), 1));
-        for (number, end) in turns() {
-            let mut heard = [0];
-            assert_eq!(end.recv(&mut heard).map(|_| heard[0]).expect("none is lost"), number);
+        let turns = (0..100u8).flat_map(|number| ends.iter().map(move |end| (number, end)));
+        turns.for_each(|(number, end)| assert_eq!(end.send(&[number]).expect("sent"), 1));
+        for end in &ends {
+            let mut byte = [0];
+            let heard: Vec<u8> = (0..100).map_while(|_| end.recv(&mut byte).ok().map(|_| byte[0])).collect();
+            assert_eq!(heard, Vec::from_iter(0..100), "{end:?}");
         }
     }
 }
@@ -48,8 +43,8 @@ async fn flows_keep_their_order_whatever_numbers_of_shards_two_hosts_have() {
     let (near, far) = lab.two_tasks().await;
     let stream = connect(&near, FAR);
     for (shards, shared) in [([4, 4], 4), ([4, 2], 2), ([1, 3], 1)] {
-        reshard(&mut lab, shards).await;
-        lanes(&lab, shared).await;
+        lab.reshard(shards).await;
+        lab.lanes(shared).await;
         nothing_is_lost_or_late(&near, &far);
         echo(&stream, 4 << 20);
     }
@@ -58,32 +53,28 @@ async fn flows_keep_their_order_whatever_numbers_of_shards_two_hosts_have() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lanes_get_through_a_firewall_that_lets_answers_in_and_give_way_to_one_that_does_not() {
     let mut lab = Lab::new(2).await;
-    for host in &lab.hosts {
-        run_in(&host.netns, "nft add table ip f { chain c { type filter hook input priority 0 ; policy drop ; } ; }");
-        run_in(
-            &host.netns,
-            "nft add rule ip f c udp dport 4789 accept ; add rule ip f c ct state established counter accept",
-        );
-    }
-    reshard(&mut lab, [3, 3]).await;
+    lab.hosts.iter().for_each(|host| let_only_answers_in(&host.netns));
+    lab.reshard([3, 3]).await;
     let (near, far) = lab.two_tasks().await;
-    lanes(&lab, 3).await;
+    lab.lanes(3).await;
     nothing_is_lost_or_late(&near, &far);
     let rules = run_in(&lab.host(1).netns, "nft list table ip f");
     let bytes =
         rules.split_whitespace().skip_while(|word| *word != "bytes").nth(1).and_then(|bytes| bytes.parse::<u32>().ok());
     assert!(bytes > Some(40_000), "the lanes have carried nothing: {rules}");
     run_in(&lab.host(1).netns, "nft insert rule ip f c udp dport != 4789 drop");
-    lanes(&lab, 1).await;
+    lab.lanes(1).await;
     nothing_is_lost_or_late(&near, &far);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lane_gives_its_port_to_a_service_that_publishes_it() {
     let mut lab = Lab::new(2).await;
-    reshard(&mut lab, [2, 2]).await;
+    // Or it would follow the lane's packets, told or not.
+    let_only_answers_in(&lab.host(2).netns);
+    lab.reshard([2, 2]).await;
     let (near, _) = lab.two_tasks().await;
-    lanes(&lab, 2).await;
+    lab.lanes(2).await;
     let sockets = run_in(&lab.host(1).netns, "ss -Hlun");
     let mut ports = sockets.split_whitespace().filter_map(|word| word.strip_prefix("0.0.0.0:")?.parse().ok());
     let wanted: u16 = ports.find(|port| *port != 4789).expect("the lane has one");
@@ -99,13 +90,13 @@ async fn a_lane_gives_its_port_to_a_service_that_publishes_it() {
     wait("the peer is told of the new port, and calls it", || {
         (!run_in(&lab.host(1).netns, "nft list table ip t").contains("packets 0 ")).then_some(())
     });
-    lanes(&lab, 2).await;
+    lab.lanes(2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn any_shard_finds_the_way_back_to_a_client() {
     let mut lab = Lab::new(3).await;
-    reshard(&mut lab, [2, 4]).await;
+    lab.reshard([2, 4]).await;
     lab.network(INGRESS, false);
     lab.service(1, "web", EndpointMode::Vip, &[], vec![port(8080, Protocol::Tcp, PublishMode::Ingress)]);
     lab.task(1, 2, &[(INGRESS, [10, 0, 9, 5])]).await;
@@ -119,9 +110,9 @@ async fn any_shard_finds_the_way_back_to_a_client() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_packet_is_lost_over_a_change_of_keys_whichever_end_hears_of_it_first() {
     let mut lab = Lab::new(2).await;
-    reshard(&mut lab, [2, 2]).await;
+    lab.reshard([2, 2]).await;
     let (near, far) = lab.two_tasks().await;
-    lanes(&lab, 2).await;
+    lab.lanes(2).await;
     for order in [[true, false], [false, true]] {
         let key = keys::generate();
         for is_owner in order {
@@ -136,6 +127,6 @@ async fn no_packet_is_lost_over_a_change_of_keys_whichever_end_hears_of_it_first
     }
     // It has none of the old sessions, and knows the newest key alone.
     lab.restart(1).await;
-    lanes(&lab, 2).await;
+    lab.lanes(2).await;
     nothing_is_lost_or_late(&near, &far);
 }

@@ -34,7 +34,10 @@ async fn main() {
     let mut lab = Lab::new(2).await;
     // The bridge plays a switch, which costs the hosts no firewall.
     lab::run_in(&lab.bridge, "sysctl -e net.bridge.bridge-nf-call-iptables=0");
+    let shards = overlay::shards_default();
+    lab.reshard([shards; 2]).await;
     let (from, to) = lab.two_tasks().await;
+    lab.lanes(shards.into()).await;
     let ours = Way { from, to, addr: lab::FAR.into(), pids: vec![std::process::id()] };
     let [from, to] = [1, 2].map(|host| lab.host(host).netns.clone());
     let bare = Way { from, to, addr: lab.host(2).addr(), pids: Vec::new() };
@@ -59,7 +62,7 @@ async fn main() {
             }
         }
     }
-    println!("By {}.\n", lab::run("iperf3 --version").split(" (").next().unwrap_or_default());
+    println!("With {shards} shards, by {}.\n", lab::run("iperf3 --version").split(" (").next().unwrap_or_default());
     let names: Vec<&str> = ways.iter().map(|(name, ..)| *name).collect();
     println!("| what | {} |\n|---|{}", names.join(" | "), "---|".repeat(names.len()));
     for (what, _) in &columns[0][..columns[0].len() / runs] {

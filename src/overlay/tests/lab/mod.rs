@@ -198,6 +198,21 @@ impl Lab {
         });
     }
 
+    /// Starts the first two hosts anew, with so many shards.
+    pub async fn reshard(&mut self, shards: [u8; 2]) {
+        for (host, shards) in (1..).zip(shards) {
+            self.hosts[usize::from(host) - 1].options.shards = shards;
+            self.restart(host).await;
+        }
+    }
+
+    /// Waits until they have so many lanes.
+    pub async fn lanes(&self, count: usize) {
+        for host in [1, 2] {
+            self.status_when(host, |status| status.peers.values().all(|peer| peer.lanes == count)).await;
+        }
+    }
+
     /// Waits until the status of a host is as `wanted`.
     pub async fn status_when(&self, host: u8, wanted: impl Fn(&FabricStatus) -> bool) -> FabricStatus {
         let end = Instant::now() + PATIENCE;
