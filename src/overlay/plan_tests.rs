@@ -1,7 +1,10 @@
 use super::*;
 use crate::api::AttachSpec;
+use crate::conntrack::Tracked;
 use crate::rules::Table;
 use crate::share::{Front, Share, Shares};
+use crate::stale::Stale;
+use crate::uplink::End;
 use proptest::prelude::*;
 use swarm_core::fabric::{FabricEndpoint, FabricNetwork, FabricState};
 use swarm_core::model::{EndpointMode, TaskAttachment, VirtualIp};
@@ -9,6 +12,7 @@ use swarm_core::{ServiceId, TaskId};
 
 const ME: NodeId = NodeId(1);
 const OTHER: NodeId = NodeId(2);
+const UPLINK: End = End(std::net::Ipv4Addr::new(169, 254, 192, 2));
 
 fn network(id: u8, ingress: bool) -> FabricNetwork {
     FabricNetwork {
@@ -207,4 +211,23 @@ fn an_address_that_is_here_now_does_not_lead_to_the_node_that_had_it() {
     state.endpoints.insert(TaskId(5), endpoint(OTHER, 5, &[1], false));
     let share = whole(&state, &Plan::default().next(&Catalog::of(&state), ME, [].iter()), 1);
     assert!(!share.routes.contains_key(&attachment(1, 5).addr));
+}
+
+#[test]
+fn a_flow_of_udp_to_a_host_mode_port_follows_the_port_to_its_task() {
+    let share = |task: Option<u8>| {
+        let port = PortConfig { protocol: Protocol::Udp, ..port(53, PublishMode::Host, None) };
+        let record = task.map(|host| record("t", &[1], host, vec![port]));
+        Share::of_node(&Plan::default().next(&Catalog::of(&state()), ME, record.iter()).networks[&1])
+    };
+    let (asked, at) = (SocketAddr::from((UPLINK.0, 53)), |host| SocketAddr::new(attachment(1, host).addr, 80));
+    let ends = |old, new, answers| {
+        let (mut stale, client) = (Stale::default(), [192, 0, 2, 100].into());
+        stale.note(&share(old), &share(new));
+        let flow = Tracked { id: 0, client, asked, answers, protocol: Some(Protocol::Udp), tcp_state: None };
+        stale.ends(&flow, Some(UPLINK))
+    };
+    assert!(ends(None, Some(20), asked), "the port came");
+    assert!(ends(Some(20), Some(21), at(20)) && !ends(Some(20), Some(21), at(21)), "another task has it");
+    assert!(ends(Some(20), None, at(20)) && !ends(Some(20), None, asked), "it was taken back");
 }

@@ -12,6 +12,8 @@ pub(crate) mod host;
 pub(crate) mod network;
 pub(crate) mod policy;
 mod table;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use table::{Elements, Table};
 
