@@ -90,30 +90,28 @@ pub fn audit_settled(view: &View) -> Vec<Violation> {
 
 fn one_holder_per_address(view: &View, found: &mut Vec<String>) {
     let mut holders: BTreeMap<(NetworkId, IpAddr), String> = BTreeMap::new();
-    let mut hold = |network, (addr, addr6): (IpAddr, Option<IpAddr>), holder: String| {
-        for addr in std::iter::once(addr).chain(addr6) {
+    let mut hold = |network, addrs: &mut dyn Iterator<Item = IpAddr>, holder: String| {
+        for addr in addrs {
             if let Some(other) = holders.insert((network, addr), holder.clone()) {
                 found.push(format!("{addr} on network {network}: {other} and {holder}"));
             }
         }
     };
     for network in view.networks() {
-        network.subnets().for_each(|subnet| hold(network.id, (subnet.gateway, None), "the gateway".to_owned()));
+        network
+            .subnets()
+            .for_each(|subnet| hold(network.id, &mut std::iter::once(subnet.gateway), "the gateway".to_owned()));
     }
     for service in view.services() {
-        service
-            .endpoint
-            .vips
-            .iter()
-            .for_each(|a| hold(a.network, (a.addr, a.addr6), format!("service {}", service.id)));
+        service.endpoint.vips.iter().for_each(|a| hold(a.network, &mut a.addrs(), format!("service {}", service.id)));
     }
     // An address that a service has to itself goes over to its next task when the node of the last one is lost.
     let may_be_lost = |task: &Task| task.spec.has_own_address() && !task.is_wanted();
     for task in view.tasks().filter(|task| !task.status.state.is_terminal() && !may_be_lost(task)) {
-        task.attachments.iter().for_each(|a| hold(a.network, (a.addr, a.addr6), format!("task {}", task.id)));
+        task.attachments.iter().for_each(|a| hold(a.network, &mut a.addrs(), format!("task {}", task.id)));
     }
     for one in view.attachments() {
-        one.addresses.iter().for_each(|a| hold(a.network, (a.addr, a.addr6), format!("container {}", one.id)));
+        one.addresses.iter().for_each(|a| hold(a.network, &mut a.addrs(), format!("container {}", one.id)));
     }
 }
 

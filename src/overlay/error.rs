@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::path::Path;
 
 /// An error of the fabric. Unless a variant says otherwise, what was already there is unchanged and
 /// the same call may be made again: everything is level-triggered.
@@ -122,6 +123,13 @@ pub enum FabricError {
 
 /// The result of everything here.
 pub type Result<T, E = FabricError> = std::result::Result<T, E>;
+
+impl FabricError {
+    /// Makes a `File` of an error that `what` has met.
+    pub(crate) fn file(path: &Path, what: &'static str) -> impl Fn(io::Error) -> Self + Copy {
+        move |source| Self::File { path: path.display().to_string(), what, source }
+    }
+}
 
 /// The error with all its causes, on one line: for logs and task statuses.
 pub fn chain(error: &(dyn std::error::Error + 'static)) -> String {

@@ -6,7 +6,7 @@
 //! bridges, whose own packets may pass the same hook. Remembered until the host boots.
 
 use crate::error::{FabricError, Result};
-use crate::keys::replace;
+use crate::files::replace;
 use crate::names::Names;
 use crate::netlink::Netlink;
 use crate::netns::Netns;
@@ -45,11 +45,7 @@ pub(crate) async fn turn_on(place: &Netns, netlink: &Netlink, names: &Names, fam
     let theirs = links.iter().filter(|l| !l.bridge && l.name != "lo" && !l.name.starts_with(&names.link_prefix()));
     let lines: Vec<String> = std::iter::once(boot_id()).chain(theirs.map(|l| l.name.clone())).collect();
     let path = names.forwarding(family);
-    replace(&path, lines.join("\n").as_bytes(), false).map_err(|source| FabricError::File {
-        path: path.display().to_string(),
-        what: "write it",
-        source,
-    })?;
+    replace(&path, lines.join("\n").as_bytes(), false).map_err(FabricError::file(&path, "write it"))?;
     if family == Family::V6 {
         // A router listens to no other unless told so, and the host would lose its own default route.
         let theirs = links.iter().filter(|link| !link.name.starts_with(&names.link_prefix()));

@@ -3,7 +3,7 @@
 //! Lines of JSON: a whole state, then the changes since. Not synced: containers do not outlive a crash of the machine.
 
 use crate::error::{FabricError, Result};
-use crate::keys::replace;
+use crate::files::replace;
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -40,11 +40,7 @@ impl Journal {
         // After an error nobody knows what the file ends with.
         let room = std::mem::take(&mut self.room);
         let written = self.write(state, delta, room);
-        self.room = written.map_err(|source| FabricError::File {
-            path: self.path.display().to_string(),
-            what: "write it",
-            source,
-        })?;
+        self.room = written.map_err(FabricError::file(&self.path, "write it"))?;
         Ok(())
     }
 

@@ -1,11 +1,11 @@
 //! The node's WireGuard key pair: Curve25519, kept as WireGuard's tools keep it (base64, one line).
 
 use crate::error::{FabricError, Result};
+use crate::files::replace;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::fs;
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io;
 use std::path::{Path, PathBuf};
 use swarm_core::Sensitive;
 use x25519_dalek::{PublicKey, StaticSecret};
@@ -53,7 +53,7 @@ impl Keys {
         let Some(next) = self.next.clone().filter(|next| public_key(next) == public) else { return Ok(None) };
         let path = self.dir.join(Self::CURRENT);
         let renamed = fs::rename(self.dir.join(Self::NEXT), &path);
-        renamed.map_err(|source| FabricError::File { path: path.display().to_string(), what: "replace it", source })?;
+        renamed.map_err(FabricError::file(&path, "replace it"))?;
         self.current = next;
         Ok(self.next.take())
     }
@@ -96,24 +96,6 @@ pub fn load_or_create(path: &Path) -> Result<Sensitive<[u8; 32]>> {
             Ok(key)
         }
         Err(e) => Err(err("read it")(e)),
-    }
-}
-
-/// Writes `path`, readable by its owner only, as a whole or not at all; `durable`: also if the power
-/// fails right after.
-pub(crate) fn replace(path: &Path, bytes: &[u8], durable: bool) -> io::Result<()> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".new");
-    let new = Path::new(&name);
-    let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(new)?;
-    file.write_all(bytes)?;
-    if durable {
-        file.sync_all()?;
-    }
-    fs::rename(new, path)?;
-    match path.parent() {
-        Some(dir) if durable => fs::File::open(dir)?.sync_all(),
-        Some(_) | None => Ok(()),
     }
 }
 

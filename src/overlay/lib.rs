@@ -18,6 +18,7 @@ mod conntrack;
 mod container;
 mod error;
 mod fabric;
+mod files;
 mod firewall;
 mod forwarding;
 mod journal;

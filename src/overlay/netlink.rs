@@ -207,9 +207,7 @@ impl Netlink {
 
     /// So many packets may wait at `link`.
     pub async fn set_queue(&self, link: &Link, packets: u32) -> Result<()> {
-        let mut message = LinkUnspec::new_with_index(link.index).build();
-        message.attributes.push(LinkAttribute::TxQueueLen(packets));
-        unless(self.handle.link().set(message).execute().await, &[], || format!("set the queue of {}", link.name))
+        self.set(link, [LinkAttribute::TxQueueLen(packets)], "the queue").await
     }
 
     /// Packets go straight to the driver of `link`.
@@ -230,10 +228,15 @@ impl Netlink {
 
     /// Packets up to so many bytes leave by `link` uncut, which must know BIG TCP.
     pub async fn set_gso_max(&self, link: &Link, bytes: u32) -> Result<()> {
-        let mut message = LinkUnspec::new_with_index(link.index).build();
         // Some kernels hold IPv4 to the first, too.
-        message.attributes.extend([LinkAttribute::GsoMaxSize(bytes), LinkAttribute::GsoIpv4MaxSize(bytes)]);
-        unless(self.handle.link().set(message).execute().await, &[], || format!("let {} take big packets", link.name))
+        self.set(link, [LinkAttribute::GsoMaxSize(bytes), LinkAttribute::GsoIpv4MaxSize(bytes)], "the size of frames")
+            .await
+    }
+
+    async fn set(&self, link: &Link, attributes: impl IntoIterator<Item = LinkAttribute>, what: &str) -> Result<()> {
+        let mut message = LinkUnspec::new_with_index(link.index).build();
+        message.attributes.extend(attributes);
+        unless(self.handle.link().set(message).execute().await, &[], || format!("set {what} of {}", link.name))
     }
 
     /// Removes the link `name`; none is fine.

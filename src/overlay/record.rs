@@ -2,7 +2,7 @@
 
 use crate::api::{AttachSpec, Net};
 use crate::error::{FabricError, Result};
-use crate::keys::replace;
+use crate::files::save_json;
 use crate::names::Names;
 use crate::plan::entrances;
 use serde::{Deserialize, Serialize};
@@ -130,16 +130,13 @@ impl Record {
     }
 
     pub fn save(&self, names: &Names) -> Result<()> {
-        let path = names.record(&self.id);
-        let err = |source| FabricError::File { path: path.display().to_string(), what: "write it", source };
-        let text = serde_json::to_vec(self).map_err(|e| err(e.into()))?;
-        replace(&path, &text, false).map_err(err)
+        save_json(&names.record(&self.id), self)
     }
 
     /// All records, and the files that hold none.
     pub fn load_all(names: &Names) -> Result<(Vec<Self>, Vec<FabricError>)> {
         let dir = names.record_dir();
-        let err = |source| FabricError::File { path: dir.display().to_string(), what: "list it", source };
+        let err = FabricError::file(&dir, "list it");
         let (mut records, mut bad) = (Vec::new(), Vec::new());
         for entry in fs::read_dir(&dir).map_err(err)? {
             let path = entry.map_err(err)?.path();
@@ -154,11 +151,7 @@ impl Record {
     }
 
     fn load(path: &Path) -> Result<Self> {
-        let text = fs::read(path).map_err(|source| FabricError::File {
-            path: path.display().to_string(),
-            what: "read it",
-            source,
-        })?;
+        let text = fs::read(path).map_err(FabricError::file(path, "read it"))?;
         serde_json::from_slice(&text).map_err(|e| FabricError::Corrupt {
             path: path.display().to_string(),
             what: format!("holds no attachment: {e}"),

@@ -60,7 +60,7 @@ pub(crate) async fn build(host: &Host<'_>, net: &Net, place: &Netns, netlink: &N
     for family in Family::BOTH.into_iter().filter(|family| family.pick(true, net.has(*family))) {
         let (own, hosts) = (end.addr(family), End::HOST.addr(family));
         let (inward, outward) = family.pick((own, hosts), (NEIGHBOUR6, ROUTER6));
-        for (here, there) in [(own, hosts), (inward, outward)] {
+        for (here, there) in [(own, hosts)].into_iter().chain(family.pick(None, Some((inward, outward)))) {
             netlink.add_address(&inner, here).await?;
             host.netlink.add_address(&outer, there).await?;
         }

@@ -2,7 +2,7 @@
 
 use super::Manager;
 use crate::error::{FabricError, Result};
-use crate::keys::replace;
+use crate::files::save_json;
 use crate::plan::{Forward, HostPort, Passage, Plan};
 use crate::relay::Target;
 use crate::rules::host::{self, HostContent};
@@ -52,16 +52,11 @@ impl Manager {
 
     /// For the next daemon, before any rule goes by `plan`.
     pub(super) fn save_renumbered(&self, plan: &Plan) -> Result<()> {
+        // One of the troubles may be that this has failed.
         if self.troubles.is_empty() && plan.renumbered() == self.plan.renumbered() {
             return Ok(());
         }
-        let path = self.names.renumbered_ports();
-        let text = serde_json::to_vec(&plan.renumbered()).map_err(Into::into);
-        text.and_then(|text| replace(&path, &text, false)).map_err(|source| FabricError::File {
-            path: path.display().to_string(),
-            what: "write it",
-            source,
-        })
+        save_json(&self.names.renumbered_ports(), &plan.renumbered())
     }
 
     /// What is known of the last daemon's plan. Without the file the ports are numbered anew.

@@ -120,11 +120,7 @@ impl Manager {
 
     fn make_dirs(&self) -> Result<()> {
         for dir in [self.names.netns_dir(), self.names.record_dir(), self.options.state_dir.clone()] {
-            fs::create_dir_all(&dir).map_err(|source| FabricError::File {
-                path: dir.display().to_string(),
-                what: "make it",
-                source,
-            })?;
+            fs::create_dir_all(&dir).map_err(FabricError::file(&dir, "make it"))?;
         }
         Ok(())
     }
@@ -174,7 +170,7 @@ impl Manager {
     async fn remove_strays(&self) -> Result<()> {
         let plan = self.new_plan();
         let dir = self.names.netns_dir();
-        let err = |source| FabricError::File { path: dir.display().to_string(), what: "list it", source };
+        let err = FabricError::file(&dir, "list it");
         for entry in fs::read_dir(&dir).map_err(err)? {
             let path = entry.map_err(err)?.path();
             let name = path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();

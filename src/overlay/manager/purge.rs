@@ -67,20 +67,18 @@ pub(crate) async fn purge(names: &Names, host: Option<(&Netns, &Netlink)>, state
         }
     }
     for dir in [names.netns_dir(), names.record_dir()] {
-        match fs::remove_dir_all(&dir) {
-            Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
-                keep(Err(FabricError::File { path: dir.display().to_string(), what: "remove it", source: e }));
-            }
-            Ok(()) | Err(_) => {}
-        }
+        keep(removed(&dir, fs::remove_dir_all(&dir)));
     }
     for file in [state, &names.renumbered_ports()] {
-        match fs::remove_file(file) {
-            Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
-                keep(Err(FabricError::File { path: file.display().to_string(), what: "remove it", source: e }));
-            }
-            Ok(()) | Err(_) => {}
-        }
+        keep(removed(file, fs::remove_file(file)));
     }
     result
+}
+
+/// What was not there is gone too.
+fn removed(path: &Path, result: std::io::Result<()>) -> Result<()> {
+    match result {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+        result => result.map_err(FabricError::file(path, "remove it")),
+    }
 }

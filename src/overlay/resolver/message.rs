@@ -147,9 +147,11 @@ impl Request {
 /// An answer of another server. If it is negative it is not to be kept (RFC 2308, section 5): the name may be that of a
 /// service in a moment, and the root's servers say "no such name" for a day.
 pub(super) fn passed_on(answer: Vec<u8>) -> Vec<u8> {
-    let Some(mut negative) = Message::from_vec(&answer).ok().filter(|message| message.answers.is_empty()) else {
+    // ANCOUNT (RFC 1035, section 4.1.1).
+    if answer.get(6..8) != Some(&[0, 0]) {
         return answer;
-    };
+    }
+    let Ok(mut negative) = Message::from_vec(&answer) else { return answer };
     negative.authorities.iter_mut().for_each(|record| record.ttl = 0);
     negative.to_vec().unwrap_or(answer)
 }
