@@ -1,6 +1,7 @@
 //! The namespace of one task: links, addresses, routes, and the texts of resolv.conf and hosts.
 
 use crate::api::{AttachSpec, Attached, Net};
+use crate::bypass::FRAME_BYTES_MAX;
 use crate::error::{FabricError, Result};
 use crate::names::{Names, container_link};
 use crate::netlink::{FarEnd, Link, Netlink, Route, everywhere};
@@ -12,6 +13,9 @@ use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use swarm_core::model::{Family, HOST_GATEWAY, mac_address};
+
+/// What a link takes unless it is told otherwise.
+const USUAL_FRAME_BYTES: u32 = 1 << 16;
 
 /// Makes the namespace of `record` and links it to its networks, which must be built. On failure the
 /// caller removes what was made.
@@ -51,7 +55,9 @@ pub(crate) async fn rewire(
         if !old.iter().any(|old| old.is(leg)) {
             link(host, &new.id, leg, networks, (&place, &netlink)).await?;
         } else {
-            route(leg, &leg.net, &netlink.link(&inner_link(leg.number)).await?, &netlink).await?;
+            let inner = netlink.link(&inner_link(leg.number)).await?;
+            size_frames(host, leg, networks, &inner, &netlink).await?;
+            route(leg, &leg.net, &inner, &netlink).await?;
         }
     }
     Ok(())
@@ -116,7 +122,26 @@ async fn link(
         let whole = on_wire.and_then(|subnet| IpNet::new(*addr, subnet.net.prefix_len()).ok());
         netlink.add_address(&inner, whole.unwrap_or((*addr).into())).await?;
     }
+    size_frames(host, leg, networks, &inner, netlink).await?;
     route(leg, net, &inner, netlink).await
+}
+
+/// Big frames where the network takes them. On the way out only as big as the host's card does: the kernel would cut them
+/// into single packets for it, at several times the cost.
+async fn size_frames(
+    host: &Host<'_>,
+    leg: &Leg,
+    networks: &BTreeMap<u32, Network>,
+    link: &Link,
+    netlink: &Netlink,
+) -> Result<()> {
+    if !networks.get(&leg.net.overlay_id).is_some_and(|network| network.has_bypass) {
+        return Ok(());
+    }
+    let is_way_out = leg.default.contains(&Family::V4);
+    let bytes =
+        if is_way_out { host.gso_max.unwrap_or(0) } else { FRAME_BYTES_MAX }.clamp(USUAL_FRAME_BYTES, FRAME_BYTES_MAX);
+    if link.gso_max == Some(bytes) { Ok(()) } else { netlink.set_gso_ipv4_max(link, bytes).await }
 }
 
 /// The routes of one link. On a network of ours all are by the gateway, so that the container never asks for any other

@@ -14,6 +14,7 @@
 
 mod api;
 mod balance;
+mod bypass;
 mod conntrack;
 mod container;
 mod error;

@@ -9,6 +9,8 @@ use swarm_core::model::Family;
 
 /// The tunnel device inside a network's namespace.
 pub const TUN: &str = "ovl0";
+/// The link by which TCP passes it by.
+pub const BYPASS: &str = "big0";
 /// The end of the uplink inside a network's namespace.
 pub const UPLINK: &str = "up0";
 /// Start of the name of the table in the host's namespace, of every instance.
@@ -84,6 +86,11 @@ impl Names {
     /// See `Plan::renumbered`.
     pub fn renumbered_ports(&self) -> PathBuf {
         self.run_dir.join("renumbered-ports.json")
+    }
+
+    /// Where the bypasses of all networks end.
+    pub fn bypass_netns(&self) -> PathBuf {
+        self.netns_dir().join("bypass")
     }
 
     pub fn network_netns(&self, overlay_id: u32) -> PathBuf {

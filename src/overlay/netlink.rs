@@ -98,8 +98,8 @@ pub(crate) struct Link {
     pub name: String,
     pub mtu: u32,
     pub bridge: bool,
-    /// The kernel knows packets of IPv4 that are longer than 64 KiB.
-    pub knows_big_tcp: bool,
+    /// Bytes of the largest frame of IPv4 that leaves uncut; `None`: the kernel knows none longer than 64 KiB (BIG TCP).
+    pub gso_max: Option<u32>,
 }
 
 /// Requests to one namespace.
@@ -139,13 +139,12 @@ impl Netlink {
     }
 
     fn link_of(message: &rtnetlink::packet_route::link::LinkMessage) -> Link {
-        let mut link =
-            Link { index: message.header.index, name: String::new(), mtu: 0, bridge: false, knows_big_tcp: false };
+        let mut link = Link { index: message.header.index, name: String::new(), mtu: 0, bridge: false, gso_max: None };
         for attribute in &message.attributes {
             match attribute {
                 LinkAttribute::IfName(name) => link.name.clone_from(name),
                 LinkAttribute::Mtu(mtu) => link.mtu = *mtu,
-                LinkAttribute::GsoIpv4MaxSize(_) => link.knows_big_tcp = true,
+                LinkAttribute::GsoIpv4MaxSize(bytes) => link.gso_max = Some(*bytes),
                 LinkAttribute::LinkInfo(info) => {
                     link.bridge = info.iter().any(|i| matches!(i, LinkInfo::Kind(InfoKind::Bridge)));
                 }
@@ -205,6 +204,12 @@ impl Netlink {
         unless(self.handle.link().set(message).execute().await, &[], || format!("set the link {} up", link.name))
     }
 
+    /// Sets `link` up as one that asks for no neighbour's address.
+    pub async fn set_up_without_arp(&self, link: &Link) -> Result<()> {
+        let message = LinkUnspec::new_with_index(link.index).arp(false).up().build();
+        unless(self.handle.link().set(message).execute().await, &[], || format!("set the link {} up", link.name))
+    }
+
     /// So many packets may wait at `link`.
     pub async fn set_queue(&self, link: &Link, packets: u32) -> Result<()> {
         self.set(link, [LinkAttribute::TxQueueLen(packets)], "the queue").await
@@ -231,6 +236,16 @@ impl Netlink {
         // Some kernels hold IPv4 to the first, too.
         self.set(link, [LinkAttribute::GsoMaxSize(bytes), LinkAttribute::GsoIpv4MaxSize(bytes)], "the size of frames")
             .await
+    }
+
+    /// The same for IPv4 alone. TCP makes its frames as large as the link that it leaves by takes them.
+    pub async fn set_gso_ipv4_max(&self, link: &Link, bytes: u32) -> Result<()> {
+        self.set(link, [LinkAttribute::GsoIpv4MaxSize(bytes)], "the size of frames").await
+    }
+
+    /// Frames of more segments are cut before they leave by `link`.
+    pub async fn set_gso_segments(&self, link: &Link, segments: u32) -> Result<()> {
+        self.set(link, [LinkAttribute::GsoMaxSegs(segments)], "the segments of a frame").await
     }
 
     async fn set(&self, link: &Link, attributes: impl IntoIterator<Item = LinkAttribute>, what: &str) -> Result<()> {
@@ -323,8 +338,8 @@ impl Netlink {
             .collect())
     }
 
-    /// Bytes that fit the first link on the way to `dst`; `None` when there is no way.
-    pub async fn mtu_towards(&self, dst: IpAddr) -> Result<Option<u32>> {
+    /// The first link on the way to `dst`; `None` when there is no way.
+    pub async fn link_towards(&self, dst: IpAddr) -> Result<Option<Link>> {
         let request = towards(dst.into()).build();
         let Ok(Some(route)) = self.handle.route().get(request).execute().try_next().await else {
             return Ok(None);
@@ -337,6 +352,6 @@ impl Netlink {
         };
         let wrap = |source| FabricError::Netlink { what: format!("look up link {index}"), source };
         let link = self.handle.link().get().match_index(index).execute().try_next().await.map_err(wrap)?;
-        Ok(link.map(|m| Self::link_of(&m).mtu))
+        Ok(link.map(|m| Self::link_of(&m)))
     }
 }

@@ -87,6 +87,11 @@ impl Netns {
         Ok(Netns::At(path.to_path_buf()))
     }
 
+    /// The one at `path`, made if there is none.
+    pub fn ensure(path: PathBuf) -> Result<Self> {
+        if Self::exists(&path) { Ok(Netns::At(path)) } else { Self::create(&path) }
+    }
+
     /// Lets go of the namespace at `path`; it vanishes with its last process. Nothing there is fine.
     pub fn remove(path: &Path) -> Result<()> {
         let err = |what| move |source| FabricError::Netns { path: path.display().to_string(), what, source };

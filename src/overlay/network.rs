@@ -8,6 +8,7 @@
 //! Owned by the manager. Everything here may be done again on what is already there.
 
 use crate::api::Net;
+use crate::bypass::Bypass;
 use crate::error::{FabricError, Result};
 use crate::names::{Names, TUN};
 use crate::netlink::{Link, Netlink, Route, everywhere};
@@ -40,6 +41,8 @@ pub(crate) struct Network {
     pub mtu: Mtu,
     /// The links of all containers are known to have its size of packets and routes to all its subnets.
     pub is_followed: bool,
+    /// Its containers can send big frames.
+    pub has_bypass: bool,
 }
 
 /// Bytes of the largest packet.
@@ -60,14 +63,15 @@ pub(crate) struct Host<'a> {
     pub reaches: bool,
     pub offloads: Offloads,
     pub shards: usize,
+    /// Bytes of the largest frame that its links to the peers take, if that is known.
+    pub gso_max: Option<u32>,
 }
 
 impl Network {
     /// Builds `net`, or takes over what an earlier daemon built, all but the rules. Also gives the
     /// tunnel's queues.
     pub async fn build(host: &Host<'_>, net: Net, mtu: Mtu) -> Result<(Self, Vec<Tun>)> {
-        let path = host.names.network_netns(net.overlay_id);
-        let place = if Netns::exists(&path) { Netns::At(path) } else { Netns::create(&path)? };
+        let place = Netns::ensure(host.names.network_netns(net.overlay_id))?;
         let setting = |name: &str| format!("ipv4/conf/{name}");
         place.sysctl(&[
             ("ipv6/conf/all/disable_ipv6".into(), if net.has(Family::V6) { "0" } else { "1" }),
@@ -81,10 +85,11 @@ impl Network {
             (setting("default/send_redirects"), "0"),
         ])?;
         let netlink = Netlink::open(&place)?;
-        let big_tcp = host.offloads.big_tcp && netlink.link("lo").await?.knows_big_tcp;
+        let big_tcp = host.offloads.big_tcp && netlink.link("lo").await?.gso_max.is_some();
         let open = || tun::open(&place, TUN, host.shards, Offloads { big_tcp, ..host.offloads });
         let queues = match open() {
             Err(FabricError::Tun { source, .. }) if source.raw_os_error() == Some(libc::EINVAL) => {
+                Bypass::disconnect(&place, &netlink).await?;
                 netlink.remove(TUN).await?;
                 open()?
             }
@@ -99,8 +104,16 @@ impl Network {
             tracing::debug!(error = %crate::error::chain(&error), "the tunnel keeps a queue that it has no use for");
         }
         let shares = Shares::default();
-        let mut network =
-            Self { net: net.clone(), place, netlink, uplink: None, shares, mtu: Mtu::default(), is_followed: false };
+        let mut network = Self {
+            net: net.clone(),
+            place,
+            netlink,
+            uplink: None,
+            shares,
+            mtu: Mtu::default(),
+            is_followed: false,
+            has_bypass: false,
+        };
         network.set_mtu(mtu).await?;
         network.grow(host, net).await?;
         Ok((network, queues))
@@ -145,7 +158,7 @@ impl Network {
     /// The link of a container that was moved to its namespace: set up, and its addresses routed to it.
     pub async fn admit(&self, link: &Link, addrs: &[IpAddr]) -> Result<()> {
         self.netlink.set_up(link, link.mtu).await?;
-        if link.knows_big_tcp {
+        if link.gso_max.is_some() {
             self.netlink.set_gso_max(link, GSO_BYTES_MAX).await?;
         }
         // Strict: a task sends from its own address only. For IPv6 a rule sees to that.

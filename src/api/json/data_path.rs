@@ -20,6 +20,7 @@ pub fn write_data_path(status: &FabricStatus) -> Fields {
         .opt("TSO", of_devices(status.offloads.tso))
         .opt("USO", of_devices(status.offloads.uso))
         .opt("BigTCP", of_devices(status.offloads.big_tcp))
+        .opt("BigTSO", of_devices(status.offloads.big_tso))
         .set("GSO", status.offloads.gso)
         .set("GRO", status.offloads.gro);
     let sessions = status.peers.values().filter(|peer| peer.last_handshake.is_some());

@@ -98,6 +98,8 @@ pub struct Offloads {
     pub uso: bool,
     /// They take TCP over IPv4 in packets of more than 64 KiB.
     pub big_tcp: bool,
+    /// Containers can send such packets, past the devices.
+    pub big_tso: bool,
     /// The socket takes rows of datagrams.
     pub gso: bool,
     /// It hands over rows of datagrams.
@@ -105,7 +107,7 @@ pub struct Offloads {
 }
 
 impl Offloads {
-    pub const ALL: Self = Self { tso: true, uso: true, big_tcp: true, gso: true, gro: true };
+    pub const ALL: Self = Self { tso: true, uso: true, big_tcp: true, big_tso: true, gso: true, gro: true };
 }
 
 /// One peer.

@@ -45,7 +45,8 @@ impl Bridge {
                 shards: 1,
                 resolv_conf: PathBuf::from("/etc/resolv.conf"),
                 reached_by_host: true,
-                offloads: Offloads::ALL,
+                // Nothing of a bridge goes to a peer.
+                offloads: Offloads { big_tso: false, ..Offloads::ALL },
                 holder: PathBuf::from("/proc/self/exe"),
                 host_netns: None,
             };

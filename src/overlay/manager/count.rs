@@ -11,7 +11,7 @@ use crate::rules::{numbered, words};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use swarm_core::fabric::{Denial, Denials, FabricStatus, NetworkStatus};
+use swarm_core::fabric::{Denial, Denials, FabricStatus, NetworkStatus, Offloads};
 use swarm_core::model::{Family, Protocol};
 use swarm_core::{NetworkId, ServiceId};
 
@@ -26,7 +26,7 @@ impl Manager {
             shards: self.shards.count(),
             peers: peers.collect(),
             networks: BTreeMap::new(),
-            offloads: counters.offloads,
+            offloads: Offloads { big_tso: self.options.offloads.big_tso, ..counters.offloads },
             drops: counters.drops,
         };
         for (overlay_id, (rx_packets, tx_packets)) in counters.networks {

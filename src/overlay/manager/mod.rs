@@ -13,6 +13,7 @@ mod tasks;
 pub(crate) use purge::purge;
 
 use crate::api::FabricOptions;
+use crate::bypass::{self, Bypass};
 use crate::error::{FabricError, Result};
 use crate::journal::Journal;
 use crate::names::Names;
@@ -51,6 +52,8 @@ pub(crate) struct Manager {
     host: Netns,
     host_netlink: Netlink,
     shards: Shards,
+    /// From the first network on that has one.
+    bypass: Option<Bypass>,
     runtime: tokio::runtime::Handle,
     zones: watch::Sender<Arc<Zones>>,
     catalog: Catalog,
@@ -69,6 +72,8 @@ pub(crate) struct Manager {
     firewalls_said: Vec<String>,
     /// Bytes of the largest packet that fits this host's own links to its peers.
     link_mtu: u16,
+    /// And of the largest frame that they take.
+    link_gso_max: Option<u32>,
     /// The way to the peers is to be looked at (again).
     mtu_unknown: bool,
     /// More than endpoints of other nodes has changed since the last pass.
@@ -81,7 +86,8 @@ pub(crate) struct Manager {
 
 impl Manager {
     /// Takes over what an earlier daemon of this instance left, with the last state it knew.
-    pub async fn start(options: FabricOptions, runtime: tokio::runtime::Handle) -> Result<Self> {
+    pub async fn start(mut options: FabricOptions, runtime: tokio::runtime::Handle) -> Result<Self> {
+        options.offloads.big_tso &= bypass::is_possible();
         let names = Names::new(&options.instance, &options.run_dir);
         let host = options.host_netns.clone().map_or(Netns::Own, Netns::At);
         let host_netlink = Netlink::open(&host)?;
@@ -107,6 +113,8 @@ impl Manager {
             host_contents: BTreeMap::new(),
             firewalls_said: Vec::new(),
             link_mtu: MTU_DEFAULT,
+            link_gso_max: None,
+            bypass: None,
             mtu_unknown: true,
             unsettled: true,
             troubles: Vec::new(),
@@ -134,6 +142,7 @@ impl Manager {
             reaches,
             offloads: self.options.offloads,
             shards: self.shards.count(),
+            gso_max: self.link_gso_max,
         }
     }
 

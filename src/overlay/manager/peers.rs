@@ -35,18 +35,17 @@ impl Manager {
 
     /// What fits one packet to the peer with the narrowest first link.
     pub(super) async fn sync_mtu(&mut self) -> Result<()> {
-        let mut mtu = None::<u32>;
+        let mut links = Vec::new();
         let mut overhead = OVERHEAD_V4;
         for addr in self.peers.values().map(|(_, peer)| peer.endpoint.ip()) {
             if addr.is_ipv6() {
                 overhead = OVERHEAD_V6;
             }
-            if let Some(link) = self.host_netlink.mtu_towards(addr).await? {
-                mtu = Some(mtu.map_or(link, |m| m.min(link)));
-            }
+            links.extend(self.host_netlink.link_towards(addr).await?);
         }
         // Without a way to any peer nothing is known: stay.
-        let Some(mtu) = mtu else { return Ok(()) };
+        let Some(mtu) = links.iter().map(|link| link.mtu).min() else { return Ok(()) };
+        self.link_gso_max = links.iter().filter_map(|link| link.gso_max).min();
         self.link_mtu = u16::try_from(mtu).unwrap_or(u16::MAX).saturating_sub(overhead).clamp(MTU_MIN, MTU_MAX);
         self.shards.set_link_mtu(self.link_mtu)?;
         self.mtu_unknown = false;

@@ -26,7 +26,7 @@ impl Manager {
         for overlay_id in std::mem::take(&mut self.networks).into_keys() {
             self.shards.remove_network(overlay_id)?;
         }
-        self.ports = Ports::default();
+        (self.ports, self.bypass) = (Ports::default(), None);
         self.host_contents.clear();
         purge(&self.names, Some((&self.host, &self.host_netlink)), &self.journal.path).await
     }

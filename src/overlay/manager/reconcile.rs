@@ -6,8 +6,9 @@
 use super::Manager;
 use crate::api::Net;
 use crate::balance::Loads;
+use crate::bypass::{Bypass, FRAME_BYTES_MAX};
 use crate::error::{FabricError, Result, chain};
-use crate::names::NETWORK_TABLE;
+use crate::names::{NETWORK_TABLE, UPLINK};
 use crate::network::Network;
 use crate::plan::{NetworkPlan, Plan};
 use crate::rules::network::{base, elements};
@@ -81,12 +82,37 @@ impl Manager {
             Some(_) => self.remove_network(overlay_id).await?,
             None => {}
         }
-        let (network, queues) = Network::build(&self.host(), net.clone(), self.mtu()).await?;
+        let (mut network, queues) = Network::build(&self.host(), net.clone(), self.mtu()).await?;
+        self.sync_bypass(&mut network).await?;
         self.shards.add_network(net, queues)?;
         self.networks.insert(overlay_id, network);
         if net.has_way_out() {
             self.open_firewalls();
         }
+        Ok(())
+    }
+
+    /// Not for the network of published ports: its frames go on to clients, by the cards of hosts.
+    async fn sync_bypass(&mut self, network: &mut Network) -> Result<()> {
+        if self.options.offloads.big_tso && !network.net.ingress {
+            let Err(error) = self.connect_bypass(network).await else { return Ok(()) };
+            tracing::info!(error = %chain(&error), "containers will send in frames of 64 KiB, which is slower");
+            // Or each network would wait for the same refusal.
+            self.options.offloads.big_tso = false;
+        }
+        Bypass::disconnect(&network.place, &network.netlink).await
+    }
+
+    async fn connect_bypass(&mut self, network: &mut Network) -> Result<()> {
+        let bypass = match &mut self.bypass {
+            Some(bypass) => bypass,
+            none => none.insert(Bypass::open(&self.names, &self.shards)?),
+        };
+        bypass.connect(network.net.overlay_id, &network.place, &network.netlink).await?;
+        if network.uplink.is_some() {
+            network.netlink.set_gso_ipv4_max(&network.netlink.link(UPLINK).await?, FRAME_BYTES_MAX).await?;
+        }
+        network.has_bypass = true;
         Ok(())
     }
 

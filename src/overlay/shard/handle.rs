@@ -104,6 +104,19 @@ impl Shards {
         self.threads[0].0.send(Command::LanePorts(self.lane_ports.clone()))
     }
 
+    /// Each reads a part of what comes to the links in `place`.
+    ///
+    /// # Errors
+    /// `Socket`, as of a kernel without packet sockets.
+    pub fn read_bypass(&self, place: &Netns) -> Result<()> {
+        let failed = |source| FabricError::Socket { what: "open a packet socket".into(), source };
+        self.threads.iter().try_for_each(|(mailbox, _)| {
+            let (answer, taken) = sync_channel(1);
+            mailbox.send(Command::Bypass(place.enter(socket::PacketSocket::open)?.map_err(failed)?, answer))?;
+            taken.recv().map_err(|_| FabricError::Stopped)?.map_err(failed)
+        })
+    }
+
     pub fn count(&self) -> usize {
         self.threads.len()
     }

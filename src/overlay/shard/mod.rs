@@ -19,8 +19,9 @@ mod socket;
 
 pub(crate) use handle::Shards;
 pub use handle::{SHARDS_MAX, shards_default};
-pub(crate) use offload::BIG_BYTES_MAX;
+pub(crate) use offload::{BIG_BYTES_MAX, FRAME_SEGMENTS_MAX};
 pub use peer::has_aes;
+pub(crate) use socket::PacketSocket;
 
 use crate::error::{FabricError, Result};
 use crate::tun::Tun;
@@ -79,6 +80,8 @@ enum Command {
         overlay_id: u32,
         changes: Vec<(IpAddr, Option<u32>)>,
     },
+    /// To read beside the devices, in place of the last.
+    Bypass(PacketSocket, SyncSender<io::Result<()>>),
     /// To a further shard: its socket from now on. Answered when the last is closed.
     Socket(UdpSocket, SyncSender<io::Result<()>>),
     /// To the first: the ports of the others.

@@ -5,7 +5,7 @@ use super::moderation::Moderation;
 use super::peer::{Identity, Peer};
 use super::peers::Peers;
 use super::router::{Network, Router};
-use super::socket::{Inbox, Outbox};
+use super::socket::{Inbox, Outbox, PacketSocket};
 use super::{Command, Counters};
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 use nix::sys::eventfd::EventFd;
@@ -25,12 +25,14 @@ const EVENTS: usize = 64;
 const TOKEN_SOCKET: u64 = u64::MAX;
 const TOKEN_WAKE: u64 = u64::MAX - 1;
 const TOKEN_PASSED: u64 = u64::MAX - 2;
+const TOKEN_BYPASS: u64 = u64::MAX - 3;
 
 /// All state of a shard.
 pub(super) struct Paths {
     epoll: Epoll,
     wake: Arc<EventFd>,
     inbox: Inbox,
+    bypass: Option<PacketSocket>,
     moderation: Moderation,
     router: Router,
     next_tick: Instant,
@@ -58,6 +60,7 @@ impl Paths {
             epoll,
             wake,
             inbox,
+            bypass: None,
             moderation: Moderation::default(),
             router,
             next_tick: Instant::now() + TICK,
@@ -99,6 +102,10 @@ impl Paths {
                 TOKEN_PASSED => {
                     self.router.read_passed();
                     self.moderation.received();
+                }
+                TOKEN_BYPASS => {
+                    let packets = self.bypass.as_ref().map_or(0, |socket| self.router.read_bypass(socket));
+                    self.moderation.sent(now - before, packets);
                 }
                 overlay_id => {
                     let packets = self.read_device(overlay_id as u32);
@@ -158,6 +165,11 @@ impl Paths {
                         None => network.routes.remove(&addr),
                     };
                 }
+            }
+            Command::Bypass(socket, answer) => {
+                let added = self.epoll.add(&socket, EpollEvent::new(EpollFlags::EPOLLIN, TOKEN_BYPASS));
+                self.bypass = added.ok().map(|()| socket);
+                drop(answer.try_send(added.map_err(Into::into)));
             }
             Command::Socket(socket, answer) => drop(answer.try_send(self.move_to(socket))),
             Command::LanePorts(ports) => {

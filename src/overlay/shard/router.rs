@@ -4,10 +4,10 @@
 use super::arrivals::{Arrivals, Way};
 use super::flow::Flows;
 use super::lanes::Role;
-use super::offload::{Arrived, Coalescer, FRAME_AT, PACKET_BYTES_MAX, segment};
-use super::packet::{HEADER_BYTES, IPV6_HEADER_BYTES, Inner};
+use super::offload::{Arrived, BIG_BYTES_MAX, Coalescer, FRAME_AT, segment, split};
+use super::packet::{HEADER_BYTES, Inner};
 use super::peers::Peers;
-use super::socket::{DATAGRAM_BYTES_MAX, Outbox};
+use super::socket::{DATAGRAM_BYTES_MAX, Outbox, PacketSocket};
 use crate::tun::Tun;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -85,7 +85,7 @@ impl Router {
             outbox,
             drops: Drops::default(),
             searches: 0,
-            outgoing: vec![0; HEADER_BYTES + IPV6_HEADER_BYTES + PACKET_BYTES_MAX],
+            outgoing: vec![0; HEADER_BYTES + BIG_BYTES_MAX],
             incoming: vec![0; DATAGRAM_BYTES_MAX],
             arrivals: Arrivals::new(),
         }
@@ -135,6 +135,20 @@ impl Router {
         Ok(packets)
     }
 
+    /// The same of the bypass, which all networks share.
+    pub fn read_bypass(&mut self, socket: &PacketSocket) -> usize {
+        let mut packets = 0;
+        while packets < PACKETS_PER_TURN {
+            packets += match socket.read(&mut self.outgoing[FRAME_AT..]) {
+                Ok((overlay_id, bytes)) => self.send(overlay_id, FRAME_AT + bytes),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+                Err(_) => dropped(&mut self.drops.malformed),
+            }
+            .unwrap_or(1);
+        }
+        packets
+    }
+
     /// Sends the frame in `outgoing`, which ends at `end`. The number of its packets; `None` when it was dropped.
     fn send(&mut self, overlay_id: u32, end: usize) -> Option<usize> {
         let Self { role, networks, peers, outbox, drops, searches, outgoing, .. } = self;
@@ -149,12 +163,12 @@ impl Router {
         if let Role::Further(first) = role
             && !slot.and_then(|slot| peers.by_slot.get(&slot)).is_some_and(|peer| peer.is_proven())
         {
-            *outgoing.first_chunk_mut()? = overlay_id.to_ne_bytes();
-            return first
-                .send(&outgoing[..end])
-                .ok()
-                .map(|bytes| bytes.div_ceil(super::MTU_DEFAULT.into()))
-                .or_else(|| dropped(&mut drops.not_sent));
+            let passed = split(&mut outgoing[..end], |piece| {
+                piece[..size_of_val(&overlay_id)].copy_from_slice(&overlay_id.to_ne_bytes());
+                drops.not_sent += u64::from(first.send(piece).is_err());
+            });
+            passed.or_else(|| dropped(&mut drops.malformed))?;
+            return Some(end.div_ceil(super::MTU_DEFAULT.into()));
         }
         let sent = match slot {
             Some(slot) => {

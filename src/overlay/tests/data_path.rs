@@ -55,11 +55,9 @@ async fn checksums_are_right_whichever_offloads_a_host_has() {
         row_of_datagrams(&near, &far);
         greet_udp(&near, (FAR.into(), 80), &[7; 1900]).expect("fragments pass");
         let told = lab.status_when(1, |_| true).await.offloads;
-        // Kernels before 6.2 have no USO, and those before 6.3 no BIG TCP.
-        assert_eq!(
-            told,
-            Offloads { uso: told.uso && offloads.uso, big_tcp: told.big_tcp && offloads.big_tcp, ..offloads }
-        );
+        // Older kernels lack these.
+        let (uso, big_tcp) = (told.uso && offloads.uso, told.big_tcp && offloads.big_tcp);
+        assert_eq!(told, Offloads { uso, big_tcp, big_tso: told.big_tso && offloads.big_tso, ..offloads });
     }
     for task in [&near, &far] {
         let counted = run_in(task, "nstat -as *CsumErrors IpInHdrErrors");
@@ -70,6 +68,8 @@ async fn checksums_are_right_whichever_offloads_a_host_has() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_kernel_handles_many_packets_of_a_stream_as_one() {
     let mut lab = Lab::new(2).await;
+    lab.hosts[0].options.offloads.big_tso = false;
+    lab.restart(1).await;
     let (near, far) = lab.two_tasks().await;
     // In one direction only, so that no acknowledgments are counted.
     let listener = inside(&far, || TcpListener::bind("0.0.0.0:7000").expect("bound"));
@@ -80,6 +80,7 @@ async fn the_kernel_handles_many_packets_of_a_stream_as_one() {
         let frames = frames(&lab, host, way);
         assert!((8 << 20) / frames > 3 * 1420, "{way}: {frames} frames");
     }
+    assert!(run_in(&network_of(&lab, 2).0, "ip link show ovl0").contains("noqueue"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -91,26 +92,6 @@ async fn a_row_of_datagrams_stays_one_frame_where_the_kernel_has_uso() {
     row_of_datagrams(&near, &far);
     let has_uso = lab.status_when(2, |_| true).await.offloads.uso;
     assert_eq!(frames(&lab, 2, "rx") - before, if has_uso { 1 } else { 21 });
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_container_gets_more_than_64_kib_as_one_packet_where_the_kernel_has_big_tcp() {
-    let mut lab = Lab::new(2).await;
-    let (near, far) = lab.two_tasks().await;
-    let release = lab::run("uname -r");
-    let version: Vec<u32> = release.split('.').take(2).map(|number| number.parse().expect("a number")).collect();
-    assert!(lab.status_when(2, |_| true).await.offloads.big_tcp || version < vec![6, 3]);
-    run_in(
-        &far,
-        "nft add table ip t { chain c { type filter hook input priority 0 ; meta length > 65535 counter ; } ; }",
-    );
-    let stream = connect(&near, FAR);
-    lab::wait("a big packet", || {
-        echo(&stream, 8 << 20);
-        // Before that a TUN device may refuse them.
-        (version < vec![6, 6] || !run_in(&far, "nft list table ip t").contains("packets 0 ")).then_some(())
-    });
-    assert!(run_in(&network_of(&lab, 2).0, "ip link show ovl0").contains("noqueue"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -177,7 +177,12 @@ async fn detach_and_teardown_leave_nothing() {
     lab.state.endpoints.clear();
     lab.apply().await;
     let netns = lab.host(1).options.run_dir.join("netns");
-    assert_eq!(std::fs::read_dir(&netns).expect("listed").count(), 0, "a namespace is left");
+    for left in std::fs::read_dir(&netns).expect("listed").flatten() {
+        assert_eq!(left.file_name(), "bypass", "a namespace is left");
+        wait("no link is left in the one that all share", || {
+            (lab::run_in(&left.path(), "ip -o link").lines().count() == 1).then_some(())
+        });
+    }
     fabric.teardown().await.expect("torn down");
     let mounts = || std::fs::read_to_string("/proc/self/mounts").expect("mounts");
     wait("links, routes and rules as before", || (look() == before).then_some(()));

@@ -39,21 +39,28 @@ async fn main() {
     let (from, to) = lab.two_tasks().await;
     lab.lanes(shards.into()).await;
     let ours = Way { from, to, addr: lab::FAR.into(), pids: vec![std::process::id()] };
+    // No way out, so the containers send big frames whatever the hosts' links take.
+    lab.network(2, true);
+    let (from, to) = (lab.task(3, 1, &[(2, [10, 0, 2, 5])]).await, lab.task(4, 2, &[(2, [10, 0, 2, 6])]).await);
+    lab.apply().await;
+    let big = Way { from, to, addr: [10, 0, 2, 6].into(), pids: ours.pids.clone() };
     let [from, to] = [1, 2].map(|host| lab.host(host).netns.clone());
     let bare = Way { from, to, addr: lab.host(2).addr(), pids: Vec::new() };
     let peers = peers::start(&lab);
-    let mut ways = vec![("swarm", &ours, Some(false))];
-    ways.extend(overlay::has_aes().then_some(("swarm, AES-GCM", &ours, Some(true))));
-    ways.extend(peers.iter().map(|peer| (peer.name.as_str(), &peer.way, None)));
-    ways.push(("no tunnel", &bare, None));
+    let mut ways = vec![("swarm", &ours, false), ("swarm, big frames", &big, false)];
+    if overlay::has_aes() {
+        ways.extend([("AES-GCM", &ours, true), ("AES-GCM, big frames", &big, true)]);
+    }
+    ways.extend(peers.iter().map(|peer| (peer.name.as_str(), &peer.way, false)));
+    ways.push(("no tunnel", &bare, false));
     let mut columns = vec![Vec::new(); ways.len()];
     for run in 1..=runs {
         for ((name, way, aes_gcm), column) in ways.iter().zip(&mut columns) {
             eprintln!("run {run} of {runs}: {name}");
-            lab.use_aes_gcm(*aes_gcm == Some(true)).await;
+            lab.use_aes_gcm(*aes_gcm).await;
             column.extend(wanted("tcp").then(|| way.tcp()).into_iter().flatten());
-            column.extend(wanted("udp").then(|| way.udp()));
-            if *aes_gcm == Some(false) {
+            column.extend((wanted("udp") && way.addr != big.addr).then(|| way.udp()));
+            if *name == "swarm" {
                 column.extend(wanted("flood").then(|| way.flooded(&lab)).into_iter().flatten());
                 column.extend(wanted("dns").then(|| dns::measure(&way.from, "s1.2.")).into_iter().flatten());
                 if wanted("updates") {

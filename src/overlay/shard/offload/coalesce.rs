@@ -6,7 +6,7 @@
 //! Of bare acknowledgments that come together the last says all, and alone goes on (RFC 3449, section 5.2.1). A stream has
 //! some six in a row, each of which would cost a system call and a pass through two namespaces.
 
-use super::segment::{FRAME_AT, cut};
+use super::segment::{FRAME_AT, split};
 use super::{ACK, BIG_BYTES_MAX, Layout, PACKET_BYTES_MAX, PSH, TCP_ACKNOWLEDGED, TCP_FLAGS, Vnet, get16, get32};
 use crate::shard::packet::HEADER_BYTES;
 use crate::shard::socket::SEGMENTS_MAX;
@@ -109,18 +109,14 @@ impl Coalescer {
             (vnet.gso, vnet.segment_bytes) = (layout.gso(), size as u16);
             layout.resize(&mut self.buffer[HEADER_BYTES..]);
         }
-        let mut offer = |buffer: &mut [u8]| {
-            vnet.write(&mut buffer[FRAME_AT..]);
-            write(&buffer[FRAME_AT..])
-        };
-        if offer(&mut self.buffer) {
+        vnet.write(&mut self.buffer[FRAME_AT..]);
+        if write(&self.buffer[FRAME_AT..]) {
             return (self.segments, 0);
         }
-        // The kernel needs long runs of free pages for a big frame, and any pages for the usual ones.
         let mut taken = 0;
         if let Some(layout) = self.layout.filter(|_| self.buffer.len() > HEADER_BYTES + PACKET_BYTES_MAX) {
-            cut(&mut self.buffer, layout, (PACKET_BYTES_MAX - layout.payload) / size * size, |piece| {
-                if offer(piece) {
+            split(&mut self.buffer, |piece| {
+                if write(&piece[FRAME_AT..]) {
                     taken += (piece.len() - HEADER_BYTES - layout.payload).div_ceil(size);
                 }
             });

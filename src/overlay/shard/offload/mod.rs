@@ -11,7 +11,8 @@ mod segment;
 mod tests;
 
 pub(super) use coalesce::{Arrived, Coalescer};
-pub(super) use segment::{FRAME_AT, segment};
+pub(crate) use segment::FRAME_SEGMENTS_MAX;
+pub(super) use segment::{FRAME_AT, segment, split};
 
 use super::packet::{Fragment, IPV6_HEADER_BYTES, Inner, PROTOCOL_TCP, PROTOCOL_UDP};
 
@@ -67,6 +68,12 @@ impl Vnet {
     }
 }
 
+/// Makes the header of a frame true of its packet without the first `bytes`.
+pub(super) fn skip_link_header(header: &mut [u8; VNET_BYTES], bytes: u16) {
+    let vnet = Vnet::read(header);
+    Vnet { checksum_start: vnet.checksum_start.saturating_sub(bytes), ..vnet }.write(header);
+}
+
 /// Where the parts of a whole packet of TCP or UDP are. The packet it was made of has all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Layout {
@@ -89,7 +96,8 @@ impl Layout {
         let transport = packet.len() - body.len();
         let v6 = inner.src.is_ipv6();
         let length = if v6 { usize::from(get16(packet, 4)) + IPV6_HEADER_BYTES } else { get16(packet, 2).into() };
-        let is_whole = header <= body.len() && length == packet.len();
+        let is_big = !v6 && length == 0 && packet.len() > PACKET_BYTES_MAX;
+        let is_whole = header <= body.len() && (length == packet.len() || is_big);
         is_whole.then_some(Self { v6, tcp: inner.protocol == PROTOCOL_TCP, transport, payload: transport + header })
     }
 

@@ -2,16 +2,16 @@
 //! segment are written over the end of the one before, which has been sealed by then.
 
 use super::{CWR, FIN, GSO_ECN, GSO_NONE, Layout, NEEDS_CHECKSUM, PSH, TCP_FLAGS, TCP_SEQUENCE, VNET_BYTES, Vnet};
-use super::{checksum, get16, put16};
+use super::{PACKET_BYTES_MAX, checksum, get16, put16};
 use crate::shard::packet::{HEADER_BYTES, Header};
 
 /// Where in a buffer the device's frame is read to, so that its packet lies just behind the place of our header.
 pub(in crate::shard) const FRAME_AT: usize = HEADER_BYTES - VNET_BYTES;
 /// Bytes of the headers of a packet that is cut: twice what IPv4 and TCP have with all options.
 const HEADERS_BYTES_MAX: usize = 240;
-/// Segments of one packet. TCP at its smallest segment size makes 1,365; a container that writes its own frames could
-/// ask for 65,000, and keep the shard from everybody else.
-const SEGMENTS_MAX: usize = 2048;
+/// Segments of one packet. TCP at its smallest segment size makes 1,365 of 64 KiB; a container that writes its own
+/// frames could ask for 65,000, and keep the shard from everybody else.
+pub(crate) const FRAME_SEGMENTS_MAX: usize = 2048;
 
 /// Calls `send` for each packet of the frame in `buffer[FRAME_AT..]`, with our header for network `overlay_id` before it.
 /// Returns their number; `None`, and nothing was sent, when the frame's header is not true of its packet.
@@ -38,11 +38,28 @@ pub(in crate::shard) fn segment(buffer: &mut [u8], overlay_id: u32, mut send: im
     Some(1)
 }
 
+/// Calls `take` with the frame in `buffer[FRAME_AT..]`, or if it is a big one with frames of at most 64 KiB in its place,
+/// each behind as much room. The kernel needs long runs of free pages for a big frame, and any pages for those.
+pub(in crate::shard) fn split(buffer: &mut [u8], mut take: impl FnMut(&mut [u8])) -> Option<()> {
+    if buffer.len() <= HEADER_BYTES + PACKET_BYTES_MAX {
+        take(buffer);
+        return Some(());
+    }
+    let (vnet, layout) = (Vnet::read(buffer[FRAME_AT..].first_chunk()?), Layout::of(&buffer[HEADER_BYTES..])?);
+    let size = usize::from(vnet.segment_bytes);
+    let pieces =
+        cut(buffer, layout, PACKET_BYTES_MAX.checked_sub(layout.payload)?.checked_div(size)? * size, |piece| {
+            vnet.write(&mut piece[FRAME_AT..]);
+            take(piece);
+        });
+    pieces.map(drop)
+}
+
 /// The packet in `buffer[HEADER_BYTES..]` into those with `size` bytes of payload, each behind as much room.
-pub(super) fn cut(buffer: &mut [u8], layout: Layout, size: usize, mut send: impl FnMut(&mut [u8])) -> Option<usize> {
+fn cut(buffer: &mut [u8], layout: Layout, size: usize, mut send: impl FnMut(&mut [u8])) -> Option<usize> {
     let before_payload = HEADER_BYTES + layout.payload;
     let payload = buffer.len() - before_payload;
-    let count = (size > 0).then(|| payload.div_ceil(size)).filter(|count| (1..=SEGMENTS_MAX).contains(count))?;
+    let count = (size > 0).then(|| payload.div_ceil(size)).filter(|count| (1..=FRAME_SEGMENTS_MAX).contains(count))?;
     let mut headers = [0; HEADERS_BYTES_MAX];
     let headers = headers.get_mut(..layout.payload)?;
     headers.copy_from_slice(&buffer[HEADER_BYTES..before_payload]);

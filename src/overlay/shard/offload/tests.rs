@@ -185,6 +185,23 @@ fn a_big_frame_that_the_kernel_refuses_goes_in_pieces() {
     assert_eq!(written(&mut joined(&sent, Offloads::ALL), 30_000).1, (20, 130));
 }
 
+#[test]
+fn a_big_frame_is_cut_into_the_same_segments_whether_it_was_split_or_not() {
+    let big = frame(Some(ACK | CWR | PSH), 400_500, 1000);
+    let content = |packet: Vec<u8>| packet[12..].to_vec();
+    let mut pieces = Vec::new();
+    split(&mut [&[0; FRAME_AT], &big[..]].concat(), |piece| pieces.push(cut(&piece[FRAME_AT..])))
+        .expect("a good frame");
+    assert_eq!(pieces.iter().map(Vec::len).collect::<Vec<_>>(), [65, 65, 65, 65, 65, 65, 11]);
+    assert!(pieces.concat().into_iter().map(content).eq(cut(&big).into_iter().map(content)));
+    for size in [0, u16::MAX] {
+        assert_eq!(
+            split(&mut [vec![0; FRAME_AT], frame(Some(ACK), 100_000, size)].concat(), |_| panic!("a piece")),
+            None
+        );
+    }
+}
+
 /// The source port, the first sequence number and the number of packets of each frame that one batch becomes.
 fn batch<'a>(packets: impl Iterator<Item = Arrived<'a>>) -> Vec<(u16, u32, usize)> {
     let (mut arrivals, way, mut all) = (Arrivals::new(), Way { slot: 1, overlay_id: 7 }, Vec::new());

@@ -1,13 +1,15 @@
-//! The UDP socket of a shard: many datagrams per system call and per pass through the kernel's stack, large buffers.
+//! The sockets of a shard: many packets per system call and per pass through the kernel's stack, large buffers.
 
 mod inbox;
 mod outbox;
+mod packet;
 mod raw;
 #[cfg(test)]
 mod tests;
 
 pub(super) use inbox::Inbox;
 pub(super) use outbox::Outbox;
+pub(crate) use packet::PacketSocket;
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};

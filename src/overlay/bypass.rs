@@ -1,0 +1,84 @@
+//! A way past the TUN devices for TCP over IPv4: the kernel hands them no frame of more than 64 KiB, but a packet socket.
+//!
+//! ```text
+//! namespace of a network   ovl0 -rule-> big0 | n<id>   one namespace for all, with a socket of each shard
+//! ```
+//! The rule takes a packet as it is about to leave, so routes, filters and sizes are those of the TUN device. All networks
+//! share the sockets because the kernel takes tens of milliseconds to close each, which the next daemon would wait for.
+
+use crate::error::Result;
+use crate::names::{BYPASS, Names};
+use crate::netlink::{FarEnd, Netlink};
+use crate::netns::Netns;
+use crate::shard::{BIG_BYTES_MAX, FRAME_SEGMENTS_MAX, MTU_MAX, PacketSocket, Shards};
+use crate::{nft, rules};
+
+/// Before it the kernel does not cut a big frame for a link that takes none, or not by the limit for IPv4.
+const LINUX_MIN: [u32; 2] = [6, 12];
+/// Bytes of the largest frame, as links count them.
+pub(crate) const FRAME_BYTES_MAX: u32 = BIG_BYTES_MAX as u32;
+
+pub(crate) fn is_possible() -> bool {
+    std::fs::read_to_string("/proc/sys/kernel/osrelease").is_ok_and(|release| is_recent(&release))
+}
+
+fn is_recent(release: &str) -> bool {
+    release.split(|c: char| !c.is_ascii_digit()).map_while(|number| number.parse::<u32>().ok()).ge(LINUX_MIN)
+}
+
+/// Where the links end.
+pub(crate) struct Bypass {
+    netlink: Netlink,
+}
+
+impl Bypass {
+    /// Makes the namespace or takes it over, and has the shards read there.
+    pub fn open(names: &Names, shards: &Shards) -> Result<Self> {
+        let place = Netns::ensure(names.bypass_netns())?;
+        place.sysctl(&[("ipv6/conf/default/disable_ipv6".into(), "1")])?;
+        shards.read_bypass(&place)?;
+        Ok(Self { netlink: Netlink::open(&place)? })
+    }
+
+    /// Leads the network `overlay_id`, whose namespace is `place`, here. After an error it must be disconnected.
+    pub async fn connect(&self, overlay_id: u32, place: &Netns, netlink: &Netlink) -> Result<()> {
+        if netlink.find(BYPASS).await?.is_some_and(|link| link.gso_max == Some(FRAME_BYTES_MAX)) {
+            return Ok(());
+        }
+        let name = format!("n{overlay_id}");
+        // Half made, or of a namespace that the kernel has not cleared away yet.
+        self.netlink.remove(&name).await?;
+        let end = FarEnd { name: BYPASS, place: place.open()?, mac: Some(PacketSocket::mac_of(overlay_id)) };
+        self.netlink.add_veth(&name, &end, MTU_MAX.into()).await?;
+        self.netlink.set_up(&self.netlink.link(&name).await?, MTU_MAX.into()).await?;
+        let link = netlink.link(BYPASS).await?;
+        netlink.set_up_without_arp(&link).await?;
+        netlink.set_gso_segments(&link, FRAME_SEGMENTS_MAX as u32).await?;
+        nft::apply(place, "the bypass", &rules::bypass())?;
+        // Last: it tells the next daemon that all is done.
+        netlink.set_gso_ipv4_max(&link, FRAME_BYTES_MAX).await
+    }
+
+    /// All of a network goes by its TUN device again.
+    pub async fn disconnect(place: &Netns, netlink: &Netlink) -> Result<()> {
+        if netlink.find(BYPASS).await?.is_none() {
+            return Ok(());
+        }
+        // A kernel without such tables would refuse to remove one.
+        if nft::objects(&nft::list(place, &["list", "tables"])?, "table").any(|table| table["family"] == "netdev") {
+            nft::apply(place, "the bypass", &rules::no_bypass())?;
+        }
+        netlink.remove(BYPASS).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn releases_are_compared_by_their_numbers() {
+        assert_eq!(["6.12.0-55.el10", "6.12+deb13", "7.0.1\n", "10.1"].map(is_recent), [true; 4]);
+        assert_eq!(["6.8.0-51-generic", "6.1.120", "5.15.0", ""].map(is_recent), [false; 4]);
+    }
+}
