@@ -1,22 +1,27 @@
-//! A way past the TUN devices for TCP over IPv4: the kernel hands them no frame of more than 64 KiB, but a packet socket.
+//! A way past the TUN devices for TCP over IPv4: they are handed no frame of more than 64 KiB, and a packet socket is.
 //!
 //! ```text
 //! namespace of a network   ovl0 -rule-> big0 | n<id>   one namespace for all, with a socket of each shard
 //! ```
 //! The rule takes a packet as it is about to leave, so routes, filters and sizes are those of the TUN device. All networks
 //! share the sockets because the kernel takes tens of milliseconds to close each, which the next daemon would wait for.
+//!
+//! It takes only what the network's own table has marked, and each daemon writes that anew: a bypass that was left behind,
+//! or half made, is never used.
 
 use crate::error::Result;
 use crate::names::{BYPASS, Names};
 use crate::netlink::{FarEnd, Netlink};
 use crate::netns::Netns;
-use crate::shard::{BIG_BYTES_MAX, FRAME_SEGMENTS_MAX, MTU_MAX, PacketSocket, Shards};
+use crate::shard::{BIG_BYTES_MAX, MTU_MAX, PacketSocket, Shards};
 use crate::{nft, rules};
 
 /// Before it the kernel does not cut a big frame for a link that takes none, or not by the limit for IPv4.
 const LINUX_MIN: [u32; 2] = [6, 12];
 /// Bytes of the largest frame, as links count them.
 pub(crate) const FRAME_BYTES_MAX: u32 = BIG_BYTES_MAX as u32;
+/// And of the largest that a link takes unless it is told otherwise.
+pub(crate) const FRAME_BYTES_USUAL: u32 = 1 << 16;
 
 pub(crate) fn is_possible() -> bool {
     std::fs::read_to_string("/proc/sys/kernel/osrelease").is_ok_and(|release| is_recent(&release))
@@ -40,35 +45,24 @@ impl Bypass {
         Ok(Self { netlink: Netlink::open(&place)? })
     }
 
-    /// Leads the network `overlay_id`, whose namespace is `place`, here. After an error it must be disconnected.
+    /// Leads the network `overlay_id`, whose namespace is `place`, here.
     pub async fn connect(&self, overlay_id: u32, place: &Netns, netlink: &Netlink) -> Result<()> {
-        if netlink.find(BYPASS).await?.is_some_and(|link| link.gso_max == Some(FRAME_BYTES_MAX)) {
+        let name = format!("n{overlay_id}");
+        let is_done = netlink.find(BYPASS).await?.is_some_and(|link| link.gso_max == Some(FRAME_BYTES_MAX));
+        if is_done && self.netlink.find(&name).await?.is_some() {
             return Ok(());
         }
-        let name = format!("n{overlay_id}");
-        // Half made, or of a namespace that the kernel has not cleared away yet.
+        // Half made, or with the other end in a namespace that the kernel has not cleared away yet.
         self.netlink.remove(&name).await?;
+        netlink.remove(BYPASS).await?;
         let end = FarEnd { name: BYPASS, place: place.open()?, mac: Some(PacketSocket::mac_of(overlay_id)) };
         self.netlink.add_veth(&name, &end, MTU_MAX.into()).await?;
         self.netlink.set_up(&self.netlink.link(&name).await?, MTU_MAX.into()).await?;
         let link = netlink.link(BYPASS).await?;
         netlink.set_up_without_arp(&link).await?;
-        netlink.set_gso_segments(&link, FRAME_SEGMENTS_MAX as u32).await?;
         nft::apply(place, "the bypass", &rules::bypass())?;
         // Last: it tells the next daemon that all is done.
         netlink.set_gso_ipv4_max(&link, FRAME_BYTES_MAX).await
-    }
-
-    /// All of a network goes by its TUN device again.
-    pub async fn disconnect(place: &Netns, netlink: &Netlink) -> Result<()> {
-        if netlink.find(BYPASS).await?.is_none() {
-            return Ok(());
-        }
-        // A kernel without such tables would refuse to remove one.
-        if nft::objects(&nft::list(place, &["list", "tables"])?, "table").any(|table| table["family"] == "netdev") {
-            nft::apply(place, "the bypass", &rules::no_bypass())?;
-        }
-        netlink.remove(BYPASS).await
     }
 }
 

@@ -1,21 +1,19 @@
 //! The namespace of one task: links, addresses, routes, and the texts of resolv.conf and hosts.
 
 use crate::api::{AttachSpec, Attached, Net};
-use crate::bypass::FRAME_BYTES_MAX;
+use crate::bypass::{FRAME_BYTES_MAX, FRAME_BYTES_USUAL};
 use crate::error::{FabricError, Result};
 use crate::names::{Names, container_link};
 use crate::netlink::{FarEnd, Link, Netlink, Route, everywhere};
 use crate::netns::Netns;
 use crate::network::{Host, Network, ROUTER6};
 use crate::record::{Leg, Record};
+use crate::shard::FRAME_SEGMENTS_MAX;
 use crate::uplink::End;
 use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use swarm_core::model::{Family, HOST_GATEWAY, mac_address};
-
-/// What a link takes unless it is told otherwise.
-const USUAL_FRAME_BYTES: u32 = 1 << 16;
 
 /// Makes the namespace of `record` and links it to its networks, which must be built. On failure the
 /// caller removes what was made.
@@ -55,9 +53,11 @@ pub(crate) async fn rewire(
         if !old.iter().any(|old| old.is(leg)) {
             link(host, &new.id, leg, networks, (&place, &netlink)).await?;
         } else {
-            let inner = netlink.link(&inner_link(leg.number)).await?;
-            size_frames(host, leg, networks, &inner, &netlink).await?;
-            route(leg, &leg.net, &inner, &netlink).await?;
+            route(leg, &leg.net, &netlink.link(&inner_link(leg.number)).await?, &netlink).await?;
+            if let Some(network) = networks.get(&leg.net.overlay_id) {
+                let outer = network.netlink.link(&container_link(&new.id, leg.number)).await?;
+                size_frames(leg, network, &outer, &netlink).await?;
+            }
         }
     }
     Ok(())
@@ -69,11 +69,13 @@ pub(crate) async fn follow(names: &Names, record: &Record, network: &Network) ->
     for leg in record.legs()?.iter().filter(|leg| leg.net.overlay_id == network.net.overlay_id) {
         let outer = network.netlink.find(&container_link(&record.id, leg.number)).await?;
         let has_grown = network.net.subnets.len() > leg.net.subnets.len();
-        if let Some(outer) = outer.filter(|outer| has_grown || outer.mtu != network.mtu.link) {
+        let wanted = (network.mtu.link, big_frames(leg, network).unwrap_or(0));
+        if let Some(outer) = outer.filter(|outer| has_grown || (outer.mtu, outer.group) != wanted) {
             let inside = Netlink::open(&Netns::At(names.task_netns(&record.id)))?;
             let inner = inside.link(&inner_link(leg.number)).await?;
             inside.set_up(&inner, network.mtu.link).await?;
             network.netlink.set_up(&outer, network.mtu.link).await?;
+            size_frames(leg, network, &outer, &inside).await?;
             // The container may have chosen another way out since, as a VPN does.
             route(&Leg { default: Vec::new(), ..leg.clone() }, &network.net, &inner, &inside).await?;
         }
@@ -108,7 +110,9 @@ async fn link(
         // Of an earlier run, whose namespace another container holds: it has lost its place here.
         network.netlink.remove(&unique).await?;
         network.netlink.add_veth(&unique, &end, network.mtu.link).await?;
-        network.admit(&network.netlink.link(&unique).await?, &leg.addrs).await?;
+        let outer = network.netlink.link(&unique).await?;
+        network.admit(&outer, &leg.addrs).await?;
+        size_frames(leg, network, &outer, netlink).await?;
         &network.net
     };
     if net.has(Family::V6) {
@@ -122,26 +126,27 @@ async fn link(
         let whole = on_wire.and_then(|subnet| IpNet::new(*addr, subnet.net.prefix_len()).ok());
         netlink.add_address(&inner, whole.unwrap_or((*addr).into())).await?;
     }
-    size_frames(host, leg, networks, &inner, netlink).await?;
     route(leg, net, &inner, netlink).await
 }
 
-/// Big frames where the network takes them. On the way out only as big as the host's card does: the kernel would cut them
-/// into single packets for it, at several times the cost.
-async fn size_frames(
-    host: &Host<'_>,
-    leg: &Leg,
-    networks: &BTreeMap<u32, Network>,
-    link: &Link,
-    netlink: &Netlink,
-) -> Result<()> {
-    if !networks.get(&leg.net.overlay_id).is_some_and(|network| network.has_bypass) {
+/// Bytes of the largest frame that a container sends by `leg`, if more than usual. On its way out only what the host's card
+/// takes: the kernel would cut more into single packets for it, at several times the cost.
+fn big_frames(leg: &Leg, network: &Network) -> Option<u32> {
+    let bytes =
+        if leg.default.contains(&Family::V4) { network.mtu.frame.min(FRAME_BYTES_MAX) } else { FRAME_BYTES_MAX };
+    (network.has_bypass && bytes > FRAME_BYTES_USUAL).then_some(bytes)
+}
+
+/// The group of the `outer` end is that number of bytes, or 0: it tells the rules, and spares the next daemon a look `inside`.
+async fn size_frames(leg: &Leg, network: &Network, outer: &Link, inside: &Netlink) -> Result<()> {
+    let bytes = big_frames(leg, network);
+    if outer.group == bytes.unwrap_or(0) {
         return Ok(());
     }
-    let is_way_out = leg.default.contains(&Family::V4);
-    let bytes =
-        if is_way_out { host.gso_max.unwrap_or(0) } else { FRAME_BYTES_MAX }.clamp(USUAL_FRAME_BYTES, FRAME_BYTES_MAX);
-    if link.gso_max == Some(bytes) { Ok(()) } else { netlink.set_gso_ipv4_max(link, bytes).await }
+    let inner = inside.link(&inner_link(leg.number)).await?;
+    inside.set_gso_segments(&inner, FRAME_SEGMENTS_MAX as u32).await?;
+    inside.set_gso_ipv4_max(&inner, bytes.unwrap_or(FRAME_BYTES_USUAL)).await?;
+    network.netlink.set_group(outer, bytes.unwrap_or(0)).await
 }
 
 /// The routes of one link. On a network of ours all are by the gateway, so that the container never asks for any other

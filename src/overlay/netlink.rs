@@ -98,6 +98,8 @@ pub(crate) struct Link {
     pub name: String,
     pub mtu: u32,
     pub bridge: bool,
+    /// A number that means nothing to the kernel, and that rules can ask for; 0 at first.
+    pub group: u32,
     /// Bytes of the largest frame of IPv4 that leaves uncut; `None`: the kernel knows none longer than 64 KiB (BIG TCP).
     pub gso_max: Option<u32>,
 }
@@ -139,10 +141,12 @@ impl Netlink {
     }
 
     fn link_of(message: &rtnetlink::packet_route::link::LinkMessage) -> Link {
-        let mut link = Link { index: message.header.index, name: String::new(), mtu: 0, bridge: false, gso_max: None };
+        let mut link =
+            Link { index: message.header.index, name: String::new(), mtu: 0, bridge: false, group: 0, gso_max: None };
         for attribute in &message.attributes {
             match attribute {
                 LinkAttribute::IfName(name) => link.name.clone_from(name),
+                LinkAttribute::Group(group) => link.group = *group,
                 LinkAttribute::Mtu(mtu) => link.mtu = *mtu,
                 LinkAttribute::GsoIpv4MaxSize(bytes) => link.gso_max = Some(*bytes),
                 LinkAttribute::LinkInfo(info) => {
@@ -243,9 +247,13 @@ impl Netlink {
         self.set(link, [LinkAttribute::GsoIpv4MaxSize(bytes)], "the size of frames").await
     }
 
-    /// Frames of more segments are cut before they leave by `link`.
+    /// TCP makes no frames of more segments for `link`.
     pub async fn set_gso_segments(&self, link: &Link, segments: u32) -> Result<()> {
         self.set(link, [LinkAttribute::GsoMaxSegs(segments)], "the segments of a frame").await
+    }
+
+    pub async fn set_group(&self, link: &Link, group: u32) -> Result<()> {
+        self.set(link, [LinkAttribute::Group(group)], "the group").await
     }
 
     async fn set(&self, link: &Link, attributes: impl IntoIterator<Item = LinkAttribute>, what: &str) -> Result<()> {

@@ -8,9 +8,8 @@
 //! Owned by the manager. Everything here may be done again on what is already there.
 
 use crate::api::Net;
-use crate::bypass::Bypass;
 use crate::error::{FabricError, Result};
-use crate::names::{Names, TUN};
+use crate::names::{BYPASS, Names, TUN};
 use crate::netlink::{Link, Netlink, Route, everywhere};
 use crate::netns::Netns;
 use crate::rules::network::{REPLY_MARK, REPLY_TABLE};
@@ -52,6 +51,8 @@ pub(crate) struct Mtu {
     pub link: u32,
     /// Into the tunnel: by the narrowest path to a peer. The kernel tells senders, or makes fragments.
     pub tunnel: u32,
+    /// Of a frame of TCP that this host's own link takes uncut.
+    pub frame: u32,
 }
 
 /// The host, as networks need it.
@@ -63,8 +64,6 @@ pub(crate) struct Host<'a> {
     pub reaches: bool,
     pub offloads: Offloads,
     pub shards: usize,
-    /// Bytes of the largest frame that its links to the peers take, if that is known.
-    pub gso_max: Option<u32>,
 }
 
 impl Network {
@@ -89,7 +88,8 @@ impl Network {
         let open = || tun::open(&place, TUN, host.shards, Offloads { big_tcp, ..host.offloads });
         let queues = match open() {
             Err(FabricError::Tun { source, .. }) if source.raw_os_error() == Some(libc::EINVAL) => {
-                Bypass::disconnect(&place, &netlink).await?;
+                // Its rule goes with the device.
+                netlink.remove(BYPASS).await?;
                 netlink.remove(TUN).await?;
                 open()?
             }
@@ -145,11 +145,11 @@ impl Network {
         let max = self.net.mtu_max.unwrap_or(u32::MAX);
         // A link with less loses its IPv6. Over so narrow a path the tunnel's own datagrams go in fragments.
         let min = if self.net.has(Family::V6) { IPV6_MTU_MIN.into() } else { 0 };
-        let mtu = Mtu { link: mtu.link.min(max).max(min), tunnel: mtu.tunnel.min(max).max(min) };
+        let mtu = Mtu { link: mtu.link.min(max).max(min), tunnel: mtu.tunnel.min(max).max(min), ..mtu };
         if self.mtu != mtu {
             let device = self.netlink.link(TUN).await?;
             self.netlink.set_up(&device, mtu.tunnel).await?;
-            self.is_followed &= self.mtu.link == mtu.link;
+            self.is_followed &= (self.mtu.link, self.mtu.frame) == (mtu.link, mtu.frame);
             self.mtu = mtu;
         }
         Ok(())

@@ -62,6 +62,9 @@ pub struct DaemonArgs {
     /// Threads that carry the packets between hosts [default: one for two cores, 2 to 8; 1 on a single core]
     #[arg(long, value_name = "N", env = "SWARM_DATA_PATH_SHARDS", value_parser = clap::value_parser!(u8).range(1..=i64::from(overlay::SHARDS_MAX)))]
     pub data_path_shards: Option<u8>,
+    /// Take no frames over 64 KiB from containers: slower, but each network has its queue to other hosts to itself
+    #[arg(long, env = "SWARM_NO_BIG_TSO")]
+    pub no_big_tso: bool,
     /// How much is logged: error, warn, info, debug, trace
     #[arg(short = 'l', long = "log-level", default_value = "info", env = "SWARM_LOG")]
     pub log_level: String,
@@ -330,6 +333,7 @@ async fn start_engine(
             run_dir: args.run_dir.join("network"),
             instance,
             shards: args.data_path_shards.unwrap_or_else(overlay::shards_default),
+            big_tso: !args.no_big_tso,
         },
         keys,
     );

@@ -29,6 +29,8 @@ pub struct NetSettings {
     pub instance: String,
     /// Threads of the data path.
     pub shards: u8,
+    /// That offload may be used.
+    pub big_tso: bool,
 }
 
 impl Net {
@@ -72,7 +74,7 @@ impl AgentFabric for Net {
                 shards: settings.shards,
                 resolv_conf: PathBuf::from("/etc/resolv.conf"),
                 reached_by_host: false,
-                offloads: Offloads::ALL,
+                offloads: Offloads { big_tso: settings.big_tso, ..Offloads::ALL },
                 holder: PathBuf::from("/proc/self/exe"),
                 host_netns: None,
             };

@@ -13,7 +13,7 @@ mod tasks;
 pub(crate) use purge::purge;
 
 use crate::api::FabricOptions;
-use crate::bypass::{self, Bypass};
+use crate::bypass::{self, Bypass, FRAME_BYTES_USUAL};
 use crate::error::{FabricError, Result};
 use crate::journal::Journal;
 use crate::names::Names;
@@ -73,7 +73,7 @@ pub(crate) struct Manager {
     /// Bytes of the largest packet that fits this host's own links to its peers.
     link_mtu: u16,
     /// And of the largest frame that they take.
-    link_gso_max: Option<u32>,
+    link_gso_max: u32,
     /// The way to the peers is to be looked at (again).
     mtu_unknown: bool,
     /// More than endpoints of other nodes has changed since the last pass.
@@ -113,7 +113,7 @@ impl Manager {
             host_contents: BTreeMap::new(),
             firewalls_said: Vec::new(),
             link_mtu: MTU_DEFAULT,
-            link_gso_max: None,
+            link_gso_max: FRAME_BYTES_USUAL,
             bypass: None,
             mtu_unknown: true,
             unsettled: true,
@@ -142,7 +142,6 @@ impl Manager {
             reaches,
             offloads: self.options.offloads,
             shards: self.shards.count(),
-            gso_max: self.link_gso_max,
         }
     }
 

@@ -1,6 +1,7 @@
 //! The other hosts, and the size of packets that reach them.
 
 use super::Manager;
+use crate::bypass::FRAME_BYTES_USUAL;
 use crate::error::Result;
 use crate::network::Mtu;
 use crate::shard::{MTU_MAX, MTU_MIN, OVERHEAD_V4, OVERHEAD_V6, SLOT_BITS};
@@ -45,7 +46,7 @@ impl Manager {
         }
         // Without a way to any peer nothing is known: stay.
         let Some(mtu) = links.iter().map(|link| link.mtu).min() else { return Ok(()) };
-        self.link_gso_max = links.iter().filter_map(|link| link.gso_max).min();
+        self.link_gso_max = links.iter().filter_map(|link| link.gso_max).min().unwrap_or(FRAME_BYTES_USUAL);
         self.link_mtu = u16::try_from(mtu).unwrap_or(u16::MAX).saturating_sub(overhead).clamp(MTU_MIN, MTU_MAX);
         self.shards.set_link_mtu(self.link_mtu)?;
         self.mtu_unknown = false;
@@ -54,7 +55,7 @@ impl Manager {
 
     pub(super) fn mtu(&self) -> Mtu {
         let narrowest = self.shards.narrowest.borrow().unwrap_or(u16::MAX);
-        Mtu { link: self.link_mtu.into(), tunnel: narrowest.min(self.link_mtu).into() }
+        Mtu { link: self.link_mtu.into(), tunnel: narrowest.min(self.link_mtu).into(), frame: self.link_gso_max }
     }
 
     /// Waits until probes have found the paths to be narrower or wider; the next `settle` follows them. May be cancelled.

@@ -83,24 +83,21 @@ impl Manager {
             None => {}
         }
         let (mut network, queues) = Network::build(&self.host(), net.clone(), self.mtu()).await?;
-        self.sync_bypass(&mut network).await?;
+        // Not the network of published ports: its frames go on to clients, by the cards of hosts.
+        if self.options.offloads.big_tso
+            && !net.ingress
+            && let Err(error) = self.connect_bypass(&mut network).await
+        {
+            tracing::info!(error = %chain(&error), "containers will send in frames of 64 KiB, which is slower");
+            // Or each network would wait for the same refusal.
+            self.options.offloads.big_tso = false;
+        }
         self.shards.add_network(net, queues)?;
         self.networks.insert(overlay_id, network);
         if net.has_way_out() {
             self.open_firewalls();
         }
         Ok(())
-    }
-
-    /// Not for the network of published ports: its frames go on to clients, by the cards of hosts.
-    async fn sync_bypass(&mut self, network: &mut Network) -> Result<()> {
-        if self.options.offloads.big_tso && !network.net.ingress {
-            let Err(error) = self.connect_bypass(network).await else { return Ok(()) };
-            tracing::info!(error = %chain(&error), "containers will send in frames of 64 KiB, which is slower");
-            // Or each network would wait for the same refusal.
-            self.options.offloads.big_tso = false;
-        }
-        Bypass::disconnect(&network.place, &network.netlink).await
     }
 
     async fn connect_bypass(&mut self, network: &mut Network) -> Result<()> {
@@ -141,7 +138,9 @@ impl Manager {
     /// Routes, then the rules that lead there, then an end to the connections that the old rules have misled.
     fn sync_shares(&mut self, plan: &NetworkPlan) -> Result<()> {
         let net = &plan.net;
-        let Some(Network { shares, place, uplink, .. }) = self.networks.get_mut(&net.overlay_id) else { return Ok(()) };
+        let Some(Network { shares, place, uplink, has_bypass, .. }) = self.networks.get_mut(&net.overlay_id) else {
+            return Ok(());
+        };
         let (old, new) = shares.renew(&self.catalog, plan, |node| self.peers.get(&node).map(|(slot, _)| *slot));
         // Until the kernel has taken the change. After a failure, as at first, all is replaced in one step.
         let table = shares.table.take();
@@ -154,7 +153,7 @@ impl Manager {
         }
         let (script, before, mut table) = match table {
             Some(table) => (String::new(), elements(net, &old, &table), table),
-            None => (base(net, *uplink, plan.guarded), Elements::default(), Table::default()),
+            None => (base(net, *uplink, plan.guarded, *has_bypass), Elements::default(), Table::default()),
         };
         let script = script + &table.change(NETWORK_TABLE, &before, &elements(net, &new, &table));
         nft::apply(place, &format!("network {}", net.name), &script)?;

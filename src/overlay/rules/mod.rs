@@ -46,19 +46,15 @@ pub(crate) fn no_table(family: Family, table: &str) -> String {
     format!("add table {ip} {table}\ndelete table {ip} {table}\n")
 }
 
-/// A network's table that sends TCP over IPv4 by its bypass. All of it, since a flow on two ways would lose its order.
+/// A network's table that sends what is marked for it by its bypass.
 pub(crate) fn bypass() -> String {
-    let mut s = no_bypass();
+    let mut s = format!("add table netdev {NETWORK_TABLE}\ndelete table netdev {NETWORK_TABLE}\n");
     line!(s, "table netdev {NETWORK_TABLE} {{");
     line!(s, "chain egress {{\ntype filter hook egress device \"{TUN}\" priority filter; policy accept;");
     // Towards a neighbour, whichever, for a packet to get the header of a link. That counts as a hop.
-    line!(s, "ip protocol {} ip ttl > 1 fwd ip to {} device \"{BYPASS}\"", number(Protocol::Tcp), End::HOST.0);
+    line!(s, "meta priority {} ip ttl > 1 fwd ip to {} device \"{BYPASS}\"", network::BYPASS_CLASS, End::HOST.0);
     line!(s, "}}\n}}");
     s
-}
-
-pub(crate) fn no_bypass() -> String {
-    format!("add table netdev {NETWORK_TABLE}\ndelete table netdev {NETWORK_TABLE}\n")
 }
 
 /// A container's table: questions to 127.0.0.11:53 go to the resolver's own ports, so that port 53

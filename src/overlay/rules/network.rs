@@ -18,6 +18,8 @@ use swarm_core::model::Family;
 /// Mark, and routing table, of replies that go back through the tunnel.
 pub(crate) const REPLY_MARK: u32 = 1;
 pub(crate) const REPLY_TABLE: u32 = 100;
+/// The priority of what leaves by the bypass. Not a mark, which policies overwrite.
+pub(super) const BYPASS_CLASS: &str = "1:1";
 /// The set that counts new connections by port of the uplink.
 pub(crate) const COUNTED: &str = "counted";
 /// The number of the first task: a mark that means nothing else.
@@ -27,7 +29,7 @@ const FIRST: usize = 0x100;
 const COUNTERS: u64 = 64;
 
 /// The tables of `net`, without content; they replace those that are there.
-pub(crate) fn base(net: &Net, uplink: Option<End>, guarded: bool) -> String {
+pub(crate) fn base(net: &Net, uplink: Option<End>, guarded: bool, bypass: bool) -> String {
     let mut s = String::new();
     for gateway in Family::BOTH.into_iter().filter_map(|family| net.gateway(family)) {
         let family = Family::of(gateway);
@@ -42,7 +44,7 @@ pub(crate) fn base(net: &Net, uplink: Option<End>, guarded: bool) -> String {
         if guarded {
             policy::base(&mut s, family);
         }
-        filter(&mut s, family, net.ingress, guarded);
+        filter(&mut s, family, net.ingress, guarded, bypass);
         line!(s, "}}");
     }
     s
@@ -92,7 +94,7 @@ fn translation(s: &mut String, gateway: IpAddr, uplink: Option<End>, ingress: bo
     }
 }
 
-fn filter(s: &mut String, family: Family, ingress: bool, guarded: bool) {
+fn filter(s: &mut String, family: Family, ingress: bool, guarded: bool, bypass: bool) {
     let ((ip, _), host) = (words(family), End::HOST.addr(family));
     if family == Family::V6 {
         // What `rp_filter` is to IPv4: a container sends from its own address only.
@@ -103,6 +105,10 @@ fn filter(s: &mut String, family: Family, ingress: bool, guarded: bool) {
     // The narrower of the routes there and back: neither end has to learn it from ICMP, which clients often never get.
     line!(s, "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu");
     line!(s, "iifname {TUN} oifname {TUN} drop");
+    if bypass && family == Family::V4 {
+        // Of containers that send big frames the small ones too: a flow on two ways would lose its order.
+        line!(s, "ip protocol {} iifgroup != 0 meta priority set {BYPASS_CLASS}", libc::IPPROTO_TCP);
+    }
     if guarded {
         line!(s, "iifname != {UPLINK} oifname != {UPLINK} goto guard");
     }

@@ -131,6 +131,7 @@ impl Paths {
             return;
         }
         self.next_tick = now + TICK;
+        self.router.drops.not_sent += self.bypass.as_ref().map_or(0, |socket| socket.take_drops().into());
         self.router.tick(now);
         self.router.outbox.flush();
         let narrowest = self.router.peers.narrowest();

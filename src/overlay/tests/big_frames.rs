@@ -6,33 +6,30 @@ use lab::*;
 use rtnetlink::LinkUnspec;
 use rtnetlink::packet_route::link::LinkAttribute;
 use std::net::TcpStream;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use swarm_core::TaskId;
+use swarm_core::model::{EndpointMode, Party, Policy, PolicyRule};
 
 fn is_linux(least: [u32; 2]) -> bool {
-    run("uname -r").split('.').take(2).map(|number| number.parse::<u32>().expect("a number")).ge(least)
+    run("uname -r").split(['.', '+', '-']).take(2).map(|number| number.parse::<u32>().expect("a number")).ge(least)
 }
 
-/// Echoes until a big frame has passed `hook` in `place`, or for 16 MiB without one if none is `expected`.
+/// Echoes until a big frame has passed `hook` in `place`, or for 4 MiB without one if none is `expected`.
 #[track_caller]
 fn assert_big_frames(stream: &TcpStream, place: &Path, hook: &str, expected: bool) {
     let chain = format!("chain c {{ type filter hook {hook} priority 0 ; meta length > 65535 counter ; }}");
-    run_in(place, &format!("nft add table ip t {{ {chain} ; }}"));
+    run_in(place, &format!("nft add table inet t {{ {chain} ; }}"));
     let seen = wait("a big frame", || {
-        echo(stream, 16 << 20);
-        Some(!run_in(place, "nft list table ip t").contains("packets 0 ")).filter(|seen| *seen || !expected)
+        echo(stream, 4 << 20);
+        Some(!run_in(place, "nft list table inet t").contains("packets 0 ")).filter(|seen| *seen || !expected)
     });
     assert_eq!(seen, expected);
-    run_in(place, "nft delete table ip t");
+    run_in(place, "nft delete table inet t");
 }
 
-/// The task at `NEAR`, on an internal network with one at `FAR`.
-async fn internal(lab: &mut Lab) -> PathBuf {
-    lab.network(1, true);
-    let near = lab.task(1, 1, &[(1, NEAR)]).await;
-    lab.task(2, 2, &[(1, FAR)]).await;
-    lab.apply().await;
-    near
+/// Echoes until a big frame has come to the sockets of host 1.
+fn assert_bypassed(lab: &Lab, stream: &TcpStream) {
+    assert_big_frames(stream, &lab.host(1).options.run_dir.join("netns/bypass"), "ingress device n1", true);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -49,7 +46,7 @@ async fn a_container_gets_big_frames() {
 #[tokio::test(flavor = "multi_thread")]
 async fn those_that_it_sends_reach_the_shards_whole_and_the_peer_with_or_without_a_lane() {
     let mut lab = Lab::new(2).await;
-    let near = internal(&mut lab).await;
+    let near = lab.two_tasks_on(true).await.0;
     let streams = [(); 8].map(|()| connect(&near, FAR));
     for (shards, lanes) in [([4, 4], 4), ([4, 1], 1)] {
         lab.reshard(shards).await;
@@ -58,34 +55,59 @@ async fn those_that_it_sends_reach_the_shards_whole_and_the_peer_with_or_without
         let status = lab.status_when(1, |_| true).await;
         assert_eq!((status.offloads.big_tso, status.drops.malformed), (is_linux([6, 12]), 0));
         if status.offloads.big_tso {
-            let bypass = lab.host(1).options.run_dir.join("netns/bypass");
-            let chain = "chain c { type filter hook ingress device n1 priority 0 ; meta length > 65535 counter ; }";
-            run_in(&bypass, &format!("nft flush ruleset ; add table netdev t {{ {chain} ; }}"));
-            wait("a big frame", || {
-                streams.iter().for_each(|stream| echo(stream, 4 << 20));
-                (!run_in(&bypass, "nft list ruleset").contains("packets 0 ")).then_some(())
-            });
+            streams.iter().for_each(|stream| assert_bypassed(&lab, stream));
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_goes_on_when_the_bypass_cannot_be_made_and_when_it_is_back() {
-    let mut lab = Lab::new(2).await;
-    let stream = connect(&internal(&mut lab).await, FAR);
-    let bypass = lab.host(1).options.run_dir.join("netns/bypass");
-    // A directory in its place, while this keeps the namespace and so the link to it.
+async fn a_connection_goes_on_when_the_namespace_of_the_bypass_is_lost_and_when_no_other_can_be_made() {
+    let (mut lab, possible) = (Lab::new(2).await, is_linux([6, 12]));
+    let near = lab.two_tasks_on(true).await.0;
+    let (stream, bypass) = (connect(&near, FAR), lab.host(1).options.run_dir.join("netns/bypass"));
+    // The first lives on, and the link to it.
     let _kept = std::fs::File::open(&bypass);
-    if bypass.exists() {
-        run(&format!("umount --lazy {}", bypass.display()));
-        std::fs::remove_file(&bypass).expect("removed");
-    }
-    for (step, works) in [("mkdir", false), ("rmdir", is_linux([6, 12]))] {
+    for (step, works) in [("rm -f", possible), ("mkdir", false), ("rmdir", possible)] {
+        if bypass.is_file() {
+            run(&format!("umount --lazy {}", bypass.display()));
+            std::fs::remove_file(&bypass).expect("removed");
+        }
         run(&format!("{step} {}", bypass.display()));
         lab.restart(1).await;
-        echo(&stream, 8 << 20);
+        echo(&stream, 4 << 20);
+        assert_big_frames(&connect(&near, FAR), &near, "output", works);
         assert_eq!(lab.status_when(1, |_| true).await.offloads.big_tso, works);
+        if works {
+            assert_bypassed(&lab, &stream);
+        }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn they_pass_the_policy_of_a_network_as_others_do() {
+    let mut lab = Lab::new(2).await;
+    let (near, far) = lab.two_tasks_on(true).await;
+    lab.service(1, "web", EndpointMode::Vip, &[], Vec::new());
+    let only_near =
+        PolicyRule { from: vec![Party::Subnet(std::net::IpAddr::from(NEAR).into())], ..PolicyRule::default() };
+    lab.state.networks[&network_id(1)].policy = Some(Policy { allow: vec![only_near] });
+    lab.apply().await;
+    let stream = connect(&near, FAR);
+    if is_linux([6, 12]) {
+        assert_bypassed(&lab, &stream);
+    }
+    assert!(greet(&far, (NEAR.into(), 80)).is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn networks_with_the_same_addresses_stay_apart_in_the_sockets_that_they_share() {
+    let mut lab = Lab::new(2).await;
+    let first = lab.two_tasks_on(true).await.0;
+    lab.network_at(2, 1, true);
+    let second = lab.task(3, 1, &[(2, NEAR)]).await;
+    lab.task(4, 2, &[(2, FAR)]).await;
+    lab.apply().await;
+    assert_eq!([first, second].map(|near| greet(&near, (FAR.into(), 80)).expect("answered").0), ["t2", "t4"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -107,7 +129,5 @@ async fn the_way_out_of_a_container_has_them_only_if_the_link_of_its_host_has() 
     message.attributes.push(LinkAttribute::GsoIpv4MaxSize(3 << 16));
     handle.link().set(message).execute().await.expect("set");
     lab.restart(1).await;
-    let next = lab.task(3, 1, &[(1, [10, 0, 1, 33])]).await;
-    lab.apply().await;
-    assert_big_frames(&connect(&next, FAR), &next, "output", possible);
+    assert_big_frames(&connect(&near, FAR), &near, "output", possible);
 }

@@ -28,7 +28,7 @@ pub(in crate::shard) fn segment(buffer: &mut [u8], overlay_id: u32, mut send: im
     };
     if vnet.gso != GSO_NONE {
         let layout = layout.filter(|layout| layout.gso() == vnet.gso & !GSO_ECN)?;
-        return cut(buffer, layout, vnet.segment_bytes.into(), send);
+        return cut(buffer, layout, vnet, 1, send);
     }
     if needs_checksum && layout.is_none() {
         // Of a packet inside this one, say: the other end could not tell where it is.
@@ -46,20 +46,27 @@ pub(in crate::shard) fn split(buffer: &mut [u8], mut take: impl FnMut(&mut [u8])
         return Some(());
     }
     let (vnet, layout) = (Vnet::read(buffer[FRAME_AT..].first_chunk()?), Layout::of(&buffer[HEADER_BYTES..])?);
-    let size = usize::from(vnet.segment_bytes);
-    let pieces =
-        cut(buffer, layout, PACKET_BYTES_MAX.checked_sub(layout.payload)?.checked_div(size)? * size, |piece| {
-            vnet.write(&mut piece[FRAME_AT..]);
-            take(piece);
-        });
+    let segments = PACKET_BYTES_MAX.checked_sub(layout.payload)?.checked_div(vnet.segment_bytes.into())?;
+    let pieces = cut(buffer, layout, vnet, segments, |piece| {
+        vnet.write(&mut piece[FRAME_AT..]);
+        take(piece);
+    });
     pieces.map(drop)
 }
 
-/// The packet in `buffer[HEADER_BYTES..]` into those with `size` bytes of payload, each behind as much room.
-fn cut(buffer: &mut [u8], layout: Layout, size: usize, mut send: impl FnMut(&mut [u8])) -> Option<usize> {
+/// The packet in `buffer[HEADER_BYTES..]` into those of so many `segments`, each behind as much room.
+fn cut(
+    buffer: &mut [u8],
+    layout: Layout,
+    vnet: Vnet,
+    segments: usize,
+    mut send: impl FnMut(&mut [u8]),
+) -> Option<usize> {
     let before_payload = HEADER_BYTES + layout.payload;
     let payload = buffer.len() - before_payload;
-    let count = (size > 0).then(|| payload.div_ceil(size)).filter(|count| (1..=FRAME_SEGMENTS_MAX).contains(count))?;
+    let size = segments * usize::from(vnet.segment_bytes);
+    let is_fair = size > 0 && (1..=FRAME_SEGMENTS_MAX).contains(&payload.div_ceil(vnet.segment_bytes.into()));
+    let count = is_fair.then(|| payload.div_ceil(size))?;
     let mut headers = [0; HEADERS_BYTES_MAX];
     let headers = headers.get_mut(..layout.payload)?;
     headers.copy_from_slice(&buffer[HEADER_BYTES..before_payload]);
@@ -69,13 +76,14 @@ fn cut(buffer: &mut [u8], layout: Layout, size: usize, mut send: impl FnMut(&mut
         let packet = &mut plain[HEADER_BYTES..];
         packet[..layout.payload].copy_from_slice(headers);
         if !layout.v6 {
-            put16(packet, 4, get16(headers, 4).wrapping_add(index as u16));
+            put16(packet, 4, get16(headers, 4).wrapping_add((index * segments) as u16));
         }
         if layout.tcp {
             let tcp = &mut packet[layout.transport..];
             let sequence = layout.sequence(headers).wrapping_add(at as u32);
             tcp[TCP_SEQUENCE..][..4].copy_from_slice(&sequence.to_be_bytes());
-            if index > 0 {
+            // Otherwise the bit is part of a counter (accurate ECN).
+            if index > 0 && vnet.gso & GSO_ECN != 0 {
                 tcp[TCP_FLAGS] &= !CWR;
             }
             if index + 1 < count {

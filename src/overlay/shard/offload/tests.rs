@@ -27,7 +27,8 @@ fn frame_of(v6: bool, flags: Option<u8>, payload: usize, size: u16) -> Vec<u8> {
     packet.extend((0..payload).map(|at| (at % 251) as u8));
     layout.resize(&mut packet);
     let mut frame = [&[0; VNET_BYTES][..], &packet].concat();
-    Vnet { gso: layout.gso(), segment_bytes: size, ..layout.vnet() }.write(&mut frame);
+    let ecn = if flags.is_some_and(|flags| flags & CWR != 0) { GSO_ECN } else { 0 };
+    Vnet { gso: layout.gso() | ecn, segment_bytes: size, ..layout.vnet() }.write(&mut frame);
     frame
 }
 
@@ -102,6 +103,13 @@ fn the_first_segment_alone_reduces_the_window_and_the_last_alone_ends() {
     let segments = cut(&frame(Some(ACK | CWR | PSH | FIN), 2500, 1000));
     let told: Vec<_> = segments.iter().map(|one| (one.len(), get16(one, 4), get16(one, 26), one[33])).collect();
     assert_eq!(told, [(1044, 0xfffe, 0xff00, ACK | CWR), (1044, 0xffff, 744, ACK), (544, 0, 1744, ACK | PSH | FIN)]);
+}
+
+#[test]
+fn the_counter_of_accurate_ecn_is_in_every_segment() {
+    let mut frame = frame(Some(ACK | CWR), 2000, 1000);
+    frame[1] &= !GSO_ECN;
+    assert_eq!(cut(&frame)[1][33], ACK | CWR);
 }
 
 #[test]
@@ -188,13 +196,12 @@ fn a_big_frame_that_the_kernel_refuses_goes_in_pieces() {
 #[test]
 fn a_big_frame_is_cut_into_the_same_segments_whether_it_was_split_or_not() {
     let big = frame(Some(ACK | CWR | PSH), 400_500, 1000);
-    let content = |packet: Vec<u8>| packet[12..].to_vec();
     let mut pieces = Vec::new();
     split(&mut [&[0; FRAME_AT], &big[..]].concat(), |piece| pieces.push(cut(&piece[FRAME_AT..])))
         .expect("a good frame");
     assert_eq!(pieces.iter().map(Vec::len).collect::<Vec<_>>(), [65, 65, 65, 65, 65, 65, 11]);
-    assert!(pieces.concat().into_iter().map(content).eq(cut(&big).into_iter().map(content)));
-    for size in [0, u16::MAX] {
+    assert!(pieces.concat() == cut(&big));
+    for size in [0, 40, u16::MAX] {
         assert_eq!(
             split(&mut [vec![0; FRAME_AT], frame(Some(ACK), 100_000, size)].concat(), |_| panic!("a piece")),
             None

@@ -4,7 +4,7 @@ use super::{enlarge, raw};
 use crate::shard::offload::{VNET_BYTES, skip_link_header};
 use socket2::{Domain, Socket, Type};
 use std::io::{self, IoSliceMut, Read};
-use std::os::fd::{AsFd, BorrowedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 
 /// The two addresses and the type.
 const ETHERNET_BYTES: usize = 14;
@@ -34,6 +34,23 @@ impl PacketSocket {
         Ok(Self(socket))
     }
 
+    /// Frames that have found its buffer full since this was last asked.
+    pub fn take_drops(&self) -> u32 {
+        let mut counts = libc::tpacket_stats { tp_packets: 0, tp_drops: 0 };
+        let (socket, mut bytes) = (self.0.as_raw_fd(), size_of_val(&counts) as libc::socklen_t);
+        // SAFETY: the address and the size are those of `counts`, which outlives the call. A failure leaves it as it is.
+        unsafe {
+            libc::getsockopt(
+                socket,
+                libc::SOL_PACKET,
+                libc::PACKET_STATISTICS,
+                (&raw mut counts).cast(),
+                &raw mut bytes,
+            )
+        };
+        counts.tp_drops
+    }
+
     /// Reads one frame as a TUN device would give it. Returns the id of its network and its length.
     ///
     /// # Errors
@@ -51,5 +68,27 @@ impl PacketSocket {
 impl AsFd for PacketSocket {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.0.as_fd()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nix::sched::{CloneFlags, unshare};
+
+    #[test]
+    fn each_frame_is_read_or_counted() {
+        let test = || {
+            unshare(CloneFlags::CLONE_NEWNET).expect("a namespace: these tests need root");
+            assert!(std::process::Command::new("ip").args(["link", "set", "lo", "up"]).status().expect("ip").success());
+            let (socket, sender) =
+                (PacketSocket::open().expect("opened"), std::net::UdpSocket::bind("127.0.0.1:9").expect("bound"));
+            let mut frame = vec![0; 60_000];
+            (0..500).for_each(|_| _ = sender.send_to(&frame[..50_000], "127.0.0.1:9").expect("sent"));
+            let read: Vec<_> = std::iter::from_fn(|| socket.read(&mut frame).ok()).collect();
+            assert!(read.len() < 500 && read[0] == (0, VNET_BYTES + 28 + 50_000));
+            assert_eq!([socket.take_drops(), socket.take_drops()], [500 - read.len() as u32, 0]);
+        };
+        std::thread::spawn(test).join().expect("passed");
     }
 }
