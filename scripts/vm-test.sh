@@ -2,6 +2,7 @@
 # Runs the tests of runtime and overlay and the whole binary on a real cgroup v2 host: a virtual machine with the
 # distribution's kernel, in which cgroup2 is the only hierarchy. For machines that boot with v1 or both.
 # usage: scripts/vm-test.sh [runtime|overlay|swarm]...       VM_FILTER=NAME: only the tests with NAME in theirs
+#        VM_KERNEL=PACKAGE: the meta package of another kernel, as linux-image-6.12-amd64
 # Downloads distribution packages only and installs none of them; everything is in target/vm. Needs what
 # `scripts/setup.sh vm` installs, and no root. The processor is emulated; VM_ACCEL=kvm is faster where it works
 # (a /dev/kvm inside a virtual machine often does not).
@@ -40,7 +41,7 @@ unpack() {
 # The kernel that the distribution's meta package depends on; Ubuntu has the modules in a package of their own.
 fetch_kernel() {
     local meta image=''
-    for meta in linux-image-amd64 linux-image-virtual; do
+    for meta in ${VM_KERNEL:-linux-image-amd64 linux-image-virtual}; do
         image=$(apt-cache depends "$meta" 2>/dev/null | awk '/Depends: linux-image-[0-9]/ { print $2; exit }')
         [ -z "$image" ] || break
     done
@@ -59,6 +60,7 @@ modules_into() {
         cp -r "$modules/kernel/$part"* "$to/kernel/$(dirname "$part")/" 2>/dev/null || true  # else it is built in
     done
     find "$to" -name '*.ko.zst' -exec zstd -q -d --rm {} +  # busybox cannot read these
+    find "$to" -name '*.ko.xz' -exec busybox unxz {} +
     cp "$modules"/modules.{order,builtin}* "$to/"
     depmod -b "${to%/lib/modules/*}" "$release"
 }
