@@ -44,7 +44,7 @@ pub enum Input {
         /// At most [`super::PACKET_BYTES_MAX`] bytes.
         data: Bytes,
     },
-    /// Look for members at these gossip addresses until one is found, and again whenever alone.
+    /// Look for members at these gossip addresses until one is known at each, and again whenever alone.
     Join {
         /// Usually the managers'.
         seeds: Vec<SocketAddr>,
@@ -249,6 +249,7 @@ impl Membership {
                 }
                 Event::Sync => {
                     self.sync(out);
+                    self.greet_unknown_seeds(out);
                     self.schedule(now + SYNC_PERIOD, Event::Sync);
                 }
                 Event::Seek => {
@@ -316,7 +317,9 @@ impl Membership {
     /// Somebody is there. Introduces this node, with a generation that will be accepted.
     fn hello_reply(&mut self, now: Mono, reply: HelloReply, out: &mut Effects) {
         let own = self.identity().clone();
-        if reply.identity.node == own.node || self.connected {
+        let node = reply.identity.node;
+        let is_known = self.members.contains_key(&node) || self.forgotten.contains_key(&node);
+        if node == own.node || (self.connected && is_known) {
             return;
         }
         if reply.your_generation > own.generation
@@ -394,6 +397,13 @@ impl Membership {
             let chosen = self.random.next() as usize % targets.len();
             out.sends.push((targets.swap_remove(chosen), hello.clone()));
         }
+    }
+
+    /// Newcomers that have met each other first are not alone, and would stay a mesh of their own.
+    fn greet_unknown_seeds(&self, out: &mut Effects) {
+        let known = || self.members.values().map(|member| &member.identity).chain([self.identity()]);
+        let unknown = self.seeds.iter().filter(|seed| self.connected && known().all(|one| one.info.gossip != **seed));
+        out.sends.extend(unknown.filter_map(|seed| Some((*seed, encode_hello(self.identity())?))));
     }
 
     /// Runs foca and takes in everything it wants.

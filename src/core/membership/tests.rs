@@ -210,6 +210,17 @@ const SOON: Duration = Duration::from_secs(5);
 const LATER: Duration = Duration::from_secs(20);
 
 #[test]
+fn members_that_have_met_each_other_first_still_find_their_other_seed() {
+    let mut net = Net::with(3, 1);
+    // The founder knows of nobody, and the first words to it are lost.
+    net.input(1, Input::Join { seeds: Vec::new() });
+    net.side.insert(address(1), 1);
+    net.until("the two meet", SOON, |net| net.sees(2, 3).and(net.sees(3, 2)).is_some());
+    net.side.clear();
+    net.until("all meet", LATER, Net::all_see_all_alive);
+}
+
+#[test]
 fn five_members_find_each_other_from_one_address() {
     let mut net = Net::with(5, 1);
     let took = net.until("all meet", SOON, Net::all_see_all_alive);

@@ -115,6 +115,8 @@ impl Task {
     async fn run(mut self) {
         // One byte more than allowed, so that a longer packet is recognised.
         let mut buffer = vec![0u8; SEALED_BYTES_MAX + 1];
+        // Until tokio has seen that once, it refuses to send: the first greeting would be dropped. An error shows below.
+        let _ = self.socket.writable().await;
         loop {
             let wake_at = self.membership.wake_at();
             // Packets first: they may answer what a timer would judge.
