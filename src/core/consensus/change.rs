@@ -116,6 +116,11 @@ impl Consensus {
         if reachable < needed {
             return Err(Refusal::QuorumLost { reachable, voters, needed });
         }
+        // A new leader has heard from its predecessor a moment ago, and leads because that one is gone.
+        let follows = |id: u64| self.reachable(id) && self.raw.raft.prs().get(id).is_some_and(|one| one.matched > 0);
+        if left.iter().filter(|id| follows(**id)).count() < needed {
+            return Ok(Verdict::Wait(Waiting::Quorum));
+        }
         if raft_id != self.raft_id {
             return Ok(Verdict::Propose);
         }

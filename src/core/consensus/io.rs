@@ -184,6 +184,8 @@ pub enum Waiting {
     CatchUp { behind: u64 },
     #[error("the new manager has not been reached yet")]
     Unreached,
+    #[error("too few of the managers that stay have answered the new leader yet")]
+    Quorum,
 }
 
 /// Why a membership change is refused.

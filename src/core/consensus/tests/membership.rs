@@ -117,6 +117,19 @@ fn a_removal_that_would_cost_the_quorum_is_refused_and_that_of_the_dead_member_i
 }
 
 #[test]
+fn a_new_leader_does_not_count_on_the_one_that_has_just_died() {
+    let mut cluster = Cluster::of(3, 38);
+    cluster.write("all have heard from the first");
+    cluster.kill(1);
+    cluster.run_until("another leads", 1_900, |c| c.leader().is_some_and(|leader| leader != 1));
+    let other = if cluster.leader() == Some(2) { 3 } else { 2 };
+    let id = cluster.ask_change(Change::Remove { raft_id: other });
+    cluster.run_until("it is answered", 5_000, |c| c.outcomes.contains_key(&id));
+    assert!(matches!(cluster.outcomes[&id], Outcome::Dropped(Dropped::Refused(Refusal::QuorumLost { .. }))));
+    cluster.write("the two go on");
+}
+
+#[test]
 fn a_leader_asked_to_remove_itself_hands_over_first() {
     let mut cluster = Cluster::of(3, 39);
     let id = cluster.ask_change(Change::Remove { raft_id: 1 });
