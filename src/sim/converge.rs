@@ -301,5 +301,13 @@ fn is_running_or_told(view: &View, task: &Task) -> bool {
     // What it says has to be so.
     let wrongly = task.status.state == TaskState::Pending && has_room(view, task);
     let told = task.status.state < TaskState::Assigned && !task.status.err.is_empty() && !wrongly;
-    task.status.state == TaskState::Running || told || down
+    // One that must be alone stays prepared while one of another version may start as soon as it has a place.
+    let may_start = |other: &Arc<Task>| {
+        other.spec.at_most_one.is_none()
+            && (other.desired, other.status.state) == (TaskState::Running, TaskState::Pending)
+    };
+    let gives_way = task.spec.at_most_one.is_some()
+        && task.desired == TaskState::Ready
+        && view.tasks_of_service(task.service).any(may_start);
+    task.status.state == TaskState::Running || told || down || gives_way
 }
