@@ -14,6 +14,14 @@ fn is_linux(least: [u32; 2]) -> bool {
     run("uname -r").split(['.', '+', '-']).take(2).map(|number| number.parse::<u32>().expect("a number")).ge(least)
 }
 
+/// To `FAR`. TCP would keep its frames small on a slow machine, by the round trip.
+fn connect_eagerly(near: &Path) -> TcpStream {
+    if is_linux([5, 18]) {
+        inside(near, || std::fs::write("/proc/sys/net/ipv4/tcp_tso_rtt_log", "30")).expect("set");
+    }
+    connect(near, FAR)
+}
+
 /// Echoes until a big frame has passed `hook` in `place`, or for 4 MiB without one if none is `expected`.
 #[track_caller]
 fn assert_big_frames(stream: &TcpStream, place: &Path, hook: &str, expected: bool) {
@@ -39,7 +47,7 @@ async fn a_container_gets_big_frames() {
     assert!(lab.status_when(2, |_| true).await.offloads.big_tcp || !is_linux([6, 3]));
     // Before that a TUN device may refuse them.
     if is_linux([6, 6]) {
-        assert_big_frames(&connect(&near, FAR), &far, "input", true);
+        assert_big_frames(&connect_eagerly(&near), &far, "input", true);
     }
 }
 
@@ -47,7 +55,7 @@ async fn a_container_gets_big_frames() {
 async fn those_that_it_sends_reach_the_shards_whole_and_the_peer_with_or_without_a_lane() {
     let mut lab = Lab::new(2).await;
     let near = lab.two_tasks_on(true).await.0;
-    let streams = [(); 8].map(|()| connect(&near, FAR));
+    let streams = [(); 8].map(|()| connect_eagerly(&near));
     for (shards, lanes) in [([4, 4], 4), ([4, 1], 1)] {
         lab.reshard(shards).await;
         lab.lanes(lanes).await;
@@ -64,7 +72,7 @@ async fn those_that_it_sends_reach_the_shards_whole_and_the_peer_with_or_without
 async fn a_connection_goes_on_when_the_namespace_of_the_bypass_is_lost_and_when_no_other_can_be_made() {
     let (mut lab, possible) = (Lab::new(2).await, is_linux([6, 12]));
     let near = lab.two_tasks_on(true).await.0;
-    let (stream, bypass) = (connect(&near, FAR), lab.host(1).options.run_dir.join("netns/bypass"));
+    let (stream, bypass) = (connect_eagerly(&near), lab.host(1).options.run_dir.join("netns/bypass"));
     // The first lives on, and the link to it.
     let _kept = std::fs::File::open(&bypass);
     for (step, works) in [("rm -f", possible), ("mkdir", false), ("rmdir", possible)] {
@@ -75,7 +83,7 @@ async fn a_connection_goes_on_when_the_namespace_of_the_bypass_is_lost_and_when_
         run(&format!("{step} {}", bypass.display()));
         lab.restart(1).await;
         echo(&stream, 4 << 20);
-        assert_big_frames(&connect(&near, FAR), &near, "output", works);
+        assert_big_frames(&connect_eagerly(&near), &near, "output", works);
         assert_eq!(lab.status_when(1, |_| true).await.offloads.big_tso, works);
         if works {
             assert_bypassed(&lab, &stream);
@@ -92,7 +100,7 @@ async fn they_pass_the_policy_of_a_network_as_others_do() {
         PolicyRule { from: vec![Party::Subnet(std::net::IpAddr::from(NEAR).into())], ..PolicyRule::default() };
     lab.state.networks[&network_id(1)].policy = Some(Policy { allow: vec![only_near] });
     lab.apply().await;
-    let stream = connect(&near, FAR);
+    let stream = connect_eagerly(&near);
     if is_linux([6, 12]) {
         assert_bypassed(&lab, &stream);
     }
@@ -114,11 +122,11 @@ async fn networks_with_the_same_addresses_stay_apart_in_the_sockets_that_they_sh
 async fn the_way_out_of_a_container_has_them_only_if_the_link_of_its_host_has() {
     let (mut lab, possible) = (Lab::new(2).await, is_linux([6, 12]));
     let (near, _) = lab.two_tasks().await;
-    assert_big_frames(&connect(&near, FAR), &near, "output", false);
+    assert_big_frames(&connect_eagerly(&near), &near, "output", false);
     lab.network(INGRESS, false);
     for (at, big) in [(&[(1, NEAR), (INGRESS, [10, 0, 9, 5])][..], possible), (&[(1, NEAR)], false)] {
         lab.host(1).fabric().change(TaskId(1), lab.spec(at)).await.expect("changed");
-        assert_big_frames(&connect(&near, FAR), &near, "output", big);
+        assert_big_frames(&connect_eagerly(&near), &near, "output", big);
     }
     // `ip link set eth0 gso_ipv4_max_size 196608`, which older versions of that program do not know.
     let runtime = tokio::runtime::Handle::current();
@@ -129,5 +137,5 @@ async fn the_way_out_of_a_container_has_them_only_if_the_link_of_its_host_has() 
     message.attributes.push(LinkAttribute::GsoIpv4MaxSize(3 << 16));
     handle.link().set(message).execute().await.expect("set");
     lab.restart(1).await;
-    assert_big_frames(&connect(&near, FAR), &near, "output", possible);
+    assert_big_frames(&connect_eagerly(&near), &near, "output", possible);
 }
