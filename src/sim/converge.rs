@@ -137,6 +137,13 @@ impl World {
         self.hosts[host].daemon.as_ref().is_some_and(|daemon| daemon.manager.is_some())
     }
 
+    /// Whether the voters but `leaving` would have a quorum.
+    fn can_spare(&self, view: &View, leaving: &Node) -> bool {
+        let others = || view.nodes().filter(|node| node.id != leaving.id && node.raft.is_some_and(|raft| raft.voter));
+        let living = others().filter(|node| self.nodes.get(&node.id).is_some_and(|host| self.has_manager(*host)));
+        living.count() > others().count() / 2
+    }
+
     fn nodes_settled(&self, view: &View, found: &mut Vec<String>) {
         for node in view.nodes() {
             let Some(host) = self.nodes.get(&node.id).copied() else { continue };
@@ -147,6 +154,10 @@ impl World {
             let manager = node.spec.role == NodeRole::Manager;
             let is_voter = node.raft.is_some_and(|raft| raft.voter);
             let lives = self.hosts[host].daemon.is_some();
+            // Its demotion was on its way when others were lost for good: it has to stay.
+            if !manager && is_voter && !self.can_spare(view, node) {
+                continue;
+            }
             if lives && (manager != is_voter || manager != self.has_manager(host)) {
                 found.push(format!("h{host} is to be {:?}, it is {:?}", node.spec.role, node.raft));
             }
