@@ -7,12 +7,17 @@ use crate::json::{read_node_spec, role_name, write_node};
 use crate::lookup;
 use crate::routes::unknown_below;
 use axum::http::StatusCode;
+use futures_util::StreamExt;
+use std::time::Duration;
 use swarm_core::Sensitive;
 use swarm_core::control;
 use swarm_core::model::NodeRole;
 use swarm_core::store::View;
+use tokio::time::timeout;
 
 const FILTERS: [&str; 6] = ["id", "label", "name", "membership", "role", "node.label"];
+/// How long a removal waits for the demotion before it: that takes a quarter of a second, and an election if the node leads.
+const DEMOTION: Duration = Duration::from_secs(5);
 
 pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
     match (method, rest) {
@@ -81,8 +86,18 @@ fn random_key(call: &Call) -> Sensitive<[u8; 32]> {
     Sensitive::new(key)
 }
 
+/// Returns when the node is no demoted manager that the group still has.
+async fn demotion_done(call: &Call, name: &str) -> Result<(), crate::ApiError> {
+    // Before the first look, so that no change falls between the two.
+    let mut news = call.ports.cluster.watch();
+    while find(call, &call.view().await?, name)?.is_being_demoted() && news.next().await.is_some() {}
+    Ok(())
+}
+
 async fn remove(call: Call, name: &str) -> Outcome {
     let force = call.query.flag("force");
+    // One that takes longer is refused below, with the reason.
+    timeout(DEMOTION, demotion_done(&call, name)).await.unwrap_or(Ok(()))?;
     crate::services::decide_and_submit(&call, |view, now| {
         let node = find(&call, view, name)?;
         Ok(control::remove_node(view, node.id, force, random_key(&call), now)?)

@@ -5,7 +5,7 @@ use bollard_stubs::models as stubs;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use swarm_core::WallTime;
-use swarm_core::model::{NodeRole, NodeState, ResourceNames, Scaled};
+use swarm_core::model::{NodeRole, NodeState, RaftMember, ResourceNames, Scaled};
 use swarm_core::store::{Change, Object};
 
 /// What Docker says to an update that is based on an older version, with the status of an error of its own.
@@ -287,6 +287,20 @@ async fn a_node_is_listed_found_and_updated() {
     assert_eq!(world.get(&format!("/nodes?filters={filters}")).await.json().as_array().map(Vec::len), Some(1));
     assert_eq!(world.delete(&format!("/nodes/{id}?force=1")).await.status, StatusCode::BAD_REQUEST);
     assert_eq!(world.get("/nodes/absent").await.message(), "node absent not found");
+}
+
+#[tokio::test]
+async fn the_removal_of_a_node_waits_for_its_demotion() {
+    let world = World::manager();
+    let node = world.cluster.add_worker("host2");
+    let set_raft = |raft| world.cluster.apply(vec![Change::NodeRaft { node, raft }]);
+    set_raft(Some(RaftMember { raft_id: 2, voter: true }));
+    let mut removal = std::pin::pin!(world.delete("/nodes/host2?force=1"));
+    let early = tokio::time::timeout(std::time::Duration::from_millis(200), &mut removal).await;
+    assert!(early.is_err(), "it is answered while the node is in the group");
+    set_raft(None);
+    assert_eq!(removal.await.status, StatusCode::OK);
+    assert_eq!(world.get("/nodes/host2").await.status, StatusCode::NOT_FOUND);
 }
 
 #[tokio::test]

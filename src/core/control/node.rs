@@ -79,7 +79,12 @@ pub fn remove_node(
 ) -> Result<Txn, Refusal> {
     let node = find(view, id)?;
     let name = node.display_name();
-    if node.spec.role == NodeRole::Manager || node.raft.is_some() {
+    if node.is_being_demoted() {
+        return Err(Refusal::NotNow(format!(
+            "node {name} was demoted but is still a member of the raft cluster. It can be removed once enough of the other managers are reachable"
+        )));
+    }
+    if node.spec.role == NodeRole::Manager {
         return Err(Refusal::NotNow(format!(
             "node {name} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal"
         )));

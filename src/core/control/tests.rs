@@ -519,13 +519,17 @@ fn a_node_is_removed_only_when_down_or_forced_and_never_as_a_manager() {
     assert!(refusal.to_string().contains("It must be demoted to worker before removal"));
     let mut worker = (**world.view().node(NodeId(1)).unwrap()).clone();
     worker.id = NodeId(2);
-    worker.raft = None;
     worker.spec.role = NodeRole::Worker;
+    world.put(vec![Object::from(worker.clone())]);
+    let refusal = remove_node(&world.view(), NodeId(2), true, key(), NOW).unwrap_err();
+    assert!(refusal.to_string().contains("was demoted but is still a member"));
+    worker.id = NodeId(3);
+    worker.raft = None;
     worker.status.state = NodeState::Ready;
     world.put(vec![Object::from(worker)]);
-    let refusal = remove_node(&world.view(), NodeId(2), false, key(), NOW).unwrap_err();
+    let refusal = remove_node(&world.view(), NodeId(3), false, key(), NOW).unwrap_err();
     assert!(refusal.to_string().ends_with("is not down and can't be removed"));
-    assert!(remove_node(&world.view(), NodeId(2), true, key(), NOW).is_ok());
+    assert!(remove_node(&world.view(), NodeId(3), true, key(), NOW).is_ok());
 }
 
 #[test]

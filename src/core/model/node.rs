@@ -131,4 +131,9 @@ impl Node {
             _ => self.id.to_string(),
         }
     }
+
+    /// It is to be a worker, and the leader has not taken it out of the group of managers yet.
+    pub fn is_being_demoted(&self) -> bool {
+        self.spec.role == NodeRole::Worker && self.raft.is_some()
+    }
 }
