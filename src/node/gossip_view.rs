@@ -8,8 +8,6 @@ use swarm_core::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GossipMember {
     pub alive: bool,
-    /// Alive, but it has missed a probe.
-    pub suspected: bool,
     /// By its own account.
     pub manager: bool,
     /// Where its conversations are (QUIC).

@@ -8,6 +8,7 @@ use crate::netlink::{FarEnd, Link, Netlink, Route, everywhere};
 use crate::netns::Netns;
 use crate::network::{Host, Network, ROUTER6};
 use crate::record::{Leg, Record};
+use crate::rules::network::REPLY_TABLE;
 use crate::shard::FRAME_SEGMENTS_MAX;
 use crate::uplink::End;
 use ipnet::IpNet;
@@ -167,7 +168,13 @@ async fn route(leg: &Leg, net: &Net, link: &Link, netlink: &Netlink) -> Result<(
                 .await?;
         }
         if leg.default.contains(&family) {
-            netlink.route(Route { source: Some(addr), ..Route::via(everywhere(family), hop, link) }).await?;
+            let out = Route { source: Some(addr), ..Route::via(everywhere(family), hop, link) };
+            netlink.route(out).await?;
+            if net.ingress {
+                // A client of a published port may have an address that is also in one of the task's other networks.
+                netlink.route(Route { table: REPLY_TABLE, ..out }).await?;
+                netlink.rule_source(addr, REPLY_TABLE).await?;
+            }
         }
     }
     Ok(())

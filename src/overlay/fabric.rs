@@ -73,7 +73,7 @@ impl Fabric {
         self.ask(|answer| Request::Look(Box::new(move |manager| drop(answer.send(look(manager)))))).await
     }
 
-    /// Brings the network to `state`, less the hosts that gossip has `doubts` of. Only differences cost anything. Returns what
+    /// Brings the network to `state`, less what gossip has `doubts` of. Only differences cost anything. Returns what
     /// could not be done; the rest is done, and the next call (or the next 10 s) tries again.
     pub async fn apply(&self, state: FabricState, doubts: Doubts) -> Vec<FabricError> {
         self.ask(|answer| Request::Apply(state, doubts, answer)).await.unwrap_or_else(|error| vec![error])

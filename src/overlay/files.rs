@@ -29,3 +29,8 @@ pub(crate) fn save_json(path: &Path, value: &impl serde::Serialize) -> Result<()
     let text = serde_json::to_vec(value).map_err(io::Error::from);
     text.and_then(|text| replace(path, &text, false)).map_err(FabricError::file(path, "write it"))
 }
+
+/// What the last daemon has saved so; the default if that cannot be read.
+pub(crate) fn load_json<T: serde::de::DeserializeOwned + Default>(path: &Path) -> T {
+    fs::read(path).ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default()
+}

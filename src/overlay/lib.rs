@@ -39,6 +39,7 @@ mod resolver;
 mod rules;
 mod shard;
 mod share;
+mod slots;
 mod stale;
 mod tun;
 mod uplink;

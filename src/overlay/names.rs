@@ -88,6 +88,11 @@ impl Names {
         self.run_dir.join("renumbered-ports.json")
     }
 
+    /// See `Slots`.
+    pub fn slots(&self) -> PathBuf {
+        self.run_dir.join("slots.json")
+    }
+
     /// Where the bypasses of all networks end.
     pub fn bypass_netns(&self) -> PathBuf {
         self.netns_dir().join("bypass")

@@ -11,10 +11,12 @@ use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REPLACE, NLM_F_REQUE
 use rtnetlink::packet_route::address::AddressHeaderFlags;
 use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkInfo, MacVlanMode};
 use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteScope, RouteType};
-use rtnetlink::packet_route::rule::RuleAction;
+use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute};
 use rtnetlink::packet_route::tc::{TcAttribute, TcHandle, TcMessage};
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
-use rtnetlink::{Error, Handle, LinkMacVlan, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder};
+use rtnetlink::{
+    Error, Handle, LinkMacVlan, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder, RuleAddRequest,
+};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr};
@@ -319,9 +321,22 @@ impl Netlink {
 
     /// Packets with `mark` are routed by `table`.
     pub async fn rule_mark(&self, family: Family, mark: u32, table: u32) -> Result<()> {
-        let mut rule = self.handle.rule().add().fw_mark(mark).table_id(table).priority(100).action(RuleAction::ToTable);
-        rule.message_mut().header.family = address_family(family);
+        let rule = self.rule(family, table).fw_mark(mark);
         unless(rule.execute().await, &[libc::EEXIST], || format!("route mark {mark} by table {table}"))
+    }
+
+    /// And those from `source`.
+    pub async fn rule_source(&self, source: IpAddr, table: u32) -> Result<()> {
+        let mut rule = self.rule(Family::of(source), table);
+        rule.message_mut().header.src_len = IpNet::from(source).prefix_len();
+        rule.message_mut().attributes.push(RuleAttribute::Source(source));
+        unless(rule.execute().await, &[libc::EEXIST], || format!("route what is from {source} by table {table}"))
+    }
+
+    fn rule(&self, family: Family, table: u32) -> RuleAddRequest {
+        let mut rule = self.handle.rule().add().table_id(table).priority(100).action(RuleAction::ToTable);
+        rule.message_mut().header.family = address_family(family);
+        rule
     }
 
     /// All IPv4 addresses with a /32 route of their own in the main table, or that are local.

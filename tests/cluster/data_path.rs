@@ -2,10 +2,12 @@
 
 use crate::harness::http::get;
 use crate::harness::{Cluster, Probe as _, SOON, wait_for, wait_until};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
 /// One task on each host, which answers at port 8080 of any and at port 8090 of its own.
@@ -49,6 +51,12 @@ fn the_cipher_is_changed_while_all_runs_and_info_and_inspect_tell_of_it() {
     let path = &shown[0]["Swarm"]["DataPath"];
     assert!(path["MTU"] == 1420 && path["TxPackets"].as_u64() > Some(0), "{shown}");
     assert!(path["Peers"][1]["Session"] == cipher && path["Peers"][1]["RxBytes"].as_u64() > Some(0), "{shown}");
+    let stranger = UdpSocket::bind("0.0.0.0:0").expect("bound");
+    stranger.send_to(b"who is there?", (cluster.host(1).address, overlay::PORT_DEFAULT)).expect("sent");
+    wait_until("both tell of the drop", SOON, || {
+        let inspected = cluster.swarm(1, &["network", "inspect", "--verbose", "shop_default"]);
+        [inspected, cluster.swarm(1, &["info"])].iter().all(|shown| shown.contains("foreign"))
+    });
     assert!(cluster.verdict() > 0);
 }
 
@@ -64,6 +72,23 @@ fn without_a_quorum_traffic_and_names_go_on_and_leave_a_host_that_is_lost() {
     assert!(cluster.swarm(1, &["info"]).contains("Error: "), "managers may have done it");
     cluster.dev(&["heal"]);
     wait_until("all three answer again", SOON, || answering(&cluster) == Some(3));
+}
+
+#[test]
+fn without_a_quorum_a_task_that_dies_leaves_the_traffic_and_names_of_other_hosts() {
+    let cluster = shop("deadtask");
+    let doomed = cluster.running(1, "shop_web").into_iter().find(|task| task.node == cluster.node_id(2));
+    cluster.swarm(1, &["node", "demote", &cluster.node_id(2)]);
+    wait_until("two managers are left", SOON, || cluster.swarm(2, &["info"]).contains("Is Manager: false"));
+    cluster.dev(&["partition", "3"]);
+    wait_until("the two others answer every request", SOON, || answering(&cluster) == Some(2));
+    kill(Pid::from_raw(doomed.expect("one runs there").pid as i32), Signal::SIGKILL).expect("killed");
+    wait_until("the last answers every request", SOON, || answering(&cluster) == Some(1));
+    let names = get(cluster.host(1).address, 8090, "/cgi-bin/resolve?tasks.web.").expect("it answers").text();
+    assert_eq!(names.matches("Name:").count(), 1, "{names}");
+    assert!(cluster.swarm(1, &["info"]).contains("Error: "), "managers may have done it");
+    cluster.dev(&["heal"]);
+    wait_until("three answer again", SOON, || answering(&cluster) == Some(3));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A node's state by service, so that a change costs the service it is of and no other.
 //!
-//! Here gossip comes in: new connections avoid hosts that are not heard, also while there is no manager to say so. It
-//! only subtracts; addresses and open connections stay until the managers decide.
+//! Here gossip comes in: new connections avoid hosts that are not heard and tasks that are down, also while there is no
+//! manager to say so. It only subtracts; addresses and open connections stay until the managers decide.
 
 use super::delta::changes;
 use super::{FabricDelta, FabricEndpoint, FabricState};
@@ -17,7 +17,13 @@ pub enum Doubt {
     Lost,
 }
 
-pub type Doubts = BTreeMap<NodeId, Doubt>;
+/// All that gossip has against what a state says.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Doubts {
+    pub nodes: BTreeMap<NodeId, Doubt>,
+    /// Down by the word of their own nodes, and so as good as lost.
+    pub tasks: BTreeSet<TaskId>,
+}
 
 /// An endpoint among those of its service.
 #[derive(Clone, Copy, Debug)]
@@ -77,8 +83,10 @@ impl Catalog {
 
     /// Takes what gossip says now, and adds to `touched` the services that it may concern.
     pub fn doubt(&mut self, doubts: Doubts, touched: &mut BTreeSet<ServiceId>) {
-        let changed = self.doubts.keys().chain(doubts.keys()).filter(|node| self.doubts.get(node) != doubts.get(node));
-        touched.extend(changed.flat_map(|node| self.on_node(*node)).map(|endpoint| endpoint.service));
+        let (old, new) = (&self.doubts.nodes, &doubts.nodes);
+        let nodes = old.keys().chain(new.keys()).filter(|node| old.get(node) != new.get(node));
+        let tasks = self.doubts.tasks.symmetric_difference(&doubts.tasks).filter_map(|id| self.state.endpoints.get(id));
+        touched.extend(nodes.flat_map(|node| self.on_node(*node)).chain(tasks).map(|endpoint| endpoint.service));
         self.doubts = doubts;
     }
 
@@ -88,26 +96,30 @@ impl Catalog {
     }
 
     pub fn on_node(&self, node: NodeId) -> impl Iterator<Item = &FabricEndpoint> {
-        self.under(&self.by_node, node)
+        self.under(&self.by_node, node).map(|(_, endpoint)| endpoint)
     }
 
     /// The endpoints of a service. One is avoided only where another is less in doubt: else there is nothing to lose,
     /// and it may be gossip alone that does not get through.
     pub fn members(&self, service: ServiceId) -> Vec<Member<'_>> {
-        let doubt = |endpoint: &FabricEndpoint| self.doubts.get(&endpoint.node).copied();
+        let doubt = |(task, endpoint): (&TaskId, &FabricEndpoint)| {
+            self.doubts.tasks.contains(task).then_some(Doubt::Lost).or(self.doubts.nodes.get(&endpoint.node).copied())
+        };
         let all = || self.under(&self.by_service, service);
         // Containers without a service do not stand in for each other.
-        let least = all().filter(|endpoint| endpoint.receives && service != ServiceId(0)).map(doubt).min();
-        let avoided = |endpoint| doubt(endpoint).filter(|own| least.is_some_and(|least| least < Some(*own)));
-        all().map(|endpoint| Member { endpoint, avoided: avoided(endpoint) }).collect()
+        let least = all().filter(|(_, endpoint)| endpoint.receives && service != ServiceId(0)).map(doubt).min();
+        let avoided = |one| doubt(one).filter(|own| least.is_some_and(|least| least < Some(*own)));
+        all().map(|one| Member { endpoint: one.1, avoided: avoided(one) }).collect()
     }
 
     fn under<'a, K: Ord + Copy>(
         &'a self,
         index: &'a BTreeSet<(K, TaskId)>,
         key: K,
-    ) -> impl Iterator<Item = &'a FabricEndpoint> {
-        index.range((key, TaskId(0))..=(key, TaskId(u128::MAX))).filter_map(|(_, id)| self.state.endpoints.get(id))
+    ) -> impl Iterator<Item = (&'a TaskId, &'a FabricEndpoint)> {
+        index
+            .range((key, TaskId(0))..=(key, TaskId(u128::MAX)))
+            .filter_map(|(_, id)| self.state.endpoints.get_key_value(id))
     }
 }
 
@@ -134,7 +146,8 @@ mod tests {
     fn a_task_is_avoided_where_one_that_is_less_in_doubt_stands_in() {
         let receive = |service, other: (u128, bool)| {
             let mut catalog = Catalog::of(&state(&[(service, 2, true), (service, other.0, other.1)]));
-            catalog.doubt([(NodeId(2), Doubt::Suspected), (NodeId(3), Doubt::Lost)].into(), &mut BTreeSet::new());
+            let nodes = [(NodeId(2), Doubt::Suspected), (NodeId(3), Doubt::Lost)].into();
+            catalog.doubt(Doubts { nodes, ..Doubts::default() }, &mut BTreeSet::new());
             catalog.members(ServiceId(service)).iter().map(Member::receives).collect::<Vec<_>>()
         };
         assert_eq!(receive(1, (1, true)), [false, true]);
@@ -144,12 +157,21 @@ mod tests {
     }
 
     #[test]
+    fn a_task_that_is_down_is_avoided_and_its_neighbour_on_the_node_is_not() {
+        let (mut catalog, mut touched) =
+            (Catalog::of(&state(&[(1, 1, true), (1, 1, true), (2, 1, true)])), BTreeSet::new());
+        catalog.doubt(Doubts { tasks: [TaskId(0)].into(), ..Doubts::default() }, &mut touched);
+        assert_eq!(catalog.members(ServiceId(1)).iter().map(Member::receives).collect::<Vec<_>>(), [false, true]);
+        assert_eq!(touched, [ServiceId(1)].into());
+    }
+
+    #[test]
     fn a_change_touches_its_own_service_alone() {
         let mut state = state(&[(1, 1, true), (2, 2, true), (3, 3, true)]);
         let (mut catalog, mut touched) = (Catalog::of(&state), BTreeSet::new());
         state.endpoints.remove(&TaskId(0));
         catalog.advance(&state, &mut touched);
-        catalog.doubt([(NodeId(3), Doubt::Lost)].into(), &mut touched);
+        catalog.doubt(Doubts { nodes: [(NodeId(3), Doubt::Lost)].into(), ..Doubts::default() }, &mut touched);
         assert_eq!(touched, [ServiceId(1), ServiceId(3)].into());
         assert_eq!(catalog.services(), [ServiceId(2), ServiceId(3)].into());
     }

@@ -9,6 +9,7 @@ mod derive;
 mod follow;
 #[cfg(test)]
 mod follow_tests;
+mod outages;
 mod status;
 pub mod trace;
 
@@ -16,6 +17,7 @@ pub use catalog::{Catalog, Doubt, Doubts, Member};
 pub use delta::{FabricDelta, diff};
 pub use derive::derive;
 pub use follow::follow;
+pub use outages::Outages;
 pub use status::{Denial, Denials, Drops, FabricStatus, NetworkStatus, Offloads, PeerStatus};
 
 use crate::model::{

@@ -28,6 +28,8 @@ const SEEK_TARGETS_MAX: usize = 8;
 const SEEDS_MAX: usize = 32;
 /// Removed nodes remembered; forgetting one can at worst show it once more, as down.
 const FORGOTTEN_MAX: usize = 1024;
+/// Hints of any node that wait to be passed on, from which on this one adds none: some seconds of gossip. They are repeated.
+const HINTS_WAITING_MAX: usize = 256;
 /// Rejoins within [`CONTEST_WINDOW`] from which on somebody else must be using our node id.
 const CONTEST_REJOINS: usize = 5;
 const CONTEST_WINDOW: Duration = Duration::from_secs(30);
@@ -346,6 +348,9 @@ impl Membership {
     }
 
     fn hint(&mut self, now: Mono, task: TaskId, reachable: bool, out: &mut Effects) {
+        if self.foca.custom_broadcast_backlog() >= HINTS_WAITING_MAX {
+            return;
+        }
         self.hint_count += 1;
         let own = self.identity();
         let hint = EndpointHint { origin: own.node, task, reachable };

@@ -16,19 +16,19 @@ pub use record::{RecordError, Records};
 pub use session::{ClusterInfo, Introduction};
 
 use crate::clock::Clock;
-use crate::gossip_view::GossipView;
+use crate::gossip::GossipHandle;
 use crate::managers::Managers;
 use crate::transport::Endpoint;
 use engine::{Contents, Engine, EngineError, Fabric, Found, NotStarted, Prepared, Progress, Started};
 use probing::{Subject, Turns};
 use session::{FromSession, Report, SessionWish};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::TaskId;
 use swarm_core::autoscale::Sampling;
 use swarm_core::dispatch::Assignments;
-use swarm_core::fabric::FabricState;
+use swarm_core::fabric::{Doubts, FabricState};
 use swarm_core::model::TaskState;
 use swarm_core::model::{HealthConfig, Task, TaskStatus};
 use swarm_core::template::task::NodeFacts;
@@ -58,7 +58,7 @@ const LOST_EXIT_CODE: i32 = 255;
 pub struct AgentParts {
     pub engine: Arc<dyn Engine>,
     pub fabric: Arc<dyn Fabric>,
-    pub gossip: watch::Receiver<GossipView>,
+    pub gossip: GossipHandle,
     pub records: Records,
     pub endpoint: Endpoint,
     pub managers: Managers,
@@ -108,6 +108,7 @@ impl Agent {
             introduction: parts.introduction.clone(),
             network: applied.unwrap_or_default(),
             fabric_state,
+            down: watch::Sender::default(),
             sampling: Sampling::default(),
             asked,
             observations,
@@ -126,7 +127,11 @@ impl Agent {
         // Before anything runs: a failure leaves nothing behind.
         shell.recover().await?;
         let tasks = TaskTracker::new();
-        tasks.spawn(network::run(parts.fabric.clone(), fabric_seen, parts.gossip, stop.clone()));
+        let (doubts, doubts_seen) = watch::channel(Doubts::default());
+        tasks.spawn(network::run(parts.fabric.clone(), fabric_seen.clone(), doubts_seen, stop.clone()));
+        let gossip_run =
+            network::follow_gossip(parts.gossip, shell.clock.clone(), fabric_seen, shell.down.subscribe(), doubts);
+        tasks.spawn(stop.clone().run_until_cancelled_owned(gossip_run));
         let (endpoint, managers, me, clock) = (parts.endpoint, parts.managers, parts.introduction, shell.clock.clone());
         let outgoing = session::Outgoing { reports: reports_seen, loads: loads_seen };
         let loads_run = loads::run(engine, parts.fabric, asked_seen, loads);
@@ -211,6 +216,8 @@ struct Shell {
     introduction: watch::Receiver<Introduction>,
     network: FabricState,
     fabric_state: watch::Sender<Option<FabricState>>,
+    /// The tasks that are not up.
+    down: watch::Sender<BTreeSet<TaskId>>,
     /// What the leader asks about, and what that means here.
     sampling: Sampling,
     asked: watch::Sender<loads::Asked>,
@@ -248,6 +255,7 @@ impl Shell {
         loop {
             self.send_reports();
             self.ask_for_loads();
+            self.tell_down();
             let wake = self.wake_at;
             let clock = self.clock.clone();
             tokio::select! {
@@ -270,10 +278,17 @@ impl Shell {
         }
     }
 
+    fn tell_down(&self) {
+        let down = self.tasks.iter().filter(|(_, local)| !local.task.is_up()).map(|(id, _)| *id).collect();
+        if *self.down.borrow() != down {
+            self.down.send_replace(down);
+        }
+    }
+
     /// Finds the containers of the recorded tasks, and removes what belongs to none.
     async fn recover(&mut self) -> Result<(), RecordError> {
         let recorded = self.records.tasks()?;
-        let mut known: std::collections::BTreeSet<TaskId> = recorded.iter().map(|task| task.id).collect();
+        let mut known: BTreeSet<TaskId> = recorded.iter().map(|task| task.id).collect();
         for task in recorded {
             let found = self.engine.find(task.clone()).await;
             let ended = task.status.state.is_terminal();

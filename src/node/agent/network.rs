@@ -1,42 +1,93 @@
-//! Brings the network to the managers' newest state, less the hosts that gossip has doubts of; what fails is tried again.
+//! Brings the network to the managers' newest state, less what gossip has doubts of; what fails is tried again. Tells gossip
+//! of the tasks here that are down while that state still sends to them.
 
 use super::engine::Fabric;
-use crate::gossip_view::GossipView;
+use crate::clock::Clock;
+use crate::gossip::GossipHandle;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::fabric::{Doubt, Doubts, FabricState};
-use tokio::sync::watch;
+use swarm_core::fabric::{Doubt, Doubts, FabricState, Outages};
+use swarm_core::membership::{MemberState, Members, Notice};
+use swarm_core::{NodeId, TaskId};
+use tokio::sync::{broadcast::error::RecvError, watch};
 use tokio_util::sync::CancellationToken;
 
 /// After a failed attempt, the next one.
 const RETRY: Duration = Duration::from_secs(2);
 
+type States = watch::Receiver<Option<FabricState>>;
+
+/// `down`: the tasks of this node that are not up. Runs until the agent or gossip has ended.
+pub(super) async fn follow_gossip(
+    gossip: GossipHandle,
+    clock: Clock,
+    mut states: States,
+    mut down: watch::Receiver<BTreeSet<TaskId>>,
+    doubts: watch::Sender<Doubts>,
+) {
+    let (mut members, mut notices, mut outages) = (gossip.members(), gossip.notices(), Outages::default());
+    loop {
+        let state = states.borrow_and_update().clone().unwrap_or_default();
+        let hints = outages.step(clock.mono(), &state, &down.borrow_and_update());
+        let new = Doubts { nodes: unheard(&members.borrow_and_update().members), tasks: outages.tasks() };
+        if *doubts.borrow() != new {
+            doubts.send_replace(new);
+        }
+        for (task, reachable) in hints {
+            gossip.hint(task, reachable).await;
+        }
+        let changed = tokio::select! {
+            changed = states.changed() => changed,
+            changed = down.changed() => changed,
+            changed = members.changed() => changed,
+            () = clock.sleep_until(outages.wake_at()) => Ok(()),
+            notice = notices.recv() => match notice {
+                Ok(Notice::Hint(hint)) => {
+                    outages.hear(clock.mono(), &state, (hint.origin, hint.task), hint.reachable);
+                    Ok(())
+                }
+                // Hints that were missed come again.
+                Ok(_) | Err(RecvError::Lagged(_)) => Ok(()),
+                Err(RecvError::Closed) => return,
+            },
+        };
+        if changed.is_err() {
+            return;
+        }
+    }
+}
+
+fn unheard(members: &Members) -> BTreeMap<NodeId, Doubt> {
+    let nodes = members.iter().filter_map(|(node, member)| match member.state {
+        MemberState::Alive => None,
+        MemberState::Suspect => Some((*node, Doubt::Suspected)),
+        MemberState::Down => Some((*node, Doubt::Lost)),
+    });
+    nodes.collect()
+}
+
 pub(super) async fn run(
     fabric: Arc<dyn Fabric>,
-    mut states: watch::Receiver<Option<FabricState>>,
-    mut gossip: watch::Receiver<GossipView>,
+    mut states: States,
+    mut doubts: watch::Receiver<Doubts>,
     stop: CancellationToken,
 ) {
-    let (mut retry, mut avoided) = (false, Doubts::new());
+    let mut retry = false;
     states.mark_changed();
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
             changed = states.changed() => if changed.is_err() { return },
-            true = async { gossip.wait_for(|view| unheard(view) != avoided).await.is_ok() } => {}
+            Ok(()) = doubts.changed() => {}
             () = tokio::time::sleep(RETRY), if retry => {}
         }
-        avoided = unheard(&gossip.borrow());
+        let avoided = doubts.borrow_and_update().clone();
         let Some(state) = states.borrow_and_update().clone() else { continue };
-        let result = fabric.apply(state, avoided.clone()).await;
+        let result = fabric.apply(state, avoided).await;
         retry = result.is_err();
         if let Err(error) = result {
             tracing::warn!(%error, "the network is not as it should be; trying again");
         }
     }
-}
-
-fn unheard(view: &GossipView) -> Doubts {
-    let doubted = view.members.iter().filter(|(_, member)| member.suspected || !member.alive);
-    doubted.map(|(node, member)| (*node, if member.alive { Doubt::Suspected } else { Doubt::Lost })).collect()
 }

@@ -70,7 +70,6 @@ impl Gossip {
             let info = &member.identity.info;
             let seen = GossipMember {
                 alive: member.state != Liveness::Down,
-                suspected: member.state == Liveness::Suspect,
                 manager: info.role == NodeRole::Manager,
                 control: info.control(),
             };

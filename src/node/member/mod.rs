@@ -253,7 +253,7 @@ impl Member {
         let parts = AgentParts {
             engine: options.engine.clone(),
             fabric: options.fabric.clone(),
-            gossip: gossip_view.subscribe(),
+            gossip: gossip.handle().clone(),
             records: Records::open(&dir.agent())?,
             endpoint: endpoint.clone(),
             managers: managers.clone(),

@@ -19,7 +19,7 @@ impl Manager {
     /// Counters, with the names people know.
     pub fn status(&self) -> Result<FabricStatus> {
         let mut counters = self.shards.counters()?;
-        let peers = self.peers.iter().filter_map(|(id, (slot, _))| Some((*id, counters.peers.remove(slot)?)));
+        let peers = self.peers.keys().filter_map(|id| Some((*id, counters.peers.remove(&self.slots.of(*id)?)?)));
         let mut status = FabricStatus {
             applied_index: self.catalog.state().index,
             troubles: self.troubles.clone(),

@@ -2,7 +2,7 @@
 
 use super::Manager;
 use crate::error::{FabricError, Result};
-use crate::files::save_json;
+use crate::files::{load_json, save_json};
 use crate::plan::{Forward, HostPort, Passage, Plan};
 use crate::relay::Target;
 use crate::rules::host::{self, HostContent};
@@ -27,9 +27,13 @@ impl Manager {
                 }
             }
             let networks = self.networks.values().filter(|network| network.net.has(family));
-            let links = networks.filter_map(|network| Some(network.uplink?.addr(family))).collect();
+            let (mut links, mut inside) = (BTreeSet::new(), BTreeSet::new());
+            for (link, net) in networks.filter_map(|network| Some((network.uplink?.addr(family), &network.net))) {
+                links.insert(link);
+                inside.extend(net.subnets.iter().filter(|one| one.family() == family).map(|one| (link, one.net)));
+            }
             let (own, apart) = (self.own_addr(family), forwarding::apart(&self.names, family));
-            errors.extend(self.write_host(family, HostContent { own, ports, links, apart }).err());
+            errors.extend(self.write_host(family, HostContent { own, ports, links, inside, apart }).err());
         }
     }
 
@@ -61,8 +65,7 @@ impl Manager {
 
     /// What is known of the last daemon's plan. Without the file the ports are numbered anew.
     pub(super) fn load_renumbered(&self) -> Plan {
-        let text = std::fs::read(self.names.renumbered_ports()).unwrap_or_default();
-        let ports: Vec<_> = serde_json::from_slice(&text).unwrap_or_default();
+        let ports: Vec<_> = load_json(&self.names.renumbered_ports());
         Plan { ports: ports.into_iter().collect(), ..Plan::default() }
     }
 

@@ -15,6 +15,7 @@ pub(crate) use purge::purge;
 use crate::api::FabricOptions;
 use crate::bypass::{self, Bypass, FRAME_BYTES_USUAL};
 use crate::error::{FabricError, Result};
+use crate::files::load_json;
 use crate::journal::Journal;
 use crate::names::Names;
 use crate::netlink::Netlink;
@@ -29,6 +30,7 @@ use crate::relay::holder::Holder;
 use crate::resolver::Resolver;
 use crate::rules::host::HostContent;
 use crate::shard::{MTU_DEFAULT, Shards};
+use crate::slots::Slots;
 use crate::stale::Stale;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -61,9 +63,9 @@ pub(crate) struct Manager {
     plan: Arc<Plan>,
     attachments: BTreeMap<String, Attachment>,
     networks: BTreeMap<u32, Network>,
-    /// With their slots.
-    peers: BTreeMap<NodeId, (u32, FabricPeer)>,
-    last_slot: u32,
+    /// As the shards were told.
+    peers: BTreeMap<NodeId, FabricPeer>,
+    slots: Slots,
     ports: Ports,
     relays: Relays,
     /// What the host's tables hold, where that is known.
@@ -105,7 +107,7 @@ impl Manager {
             catalog: Catalog::default(),
             journal: Journal::new(&options.state_dir),
             plan: Arc::default(),
-            last_slot: 0,
+            slots: Slots::default(),
             attachments: BTreeMap::new(),
             networks: BTreeMap::new(),
             peers: BTreeMap::new(),
@@ -159,6 +161,7 @@ impl Manager {
             }
         }
         self.plan = Arc::new(self.load_renumbered());
+        self.slots = load_json(&self.names.slots());
         self.catalog = Catalog::of(&self.journal.load());
         self.touch(&self.catalog.services());
         self.tell_names();

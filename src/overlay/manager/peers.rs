@@ -3,8 +3,10 @@
 use super::Manager;
 use crate::bypass::FRAME_BYTES_USUAL;
 use crate::error::Result;
+use crate::files::save_json;
 use crate::network::Mtu;
-use crate::shard::{MTU_MAX, MTU_MIN, OVERHEAD_V4, OVERHEAD_V6, SLOT_BITS};
+use crate::shard::{MTU_MAX, MTU_MIN, OVERHEAD_V4, OVERHEAD_V6};
+use std::collections::BTreeMap;
 use swarm_core::{NodeId, Sensitive};
 
 impl Manager {
@@ -13,32 +15,32 @@ impl Manager {
     }
 
     pub(super) fn sync_peers(&mut self) -> Result<()> {
-        let wanted = self.catalog.state().peers.without(&self.options.node);
+        let wanted: BTreeMap<_, _> = self.catalog.state().peers.without(&self.options.node).into_iter().collect();
+        let slots = self.slots.next(wanted.keys().copied());
+        let before = std::mem::replace(&mut self.slots, slots);
         // Those that go first: a host that joins again brings the key of its former self.
         let gone = self.peers.keys().filter(|id| !wanted.contains_key(*id));
-        let other = wanted.keys().filter(|id| self.peers.get(id).map(|(_, known)| known) != wanted.get(*id));
+        let other = wanted.keys().filter(|id| self.peers.get(id) != wanted.get(*id));
         for id in gone.chain(other).copied().collect::<Vec<NodeId>>() {
-            let slot = self.peers.remove(&id).map_or_else(|| self.next_slot(), |(slot, _)| slot);
+            let Some(slot) = self.slots.of(id).or(before.of(id)) else { continue };
             self.shards.set_peer(slot, wanted.get(&id).cloned())?;
-            self.peers.extend(wanted.get(&id).map(|peer| (id, (slot, peer.clone()))));
             self.touch_shares(&self.catalog.on_node(id).map(|endpoint| endpoint.service).collect());
             self.mtu_unknown = true;
         }
-        Ok(())
-    }
-
-    /// The one that has been free for longest: routes and flows may still lead to that of a peer that just went.
-    fn next_slot(&mut self) -> u32 {
-        let mut slots = (self.last_slot + 1..1 << SLOT_BITS).chain(0..self.last_slot);
-        self.last_slot = slots.find(|slot| self.peers.values().all(|(used, _)| used != slot)).unwrap_or(0);
-        self.last_slot
+        self.peers = wanted;
+        // One of the troubles may be that this has failed.
+        if self.slots == before && self.troubles.is_empty() {
+            Ok(())
+        } else {
+            save_json(&self.names.slots(), &self.slots)
+        }
     }
 
     /// What fits one packet to the peer with the narrowest first link.
     pub(super) async fn sync_mtu(&mut self) -> Result<()> {
         let mut links = Vec::new();
         let mut overhead = OVERHEAD_V4;
-        for addr in self.peers.values().map(|(_, peer)| peer.endpoint.ip()) {
+        for addr in self.peers.values().map(|peer| peer.endpoint.ip()) {
             if addr.is_ipv6() {
                 overhead = OVERHEAD_V6;
             }

@@ -69,7 +69,7 @@ pub(crate) async fn purge(names: &Names, host: Option<(&Netns, &Netlink)>, state
     for dir in [names.netns_dir(), names.record_dir()] {
         keep(removed(&dir, fs::remove_dir_all(&dir)));
     }
-    for file in [state, &names.renumbered_ports()] {
+    for file in [state, &names.renumbered_ports(), &names.slots()] {
         keep(removed(file, fs::remove_file(file)));
     }
     result

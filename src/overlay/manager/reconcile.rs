@@ -141,7 +141,7 @@ impl Manager {
         let Some(Network { shares, place, uplink, has_bypass, .. }) = self.networks.get_mut(&net.overlay_id) else {
             return Ok(());
         };
-        let (old, new) = shares.renew(&self.catalog, plan, |node| self.peers.get(&node).map(|(slot, _)| *slot));
+        let (old, new) = shares.renew(&self.catalog, plan, |node| self.slots.of(node));
         // Until the kernel has taken the change. After a failure, as at first, all is replaced in one step.
         let table = shares.table.take();
         let stale = self.stale.entry(net.overlay_id).or_default();

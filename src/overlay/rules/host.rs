@@ -5,6 +5,7 @@ use super::table::Value;
 use super::{Elements, no_table, number, words};
 use crate::plan::HostPort;
 use crate::uplink::End;
+use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use swarm_core::model::Family;
@@ -18,6 +19,9 @@ pub(crate) struct HostContent {
     pub ports: BTreeMap<HostPort, SocketAddr>,
     /// Addresses of all uplinks.
     pub links: BTreeSet<IpAddr>,
+    /// The subnets behind each uplink. A client outside that has such an address is seen as this host too: an answer to
+    /// its own would stay in the network.
+    pub inside: BTreeSet<(IpAddr, IpNet)>,
     /// Links of the host that nothing passes between.
     pub apart: BTreeSet<String>,
 }
@@ -37,6 +41,7 @@ impl HostContent {
             all.put(family, map, format!("{at}{} . {port}", number(*protocol)), to);
         }
         self.links.iter().for_each(|link| all.put(family, "links", link, Value::None));
+        self.inside.iter().for_each(|(link, net)| all.put(family, "inside", format!("{link} . {net}"), Value::None));
         self.apart.iter().for_each(|name| all.put(family, "apart", format!("\"{name}\""), Value::None));
         all
     }
@@ -49,6 +54,7 @@ pub(crate) fn base(family: Family, table: &str, link_prefix: &str, own: Option<I
     line!(s, "map ports {{ type inet_proto . inet_service : {addr} . inet_service; }}");
     line!(s, "map ports_at {{ type {addr} . inet_proto . inet_service : {addr} . inet_service; }}");
     line!(s, "set links {{ type {addr}; }}");
+    line!(s, "set inside {{ type {addr} . {addr}; flags interval; }}");
     line!(s, "set apart {{ type ifname; }}");
     line!(s, "chain publish {{");
     if family == Family::V6 {
@@ -75,6 +81,7 @@ pub(crate) fn base(family: Family, table: &str, link_prefix: &str, own: Option<I
         line!(s, "oifname \"{link_prefix}*\" ip saddr {{ 127.0.0.0/8, {} }} ip daddr @links {source}", End::HOST.0);
     }
     line!(s, "oifname \"{link_prefix}*\" {ip} saddr @links {source}");
+    line!(s, "oifname \"{link_prefix}*\" {ip} daddr . {ip} saddr @inside {source}");
     line!(s, "oifname != \"{link_prefix}*\" {ip} saddr @links masquerade\n}}");
     // What goes to a network was sent to a port of the host or answers a task. An uplink's own address,
     // which neighbours and tasks of other networks can send to, would get around where a port is bound.

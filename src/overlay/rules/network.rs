@@ -11,6 +11,7 @@ use crate::api::Net;
 use crate::balance::Pick;
 use crate::names::{NETWORK_TABLE, TUN, UPLINK, fnv};
 use crate::share::{Front, Share};
+use crate::slots::DOORS;
 use crate::uplink::End;
 use std::net::IpAddr;
 use swarm_core::model::Family;
@@ -41,6 +42,9 @@ pub(crate) fn base(net: &Net, uplink: Option<End>, guarded: bool, bypass: bool) 
         line!(s, "set hairpin {{ type {addr} . {addr}; }}");
         balancing(&mut s, gateway);
         translation(&mut s, gateway, uplink, net.ingress);
+        if net.ingress {
+            ways_back(&mut s, family);
+        }
         if guarded {
             policy::base(&mut s, family);
         }
@@ -87,11 +91,21 @@ fn translation(s: &mut String, gateway: IpAddr, uplink: Option<End>, ingress: bo
         line!(s, "oifname {UPLINK} {ip} saddr @subnets snat to {}", end.addr(family));
     }
     line!(s, "}}");
-    if ingress {
-        line!(s, "chain replies {{\ntype filter hook prerouting priority mangle; policy accept;");
-        line!(s, "iifname {TUN} {ip} saddr != @subnets ct mark set {REPLY_MARK}");
-        line!(s, "iifname != {TUN} ct direction reply ct mark {REPLY_MARK} meta mark set {REPLY_MARK}\n}}");
-    }
+}
+
+/// Replies to clients that other nodes have passed on go back the way they came: by the tunnel, and by their door (`slots`).
+fn ways_back(s: &mut String, family: Family) {
+    let (ip, _) = words(family);
+    // `ip ttl set` takes no map. So the header's checksum is left to the shard, which writes the field once more.
+    let (read, written) = family.pick(("ip ttl", "@nh,64,8"), ("ip6 hoplimit", "ip6 hoplimit"));
+    let same = DOORS.map(|door| format!("{door} : {door}")).collect::<Vec<_>>().join(", ");
+    line!(s, "chain doors_in {{\ntype filter hook prerouting priority raw; policy accept;");
+    line!(s, "iifname {TUN} {ip} daddr @subnets ct original zone set {read} map {{ {same} }}\n}}");
+    line!(s, "chain replies {{\ntype filter hook prerouting priority mangle; policy accept;");
+    line!(s, "iifname {TUN} {ip} saddr != @subnets ct mark set {REPLY_MARK}");
+    line!(s, "iifname != {TUN} ct direction reply ct mark {REPLY_MARK} meta mark set {REPLY_MARK}\n}}");
+    line!(s, "chain doors_out {{\ntype filter hook postrouting priority mangle; policy accept;");
+    line!(s, "oifname {TUN} ct mark {REPLY_MARK} {written} set ct original zone map {{ {same} }}\n}}");
 }
 
 fn filter(s: &mut String, family: Family, ingress: bool, guarded: bool, bypass: bool) {

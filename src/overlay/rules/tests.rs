@@ -90,7 +90,9 @@ fn nft_takes_the_tables_of_a_host_whether_its_address_is_known_or_not() {
             [family.unspecified(), addr(family, 1)].map(|at| ((at, Protocol::Udp, 53), SocketAddr::new(link, 53)));
         for own in [None, Some(addr(family, 1))] {
             let apart = ["eth0".to_owned(), "eth1.5@x".to_owned()].into();
-            let all = HostContent { own, ports: ports.into(), links: [link].into(), apart }.elements(family);
+            let inside =
+                net(true).subnets.iter().filter(|one| one.family() == family).map(|one| (link, one.net)).collect();
+            let all = HostContent { own, ports: ports.into(), links: [link].into(), inside, apart }.elements(family);
             let (mut table, none) = (Table::default(), Elements::default());
             scripts.extend([
                 host::base(family, "t", "swt-", own),

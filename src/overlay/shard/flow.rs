@@ -1,7 +1,7 @@
 //! Which peer a flow from outside came through, so that its replies go back the same way.
 //!
-//! A published port keeps the client's address: the task's node cannot see from a reply where it must
-//! go, so the data path remembers. Each packet of a client renews the memory; after a restart of the
+//! A published port keeps the client's address. A reply names its door (`slots`), but in a large cluster several
+//! peers have that, so the data path remembers. Each packet of a client renews the memory; after a restart of the
 //! daemon a flow is known again with the client's next packet.
 //!
 //! A reply may be read by another shard than the one that saw the request, so all share one table of atomic words. It is
@@ -9,6 +9,7 @@
 
 use super::SLOT_BITS;
 use super::packet::{Fragment, Inner};
+use crate::slots::door;
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -36,15 +37,16 @@ impl Flows {
     /// A client's packet came from the peer in `slot`.
     pub fn learn(&self, packet: &Inner<'_>, slot: u32) {
         if let Some(key) = packet.request() {
-            self.touch(key, Some(slot));
+            self.touch((key, door(slot)), Some(slot));
         }
     }
 
-    /// Where a task's packet to a client must go.
+    /// Where a task's packet to a client must go; its hop limit is a door.
     pub fn find(&self, packet: &Inner<'_>) -> Option<u32> {
+        let by_ports = || self.touch((packet.reply()?, packet.hop_limit), None);
         match packet.fragment {
-            Fragment::Whole => self.touch(packet.reply()?, None),
-            Fragment::First(id) => self.touch((packet.src, packet.dst, id), self.touch(packet.reply()?, None)),
+            Fragment::Whole => by_ports(),
+            Fragment::First(id) => self.touch((packet.src, packet.dst, id), by_ports()),
             Fragment::Later(id) => self.touch((packet.src, packet.dst, id), None),
         }
     }
@@ -76,7 +78,7 @@ mod tests {
     use super::*;
 
     fn udp(src: [u8; 4], dst: [u8; 4], ports: (u16, u16), fragment: u16) -> Vec<u8> {
-        let mut p = vec![0x45, 0, 0, 28, 0, 9, 0, 0, 64, 17, 0, 0];
+        let mut p = vec![0x45, 0, 0, 28, 0, 9, 0, 0, door(7), 17, 0, 0];
         p[6..8].copy_from_slice(&fragment.to_be_bytes());
         p.extend(src);
         p.extend(dst);

@@ -102,6 +102,7 @@ pub(crate) struct Inner<'a> {
     pub dst: IpAddr,
     pub fragment: Fragment,
     pub protocol: u8,
+    pub hop_limit: u8,
     pub body: &'a [u8],
 }
 
@@ -119,7 +120,7 @@ impl<'a> Inner<'a> {
         let (body, place) = (packet.get(header..)?, be16(packet, 6)?);
         let fragment = Fragment::new(be16(packet, 4)?.into(), place & 0x1fff, place & 0x2000 != 0);
         let (src, dst) = (array::<4>(packet, 12)?.into(), array::<4>(packet, 16)?.into());
-        Some(Self { src, dst, fragment, protocol: packet[9], body })
+        Some(Self { src, dst, fragment, protocol: packet[9], hop_limit: packet[8], body })
     }
 
     fn v6(packet: &'a [u8]) -> Option<Self> {
@@ -138,7 +139,7 @@ impl<'a> Inner<'a> {
             (protocol, body) = (body[0], body.get(bytes..)?);
         }
         let (src, dst) = (array::<16>(packet, 8)?.into(), array::<16>(packet, 24)?.into());
-        Some(Self { src, dst, fragment, protocol, body })
+        Some(Self { src, dst, fragment, protocol, hop_limit: packet[7], body })
     }
 
     /// Of an ICMP error (RFC 792, RFC 4443): the packet it complains about.

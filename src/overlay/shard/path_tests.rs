@@ -134,6 +134,28 @@ fn an_answer_that_is_proven_moves_the_endpoint_and_a_flood_of_replays_does_not()
 }
 
 #[test]
+fn under_load_an_initiation_is_answered_with_a_cookie_and_taken_with_it() {
+    let mut stage = Stage::new();
+    stage.shake_hands();
+    let initiation = |peer: &mut Tunn| sent(peer.format_handshake_initiation(&mut [0; 148], true));
+    let (flood, public) = (wire(), Identity::new([1; 32], 0).public);
+    let of_stranger = initiation(&mut Tunn::new([7; 32].into(), public, None, None, 1, None));
+    for _ in 0..3 * Identity::HANDSHAKES_PER_SECOND {
+        flood.send_to(&of_stranger, stage.at).expect("sent");
+    }
+    assert_eq!(kind::of(&heard(&mut stage.paths, &flood)), kind::COOKIE);
+    // From elsewhere than the session's own datagrams go, and without a turn of the clock that would end the load.
+    let caller = wire();
+    for expected in [kind::COOKIE, kind::RESPONSE] {
+        stage.paths.router.receive(&initiation(&mut stage.peer), caller.local_addr().expect("address"));
+        stage.paths.router.outbox.flush();
+        let answer = heard(&mut stage.paths, &caller);
+        assert_eq!(kind::of(&answer), expected);
+        stage.peer.decapsulate(None, &answer, &mut [0; 2048]);
+    }
+}
+
+#[test]
 fn a_session_outlives_the_news_of_another_port_only_if_it_was_made_from_there() {
     let mut stage = Stage::new();
     let (response, moved) = (stage.answer(), wire());

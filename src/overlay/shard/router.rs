@@ -4,10 +4,11 @@
 use super::arrivals::{Arrivals, Way};
 use super::flow::Flows;
 use super::lanes::Role;
-use super::offload::{Arrived, BIG_BYTES_MAX, Coalescer, FRAME_AT, segment, split};
+use super::offload::{Arrived, BIG_BYTES_MAX, Coalescer, FRAME_AT, segment, set_hop_limit, split};
 use super::packet::{HEADER_BYTES, Inner};
 use super::peers::Peers;
 use super::socket::{DATAGRAM_BYTES_MAX, Outbox, PacketSocket};
+use crate::slots::{DOORS, door};
 use crate::tun::Tun;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -23,6 +24,9 @@ const PACKETS_PER_TURN: usize = 1024;
 /// Datagrams per tick that are sent in search of a flow: enough to wake stalled connections after a restart, too few for
 /// a flood to be multiplied.
 const SEARCHES_PER_TICK: usize = 4096;
+
+/// Of a reply to a client, once it has named its door: what Linux sends with.
+const HOP_LIMIT: u8 = 64;
 
 /// A network, as the data path knows it.
 pub(super) struct Network {
@@ -160,6 +164,7 @@ impl Router {
             None if inner.dst.is_multicast() => return None,
             None => network.flows_of(inner.dst).or_else(|| dropped(&mut drops.no_route))?.find(&inner),
         };
+        let by_door = network.flows_of(inner.dst).map(|_| inner.hop_limit);
         if let Role::Further(first) = role
             && !slot.and_then(|slot| peers.by_slot.get(&slot)).is_some_and(|peer| peer.is_proven())
         {
@@ -170,19 +175,22 @@ impl Router {
             passed.or_else(|| dropped(&mut drops.malformed))?;
             return Some(end.div_ceil(super::MTU_DEFAULT.into()));
         }
+        if by_door.is_some() {
+            set_hop_limit(&mut outgoing[HEADER_BYTES..end], HOP_LIMIT);
+        }
         let sent = match slot {
             Some(slot) => {
                 let peer = peers.by_slot.get_mut(&slot).or_else(|| dropped(&mut drops.no_peer))?;
                 segment(&mut outgoing[..end], overlay_id, |plain| peer.send(plain, outbox))
             }
             // A reply whose flow was forgotten (this daemon has been restarted, and the client waits for the
-            // server) goes to every peer. The one it came by knows the connection and passes it on; all
+            // server) goes to every peer of its door. The one it came by knows the connection and passes it on; all
             // others drop it. The client's next packet brings the memory back.
             None => segment(&mut outgoing[..end], overlay_id, |plain| {
                 if *searches < SEARCHES_PER_TICK {
-                    *searches += peers.by_slot.len();
-                    let reached = peers.by_slot.values_mut().filter(|peer| peer.has_session());
-                    reached.for_each(|peer| peer.send(plain, outbox));
+                    *searches += 1 + peers.by_slot.len() / DOORS.len();
+                    let there = peers.by_slot.iter_mut().filter(|(slot, _)| by_door == Some(door(**slot)));
+                    there.filter(|(_, peer)| peer.has_session()).for_each(|(_, peer)| peer.send(plain, outbox));
                 } else {
                     drops.no_flow += 1;
                 }
@@ -199,7 +207,7 @@ impl Router {
         let sender = peers.sender(datagram, from, outbox).filter(|_| datagram.len() <= incoming.len());
         let (slot, peer) = sender.or_else(|| dropped(&mut drops.foreign))?;
         let (overlay_id, packet, partial) = peer.receive(datagram, from, incoming, outbox)?;
-        let (way, arrived) = (Way { slot, overlay_id }, Arrived::new(packet, partial));
+        let (way, mut arrived) = (Way { slot, overlay_id }, Arrived::new(packet, partial));
         // What joins a frame has the peer, network, addresses and ports of its first packet, which was checked.
         if arrivals.join(way, arrived, to_devices(networks, drops)) {
             return Some(());
@@ -209,8 +217,10 @@ impl Router {
         if !network.admits(&inner, slot) {
             return dropped(&mut peer.drops.spoofed);
         }
+        let is_to_client = network.flows_of(inner.dst).is_some();
+        arrived.hop_limit = (network.flows.is_some() && !is_to_client).then(|| door(slot));
         // What goes on to a client leaves by a card, which cuts the usual frames itself but not a big one.
-        let big_tcp = network.tun.offloads.big_tcp && network.flows_of(inner.dst).is_none();
+        let big_tcp = network.tun.offloads.big_tcp && !is_to_client;
         arrivals.begin(way, arrived, Offloads { big_tcp, ..network.tun.offloads }, to_devices(networks, drops));
         Some(())
     }

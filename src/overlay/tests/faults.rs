@@ -6,7 +6,7 @@ use lab::{FAR, Lab, NEAR, connect, echo, greet, inside, run_in};
 use overlay::keys;
 use rand::{Rng, SeedableRng};
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::mpsc::sync_channel;
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 use swarm_core::model::EndpointMode;
 use swarm_core::{NodeId, TaskId};
@@ -38,6 +38,34 @@ async fn a_host_with_a_new_address_is_followed_before_any_manager_knows() {
         let peers = lab.status_when(1, |_| true).await.peers;
         assert_eq!(peers[&NodeId(2)].endpoint, SocketAddr::from(([192, 0, 2, last], 4789)));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn under_a_flood_of_garbage_and_initiations_data_goes_on_and_a_peer_gets_a_session() {
+    let mut lab = Lab::new(2).await;
+    let stream = connect(&lab.two_tasks().await.0, FAR);
+    let (socket, garbage) = (inside(&lab.outside, || UdpSocket::bind("0.0.0.0:0").expect("bound")), lab.garbage(2));
+    socket.connect((lab.host(2).addr(), 4789)).and(socket.set_read_timeout(Some(lab::PATIENCE))).expect("set");
+    let (flooding, is_over) = sync_channel::<()>(0);
+    let sender = socket.try_clone().expect("cloned");
+    let flood = std::thread::spawn(move || {
+        while is_over.recv_timeout(Duration::from_millis(1)) == Err(RecvTimeoutError::Timeout) {
+            garbage
+                .iter()
+                .cycle()
+                .take(4 * garbage.len())
+                .for_each(|datagram| _ = sender.send(datagram).expect("sent"));
+        }
+    });
+    let mut answer = [0; 148];
+    assert_eq!((socket.recv(&mut answer).expect("it is under load"), answer[0]), (64, 3), "a cookie, and nothing else");
+    echo(&stream, 4 << 20);
+    lab.restart(1).await;
+    echo(&stream, 4 << 20);
+    drop(flooding);
+    flood.join().expect("it has lasted");
+    let status = lab.status_when(2, |status| status.drops.foreign > 1000).await;
+    assert_eq!(status.peers[&NodeId(1)].endpoint, SocketAddr::from((lab.host(1).addr(), 4789)));
 }
 
 /// Passes datagrams between hosts 1 and 2, 50 ms late, and one in twenty not at all.

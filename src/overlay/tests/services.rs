@@ -86,7 +86,7 @@ async fn new_flows_avoid_a_host_that_is_suspected_and_those_of_udp_leave_one_tha
     let sockets = [(); 4].map(|()| inside(&lab.outside, || UdpSocket::bind("0.0.0.0:0")).expect("bound"));
     assert_eq!([0, 1].map(|flow| ask(&sockets[flow], 3)), ["t1", "t2"]);
     for (doubt, second) in [(Doubt::Suspected, "t2"), (Doubt::Lost, "t1")] {
-        lab.doubts.insert(NodeId(2), doubt);
+        lab.doubts.nodes.insert(NodeId(2), doubt);
         lab.apply().await;
         assert_eq!(sockets.each_ref().map(|socket| ask(socket, 3)), ["t1", second, "t1", "t1"]);
     }

@@ -106,16 +106,14 @@ impl Way {
     }
 
     /// The flood's sender runs on the same cores. What that alone costs shows when it aims at a port that nobody reads.
+    /// Several streams, so that some are in the shard that is flooded.
     pub fn flooded(&self, lab: &Lab) -> [Figure; 2] {
         let _unread = inside(&lab.host(2).netns, || UdpSocket::bind("0.0.0.0:9").expect("bound"));
         let socket = inside(&lab.outside, || UdpSocket::bind("0.0.0.0:0").expect("bound"));
-        // Each kind of datagram with the length that it has, and one of no kind.
-        let garbage = [(1u32, 148), (2, 92), (3, 64), (4, 1472), (99, 700)].map(|(kind, bytes)| {
-            kind.to_le_bytes().into_iter().chain(rand::random_iter()).take(bytes).collect::<Vec<u8>>()
-        });
+        let garbage = lab.garbage(2);
         let beside_flood = |port: u16| {
             std::thread::scope(|scope| {
-                let (stream, begin) = (scope.spawn(|| self.gigabits(1)), Instant::now());
+                let (stream, begin) = (scope.spawn(|| self.gigabits(8)), Instant::now());
                 for (sent, datagram) in (0..).zip(garbage.iter().cycle()).take_while(|_| !stream.is_finished()) {
                     if Duration::from_secs(1) * sent / FLOOD_PER_SECOND > begin.elapsed() {
                         std::thread::sleep(Duration::from_millis(1));
@@ -126,7 +124,7 @@ impl Way {
             })
         };
         [
-            ("one stream beside 50,000 bad datagrams/s to another port, Gbit/s", beside_flood(9)),
+            ("8 streams beside 50,000 bad datagrams/s to another port, Gbit/s", beside_flood(9)),
             ("the same to the data port, Gbit/s", beside_flood(overlay::PORT_DEFAULT)),
         ]
     }

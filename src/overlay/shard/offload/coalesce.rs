@@ -7,7 +7,8 @@
 //! some six in a row, each of which would cost a system call and a pass through two namespaces.
 
 use super::segment::{FRAME_AT, split};
-use super::{ACK, BIG_BYTES_MAX, Layout, PACKET_BYTES_MAX, PSH, TCP_ACKNOWLEDGED, TCP_FLAGS, Vnet, get16, get32};
+use super::{ACK, BIG_BYTES_MAX, Layout, PACKET_BYTES_MAX, PSH, TCP_ACKNOWLEDGED, TCP_FLAGS, Vnet};
+use super::{get16, get32, set_hop_limit};
 use crate::shard::packet::HEADER_BYTES;
 use crate::shard::socket::SEGMENTS_MAX;
 use swarm_core::fabric::Offloads;
@@ -21,11 +22,13 @@ pub(in crate::shard) struct Arrived<'a> {
     packet: &'a [u8],
     /// Of one with a partial checksum. Any other stays alone: nobody has verified its checksum yet.
     layout: Option<Layout>,
+    /// For the frame that it begins, in place of its own.
+    pub hop_limit: Option<u8>,
 }
 
 impl<'a> Arrived<'a> {
     pub fn new(packet: &'a [u8], partial: bool) -> Self {
-        Self { packet, layout: partial.then_some(packet).and_then(Layout::of) }
+        Self { packet, layout: partial.then_some(packet).and_then(Layout::of), hop_limit: None }
     }
 
     /// Both, of a packet that may share a frame.
@@ -39,6 +42,7 @@ pub(in crate::shard) struct Coalescer {
     /// The packet begins at `HEADER_BYTES`, as one that is to be cut.
     buffer: Vec<u8>,
     layout: Option<Layout>,
+    hop_limit: Option<u8>,
     segment_bytes: usize,
     segments: usize,
     big: bool,
@@ -48,14 +52,14 @@ pub(in crate::shard) struct Coalescer {
 impl Coalescer {
     pub fn new() -> Self {
         let buffer = Vec::with_capacity(HEADER_BYTES + BIG_BYTES_MAX);
-        Self { buffer, layout: None, segment_bytes: 0, segments: 0, big: false, open: false }
+        Self { buffer, layout: None, hop_limit: None, segment_bytes: 0, segments: 0, big: false, open: false }
     }
 
     /// Begins a frame, in place of the last, for a device with these offloads.
-    pub fn begin(&mut self, Arrived { packet, layout }: Arrived<'_>, device: Offloads) {
+    pub fn begin(&mut self, Arrived { packet, layout, hop_limit }: Arrived<'_>, device: Offloads) {
         self.buffer.resize(HEADER_BYTES, 0);
         self.buffer.extend_from_slice(packet);
-        self.layout = layout;
+        (self.layout, self.hop_limit) = (layout, hop_limit);
         self.segment_bytes = layout.map_or(0, |layout| packet.len() - layout.payload);
         self.segments = 1;
         self.big =
@@ -70,7 +74,7 @@ impl Coalescer {
     }
 
     /// Adds a packet if cutting the frame would give it back or if it supersedes the frame. Says whether it did.
-    pub fn append(&mut self, Arrived { packet, layout }: Arrived<'_>) -> bool {
+    pub fn append(&mut self, Arrived { packet, layout, .. }: Arrived<'_>) -> bool {
         let Some(layout) = layout.filter(|_| self.open && layout == self.layout) else { return false };
         let (so_far, payload) = (&mut self.buffer[HEADER_BYTES..], &packet[layout.payload..]);
         if layout.tcp && self.segment_bytes == 0 && payload.is_empty() && supersedes(layout, so_far, packet) {
@@ -104,6 +108,9 @@ impl Coalescer {
     /// taken, and how many were not.
     pub fn finish(&mut self, mut write: impl FnMut(&[u8]) -> bool) -> (usize, usize) {
         self.open = false;
+        if let Some(hop_limit) = self.hop_limit {
+            set_hop_limit(&mut self.buffer[HEADER_BYTES..], hop_limit);
+        }
         let (size, mut vnet) = (self.segment_bytes, self.layout.map_or(Vnet::default(), Layout::vnet));
         if let Some(layout) = self.layout.filter(|_| self.segments > 1 && size > 0) {
             (vnet.gso, vnet.segment_bytes) = (layout.gso(), size as u16);

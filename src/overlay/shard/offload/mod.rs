@@ -74,6 +74,22 @@ pub(super) fn skip_link_header(header: &mut [u8; VNET_BYTES], bytes: u16) {
     Vnet { checksum_start: vnet.checksum_start.saturating_sub(bytes), ..vnet }.write(header);
 }
 
+/// Of a packet that `Inner` has parsed. The checksum of its header need not have been right.
+pub(super) fn set_hop_limit(packet: &mut [u8], hop_limit: u8) {
+    if packet[0] >> 4 == 6 {
+        packet[7] = hop_limit;
+    } else {
+        packet[8] = hop_limit;
+        sum_header(packet);
+    }
+}
+
+/// Writes the checksum of an IPv4 header.
+fn sum_header(packet: &mut [u8]) {
+    put16(packet, 10, 0);
+    put16(packet, 10, !checksum::sum(&packet[..usize::from(packet[0] & 0x0f) * 4], 0));
+}
+
 /// Where the parts of a whole packet of TCP or UDP are. The packet it was made of has all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Layout {
@@ -127,8 +143,7 @@ impl Layout {
             put16(packet, 4, (packet.len() - IPV6_HEADER_BYTES) as u16);
         } else {
             put16(packet, 2, packet.len().try_into().unwrap_or(0));
-            put16(packet, 10, 0);
-            put16(packet, 10, !checksum::sum(&packet[..self.transport], 0));
+            sum_header(packet);
         }
         if !self.tcp {
             put16(packet, self.transport + 4, body as u16);

@@ -7,6 +7,7 @@ mod talk;
 
 pub use talk::*;
 
+use boringtun::noise::Tunn;
 use nix::sched::{CloneFlags, setns};
 use overlay::{AttachSpec, Attached, Fabric, FabricOptions, keys};
 use std::collections::BTreeMap;
@@ -117,7 +118,7 @@ impl Lab {
             names,
             hosts: Vec::new(),
             state: FabricState::default(),
-            doubts: Doubts::new(),
+            doubts: Doubts::default(),
         };
         for name in &lab.names {
             run(&format!("ip netns add {name}"));
@@ -234,6 +235,17 @@ impl Lab {
         for host in &self.hosts {
             self.status_when(host.index, |status| status.peers.values().all(|peer| peer.aes_gcm == used)).await;
         }
+    }
+
+    /// For the data port of `host`: each kind of datagram with the length that it has, one of no kind, and the well-formed
+    /// initiation of a stranger who knows the host's public key.
+    pub fn garbage(&self, host: u8) -> Vec<Vec<u8>> {
+        let key = self.state.peers[&self.host(host).node()].wireguard_key;
+        let (mut stranger, mut initiation) = (Tunn::new([7; 32].into(), key.into(), None, None, 1, None), vec![0; 148]);
+        stranger.format_handshake_initiation(&mut initiation, true);
+        let random = [(1u32, 148), (2, 92), (3, 64), (4, 1472), (99, 700)]
+            .map(|(kind, bytes)| kind.to_le_bytes().into_iter().chain(rand::random_iter()).take(bytes).collect());
+        random.into_iter().chain([initiation]).collect()
     }
 
     /// Hands the state to every host; nothing may be left undone.
