@@ -19,8 +19,8 @@ use std::sync::Arc;
 /// made again under the same name should be found within half a minute.
 pub const TTL_VIP_SECONDS: u32 = 30;
 /// Seconds the address of a task may be kept: tasks come and go with every update, and a client that
-/// keeps a stopped one's address loses requests.
-pub const TTL_TASK_SECONDS: u32 = 1;
+/// keeps a stopped one's address loses requests. One second would be longer than a task is drained.
+pub const TTL_TASK_SECONDS: u32 = 0;
 /// Addresses in one answer: as many as fit a message over TCP many times over, few enough to bound it.
 pub const ADDRESSES_MAX: usize = 1000;
 

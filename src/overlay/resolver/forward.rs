@@ -1,13 +1,16 @@
-//! Asks other name servers, from the host's namespace, and passes their answers on unchanged.
+//! Asks other name servers and passes their answers on unchanged: the host's from its namespace, and a container's own from
+//! that of the container, where they may be other containers.
 
-use super::{ResolverOptions, UDP_BYTES_MAX};
+use super::{ADDRESS, ResolverOptions, UDP_BYTES_MAX};
 use crate::netns::Netns;
+use nix::net::if_::if_nametoindex;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 use std::path::PathBuf;
 use std::time::Duration;
+use swarm_core::model::Family;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, UdpSocket};
+use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio::time::timeout;
 
 /// How long one server may take. A client of the C library asks again after 5 s: two servers fit.
@@ -22,17 +25,32 @@ const REFUSED: u8 = 5;
 /// The servers of one container.
 #[derive(Debug)]
 pub(super) struct Upstreams {
+    /// In place of the host's, unless there is none.
     own: Vec<IpAddr>,
-    host: Netns,
+    /// From where they are asked.
+    place: Netns,
     host_resolv_conf: PathBuf,
 }
 
+/// An address, and of one that is link-local the name or number of its link (RFC 4007, section 11).
+#[derive(Debug, PartialEq, Eq)]
+struct Server(IpAddr, Option<String>);
+
+impl Server {
+    /// Must run in the namespace that it is asked from.
+    fn at(&self) -> io::Result<SocketAddr> {
+        let (IpAddr::V6(addr), Some(link)) = (self.0, self.1.as_deref()) else { return Ok((self.0, PORT).into()) };
+        Ok(SocketAddrV6::new(addr, PORT, 0, link.parse().or_else(|_| if_nametoindex(link))?).into())
+    }
+}
+
 /// The servers a resolv.conf(5) names.
-fn servers(text: &str) -> Vec<IpAddr> {
-    text.lines()
-        .filter_map(|line| line.trim().strip_prefix("nameserver"))
-        .filter_map(|rest| rest.trim().split('%').next()?.parse().ok())
-        .collect()
+fn servers(text: &str) -> Vec<Server> {
+    let server = |line: &str| {
+        let mut parts = line.trim().strip_prefix("nameserver")?.split_whitespace().next()?.split('%');
+        Some(Server(parts.next()?.parse().ok()?, parts.next().map(str::to_owned)))
+    };
+    text.lines().filter_map(server).collect()
 }
 
 /// Whether `answer` is one to the question, and what it says.
@@ -42,22 +60,26 @@ fn code(query: &[u8], answer: &[u8]) -> Option<u8> {
 }
 
 impl Upstreams {
-    pub fn new(options: &ResolverOptions) -> Self {
-        Self {
-            own: options.servers.clone(),
-            host: options.host.clone(),
-            host_resolv_conf: options.host_resolv_conf.clone(),
-        }
+    /// Of the container in `container`.
+    pub fn new(options: &ResolverOptions, container: &Netns) -> Self {
+        // We would ask ourselves.
+        let own: Vec<IpAddr> = options.servers.iter().copied().filter(|server| *server != ADDRESS).collect();
+        let place = if own.is_empty() { &options.host } else { container };
+        Self { own, place: place.clone(), host_resolv_conf: options.host_resolv_conf.clone() }
+    }
+
+    pub fn are_own(&self) -> bool {
+        !self.own.is_empty()
     }
 
     /// Read anew for each question: the host may move to another network.
-    fn list(&self) -> Vec<SocketAddr> {
-        let found = if self.own.is_empty() {
-            servers(&std::fs::read_to_string(&self.host_resolv_conf).unwrap_or_default())
+    fn list(&self) -> impl Iterator<Item = Server> {
+        let found = if self.are_own() {
+            self.own.iter().map(|addr| Server(*addr, None)).collect()
         } else {
-            self.own.clone()
+            servers(&std::fs::read_to_string(&self.host_resolv_conf).unwrap_or_default())
         };
-        found.into_iter().take(SERVERS_MAX).map(|ip| SocketAddr::new(ip, PORT)).collect()
+        found.into_iter().take(SERVERS_MAX)
     }
 
     /// The first useful answer over UDP, or the last useless one; `None` when nobody answers.
@@ -73,18 +95,15 @@ impl Upstreams {
         useless
     }
 
-    async fn exchange_udp(&self, server: SocketAddr, query: &[u8]) -> io::Result<(Vec<u8>, u8)> {
-        let any = match server {
-            SocketAddr::V4(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
-            SocketAddr::V6(_) => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
-        };
+    async fn exchange_udp(&self, server: Server, query: &[u8]) -> io::Result<(Vec<u8>, u8)> {
         // A socket for each question: its random port is what a forger must guess (RFC 5452).
         let open = || -> io::Result<_> {
-            let socket = std::net::UdpSocket::bind((any, 0))?;
+            let socket = std::net::UdpSocket::bind((Family::of(server.0).unspecified(), 0))?;
             socket.set_nonblocking(true)?;
-            Ok(socket)
+            Ok((socket, server.at()?))
         };
-        let socket = UdpSocket::from_std(self.host.enter(open).map_err(io::Error::other)??)?;
+        let (socket, server) = self.place.enter(open).map_err(io::Error::other)??;
+        let socket = UdpSocket::from_std(socket)?;
         socket.connect(server).await?;
         socket.send(query).await?;
         let mut answer = vec![0; UDP_BYTES_MAX];
@@ -110,9 +129,11 @@ impl Upstreams {
         useless
     }
 
-    async fn exchange_tcp(&self, server: SocketAddr, query: &[u8]) -> io::Result<(Vec<u8>, u8)> {
-        let make = || if server.is_ipv4() { tokio::net::TcpSocket::new_v4() } else { tokio::net::TcpSocket::new_v6() };
-        let socket = self.host.enter(make).map_err(io::Error::other)??;
+    async fn exchange_tcp(&self, server: Server, query: &[u8]) -> io::Result<(Vec<u8>, u8)> {
+        let open = || -> io::Result<_> {
+            Ok((if server.0.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?, server.at()?))
+        };
+        let (socket, server) = self.place.enter(open).map_err(io::Error::other)??;
         let mut stream: TcpStream = socket.connect(server).await?;
         let length = u16::try_from(query.len()).map_err(io::Error::other)?;
         let mut framed = length.to_be_bytes().to_vec();
@@ -133,7 +154,8 @@ mod tests {
     #[test]
     fn servers_are_read_from_resolv_conf() {
         let text = "# x\nnameserver 192.0.2.1\n nameserver\tfe80::1%eth0\nnameserver nonsense\nsearch a\n";
-        assert_eq!(servers(text), ["192.0.2.1".parse::<IpAddr>().expect("v4"), "fe80::1".parse().expect("v6")]);
+        let server = |addr: &str, link: Option<&str>| Server(addr.parse().expect("an address"), link.map(Into::into));
+        assert_eq!(servers(text), [server("192.0.2.1", None), server("fe80::1", Some("eth0"))]);
     }
 
     #[test]

@@ -36,6 +36,8 @@ const WAITING_MAX: usize = 256;
 const CONNECTIONS_MAX: usize = 64;
 /// A connection without a question for so long is closed (RFC 7766, section 6.2.3 asks for seconds).
 const CONNECTION_IDLE: Duration = Duration::from_secs(10);
+/// After a connection that cannot be taken, as without free descriptors: it is still there.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Whom a container's questions go to.
 #[derive(Clone, Debug)]
@@ -44,7 +46,7 @@ pub(crate) struct ResolverOptions {
     pub networks: Vec<NetworkId>,
     /// Servers of the task's own; empty: the host's.
     pub servers: Vec<std::net::IpAddr>,
-    /// False on internal networks: nothing is forwarded, unknown names do not exist.
+    /// False on internal networks: the host's servers are not asked, and without others unknown names do not exist.
     pub forwards: bool,
     pub host: Netns,
     pub host_resolv_conf: PathBuf,
@@ -91,7 +93,7 @@ impl Resolver {
         let (udp_port, tcp_port, udp, tcp) = place.enter(open)?.map_err(err)?;
         nft::apply(place, "a container's resolver", &rules::resolver(CONTAINER_TABLE, udp_port, tcp_port))?;
         let shared = Arc::new(Shared {
-            upstreams: Upstreams::new(&options),
+            upstreams: Upstreams::new(&options, place),
             options,
             zones,
             rotation: AtomicUsize::new(0),
@@ -112,7 +114,7 @@ impl Shared {
         let zones = self.zones.borrow().clone();
         let rotation = self.rotation.fetch_add(1, Ordering::Relaxed);
         match request.answer(&zones, &self.options.networks, rotation) {
-            Reply::Forward if !self.options.forwards => Some(Reply::NoName),
+            Reply::Forward if !self.options.forwards && !self.upstreams.are_own() => Some(Reply::NoName),
             Reply::Forward => None,
             known => Some(known),
         }
@@ -177,7 +179,7 @@ async fn serve_tcp(listener: TcpListener, shared: Arc<Shared>) {
             }
             Err(error) => {
                 tracing::debug!(%error, "a resolver's listener");
-                tokio::task::yield_now().await;
+                tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
     }

@@ -3,6 +3,7 @@
 mod lab;
 
 use hickory_proto::op::{Message, Query, ResponseCode};
+use hickory_proto::rr::rdata::SOA;
 use hickory_proto::rr::{Name, RData, RecordType};
 use lab::{Lab, inside, wait};
 use std::io::{Read, Write};
@@ -64,7 +65,7 @@ fn addresses(message: &Message) -> Vec<String> {
 /// A name server of the world: knows one name.
 fn world(netns: &Path) {
     let (udp, tcp) = inside(netns, || {
-        (UdpSocket::bind("127.0.0.1:53").expect("bind"), std::net::TcpListener::bind("127.0.0.1:53").expect("bind"))
+        (UdpSocket::bind("[::]:53").expect("bind"), std::net::TcpListener::bind("[::]:53").expect("bind"))
     });
     let answer = |query: &[u8]| {
         let query = Message::from_vec(query).expect("a question");
@@ -76,6 +77,8 @@ fn world(netns: &Path) {
             answer.add_answer(hickory_proto::rr::Record::from_rdata(name, 60, data));
         } else {
             answer.metadata.response_code = ResponseCode::NXDomain;
+            let zone = SOA::new(Name::root(), Name::root(), 1, 1800, 900, 604_800, 86_400);
+            answer.add_authority(hickory_proto::rr::Record::from_rdata(Name::root(), 86_400, RData::SOA(zone)));
         }
         answer.to_vec().expect("encoded")
     };
@@ -135,9 +138,39 @@ async fn services_tasks_and_aliases_have_names() {
 async fn other_names_are_asked_of_the_hosts_servers() {
     let (lab, task) = lab_with_services().await;
     world(&lab.host(1).netns);
-    assert_eq!(addresses(&ask(&task, "example.com.", RecordType::A)), ["192.0.2.77"]);
-    assert_eq!(addresses(&ask_tcp(&task, "example.com.")), ["192.0.2.77"]);
-    assert_eq!(ask(&task, "nowhere.example.", RecordType::A).metadata.response_code, ResponseCode::NXDomain);
+    assert_world_is_known(&task);
+    for nothing in [ask(&task, "nowhere.example.", RecordType::A), ask_tcp(&task, "nowhere.example.")] {
+        assert_eq!((nothing.metadata.response_code, nothing.authorities[0].ttl), (ResponseCode::NXDomain, 0));
+    }
+}
+
+fn assert_world_is_known(task: &Path) {
+    for answer in [ask(task, "example.com.", RecordType::A), ask_tcp(task, "example.com.")] {
+        assert_eq!(addresses(&answer), ["192.0.2.77"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_server_of_a_host_may_be_link_local() {
+    let (lab, task) = lab_with_services().await;
+    lab::run_in(&lab.outside, "ip address add fe80::53/64 dev eth0 nodad");
+    lab::run_in(&lab.host(1).netns, "ip address add fe80::1/64 dev eth0 nodad");
+    std::fs::write(&lab.host(1).options.resolv_conf, "nameserver fe80::53%eth0\n").expect("written");
+    world(&lab.outside);
+    assert_world_is_known(&task);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_server_that_a_container_names_may_be_another_container_also_on_an_internal_network() {
+    let mut lab = Lab::new(2).await;
+    lab.network(1, true);
+    world(&lab.task(2, 2, &[(1, lab::FAR)]).await);
+    lab.endpoint(1, 1, 1, &[(1, lab::NEAR)]);
+    let mut spec = lab.spec(&[(1, lab::NEAR)]);
+    spec.dns.nameservers = vec![[127, 0, 0, 11].into(), lab::FAR.into()];
+    let task = lab.host(1).fabric().attach(swarm_core::TaskId(1), spec).await.expect("attached").netns;
+    lab.apply().await;
+    assert_world_is_known(&task);
 }
 
 #[tokio::test(flavor = "multi_thread")]
