@@ -156,6 +156,23 @@ fn under_load_an_initiation_is_answered_with_a_cookie_and_taken_with_it() {
 }
 
 #[test]
+fn a_flood_from_where_no_peer_is_makes_no_load_and_a_peer_may_call_from_there_once_it_is_over() {
+    let mut stage = Stage::new();
+    let far = socket::bind(SocketAddr::from(([127, 0, 0, 2], 0))).expect("bound");
+    let initiation = |peer: &mut Tunn| sent(peer.format_handshake_initiation(&mut [0; 148], true));
+    let of_stranger = initiation(&mut Tunn::new([7; 32].into(), Identity::new([1; 32], 0).public, None, None, 1, None));
+    for _ in 0..3 * Identity::HANDSHAKES_PER_SECOND {
+        stage.paths.router.receive(&of_stranger, far.local_addr().expect("address"));
+    }
+    for caller in [&wire(), &far] {
+        stage.paths.router.receive(&initiation(&mut stage.peer), caller.local_addr().expect("address"));
+        stage.paths.router.tick(Instant::now());
+        stage.paths.router.outbox.flush();
+        assert_eq!(kind::of(&heard(&mut stage.paths, caller)), kind::RESPONSE);
+    }
+}
+
+#[test]
 fn a_session_outlives_the_news_of_another_port_only_if_it_was_made_from_there() {
     let mut stage = Stage::new();
     let (response, moved) = (stage.answer(), wire());

@@ -5,13 +5,16 @@ use super::peer::{Identity, Peer, kind, word};
 use super::socket::Outbox;
 use boringtun::noise::handshake::parse_handshake_anon;
 use boringtun::noise::{Packet, TunnResult};
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 use swarm_core::fabric::FabricPeer;
 
 /// Paths that are probed at once: less than 1 MB a tick at worst, and 1,000 usual ones in half a minute.
 const SEARCHES_MAX: usize = 16;
+/// Initiations a tick that are looked at from addresses that no peer is known at. Too few to put the shard under load, so a
+/// flood from there costs neither peers their handshakes nor us a cookie for each.
+const STRANGERS_MAX: u32 = 16;
 /// boringtun takes the lowest 8 of an index's 32 bits for itself.
 const INDEXES: u32 = 1 << 24;
 
@@ -20,14 +23,17 @@ pub(super) struct Peers {
     slot_by_key: BTreeMap<[u8; 32], u32>,
     /// Indexes are drawn at random: who does not see the wire cannot make us try a key on his datagrams.
     slot_by_index: BTreeMap<u32, u32>,
+    /// Where peers were at the last tick, and those that have come since.
+    addresses: BTreeSet<IpAddr>,
+    strangers: u32,
     own: Identity,
     ceiling: u16,
 }
 
 impl Peers {
     pub fn new(own: Identity) -> Self {
-        let (by_slot, slot_by_key, slot_by_index) = Default::default();
-        Self { by_slot, slot_by_key, slot_by_index, own, ceiling: MTU_DEFAULT }
+        let (by_slot, slot_by_key, slot_by_index, addresses) = Default::default();
+        Self { by_slot, slot_by_key, slot_by_index, addresses, strangers: 0, own, ceiling: MTU_DEFAULT }
     }
 
     pub fn set_key(&mut self, private: [u8; 32], outbox: &mut Outbox) {
@@ -37,6 +43,7 @@ impl Peers {
 
     pub fn put(&mut self, slot: u32, known: FabricPeer, outbox: &mut Outbox) {
         let key = known.wireguard_key;
+        self.addresses.insert(known.endpoint.ip());
         // Another port is of another daemon, which has none of the sessions; unless it has called from there already.
         let is_same = |peer: &Peer| [peer.known.endpoint.port(), peer.endpoint.port()].contains(&known.endpoint.port());
         if let Some(peer) = self.by_slot.get_mut(&slot).filter(|peer| is_same(peer)) {
@@ -83,6 +90,9 @@ impl Peers {
         // It knows itself when a second is over.
         self.own.limiter.reset_count();
         self.by_slot.values_mut().for_each(|peer| peer.tick(now, outbox));
+        self.addresses =
+            self.by_slot.values().flat_map(|peer| [peer.known.endpoint.ip(), peer.endpoint.ip()]).collect();
+        self.strangers = 0;
     }
 
     /// For the paths that have waited longest.
@@ -96,10 +106,12 @@ impl Peers {
 
     /// The peer a datagram is from and its slot, by what it claims; authentication comes after.
     pub fn sender(&mut self, datagram: &[u8], from: SocketAddr, outbox: &mut Outbox) -> Option<(u32, &mut Peer)> {
-        let named = |number| self.slot_by_index.get(&(word(datagram, number)? >> 8));
+        let named = |number| self.slot_by_index.get(&(word(datagram, number)? >> 8)).copied();
         // WireGuard paper, section 5.4: all but the initiation name the receiver's index, which we chose.
-        let slot = *match kind::of(datagram) {
-            kind::INITIATION => self.slot_by_key.get(&self.initiator(datagram, from, outbox)?),
+        let slot = match kind::of(datagram) {
+            kind::INITIATION => {
+                self.initiator(datagram, from, outbox).and_then(|key| self.slot_by_key.get(&key).copied())
+            }
             kind::RESPONSE => named(2),
             kind::COOKIE | kind::DATA | kind::GCM => named(1),
             _ => None,
@@ -108,7 +120,10 @@ impl Peers {
     }
 
     /// The key in an initiation. Under load its sender is first asked to show that the address is its own.
-    fn initiator(&self, datagram: &[u8], from: SocketAddr, outbox: &mut Outbox) -> Option<[u8; 32]> {
+    fn initiator(&mut self, datagram: &[u8], from: SocketAddr, outbox: &mut Outbox) -> Option<[u8; 32]> {
+        if !self.addresses.contains(&from.ip()) {
+            self.strangers = Some(self.strangers + 1).filter(|count| *count <= STRANGERS_MAX)?;
+        }
         match self.own.limiter.verify_packet(Some(from.ip()), datagram, outbox.space()) {
             Ok(Packet::HandshakeInit(init)) => {
                 Some(parse_handshake_anon(&self.own.private, &self.own.public, &init).ok()?.peer_static_public)

@@ -44,7 +44,9 @@ async fn a_host_with_a_new_address_is_followed_before_any_manager_knows() {
 async fn under_a_flood_of_garbage_and_initiations_data_goes_on_and_a_peer_gets_a_session() {
     let mut lab = Lab::new(2).await;
     let stream = connect(&lab.two_tasks().await.0, FAR);
-    let (socket, garbage) = (inside(&lab.outside, || UdpSocket::bind("0.0.0.0:0").expect("bound")), lab.garbage(2));
+    // From the address of a peer, as anybody can write it: that of a stranger would get no answer at all.
+    let (socket, garbage) =
+        (inside(&lab.host(1).netns, || UdpSocket::bind("0.0.0.0:0").expect("bound")), lab.garbage(2));
     socket.connect((lab.host(2).addr(), 4789)).and(socket.set_read_timeout(Some(lab::PATIENCE))).expect("set");
     let (flooding, is_over) = sync_channel::<()>(0);
     let sender = socket.try_clone().expect("cloned");
