@@ -116,7 +116,7 @@ bench: ## time the leader's decisions; measure start rate, failover and memory b
 	$(CARGO) bench --locked -p swarm --bench figures -- $(ONLY:%=--only %) $(if $(WRITE),--write $(CURDIR)/BENCHMARKS.md)
 	$(if $(ONLY),,$(MAKE) bench-network)
 
-bench-network: ## the overlay beside wireguard-go and boringtun-cli; ONLY="tcp udp flood dns updates" is a part of it
+bench-network: ## the overlay beside wireguard-go and boringtun-cli; ONLY="tcp udp flood dns updates" is a part of it, and "awake" there keeps cores from halting
 	scripts/setup.sh bench-network
 	$(CARGO) bench --locked -p overlay --bench network -- $(ONLY)
 

@@ -1,7 +1,7 @@
 //! The overlay between containers of two hosts, beside other WireGuards in user space between the same two hosts.
 //!
 //! Every figure is the median of several runs, in each of which all take their turn. BENCHMARKS.md says how each is taken.
-//! usage: cargo bench -p overlay --bench network -- [RUNS] [tcp] [udp] [flood] [dns] [updates]
+//! usage: cargo bench -p overlay --bench network -- [RUNS] [awake] [tcp] [udp] [flood] [dns] [updates]
 
 mod dns;
 #[path = "../../tests/lab/mod.rs"]
@@ -22,15 +22,17 @@ type Figure = (&'static str, f64);
 
 #[tokio::main]
 async fn main() {
-    let (mut runs, mut parts) = (RUNS, Vec::new());
+    let (mut runs, mut parts, mut wanted_awake) = (RUNS, Vec::new(), false);
     // cargo bench says --bench to every bench.
     for arg in std::env::args().skip(1).filter(|arg| arg != "--bench") {
         match PARTS.into_iter().find(|part| *part == arg) {
             Some(part) => parts.push(part),
+            None if arg == "awake" => wanted_awake = true,
             None => runs = arg.parse().unwrap_or_else(|_| panic!("{arg} is no number of runs, nor one of {PARTS:?}")),
         }
     }
     let wanted = |part| parts.is_empty() || parts.contains(&part);
+    let _awake = wanted_awake.then(traffic::keep_cores_awake);
     let mut lab = Lab::new(2).await;
     // The bridge plays a switch, which costs the hosts no firewall.
     lab::run_in(&lab.bridge, "sysctl -e net.bridge.bridge-nf-call-iptables=0");

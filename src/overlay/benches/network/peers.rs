@@ -37,7 +37,9 @@ fn connect(lab: &Lab, name: &str, args: &[&str], number: u8) -> Option<Peer> {
         let mut command = Command::new(&program);
         command.args(args).arg(&device).stdout(Stdio::null()).stderr(Stdio::null());
         let process = inside(netns, || Process(command.spawn().expect("started")));
-        wait("it takes settings", || run_in(netns, "wg show interfaces").contains(&device).then_some(()));
+        // Not asked by `wg`, which removes a socket that is bound and does not listen yet.
+        let listens = |line: &str| line.contains("LISTEN") && line.contains(&device);
+        wait("it takes settings", || run_in(netns, "ss -xl").lines().any(listens).then_some(()));
         let own = format!("listen-port 5182{number} private-key {}", key_file(host).display());
         let key = BASE64_STANDARD.encode(public[usize::from(other) - 1]);
         let peer = format!("peer {key} allowed-ips 0.0.0.0/0 endpoint {}:5182{number}", lab.host(other).addr());

@@ -27,6 +27,13 @@ impl Drop for Process {
     }
 }
 
+/// Loops that give way to anything else. A virtual machine whose core halts may wait milliseconds to get it back from a busy
+/// host, and then that is what is measured.
+pub fn keep_cores_awake() -> Vec<Process> {
+    let spin = |_| Command::new("chrt").args(["--idle", "0", "sh", "-c", "while :; do :; done"]).spawn().expect("chrt");
+    (0..std::thread::available_parallelism().map_or(1, usize::from)).map(spin).map(Process).collect()
+}
+
 /// From one namespace to an address in another.
 pub struct Way {
     pub from: PathBuf,
