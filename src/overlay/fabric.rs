@@ -50,7 +50,7 @@ pub struct Fabric {
 impl Fabric {
     /// Starts the network of this node: takes over what an earlier daemon of the same instance left
     /// (attachments, networks, the last state applied) and listens for peers. Needs CAP_NET_ADMIN and
-    /// CAP_SYS_ADMIN, and a tokio runtime around it, on which the resolvers of containers run.
+    /// CAP_SYS_ADMIN, and a tokio runtime around it, on which relayed ports are served.
     ///
     /// # Errors
     /// `Socket` when the port is taken, `NftMissing`, `Netns`, `Netlink`, `File`.

@@ -27,7 +27,7 @@ use crate::ports::Ports;
 use crate::record::Record;
 use crate::relay::Relays;
 use crate::relay::holder::Holder;
-use crate::resolver::Resolver;
+use crate::resolver::{Resolver, ResolverThread};
 use crate::rules::host::HostContent;
 use crate::shard::{MTU_DEFAULT, Shards};
 use crate::slots::Slots;
@@ -56,7 +56,7 @@ pub(crate) struct Manager {
     shards: Shards,
     /// From the first network on that has one.
     bypass: Option<Bypass>,
-    runtime: tokio::runtime::Handle,
+    resolver_thread: ResolverThread,
     zones: watch::Sender<Arc<Zones>>,
     catalog: Catalog,
     journal: Journal,
@@ -101,8 +101,8 @@ impl Manager {
             host,
             host_netlink,
             shards,
-            relays: Relays { runtime: runtime.clone(), holder: Arc::new(Holder::new(options.holder.clone())) },
-            runtime,
+            relays: Relays { runtime, holder: Arc::new(Holder::new(options.holder.clone())) },
+            resolver_thread: ResolverThread::start()?,
             zones: watch::Sender::new(Arc::new(Zones::default())),
             catalog: Catalog::default(),
             journal: Journal::new(&options.state_dir),

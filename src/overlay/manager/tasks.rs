@@ -175,7 +175,7 @@ impl Manager {
             host_resolv_conf: self.options.resolv_conf.clone(),
         };
         let place = Netns::At(self.names.task_netns(id));
-        attachment.resolver = Some(Resolver::start(&place, &self.runtime, options, self.zones.subscribe())?);
+        attachment.resolver = Some(Resolver::start(&place, &self.resolver_thread, options, self.zones.subscribe())?);
         Ok(())
     }
 }

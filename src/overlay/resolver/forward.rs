@@ -11,6 +11,7 @@ use std::time::Duration;
 use swarm_core::model::Family;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 /// How long one server may take. A client of the C library asks again after 5 s: two servers fit.
@@ -82,6 +83,16 @@ impl Upstreams {
         found.into_iter().take(SERVERS_MAX)
     }
 
+    /// A socket where `server` is asked from, and its address there. Getting there takes a thread, which nobody waits for.
+    async fn open<S: Send + 'static>(
+        &self,
+        server: Server,
+        make: fn(Family) -> io::Result<S>,
+    ) -> io::Result<(S, SocketAddr)> {
+        let (place, open) = (self.place.clone(), move || Ok((make(Family::of(server.0))?, server.at()?)));
+        spawn_blocking(move || place.enter(open)).await?.map_err(io::Error::other)?
+    }
+
     /// The first useful answer over UDP, or the last useless one; `None` when nobody answers.
     pub async fn ask_udp(&self, query: &[u8]) -> Option<Vec<u8>> {
         let mut useless = None;
@@ -97,12 +108,8 @@ impl Upstreams {
 
     async fn exchange_udp(&self, server: Server, query: &[u8]) -> io::Result<(Vec<u8>, u8)> {
         // A socket for each question: its random port is what a forger must guess (RFC 5452).
-        let open = || -> io::Result<_> {
-            let socket = std::net::UdpSocket::bind((Family::of(server.0).unspecified(), 0))?;
-            socket.set_nonblocking(true)?;
-            Ok((socket, server.at()?))
-        };
-        let (socket, server) = self.place.enter(open).map_err(io::Error::other)??;
+        let (socket, server) = self.open(server, |family| std::net::UdpSocket::bind((family.unspecified(), 0))).await?;
+        socket.set_nonblocking(true)?;
         let socket = UdpSocket::from_std(socket)?;
         socket.connect(server).await?;
         socket.send(query).await?;
@@ -130,10 +137,8 @@ impl Upstreams {
     }
 
     async fn exchange_tcp(&self, server: Server, query: &[u8]) -> io::Result<(Vec<u8>, u8)> {
-        let open = || -> io::Result<_> {
-            Ok((if server.0.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?, server.at()?))
-        };
-        let (socket, server) = self.place.enter(open).map_err(io::Error::other)??;
+        let make = |family| if family == Family::V4 { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
+        let (socket, server) = self.open(server, make).await?;
         let mut stream: TcpStream = socket.connect(server).await?;
         let length = u16::try_from(query.len()).map_err(io::Error::other)?;
         let mut framed = length.to_be_bytes().to_vec();

@@ -5,6 +5,9 @@
 
 mod forward;
 mod message;
+mod thread;
+
+pub(crate) use thread::ResolverThread;
 
 use crate::error::{FabricError, Result};
 use crate::names::CONTAINER_TABLE;
@@ -32,6 +35,8 @@ const UDP_BYTES_MAX: usize = 4096;
 /// Questions of one container that may wait for other servers at once; more are dropped and asked
 /// again by the client. A busy web crawler has some dozens.
 const WAITING_MAX: usize = 256;
+/// Questions that are read before any is answered: their client is then woken once, which costs more than an answer does.
+const BATCH: usize = 8;
 /// Connections of one container at once.
 const CONNECTIONS_MAX: usize = 64;
 /// A connection without a question for so long is closed (RFC 7766, section 6.2.3 asks for seconds).
@@ -75,10 +80,10 @@ impl Drop for Resolver {
 }
 
 impl Resolver {
-    /// Opens the sockets in `place`, whose loopback is up, and serves them on `runtime`.
+    /// Opens the sockets in `place`, whose loopback is up, and serves them on `thread`.
     pub fn start(
         place: &Netns,
-        runtime: &tokio::runtime::Handle,
+        ResolverThread { runtime, .. }: &ResolverThread,
         options: ResolverOptions,
         zones: watch::Receiver<Arc<Zones>>,
     ) -> Result<Self> {
@@ -122,46 +127,47 @@ impl Shared {
 }
 
 async fn serve_udp(socket: Arc<UdpSocket>, shared: Arc<Shared>) {
-    let mut buffer = [0u8; UDP_BYTES_MAX];
+    let (mut buffer, mut answers) = ([0u8; UDP_BYTES_MAX], Vec::new());
     loop {
-        let (bytes, from) = match socket.recv_from(&mut buffer).await {
-            Ok(got) => got,
-            // An ICMP error for an answer sent before (the client has gone) shows here.
-            Err(error) => {
-                tracing::debug!(%error, "a resolver's socket");
-                tokio::task::yield_now().await;
-                continue;
+        let mut got = socket.recv_from(&mut buffer).await;
+        for left in (0..BATCH).rev() {
+            match got {
+                // Answers to our own address come back to us.
+                Ok((_, from)) if from.ip() == ADDRESS => {}
+                Ok((bytes, from)) => answers.extend(take(&buffer[..bytes], from, &socket, &shared).zip(Some(from))),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+                // An ICMP error for an answer sent before (the client has gone) shows here.
+                Err(error) => tracing::debug!(%error, "a resolver's socket"),
             }
-        };
-        // Answers to our own address come back to us.
-        if from.ip() == ADDRESS {
-            continue;
+            got = if left > 0 { socket.try_recv_from(&mut buffer) } else { break };
         }
-        let query = &buffer[..bytes];
-        let request = match Request::parse(query) {
-            Ok(request) => request,
-            Err(answer) if answer.is_empty() => continue,
-            Err(answer) => {
-                // A client that has gone misses nothing.
-                let _ = socket.send_to(&answer, from).await;
-                continue;
-            }
-        };
-        if let Some(reply) = shared.answer(&request) {
-            let _ = socket.send_to(&request.encode(&reply, request.udp_bytes()), from).await;
-            continue;
+        for (answer, to) in answers.drain(..) {
+            // A client that has gone misses nothing.
+            let _ = socket.send_to(&answer, to).await;
         }
-        let Ok(permit) = shared.waiting.clone().try_acquire_owned() else { continue };
-        let (query, socket, shared) = (query.to_vec(), socket.clone(), shared.clone());
-        tokio::spawn(async move {
-            let answer = match shared.upstreams.ask_udp(&query).await {
-                Some(answer) => message::passed_on(answer),
-                None => request.encode(&Reply::Failed, request.udp_bytes()),
-            };
-            let _ = socket.send_to(&answer, from).await;
-            drop(permit);
-        });
     }
+}
+
+/// The answer to `query`, if there is one at once. One that others must be asked for is sent to `from` when it has come.
+fn take(query: &[u8], from: SocketAddr, socket: &Arc<UdpSocket>, shared: &Arc<Shared>) -> Option<Vec<u8>> {
+    let request = match Request::parse(query) {
+        Ok(request) => request,
+        Err(answer) => return Some(answer).filter(|answer| !answer.is_empty()),
+    };
+    if let Some(reply) = shared.answer(&request) {
+        return Some(request.encode(&reply, request.udp_bytes()));
+    }
+    let permit = shared.waiting.clone().try_acquire_owned().ok()?;
+    let (query, socket, shared) = (query.to_vec(), socket.clone(), shared.clone());
+    tokio::spawn(async move {
+        let answer = match shared.upstreams.ask_udp(&query).await {
+            Some(answer) => message::passed_on(answer),
+            None => request.encode(&Reply::Failed, request.udp_bytes()),
+        };
+        let _ = socket.send_to(&answer, from).await;
+        drop(permit);
+    });
+    None
 }
 
 async fn serve_tcp(listener: TcpListener, shared: Arc<Shared>) {
