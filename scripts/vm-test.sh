@@ -105,7 +105,7 @@ put_tests() {
 # Those that depend most on the kernel: the distribution's is older than a developer's, and has SCTP.
 put_overlay() {
     local program
-    put_tests overlay overlay-holder --test data_path --test big_frames --test services --test shards --test addresses
+    put_tests overlay overlay-holder --test data_path --test big_frames --test services --test shards --test addresses --test clients
     for program in ethtool nstat ss pgrep; do put "$(found $program)" "/usr/bin/$program"; done
     ln -s ../run "$root/var/run"
 }
