@@ -32,7 +32,8 @@ fn call_from(lab: &Lab, from: SocketAddr, to: IpAddr) -> TcpStream {
     socket.connect_timeout(&SocketAddr::new(to, 8080).into(), lab::PATIENCE).expect("connected");
     let (mut stream, expected) = (TcpStream::from(socket), format!("t1 {}\n", from.ip()));
     let mut greeting = vec![0; expected.len()];
-    stream.set_read_timeout(Some(lab::PATIENCE)).and(stream.read_exact(&mut greeting)).expect("greeted");
+    stream.set_read_timeout(Some(lab::PATIENCE)).and(stream.set_write_timeout(Some(lab::PATIENCE))).expect("set");
+    stream.read_exact(&mut greeting).expect("greeted");
     assert_eq!(String::from_utf8_lossy(&greeting), expected);
     stream
 }
@@ -89,18 +90,22 @@ async fn a_client_whose_address_is_in_a_network_of_the_task_is_answered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_task_cannot_pass_for_a_client_or_send_into_a_network_that_it_is_not_on() {
+async fn a_task_cannot_pass_for_another_or_for_a_client_or_send_into_a_network_that_it_is_not_on() {
     let (mut lab, task) = published().await;
     lab.network(2, false);
-    let victim = lab.task(2, 2, &[(2, [10, 0, 2, 12]), (INGRESS, [10, 0, 9, 12])]).await;
+    let victim = lab.task(2, 2, &[(1, [10, 0, 1, 12]), (2, [10, 0, 2, 12]), (INGRESS, [10, 0, 9, 12])]).await;
+    // On the forger's host, so that the receiver has no reason to doubt the address.
+    lab.endpoint(3, 1, 1, &[(1, [10, 0, 1, 13]), (2, [10, 0, 2, 13]), (INGRESS, [10, 0, 9, 13])]);
     lab.apply().await;
     let heard = inside(&victim, || UdpSocket::bind("0.0.0.0:7")).expect("bound");
     let sent = async || lab.status_when(1, |_| true).await.networks.values().map(|one| one.tx_packets).sum::<u64>();
     let before = sent().await;
-    for forged in ["198.51.100.7", "10.0.2.13", "10.0.9.13"] {
+    for forged in ["198.51.100.7", "10.0.1.13", "10.0.2.13", "10.0.9.13"] {
         run_in(&task, &format!("ip address add {forged}/32 dev lo"));
         let socket = inside(&task, || UdpSocket::bind((forged, 0))).expect("bound");
-        ["10.0.9.12:7", "10.0.2.12:7"].iter().for_each(|to| _ = socket.send_to(b"forged", to).expect("sent"));
+        ["10.0.1.12:7", "10.0.9.12:7", "10.0.2.12:7"]
+            .iter()
+            .for_each(|to| _ = socket.send_to(b"forged", to).expect("sent"));
     }
     // What the tunnel carries for network 2: its header, and a packet of a task there.
     let header = [0x45, 0, 0, 49, 0, 0, 0, 0, 64, 4, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0];
@@ -109,9 +114,9 @@ async fn a_task_cannot_pass_for_a_client_or_send_into_a_network_that_it_is_not_o
     let socket = inside(&task, || UdpSocket::bind("0.0.0.0:0")).expect("bound");
     socket.send_to(&[&header[..], &packet].concat(), (lab.host(2).addr(), overlay::PORT_DEFAULT)).expect("sent");
     lab.status_when(2, |status| status.drops.foreign > 0).await;
-    assert_eq!(sent().await, before, "something has entered the tunnel");
-    heard.set_nonblocking(true).expect("set");
-    assert!(heard.recv(&mut [0; 8]).is_err());
+    socket.send_to(b"true", "10.0.1.12:7").expect("sent");
+    assert_eq!(heard.set_read_timeout(Some(CONNECT)).and(heard.recv(&mut [0; 8])).expect("heard"), b"true".len());
+    assert_eq!(sent().await, before + 1, "more has entered the tunnel");
 }
 
 #[tokio::test(flavor = "multi_thread")]
