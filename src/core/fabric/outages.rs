@@ -63,9 +63,10 @@ impl Outages {
         self.own.values().map(|own| own.due).chain(self.heard.values().copied()).min()
     }
 
-    /// All that are down, here and elsewhere.
+    /// All that gossip says to be down, here and elsewhere.
     pub fn tasks(&self) -> BTreeSet<TaskId> {
-        self.own.keys().chain(self.heard.keys()).copied().collect()
+        let told = self.own.iter().filter(|(_, own)| own.is_told).map(|(task, _)| task);
+        told.chain(self.heard.keys()).copied().collect()
     }
 }
 
@@ -86,12 +87,12 @@ mod tests {
     }
 
     #[test]
-    fn a_task_of_this_node_is_avoided_at_once_and_told_of_until_it_is_back() {
+    fn a_task_of_this_node_is_avoided_and_told_of_until_it_is_back() {
         let (mut outages, state, down) = (Outages::default(), state(true), BTreeSet::from([TASK]));
-        assert_eq!((outages.step(BEGIN, &state, &down), outages.tasks()), (vec![], down.clone()));
+        assert_eq!((outages.step(BEGIN, &state, &down), outages.tasks()), (vec![], BTreeSet::new()));
         for due in [BEGIN + PATIENCE, BEGIN + PATIENCE + REPEAT] {
             assert_eq!(outages.wake_at(), Some(due));
-            assert_eq!(outages.step(due, &state, &down), [(TASK, false)]);
+            assert_eq!((outages.step(due, &state, &down), outages.tasks()), (vec![(TASK, false)], down.clone()));
         }
         assert_eq!(outages.step(BEGIN + BELIEVED, &state, &BTreeSet::new()), [(TASK, true)]);
         assert_eq!((outages.tasks(), outages.wake_at()), (BTreeSet::new(), None));
