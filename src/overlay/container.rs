@@ -31,9 +31,11 @@ pub(crate) async fn wire(host: &Host<'_>, record: &Record, networks: &BTreeMap<u
     let netlink = Netlink::open(&place)?;
     let lo = netlink.link("lo").await?;
     netlink.set_up(&lo, lo.mtu).await?;
-    for leg in &record.legs()? {
+    let legs = record.legs()?;
+    for leg in &legs {
         link(host, &record.id, leg, networks, (&place, &netlink)).await?;
     }
+    route_replies(&legs, legs.iter().map(|leg| &leg.net), &netlink).await?;
     Ok(place)
 }
 
@@ -61,13 +63,14 @@ pub(crate) async fn rewire(
             }
         }
     }
-    Ok(())
+    route_replies(&legs, legs.iter().map(|leg| &leg.net), &netlink).await
 }
 
 /// Brings the link that `record` has to `network`, if any, to the network's subnets and size of packets. Both ends:
 /// one that takes less than the other drops without a word.
 pub(crate) async fn follow(names: &Names, record: &Record, network: &Network) -> Result<()> {
-    for leg in record.legs()?.iter().filter(|leg| leg.net.overlay_id == network.net.overlay_id) {
+    let legs = record.legs()?;
+    for leg in legs.iter().filter(|leg| leg.net.overlay_id == network.net.overlay_id) {
         let outer = network.netlink.find(&container_link(&record.id, leg.number)).await?;
         let has_grown = network.net.subnets.len() > leg.net.subnets.len();
         let wanted = (network.mtu.link, big_frames(leg, network).unwrap_or(0));
@@ -79,6 +82,7 @@ pub(crate) async fn follow(names: &Names, record: &Record, network: &Network) ->
             size_frames(leg, network, &outer, &inside).await?;
             // The container may have chosen another way out since, as a VPN does.
             route(&Leg { default: Vec::new(), ..leg.clone() }, &network.net, &inner, &inside).await?;
+            route_replies(&legs, [&network.net].into_iter(), &inside).await?;
         }
     }
     Ok(())
@@ -168,14 +172,25 @@ async fn route(leg: &Leg, net: &Net, link: &Link, netlink: &Netlink) -> Result<(
                 .await?;
         }
         if leg.default.contains(&family) {
-            let out = Route { source: Some(addr), ..Route::via(everywhere(family), hop, link) };
-            netlink.route(out).await?;
-            if net.ingress {
-                // A client of a published port may have an address that is also in one of the task's other networks.
-                netlink.route(Route { table: REPLY_TABLE, ..out }).await?;
-                netlink.rule_source(addr, REPLY_TABLE).await?;
-            }
+            netlink.route(Route { source: Some(addr), ..Route::via(everywhere(family), hop, link) }).await?;
         }
+    }
+    Ok(())
+}
+
+/// A client of a published port may have an address that is in one of `nets`, the task's own networks: what is from the
+/// task's address on the ingress network goes back that way. Only for those: the kernel keeps what it learns of a path with
+/// the route, where a socket without an address of its own would not find it.
+async fn route_replies<'a>(legs: &[Leg], nets: impl Iterator<Item = &'a Net>, netlink: &Netlink) -> Result<()> {
+    let Some(ingress) = legs.iter().find(|leg| leg.net.ingress) else { return Ok(()) };
+    let link = netlink.link(&inner_link(ingress.number)).await?;
+    for subnet in nets.filter(|net| !net.ingress).flat_map(|net| &net.subnets) {
+        let family = subnet.family();
+        let Some((addr, gateway)) = ingress.addr(family).zip(ingress.net.gateway(family)) else { continue };
+        netlink
+            .route(Route { table: REPLY_TABLE, ..Route::via(subnet.net, family.pick(gateway, ROUTER6), &link) })
+            .await?;
+        netlink.rule_source(addr, REPLY_TABLE).await?;
     }
     Ok(())
 }

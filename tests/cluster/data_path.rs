@@ -51,12 +51,15 @@ fn the_cipher_is_changed_while_all_runs_and_info_and_inspect_tell_of_it() {
     let path = &shown[0]["Swarm"]["DataPath"];
     assert!(path["MTU"] == 1420 && path["TxPackets"].as_u64() > Some(0), "{shown}");
     assert!(path["Peers"][1]["Session"] == cipher && path["Peers"][1]["RxBytes"].as_u64() > Some(0), "{shown}");
-    let stranger = UdpSocket::bind("0.0.0.0:0").expect("bound");
+    let foreign = || {
+        let shown: Value =
+            serde_json::from_str(&cluster.swarm(1, &["network", "inspect", "-v", "shop_default"])).expect("JSON");
+        shown[0]["Swarm"]["DataPath"]["Drops"]["foreign"].as_u64().unwrap_or(0)
+    };
+    let (before, stranger) = (foreign(), UdpSocket::bind("0.0.0.0:0").expect("bound"));
     stranger.send_to(b"who is there?", (cluster.host(1).address, overlay::PORT_DEFAULT)).expect("sent");
-    wait_until("both tell of the drop", SOON, || {
-        let inspected = cluster.swarm(1, &["network", "inspect", "--verbose", "shop_default"]);
-        [inspected, cluster.swarm(1, &["info"])].iter().all(|shown| shown.contains("foreign"))
-    });
+    wait_until("the drop is counted", SOON, || foreign() > before);
+    assert!(cluster.swarm(1, &["info"]).contains("foreign"));
     assert!(cluster.verdict() > 0);
 }
 

@@ -71,12 +71,17 @@ impl Manager {
 
     fn own_addr(&self, family: Family) -> Option<IpAddr> {
         let stated = self.catalog.state().peers.get(&self.options.node).map(|own| own.endpoint.ip());
-        // A node that is known by IPv6 must not look like the other nodes by IPv4: one of the reserved 240.0.0.0/5.
+        let ingress = self.catalog.state().networks.values().find(|network| network.ingress);
+        let is_inside = |addr: &IpAddr| ingress.is_some_and(|network| network.subnet_of(*addr).is_some());
+        // A node that is known by IPv6 must not look like the other nodes by IPv4, nor any like a task: one of the reserved
+        // 240.0.0.0/5.
         let made_up = Ipv4Addr::from(0xf000_0000 | (self.options.node.0 % (1 << 27)) as u32);
-        let made_up = stated.filter(IpAddr::is_ipv6).map(|_| made_up.into());
+        let made_up = stated.filter(|addr| addr.is_ipv6() || is_inside(addr)).map(|_| made_up.into());
         let mut known = [stated, self.options.advertise, Some(self.options.listen.ip()), made_up].into_iter().flatten();
         // A loopback address means nothing to a container.
-        known.find(|addr| Family::of(*addr) == family && !addr.is_unspecified() && !addr.is_loopback())
+        known.find(|addr| {
+            Family::of(*addr) == family && !addr.is_unspecified() && !addr.is_loopback() && !is_inside(addr)
+        })
     }
 
     fn write_host(&mut self, family: Family, new: HostContent) -> Result<()> {

@@ -141,10 +141,12 @@ fn under_load_an_initiation_is_answered_with_a_cookie_and_taken_with_it() {
     let (flood, public) = (wire(), Identity::new([1; 32], 0).public);
     let of_stranger = initiation(&mut Tunn::new([7; 32].into(), public, None, None, 1, None));
     for _ in 0..3 * Identity::HANDSHAKES_PER_SECOND {
-        flood.send_to(&of_stranger, stage.at).expect("sent");
+        // Without a turn, whose tick would end the load.
+        stage.paths.router.receive(&of_stranger, flood.local_addr().expect("address"));
     }
+    stage.paths.router.outbox.flush();
     assert_eq!(kind::of(&heard(&mut stage.paths, &flood)), kind::COOKIE);
-    // From elsewhere than the session's own datagrams go, and without a turn of the clock that would end the load.
+    // From elsewhere than the session's own datagrams go.
     let caller = wire();
     for expected in [kind::COOKIE, kind::RESPONSE] {
         stage.paths.router.receive(&initiation(&mut stage.peer), caller.local_addr().expect("address"));

@@ -90,6 +90,25 @@ async fn a_client_whose_address_is_in_a_network_of_the_task_is_answered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn so_is_one_that_calls_a_node_whose_own_address_is_in_the_ingress_network() {
+    let (mut lab, _) = published().await;
+    lab.state.peers[&NodeId(2)].endpoint = ([10, 0, 9, 200], 4789).into();
+    run_in(&lab.host(2).netns, "ip address add 10.0.9.200/32 dev eth0");
+    lab.apply().await;
+    run_in(&lab.outside, "ip address add 10.0.9.20/24 dev eth0");
+    assert_eq!(call(&lab.outside, ([10, 0, 9, 200], 8080)).2, IpAddr::from([240, 0, 0, 2]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_of_udp_learns_that_the_way_to_a_client_is_narrow() {
+    let (lab, _) = published().await;
+    run_in(&lab.host(2).netns, "ip route add 192.0.2.100 dev eth0 mtu 1300");
+    // The answer is a little longer than the question, and the first one is lost.
+    let ask = || lab::greet_udp(&lab.outside, (lab.host(2).addr(), 8080), &[1; 1350]);
+    lab::wait("one comes in fragments", || ask().ok());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_task_cannot_pass_for_another_or_for_a_client_or_send_into_a_network_that_it_is_not_on() {
     let (mut lab, task) = published().await;
     lab.network(2, false);
@@ -107,13 +126,14 @@ async fn a_task_cannot_pass_for_another_or_for_a_client_or_send_into_a_network_t
             .iter()
             .for_each(|to| _ = socket.send_to(b"forged", to).expect("sent"));
     }
+    let foreign = lab.status_when(2, |_| true).await.drops.foreign;
     // What the tunnel carries for network 2: its header, and a packet of a task there.
     let header = [0x45, 0, 0, 49, 0, 0, 0, 0, 64, 4, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0];
     let packet =
         [0x45, 0, 0, 29, 0, 0, 0, 0, 64, 17, 0x62, 0xb8, 10, 0, 2, 13, 10, 0, 2, 12, 0, 7, 0, 7, 0, 9, 0, 0, 1];
     let socket = inside(&task, || UdpSocket::bind("0.0.0.0:0")).expect("bound");
     socket.send_to(&[&header[..], &packet].concat(), (lab.host(2).addr(), overlay::PORT_DEFAULT)).expect("sent");
-    lab.status_when(2, |status| status.drops.foreign > 0).await;
+    lab.status_when(2, |status| status.drops.foreign > foreign).await;
     socket.send_to(b"true", "10.0.1.12:7").expect("sent");
     assert_eq!(heard.set_read_timeout(Some(CONNECT)).and(heard.recv(&mut [0; 8])).expect("heard"), b"true".len());
     assert_eq!(sent().await, before + 1, "more has entered the tunnel");
