@@ -21,8 +21,9 @@ pub struct Process(pub Child);
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Not killed: a WireGuard removes its socket file.
-        let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.0.id().cast_signed()), nix::sys::signal::SIGINT);
+        // Not killed: a WireGuard removes its socket file. Nor interrupted, which a job in the background ignores.
+        let _ =
+            nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.0.id().cast_signed()), nix::sys::signal::SIGTERM);
         let _ = self.0.wait();
     }
 }
