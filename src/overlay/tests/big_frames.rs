@@ -10,10 +10,6 @@ use std::path::Path;
 use swarm_core::TaskId;
 use swarm_core::model::{EndpointMode, Party, Policy, PolicyRule};
 
-fn is_linux(least: [u32; 2]) -> bool {
-    run("uname -r").split(['.', '+', '-']).take(2).map(|number| number.parse::<u32>().expect("a number")).ge(least)
-}
-
 /// To `FAR`. TCP would keep its frames small on a slow machine, by the round trip.
 fn connect_eagerly(near: &Path) -> TcpStream {
     if is_linux([5, 18]) {

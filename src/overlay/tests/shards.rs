@@ -3,6 +3,8 @@
 mod lab;
 
 use lab::*;
+use nix::sched::{CpuSet, sched_getcpu, sched_setaffinity};
+use nix::unistd::Pid;
 use overlay::keys;
 use std::net::UdpSocket;
 use std::path::Path;
@@ -37,8 +39,21 @@ fn nothing_is_lost_or_late(near: &Path, far: &Path) {
     }
 }
 
+/// Before Linux 6.5 what is sent over a veth may wait on a busy core while its sender moves to another and overtakes it. There
+/// this thread, and all that it starts, stay on one.
+fn keep_links_in_order() {
+    if !lab::is_linux([6, 5]) {
+        let mut one = CpuSet::new();
+        sched_getcpu()
+            .and_then(|core| one.set(core))
+            .and_then(|()| sched_setaffinity(Pid::from_raw(0), &one))
+            .expect("set");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn flows_keep_their_order_whatever_numbers_of_shards_two_hosts_have() {
+    keep_links_in_order();
     let mut lab = Lab::new(2).await;
     let (near, far) = lab.two_tasks().await;
     let stream = connect(&near, FAR);
@@ -109,6 +124,7 @@ async fn any_shard_finds_the_way_back_to_a_client() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_packet_is_lost_over_a_change_of_keys_whichever_end_hears_of_it_first() {
+    keep_links_in_order();
     let mut lab = Lab::new(2).await;
     lab.reshard([2, 2]).await;
     let (near, far) = lab.two_tasks().await;

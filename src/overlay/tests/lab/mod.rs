@@ -55,6 +55,10 @@ pub fn run_in(path: &Path, command: &str) -> String {
     inside(path, || run(command))
 }
 
+pub fn is_linux(least: [u32; 2]) -> bool {
+    run("uname -r").split(['.', '+', '-']).take(2).map(|number| number.parse::<u32>().expect("a number")).ge(least)
+}
+
 /// Asks again until `ready` gives something.
 pub fn wait<T>(what: &str, mut ready: impl FnMut() -> Option<T>) -> T {
     let end = Instant::now() + PATIENCE;
