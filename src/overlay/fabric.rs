@@ -200,12 +200,16 @@ impl Fabric {
     }
 }
 
-/// Runs `work` on a thread with a runtime of its own.
-fn spawn(name: &str, work: impl FnOnce(&tokio::runtime::Runtime) + Send + 'static) -> Result<()> {
+/// Runs `work` on a thread with a runtime of its own, whose handle is returned.
+pub(crate) fn spawn(
+    name: &str,
+    work: impl FnOnce(&tokio::runtime::Runtime) + Send + 'static,
+) -> Result<tokio::runtime::Handle> {
     let failed = |source| FabricError::Socket { what: "start the fabric's thread".into(), source };
     let own = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
+    let handle = own.handle().clone();
     std::thread::Builder::new().name(name.into()).spawn(move || work(&own)).map_err(failed)?;
-    Ok(())
+    Ok(handle)
 }
 
 async fn run(

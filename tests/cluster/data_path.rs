@@ -63,16 +63,25 @@ fn the_cipher_is_changed_while_all_runs_and_info_and_inspect_tell_of_it() {
     assert!(cluster.verdict() > 0);
 }
 
-#[test]
-fn without_a_quorum_traffic_and_names_go_on_and_leave_a_host_that_is_lost() {
-    let cluster = shop("noquorum");
+/// Cuts off host 3, as one of two managers.
+fn lose_quorum(cluster: &Cluster) {
     cluster.swarm(1, &["node", "demote", &cluster.node_id(2)]);
     wait_until("two managers are left", SOON, || cluster.swarm(2, &["info"]).contains("Is Manager: false"));
     cluster.dev(&["partition", "3"]);
-    wait_until("the two others answer every request", SOON, || answering(&cluster) == Some(2));
+    wait_until("the two others answer every request", SOON, || answering(cluster) == Some(2));
+}
+
+fn assert_named_without_managers(cluster: &Cluster, tasks: usize) {
     let names = get(cluster.host(1).address, 8090, "/cgi-bin/resolve?tasks.web.").expect("it answers").text();
-    assert_eq!(names.matches("Name:").count(), 2, "{names}");
+    assert_eq!(names.matches("Name:").count(), tasks, "{names}");
     assert!(cluster.swarm(1, &["info"]).contains("Error: "), "managers may have done it");
+}
+
+#[test]
+fn without_a_quorum_traffic_and_names_go_on_and_leave_a_host_that_is_lost() {
+    let cluster = shop("noquorum");
+    lose_quorum(&cluster);
+    assert_named_without_managers(&cluster, 2);
     cluster.dev(&["heal"]);
     wait_until("all three answer again", SOON, || answering(&cluster) == Some(3));
 }
@@ -81,15 +90,10 @@ fn without_a_quorum_traffic_and_names_go_on_and_leave_a_host_that_is_lost() {
 fn without_a_quorum_a_task_that_dies_leaves_the_traffic_and_names_of_other_hosts() {
     let cluster = shop("deadtask");
     let doomed = cluster.running(1, "shop_web").into_iter().find(|task| task.node == cluster.node_id(2));
-    cluster.swarm(1, &["node", "demote", &cluster.node_id(2)]);
-    wait_until("two managers are left", SOON, || cluster.swarm(2, &["info"]).contains("Is Manager: false"));
-    cluster.dev(&["partition", "3"]);
-    wait_until("the two others answer every request", SOON, || answering(&cluster) == Some(2));
+    lose_quorum(&cluster);
     kill(Pid::from_raw(doomed.expect("one runs there").pid as i32), Signal::SIGKILL).expect("killed");
     wait_until("the last answers every request", SOON, || answering(&cluster) == Some(1));
-    let names = get(cluster.host(1).address, 8090, "/cgi-bin/resolve?tasks.web.").expect("it answers").text();
-    assert_eq!(names.matches("Name:").count(), 1, "{names}");
-    assert!(cluster.swarm(1, &["info"]).contains("Error: "), "managers may have done it");
+    assert_named_without_managers(&cluster, 1);
     cluster.dev(&["heal"]);
     wait_until("three answer again", SOON, || answering(&cluster) == Some(3));
 }

@@ -1,8 +1,9 @@
 //! The one thread that all resolvers run on. Containers that ask without pause take no more than it from the daemon; and on
 //! a runtime of several each question wakes a second thread for nothing, which cost a third of the answers.
 
-use crate::error::{FabricError, Result};
-use tokio::runtime::{Builder, Handle};
+use crate::error::Result;
+use crate::fabric::spawn;
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 /// Dropping it ends the thread.
@@ -13,10 +14,8 @@ pub(crate) struct ResolverThread {
 
 impl ResolverThread {
     pub fn start() -> Result<Self> {
-        let failed = |source| FabricError::Socket { what: "start the resolvers' thread".into(), source };
-        let own = Builder::new_current_thread().enable_all().build().map_err(failed)?;
-        let (runtime, (alive, dropped)) = (own.handle().clone(), oneshot::channel());
-        std::thread::Builder::new().name("resolver".into()).spawn(move || own.block_on(dropped)).map_err(failed)?;
+        let (alive, dropped) = oneshot::channel();
+        let runtime = spawn("resolver", move |own| _ = own.block_on(dropped))?;
         Ok(Self { runtime, _alive: alive })
     }
 }
