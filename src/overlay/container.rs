@@ -12,7 +12,7 @@ use crate::rules::network::REPLY_TABLE;
 use crate::shard::FRAME_SEGMENTS_MAX;
 use crate::uplink::End;
 use ipnet::IpNet;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use swarm_core::model::{Family, HOST_GATEWAY, mac_address};
 
@@ -184,13 +184,16 @@ async fn route(leg: &Leg, net: &Net, link: &Link, netlink: &Netlink) -> Result<(
 async fn route_replies<'a>(legs: &[Leg], nets: impl Iterator<Item = &'a Net>, netlink: &Netlink) -> Result<()> {
     let Some(ingress) = legs.iter().find(|leg| leg.net.ingress) else { return Ok(()) };
     let link = netlink.link(&inner_link(ingress.number)).await?;
+    let mut sources = BTreeSet::new();
     for subnet in nets.filter(|net| !net.ingress).flat_map(|net| &net.subnets) {
         let family = subnet.family();
         let Some((addr, gateway)) = ingress.addr(family).zip(ingress.net.gateway(family)) else { continue };
         netlink
             .route(Route { table: REPLY_TABLE, ..Route::via(subnet.net, family.pick(gateway, ROUTER6), &link) })
             .await?;
-        netlink.rule_source(addr, REPLY_TABLE).await?;
+        if sources.insert(addr) {
+            netlink.rule_source(addr, REPLY_TABLE).await?;
+        }
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use super::Manager;
 use crate::error::{FabricError, Result};
-use crate::files::{load_json, save_json};
+use crate::files::load_json;
 use crate::plan::{Forward, HostPort, Passage, Plan};
 use crate::relay::Target;
 use crate::rules::host::{self, HostContent};
@@ -56,11 +56,7 @@ impl Manager {
 
     /// For the next daemon, before any rule goes by `plan`.
     pub(super) fn save_renumbered(&self, plan: &Plan) -> Result<()> {
-        // One of the troubles may be that this has failed.
-        if self.troubles.is_empty() && plan.renumbered() == self.plan.renumbered() {
-            return Ok(());
-        }
-        save_json(&self.names.renumbered_ports(), &plan.renumbered())
+        self.save_changed(&self.names.renumbered_ports(), &self.plan.renumbered(), &plan.renumbered())
     }
 
     /// What is known of the last daemon's plan. Without the file the ports are numbered anew.

@@ -15,7 +15,7 @@ pub(crate) use purge::purge;
 use crate::api::FabricOptions;
 use crate::bypass::{self, Bypass, FRAME_BYTES_USUAL};
 use crate::error::{FabricError, Result};
-use crate::files::load_json;
+use crate::files::{load_json, save_json};
 use crate::journal::Journal;
 use crate::names::Names;
 use crate::netlink::Netlink;
@@ -34,6 +34,7 @@ use crate::slots::Slots;
 use crate::stale::Stale;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 use swarm_core::dns::{self, Zones};
 use swarm_core::fabric::{Catalog, Doubts, FabricPeer, FabricState};
@@ -133,6 +134,11 @@ impl Manager {
             fs::create_dir_all(&dir).map_err(FabricError::file(&dir, "make it"))?;
         }
         Ok(())
+    }
+
+    /// Keeps `new` for the next daemon, unless that was done as `old`. One of the troubles may be that it has failed.
+    fn save_changed<T: PartialEq + serde::Serialize>(&self, path: &Path, old: &T, new: &T) -> Result<()> {
+        if old == new && self.troubles.is_empty() { Ok(()) } else { save_json(path, new) }
     }
 
     fn host(&self) -> Host<'_> {

@@ -3,7 +3,6 @@
 use super::Manager;
 use crate::bypass::FRAME_BYTES_USUAL;
 use crate::error::Result;
-use crate::files::save_json;
 use crate::network::Mtu;
 use crate::shard::{MTU_MAX, MTU_MIN, OVERHEAD_V4, OVERHEAD_V6};
 use std::collections::BTreeMap;
@@ -28,12 +27,7 @@ impl Manager {
             self.mtu_unknown = true;
         }
         self.peers = wanted;
-        // One of the troubles may be that this has failed.
-        if self.slots == before && self.troubles.is_empty() {
-            Ok(())
-        } else {
-            save_json(&self.names.slots(), &self.slots)
-        }
+        self.save_changed(&self.names.slots(), &before, &self.slots)
     }
 
     /// What fits one packet to the peer with the narrowest first link.

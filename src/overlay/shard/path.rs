@@ -134,6 +134,8 @@ impl Paths {
         self.router.drops.not_sent += self.bypass.as_ref().map_or(0, |socket| socket.take_drops().into());
         self.router.tick(now);
         self.router.outbox.flush();
+        let Router { peers, drops, .. } = &mut self.router;
+        drops.foreign += self.inbox.tick(&peers.addresses, std::mem::take(&mut peers.strays));
         let narrowest = self.router.peers.narrowest();
         self.narrowest.send_if_modified(|told| std::mem::replace(told, narrowest) != narrowest);
     }

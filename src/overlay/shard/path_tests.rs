@@ -45,6 +45,10 @@ fn sent(result: TunnResult<'_>) -> Vec<u8> {
     datagram.to_vec()
 }
 
+fn initiation(peer: &mut Tunn) -> Vec<u8> {
+    sent(peer.format_handshake_initiation(&mut [0; 148], true))
+}
+
 fn until<T>(paths: &mut Paths, mut done: impl FnMut(&Paths) -> Option<T>) -> T {
     let end = Instant::now() + WAIT;
     loop {
@@ -112,6 +116,15 @@ impl Stage {
         sent(self.peer.encapsulate(&plain, &mut [0; 2048]))
     }
 
+    /// More initiations of a stranger than the shard looks at in a second. Without a turn, whose tick would end the load.
+    fn flood(&mut self, from: &UdpSocket) {
+        let datagram =
+            initiation(&mut Tunn::new([7; 32].into(), Identity::new([1; 32], 0).public, None, None, 1, None));
+        for _ in 0..3 * Identity::HANDSHAKES_PER_SECOND {
+            self.paths.router.receive(&datagram, from.local_addr().expect("address"));
+        }
+    }
+
     fn peer_when(&mut self, done: impl Fn(&PeerStatus) -> bool) -> PeerStatus {
         until(&mut self.paths, |paths| paths.counters().peers.remove(&0).filter(&done))
     }
@@ -137,13 +150,8 @@ fn an_answer_that_is_proven_moves_the_endpoint_and_a_flood_of_replays_does_not()
 fn under_load_an_initiation_is_answered_with_a_cookie_and_taken_with_it() {
     let mut stage = Stage::new();
     stage.shake_hands();
-    let initiation = |peer: &mut Tunn| sent(peer.format_handshake_initiation(&mut [0; 148], true));
-    let (flood, public) = (wire(), Identity::new([1; 32], 0).public);
-    let of_stranger = initiation(&mut Tunn::new([7; 32].into(), public, None, None, 1, None));
-    for _ in 0..3 * Identity::HANDSHAKES_PER_SECOND {
-        // Without a turn, whose tick would end the load.
-        stage.paths.router.receive(&of_stranger, flood.local_addr().expect("address"));
-    }
+    let flood = wire();
+    stage.flood(&flood);
     stage.paths.router.outbox.flush();
     assert_eq!(kind::of(&heard(&mut stage.paths, &flood)), kind::COOKIE);
     // From elsewhere than the session's own datagrams go.
@@ -161,11 +169,7 @@ fn under_load_an_initiation_is_answered_with_a_cookie_and_taken_with_it() {
 fn a_flood_from_where_no_peer_is_makes_no_load_and_a_peer_may_call_from_there_once_it_is_over() {
     let mut stage = Stage::new();
     let far = socket::bind(SocketAddr::from(([127, 0, 0, 2], 0))).expect("bound");
-    let initiation = |peer: &mut Tunn| sent(peer.format_handshake_initiation(&mut [0; 148], true));
-    let of_stranger = initiation(&mut Tunn::new([7; 32].into(), Identity::new([1; 32], 0).public, None, None, 1, None));
-    for _ in 0..3 * Identity::HANDSHAKES_PER_SECOND {
-        stage.paths.router.receive(&of_stranger, far.local_addr().expect("address"));
-    }
+    stage.flood(&far);
     for caller in [&wire(), &far] {
         stage.paths.router.receive(&initiation(&mut stage.peer), caller.local_addr().expect("address"));
         stage.paths.router.tick(Instant::now());
@@ -193,7 +197,7 @@ fn an_initiation_from_elsewhere_is_answered_and_moves_nothing() {
     let mut stage = Stage::new();
     stage.shake_hands();
     let thief = wire();
-    thief.send_to(&sent(stage.peer.format_handshake_initiation(&mut [0; 148], true)), stage.at).expect("sent");
+    thief.send_to(&initiation(&mut stage.peer), stage.at).expect("sent");
     assert_eq!(kind::of(&heard(&mut stage.paths, &thief)), kind::RESPONSE);
     assert_eq!(stage.paths.counters().peers[&0].endpoint, stage.wire.local_addr().expect("address"));
 }

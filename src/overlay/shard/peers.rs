@@ -24,8 +24,11 @@ pub(super) struct Peers {
     /// Indexes are drawn at random: who does not see the wire cannot make us try a key on his datagrams.
     slot_by_index: BTreeMap<u32, u32>,
     /// Where peers were at the last tick, and those that have come since.
-    addresses: BTreeSet<IpAddr>,
+    pub addresses: BTreeSet<IpAddr>,
+    /// Initiations from elsewhere in this tick.
     strangers: u32,
+    /// Datagrams from elsewhere that were of nobody, since somebody has last taken the number.
+    pub strays: u64,
     own: Identity,
     ceiling: u16,
 }
@@ -33,7 +36,7 @@ pub(super) struct Peers {
 impl Peers {
     pub fn new(own: Identity) -> Self {
         let (by_slot, slot_by_key, slot_by_index, addresses) = Default::default();
-        Self { by_slot, slot_by_key, slot_by_index, addresses, strangers: 0, own, ceiling: MTU_DEFAULT }
+        Self { by_slot, slot_by_key, slot_by_index, addresses, strangers: 0, strays: 0, own, ceiling: MTU_DEFAULT }
     }
 
     pub fn set_key(&mut self, private: [u8; 32], outbox: &mut Outbox) {
@@ -115,7 +118,11 @@ impl Peers {
             kind::RESPONSE => named(2),
             kind::COOKIE | kind::DATA | kind::GCM => named(1),
             _ => None,
-        }?;
+        };
+        let Some(slot) = slot else {
+            self.strays += u64::from(!self.addresses.contains(&from.ip()));
+            return None;
+        };
         Some((slot, self.by_slot.get_mut(&slot)?))
     }
 

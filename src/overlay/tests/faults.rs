@@ -2,11 +2,12 @@
 
 mod lab;
 
-use lab::{FAR, Lab, NEAR, connect, echo, greet, inside, run_in};
+use lab::{FAR, Lab, NEAR, connect, echo, greet, inside, run_in, wait};
 use overlay::keys;
 use rand::{Rng, SeedableRng};
-use std::net::{SocketAddr, UdpSocket};
-use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use swarm_core::model::EndpointMode;
 use swarm_core::{NodeId, TaskId};
@@ -40,32 +41,74 @@ async fn a_host_with_a_new_address_is_followed_before_any_manager_knows() {
     }
 }
 
+/// Garbage for the data port of host 2.
+struct Flood(SyncSender<()>, JoinHandle<u64>);
+
+impl Flood {
+    fn begin(lab: &Lab, socket: UdpSocket) -> Self {
+        let (garbage, to, (lasts, is_over)) = (lab.garbage(2), (lab.host(2).addr(), 4789), sync_channel(0));
+        let flood = move || {
+            let mut sent = 0;
+            while is_over.recv_timeout(Duration::from_millis(1)) == Err(RecvTimeoutError::Timeout) {
+                for datagram in garbage.iter().cycle().take(4 * garbage.len()) {
+                    socket.send_to(datagram, to).expect("sent");
+                    sent += 1;
+                }
+            }
+            sent
+        };
+        Self(lasts, std::thread::spawn(flood))
+    }
+
+    /// Returns the number of its datagrams.
+    fn end(self) -> u64 {
+        drop(self.0);
+        self.1.join().expect("it has lasted")
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_flood_of_a_stranger_ends_in_the_kernel_is_counted_and_hides_no_peer_that_moves() {
+    let mut lab = Lab::new(2).await;
+    let near = lab.two_tasks().await.0;
+    let stream = connect(&near, FAR);
+    // The last column of the socket's line, whose port is in hexadecimal.
+    let kernel_drops = || {
+        let sockets = run_in(&lab.host(2).netns, "cat /proc/net/udp");
+        let line = sockets.lines().find(|line| line.contains(":12B5 ")).expect("it is bound");
+        line.split_whitespace().last().and_then(|drops| drops.parse::<u64>().ok()).expect("a number")
+    };
+    let flood = Flood::begin(&lab, inside(&lab.outside, || UdpSocket::bind("0.0.0.0:0").expect("bound")));
+    wait("the kernel drops it", || (kernel_drops() > 5000).then_some(()));
+    echo(&stream, 1 << 20);
+    run_in(&lab.host(1).netns, "ip address flush eth0");
+    run_in(&lab.host(1).netns, "ip address add 192.0.2.21/24 dev eth0");
+    let talker = inside(&near, || UdpSocket::bind("0.0.0.0:0").expect("bound"));
+    lab.status_when(2, |status| {
+        (0..20).for_each(|bytes| _ = talker.send_to(&[0; 20][..bytes], (Ipv4Addr::from(FAR), 9)).expect("sent"));
+        status.peers[&NodeId(1)].endpoint == SocketAddr::from(([192, 0, 2, 21], 4789))
+    })
+    .await;
+    echo(&stream, 1 << 20);
+    let sent = flood.end();
+    // Not all: on a slow machine the socket may have run over before it had a filter.
+    lab.status_when(2, |status| status.drops.foreign > sent / 2).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn under_a_flood_of_garbage_and_initiations_data_goes_on_and_a_peer_gets_a_session() {
     let mut lab = Lab::new(2).await;
     let stream = connect(&lab.two_tasks().await.0, FAR);
     // From the address of a peer, as anybody can write it: that of a stranger would get no answer at all.
-    let (socket, garbage) =
-        (inside(&lab.host(1).netns, || UdpSocket::bind("0.0.0.0:0").expect("bound")), lab.garbage(2));
-    socket.connect((lab.host(2).addr(), 4789)).and(socket.set_read_timeout(Some(lab::PATIENCE))).expect("set");
-    let (flooding, is_over) = sync_channel::<()>(0);
-    let sender = socket.try_clone().expect("cloned");
-    let flood = std::thread::spawn(move || {
-        while is_over.recv_timeout(Duration::from_millis(1)) == Err(RecvTimeoutError::Timeout) {
-            garbage
-                .iter()
-                .cycle()
-                .take(4 * garbage.len())
-                .for_each(|datagram| _ = sender.send(datagram).expect("sent"));
-        }
-    });
+    let socket = inside(&lab.host(1).netns, || UdpSocket::bind("0.0.0.0:0").expect("bound"));
+    socket.set_read_timeout(Some(lab::PATIENCE)).expect("set");
+    let flood = Flood::begin(&lab, socket.try_clone().expect("cloned"));
     let mut answer = [0; 148];
     assert_eq!((socket.recv(&mut answer).expect("it is under load"), answer[0]), (64, 3), "a cookie, and nothing else");
     echo(&stream, 4 << 20);
     lab.restart(1).await;
     echo(&stream, 4 << 20);
-    drop(flooding);
-    flood.join().expect("it has lasted");
+    flood.end();
     let status = lab.status_when(2, |status| status.drops.foreign > 1000).await;
     assert_eq!(status.peers[&NodeId(1)].endpoint, SocketAddr::from((lab.host(1).addr(), 4789)));
 }

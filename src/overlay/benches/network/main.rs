@@ -4,6 +4,7 @@
 //! usage: cargo bench -p overlay --bench network -- [RUNS] [awake] [tcp] [udp] [flood] [dns] [updates]
 
 mod dns;
+mod flood;
 #[path = "../../tests/lab/mod.rs"]
 mod lab;
 mod peers;
@@ -63,7 +64,9 @@ async fn main() {
             column.extend(wanted("tcp").then(|| way.tcp()).into_iter().flatten());
             column.extend((wanted("udp") && way.addr != big.addr).then(|| way.udp()));
             if *name == "swarm" {
-                column.extend(wanted("flood").then(|| way.flooded(&lab)).into_iter().flatten());
+                if wanted("flood") {
+                    column.extend(flood::measure(way, &lab).await);
+                }
                 column.extend(wanted("dns").then(|| dns::measure(&way.from, "s1.2.")).into_iter().flatten());
                 if wanted("updates") {
                     column.extend(updates::measure(&mut lab).await);

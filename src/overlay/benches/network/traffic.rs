@@ -1,18 +1,16 @@
 //! iperf3 and ping along one way.
 
 use crate::Figure;
-use crate::lab::{Lab, inside, run_in, wait};
+use crate::lab::{inside, run_in, wait};
 use serde_json::Value;
-use std::net::{Ipv4Addr, UdpSocket};
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
-const TCP_SECONDS: u64 = 3;
+pub const TCP_SECONDS: u64 = 3;
 /// Mbit/s between which the rate without loss is searched, and the steps of the search: good to 8 %.
 const UDP_RATES: (f64, f64) = (50.0, 6400.0);
 const UDP_STEPS: usize = 6;
-const FLOOD_PER_SECOND: u32 = 50_000;
 /// `USER_HZ`, in which /proc counts time.
 const TICKS_PER_SECOND: f64 = 100.0;
 
@@ -64,7 +62,7 @@ impl Way {
         serde_json::from_str::<Value>(&told).expect("JSON")["end"].take()
     }
 
-    fn gigabits(&self, streams: u8) -> f64 {
+    pub fn gigabits(&self, streams: u8) -> f64 {
         number(&self.iperf(&format!("-t {TCP_SECONDS} -P {streams}"))["sum_received"]["bits_per_second"]) / 1e9
     }
 
@@ -111,29 +109,5 @@ impl Way {
             }
         }
         ("UDP, 1400-byte packets without loss, Gbit/s", best)
-    }
-
-    /// The flood's sender runs on the same cores. What that alone costs shows when it aims at a port that nobody reads.
-    /// Several streams, so that some are in the shard that is flooded.
-    pub fn flooded(&self, lab: &Lab) -> [Figure; 2] {
-        let _unread = inside(&lab.host(2).netns, || UdpSocket::bind("0.0.0.0:9").expect("bound"));
-        let socket = inside(&lab.outside, || UdpSocket::bind("0.0.0.0:0").expect("bound"));
-        let garbage = lab.garbage(2);
-        let beside_flood = |port: u16| {
-            std::thread::scope(|scope| {
-                let (stream, begin) = (scope.spawn(|| self.gigabits(8)), Instant::now());
-                for (sent, datagram) in (0..).zip(garbage.iter().cycle()).take_while(|_| !stream.is_finished()) {
-                    if Duration::from_secs(1) * sent / FLOOD_PER_SECOND > begin.elapsed() {
-                        std::thread::sleep(Duration::from_millis(1));
-                    }
-                    socket.send_to(datagram, (lab.host(2).addr(), port)).expect("sent");
-                }
-                stream.join().expect("measured")
-            })
-        };
-        [
-            ("8 streams beside 50,000 bad datagrams/s to another port, Gbit/s", beside_flood(9)),
-            ("the same to the data port, Gbit/s", beside_flood(overlay::PORT_DEFAULT)),
-        ]
     }
 }

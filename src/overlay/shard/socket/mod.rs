@@ -4,6 +4,7 @@ mod inbox;
 mod outbox;
 mod packet;
 mod raw;
+mod shield;
 #[cfg(test)]
 mod tests;
 

@@ -4,7 +4,7 @@ use super::{enlarge, raw};
 use crate::shard::offload::{VNET_BYTES, skip_link_header};
 use socket2::{Domain, Socket, Type};
 use std::io::{self, IoSliceMut, Read};
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
+use std::os::fd::{AsFd, BorrowedFd};
 
 /// The two addresses and the type.
 const ETHERNET_BYTES: usize = 14;
@@ -36,19 +36,8 @@ impl PacketSocket {
 
     /// Frames that have found its buffer full since this was last asked.
     pub fn take_drops(&self) -> u32 {
-        let mut counts = libc::tpacket_stats { tp_packets: 0, tp_drops: 0 };
-        let (socket, mut bytes) = (self.0.as_raw_fd(), size_of_val(&counts) as libc::socklen_t);
-        // SAFETY: the address and the size are those of `counts`, which outlives the call. A failure leaves it as it is.
-        unsafe {
-            libc::getsockopt(
-                socket,
-                libc::SOL_PACKET,
-                libc::PACKET_STATISTICS,
-                (&raw mut counts).cast(),
-                &raw mut bytes,
-            )
-        };
-        counts.tp_drops
+        let [_taken, drops] = raw::get(&self.0, libc::SOL_PACKET, libc::PACKET_STATISTICS);
+        drops
     }
 
     /// Reads one frame as a TUN device would give it. Returns the id of its network and its length.

@@ -17,6 +17,21 @@ pub(super) fn set(
     if code < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
+/// What the kernel has dropped for the socket's filter or full buffer. It wraps; 0 when it cannot be had.
+pub(super) fn drops(socket: &impl AsRawFd) -> u32 {
+    let [.., drops] = get::<{ libc::SK_MEMINFO_DROPS as usize + 1 }>(socket, libc::SOL_SOCKET, libc::SO_MEMINFO);
+    drops
+}
+
+/// The first counters of an option that is a row of them; zeros when it cannot be had.
+pub(super) fn get<const N: usize>(socket: &impl AsRawFd, level: libc::c_int, option: libc::c_int) -> [u32; N] {
+    let mut counters = [0; N];
+    let mut bytes = size_of_val(&counters) as libc::socklen_t;
+    // SAFETY: the address and the size are those of `counters`, which outlives the call.
+    unsafe { libc::getsockopt(socket.as_raw_fd(), level, option, counters.as_mut_ptr().cast(), &raw mut bytes) };
+    counters
+}
+
 /// One control message with a number in it (cmsg(3)), as the kernel lays it out.
 #[derive(Clone, Copy, Default)]
 #[repr(C)]
