@@ -10,8 +10,6 @@ set -euo pipefail
 export LC_ALL=C CARGO_TERM_COLOR=never PATH=$PATH:/usr/sbin:/sbin
 unset CARGO_TARGET_DIR
 
-# Seconds until a machine that does not end is ended; emulated on two cores it takes a quarter of that.
-bound=${VM_SECONDS_MAX:-1200}
 memory_mib=1536
 accelerator=${VM_ACCEL:-tcg}
 
@@ -22,6 +20,8 @@ top=$(cd "$(dirname "$0")/.." && pwd)
 vm=$top/target/vm root=$top/target/vm/root boot=$top/target/vm/boot
 [ "$(uname -m)" = x86_64 ] || die "only x86_64 is known here"
 [ $# -gt 0 ] || set -- runtime overlay swarm
+# Seconds until a machine that does not end is ended; emulated on two cores the longest part takes half of its share.
+bound=${VM_SECONDS_MAX:-$((1800 * $#))}
 
 # unpack PACKAGE...: the files of each package in target/vm/PACKAGE, downloaded once per version.
 unpack() {
