@@ -5,7 +5,7 @@ use super::moderation::Moderation;
 use super::peer::{Identity, Peer};
 use super::peers::Peers;
 use super::router::{Network, Router};
-use super::socket::{Inbox, Outbox, PacketSocket};
+use super::socket::{Inbox, Outbox, PacketSocket, Shield};
 use super::{Command, Counters};
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 use nix::sys::eventfd::EventFd;
@@ -32,6 +32,7 @@ pub(super) struct Paths {
     epoll: Epoll,
     wake: Arc<EventFd>,
     inbox: Inbox,
+    shield: Shield,
     bypass: Option<PacketSocket>,
     moderation: Moderation,
     router: Router,
@@ -60,6 +61,7 @@ impl Paths {
             epoll,
             wake,
             inbox,
+            shield: Shield::new(),
             bypass: None,
             moderation: Moderation::default(),
             router,
@@ -134,16 +136,19 @@ impl Paths {
         self.router.drops.not_sent += self.bypass.as_ref().map_or(0, |socket| socket.take_drops().into());
         self.router.tick(now);
         self.router.outbox.flush();
-        let Router { peers, drops, .. } = &mut self.router;
-        drops.foreign += self.inbox.tick(&peers.addresses, std::mem::take(&mut peers.strays));
+        self.router.drops.foreign += u64::from(self.router.peers.guard(&mut self.shield, &self.inbox.socket));
         let narrowest = self.router.peers.narrowest();
         self.narrowest.send_if_modified(|told| std::mem::replace(told, narrowest) != narrowest);
     }
 
     pub fn command(&mut self, command: Command) {
-        let Router { role, peers, networks, outbox, .. } = &mut self.router;
+        let Router { role, peers, networks, outbox, drops, .. } = &mut self.router;
         match command {
-            Command::Peer { slot, peer } => peers.put(slot, peer, outbox),
+            Command::Peer { slot, peer } => {
+                // It is called at once, and its answer must come in.
+                drops.foreign += u64::from(self.shield.lower(&self.inbox.socket));
+                peers.put(slot, peer, outbox);
+            }
             Command::RemovePeer { slot } => peers.remove(slot),
             Command::Key(private) => peers.set_key(*private.expose(), outbox),
             Command::Subnets { overlay_id, subnets } => {
@@ -192,7 +197,7 @@ impl Paths {
         let outbox = Outbox::new(socket.try_clone()?, self.router.outbox.gso)?;
         self.epoll.add(&socket, EpollEvent::new(EpollFlags::EPOLLIN, TOKEN_SOCKET))?;
         self.router.drops.not_sent += std::mem::replace(&mut self.router.outbox, outbox).refused;
-        self.inbox = Inbox::new(socket, self.inbox.gro);
+        (self.inbox, self.shield) = (Inbox::new(socket, self.inbox.gro), Shield::new());
         Ok(())
     }
 

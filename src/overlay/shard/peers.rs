@@ -2,11 +2,11 @@
 
 use super::MTU_DEFAULT;
 use super::peer::{Identity, Peer, kind, word};
-use super::socket::Outbox;
+use super::socket::{Outbox, Shield, Strays};
 use boringtun::noise::handshake::parse_handshake_anon;
 use boringtun::noise::{Packet, TunnResult};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Instant;
 use swarm_core::fabric::FabricPeer;
 
@@ -24,11 +24,10 @@ pub(super) struct Peers {
     /// Indexes are drawn at random: who does not see the wire cannot make us try a key on his datagrams.
     slot_by_index: BTreeMap<u32, u32>,
     /// Where peers were at the last tick, and those that have come since.
-    pub addresses: BTreeSet<IpAddr>,
+    addresses: BTreeSet<IpAddr>,
     /// Initiations from elsewhere in this tick.
     strangers: u32,
-    /// Datagrams from elsewhere that were of nobody, since somebody has last taken the number.
-    pub strays: u64,
+    strays: Strays,
     own: Identity,
     ceiling: u16,
 }
@@ -36,7 +35,16 @@ pub(super) struct Peers {
 impl Peers {
     pub fn new(own: Identity) -> Self {
         let (by_slot, slot_by_key, slot_by_index, addresses) = Default::default();
-        Self { by_slot, slot_by_key, slot_by_index, addresses, strangers: 0, strays: 0, own, ceiling: MTU_DEFAULT }
+        Self {
+            by_slot,
+            slot_by_key,
+            slot_by_index,
+            addresses,
+            strangers: 0,
+            strays: Strays::default(),
+            own,
+            ceiling: MTU_DEFAULT,
+        }
     }
 
     pub fn set_key(&mut self, private: [u8; 32], outbox: &mut Outbox) {
@@ -98,6 +106,11 @@ impl Peers {
         self.strangers = 0;
     }
 
+    /// After each tick; see [`Shield::tick`].
+    pub fn guard(&mut self, shield: &mut Shield, socket: &UdpSocket) -> u32 {
+        shield.tick(socket, std::mem::take(&mut self.strays), &self.addresses, self.slot_by_index.keys().copied())
+    }
+
     /// For the paths that have waited longest.
     pub fn begin_searches(&mut self, now: Instant) {
         let running = self.by_slot.values().filter(|peer| peer.mtu.searches()).count();
@@ -120,7 +133,10 @@ impl Peers {
             _ => None,
         };
         let Some(slot) = slot else {
-            self.strays += u64::from(!self.addresses.contains(&from.ip()));
+            if !self.addresses.contains(&from.ip()) {
+                self.strays.all += 1;
+                self.strays.initiations += u32::from(kind::of(datagram) == kind::INITIATION);
+            }
             return None;
         };
         Some((slot, self.by_slot.get_mut(&slot)?))

@@ -5,7 +5,7 @@ mod lab;
 use lab::{FAR, Lab, NEAR, connect, echo, greet, inside, run_in, wait};
 use overlay::keys;
 use rand::{Rng, SeedableRng};
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -70,8 +70,7 @@ impl Flood {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_flood_of_a_stranger_ends_in_the_kernel_is_counted_and_hides_no_peer_that_moves() {
     let mut lab = Lab::new(2).await;
-    let near = lab.two_tasks().await.0;
-    let stream = connect(&near, FAR);
+    let stream = connect(&lab.two_tasks().await.0, FAR);
     // The last column of the socket's line, whose port is in hexadecimal.
     let kernel_drops = || {
         let sockets = run_in(&lab.host(2).netns, "cat /proc/net/udp");
@@ -83,13 +82,9 @@ async fn the_flood_of_a_stranger_ends_in_the_kernel_is_counted_and_hides_no_peer
     echo(&stream, 1 << 20);
     run_in(&lab.host(1).netns, "ip address flush eth0");
     run_in(&lab.host(1).netns, "ip address add 192.0.2.21/24 dev eth0");
-    let talker = inside(&near, || UdpSocket::bind("0.0.0.0:0").expect("bound"));
-    lab.status_when(2, |status| {
-        (0..20).for_each(|bytes| _ = talker.send_to(&[0; 20][..bytes], (Ipv4Addr::from(FAR), 9)).expect("sent"));
-        status.peers[&NodeId(1)].endpoint == SocketAddr::from(([192, 0, 2, 21], 4789))
-    })
-    .await;
-    echo(&stream, 1 << 20);
+    echo(&stream, 1);
+    let peers = lab.status_when(2, |_| true).await.peers;
+    assert_eq!(peers[&NodeId(1)].endpoint, SocketAddr::from(([192, 0, 2, 21], 4789)));
     let sent = flood.end();
     // Not all: on a slow machine the socket may have run over before it had a filter.
     lab.status_when(2, |status| status.drops.foreign > sent / 2).await;

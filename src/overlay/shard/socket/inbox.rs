@@ -1,10 +1,8 @@
 //! Datagrams that have come. With `UDP_GRO` (udp(7), Linux 5.0) the kernel hands over a row of one sender as one message.
 
 use super::raw::{self, Ancillary, Parts};
-use super::shield::Shield;
 use nix::poll::{PollFd, PollFlags, ppoll};
-use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::{AsFd, AsRawFd};
 use std::time::Duration;
 
@@ -21,9 +19,8 @@ struct Buffer([u8; MESSAGE_BYTES]);
 
 /// The receiving half of the socket.
 pub(in crate::shard) struct Inbox {
-    socket: UdpSocket,
+    pub socket: UdpSocket,
     buffers: Vec<Buffer>,
-    shield: Shield,
     /// The kernel puts datagrams together.
     pub gro: bool,
 }
@@ -32,12 +29,7 @@ impl Inbox {
     /// `gro`: use it, if the kernel has it.
     pub fn new(socket: UdpSocket, gro: bool) -> Self {
         let gro = gro && raw::set(&socket, libc::SOL_UDP, libc::UDP_GRO, 1).is_ok();
-        Self { socket, buffers: vec![Buffer([0; MESSAGE_BYTES]); MESSAGES], shield: Shield::new(), gro }
-    }
-
-    /// See [`Shield::tick`].
-    pub fn tick(&mut self, peers: &BTreeSet<IpAddr>, strays: u64) -> u64 {
-        self.shield.tick(&self.socket, peers, strays)
+        Self { socket, buffers: vec![Buffer([0; MESSAGE_BYTES]); MESSAGES], gro }
     }
 
     /// Until there is a datagram, for so long at most; less if a signal comes.

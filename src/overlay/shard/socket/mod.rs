@@ -1,5 +1,6 @@
 //! The sockets of a shard: many packets per system call and per pass through the kernel's stack, large buffers.
 
+mod filter;
 mod inbox;
 mod outbox;
 mod packet;
@@ -11,6 +12,7 @@ mod tests;
 pub(super) use inbox::Inbox;
 pub(super) use outbox::Outbox;
 pub(crate) use packet::PacketSocket;
+pub(super) use shield::{Shield, Strays};
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
