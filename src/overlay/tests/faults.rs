@@ -96,7 +96,7 @@ async fn under_a_flood_of_garbage_and_initiations_data_goes_on_and_a_peer_gets_a
     let stream = connect(&lab.two_tasks().await.0, FAR);
     // From the address of a peer, as anybody can write it: that of a stranger would get no answer at all.
     let socket = inside(&lab.host(1).netns, || UdpSocket::bind("0.0.0.0:0").expect("bound"));
-    socket.set_read_timeout(Some(lab::PATIENCE)).expect("set");
+    socket.connect((lab.host(2).addr(), 4789)).and(socket.set_read_timeout(Some(lab::PATIENCE))).expect("set");
     let flood = Flood::begin(&lab, socket.try_clone().expect("cloned"));
     let mut answer = [0; 148];
     assert_eq!((socket.recv(&mut answer).expect("it is under load"), answer[0]), (64, 3), "a cookie, and nothing else");

@@ -63,13 +63,11 @@ impl AsFd for PacketSocket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use nix::sched::{CloneFlags, unshare};
+    use crate::shard::socket::tests::in_namespace;
 
     #[test]
     fn each_frame_is_read_or_counted() {
-        let test = || {
-            unshare(CloneFlags::CLONE_NEWNET).expect("a namespace: these tests need root");
-            assert!(std::process::Command::new("ip").args(["link", "set", "lo", "up"]).status().expect("ip").success());
+        in_namespace(|| {
             let (socket, sender) =
                 (PacketSocket::open().expect("opened"), std::net::UdpSocket::bind("127.0.0.1:9").expect("bound"));
             let mut frame = vec![0; 60_000];
@@ -77,7 +75,6 @@ mod tests {
             let read: Vec<_> = std::iter::from_fn(|| socket.read(&mut frame).ok()).collect();
             assert!(read.len() < 500 && read[0] == (0, VNET_BYTES + 28 + 50_000));
             assert_eq!([socket.take_drops(), socket.take_drops()], [500 - read.len() as u32, 0]);
-        };
-        std::thread::spawn(test).join().expect("passed");
+        });
     }
 }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::shard::peer::kind;
 use crate::shard::socket::bind;
-use nix::sched::{CloneFlags, unshare};
+use crate::shard::socket::tests::{in_namespace, run};
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
@@ -49,20 +49,17 @@ impl Stage {
 }
 
 fn by_each_family(test: fn(Stage)) {
-    let in_namespace = move || {
-        unshare(CloneFlags::CLONE_NEWNET).expect("a namespace: these tests need root");
+    in_namespace(move || {
         let [v4, v6] = [["127.0.0.2", "127.0.0.3"], ["fd00:1::5", "fd00:2::5"]];
-        let script = v6.map(|addr| format!("ip link set lo up && ip address add {addr} dev lo nodad")).join(" && ");
+        v6.iter().for_each(|addr| run(&format!("ip address add {addr} dev lo nodad")));
         // The room for filters that there is before Linux 6.9, where a namespace cannot set it.
-        let script = script + " && sysctl -qe net.core.optmem_max=20480";
-        assert!(std::process::Command::new("sh").args(["-c", &script]).status().expect("sh").success());
+        run("sysctl -qe net.core.optmem_max=20480");
         for (senders, listen) in [(v4, "0.0.0.0:0"), (v4, "[::]:0"), (v6, "[::]:0")] {
             let [peer, stranger] = senders.map(|addr| addr.parse().expect("an address"));
             let socket = bind(listen.parse().expect("an address")).expect("bound");
             test(Stage { socket, shield: Shield::new(), peer, stranger });
         }
-    };
-    std::thread::spawn(in_namespace).join().expect("passed");
+    });
 }
 
 #[test]

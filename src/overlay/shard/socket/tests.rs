@@ -1,5 +1,20 @@
 use super::*;
+use nix::sched::{CloneFlags, unshare};
 use std::time::{Duration, Instant};
+
+/// Runs `test` on a thread in a network namespace of its own, whose loopback is up.
+pub(super) fn in_namespace(test: impl FnOnce() + Send + 'static) {
+    let inside = || {
+        unshare(CloneFlags::CLONE_NEWNET).expect("a namespace: these tests need root");
+        run("ip link set lo up");
+        test();
+    };
+    std::thread::spawn(inside).join().expect("passed");
+}
+
+pub(super) fn run(command: &str) {
+    assert!(std::process::Command::new("sh").args(["-c", command]).status().expect("sh").success(), "{command}");
+}
 
 fn socket() -> (UdpSocket, SocketAddr) {
     let socket = bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("bound");
