@@ -41,6 +41,7 @@ impl Bypass {
     pub fn open(names: &Names, shards: &Shards) -> Result<Self> {
         let place = Netns::ensure(names.bypass_netns())?;
         place.sysctl(&[("ipv6/conf/default/disable_ipv6".into(), "1")])?;
+        nft::apply(&place, "the report of big frames", &rules::bypass_trial())?;
         shards.read_bypass(&place)?;
         Ok(Self { netlink: Netlink::open(&place)? })
     }

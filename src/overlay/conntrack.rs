@@ -7,10 +7,8 @@
 
 use crate::error::{FabricError, Result};
 use crate::netns::Netns;
+use crate::nfnetlink::{self, attributes, exchange, find, message, nested};
 use crate::rules::numbered;
-use rtnetlink::sys::protocols::NETLINK_NETFILTER;
-use rtnetlink::sys::{Socket, SocketAddr};
-use std::io;
 use std::net::{self, IpAddr};
 use swarm_core::model::Protocol;
 
@@ -34,13 +32,6 @@ const CTA_IP_V6_DST: u16 = 4;
 const TCP_STATE: [u16; 3] = [4, 1, 1];
 const SYN_SENT: u8 = 1;
 const ESTABLISHED: u8 = 3;
-/// Bits of an attribute's type that are flags.
-const NLA_TYPE_MASK: u16 = 0x3fff;
-/// Bytes of nlmsghdr and of nfgenmsg.
-const HEADER: usize = 16;
-const GENMSG: usize = 4;
-/// Messages of one listing before we give up: the kernel ends it itself long before.
-const MESSAGES_MAX: usize = 4 << 20;
 
 /// A tracked connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,33 +56,6 @@ impl Tracked {
     pub fn can_move(&self) -> bool {
         self.protocol == Some(Protocol::Udp) || self.tcp_state == Some(SYN_SENT)
     }
-}
-
-fn u16_at(b: &[u8], at: usize) -> Option<u16> {
-    Some(u16::from_ne_bytes(b.get(at..at + 2)?.try_into().ok()?))
-}
-
-fn u32_at(b: &[u8], at: usize) -> Option<u32> {
-    Some(u32::from_ne_bytes(b.get(at..at + 4)?.try_into().ok()?))
-}
-
-/// The attributes of `bytes`: type, whole attribute, payload.
-fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8], &[u8])> {
-    std::iter::from_fn(move || {
-        let length = usize::from(u16_at(bytes, 0)?);
-        let kind = u16_at(bytes, 2)? & NLA_TYPE_MASK;
-        let whole = bytes.get(..length).filter(|_| length >= 4)?;
-        bytes = bytes.get(length.next_multiple_of(4)..).unwrap_or(&[]);
-        Some((kind, whole, &whole[4..]))
-    })
-}
-
-fn find(bytes: &[u8], kind: u16) -> Option<&[u8]> {
-    attributes(bytes).find(|(k, ..)| *k == kind).map(|(.., payload)| payload)
-}
-
-fn nested<const N: usize>(bytes: &[u8], kinds: &[u16]) -> Option<[u8; N]> {
-    kinds.iter().try_fold(bytes, |bytes, kind| find(bytes, *kind))?.try_into().ok()
 }
 
 /// One end of a tuple, by the kinds of its attributes.
@@ -122,43 +86,7 @@ fn deletion(tracked: &Tracked, attrs: &[u8]) -> Vec<u8> {
         name.resize(name.len().next_multiple_of(4), 0);
     }
     let family = if tracked.client.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
-    message(CT_DELETE, (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16, family, &name)
-}
-
-fn message(kind: u16, flags: u16, family: libc::c_int, body: &[u8]) -> Vec<u8> {
-    let mut m = Vec::with_capacity(HEADER + GENMSG + body.len());
-    m.extend(((HEADER + GENMSG + body.len()) as u32).to_ne_bytes());
-    m.extend(kind.to_ne_bytes());
-    m.extend(flags.to_ne_bytes());
-    m.extend([0; 8]);
-    m.extend([family as u8, 0, 0, 0]);
-    m.extend(body);
-    m
-}
-
-/// Sends `request` and hands each answer to `each`: its type and what follows nfgenmsg.
-fn exchange(socket: &Socket, request: &[u8], mut each: impl FnMut(u16, &[u8])) -> io::Result<()> {
-    socket.send(request, 0)?;
-    for _ in 0..MESSAGES_MAX {
-        let (bytes, _) = socket.recv_from_full()?;
-        let mut rest = bytes.as_slice();
-        while let (Some(length), Some(kind)) = (u32_at(rest, 0), u16_at(rest, 4)) {
-            let length = length as usize;
-            let Some(body) = rest.get(HEADER..length) else { return Err(io::ErrorKind::InvalidData.into()) };
-            match i32::from(kind) {
-                libc::NLMSG_DONE => return Ok(()),
-                libc::NLMSG_ERROR => {
-                    return match u32_at(body, 0).unwrap_or(0) as i32 {
-                        0 => Ok(()),
-                        code => Err(io::Error::from_raw_os_error(-code)),
-                    };
-                }
-                _ => each(kind, body.get(GENMSG..).unwrap_or(&[])),
-            }
-            rest = rest.get(length.next_multiple_of(4)..).unwrap_or(&[]);
-        }
-    }
-    Err(io::Error::other("the listing of connections does not end"))
+    message(CT_DELETE, libc::NLM_F_ACK, family, &name)
 }
 
 /// Shows `see` each connection of `place`.
@@ -173,16 +101,9 @@ pub(crate) fn list(place: &Netns, mut see: impl FnMut(&Tracked)) -> Result<()> {
 /// Deletes the connections of `place` that `gone` picks; returns how many.
 pub(crate) fn forget(place: &Netns, mut gone: impl FnMut(&Tracked) -> bool) -> Result<usize> {
     let err = |source| FabricError::Socket { what: "go through the tracked connections".into(), source };
-    let open = || {
-        let mut socket = Socket::new(NETLINK_NETFILTER)?;
-        socket.bind_auto()?;
-        socket.connect(&SocketAddr::new(0, 0))?;
-        Ok(socket)
-    };
-    let socket = place.enter(open)?.map_err(err)?;
+    let socket = place.enter(nfnetlink::open)?.map_err(err)?;
     let mut deletions = Vec::new();
-    let dump = (libc::NLM_F_REQUEST | libc::NLM_F_DUMP) as u16;
-    exchange(&socket, &message(CT_GET, dump, libc::AF_UNSPEC, &[]), |kind, attrs| {
+    exchange(&socket, &message(CT_GET, libc::NLM_F_DUMP, libc::AF_UNSPEC, &[]), |kind, attrs| {
         if kind == CT_NEW
             && let Some(tracked) = entry(attrs)
             && gone(&tracked)

@@ -57,29 +57,28 @@ pub(crate) async fn rewire(
             link(host, &new.id, leg, networks, (&place, &netlink)).await?;
         } else {
             route(leg, &leg.net, &netlink.link(&inner_link(leg.number)).await?, &netlink).await?;
-            if let Some(network) = networks.get(&leg.net.overlay_id) {
-                let outer = network.netlink.link(&container_link(&new.id, leg.number)).await?;
-                size_frames(leg, network, &outer, &netlink).await?;
-            }
         }
     }
     route_replies(&legs, legs.iter().map(|leg| &leg.net), &netlink).await
 }
 
-/// Brings the link that `record` has to `network`, if any, to the network's subnets and size of packets. Both ends:
-/// one that takes less than the other drops without a word.
+/// Brings the link that `record` has to `network`, if any, to the network's subnets and sizes of packets and frames.
+/// Both ends: one that takes less than the other drops without a word.
 pub(crate) async fn follow(names: &Names, record: &Record, network: &Network) -> Result<()> {
     let legs = record.legs()?;
     for leg in legs.iter().filter(|leg| leg.net.overlay_id == network.net.overlay_id) {
-        let outer = network.netlink.find(&container_link(&record.id, leg.number)).await?;
-        let has_grown = network.net.subnets.len() > leg.net.subnets.len();
-        let wanted = (network.mtu.link, big_frames(leg, network).unwrap_or(0));
-        if let Some(outer) = outer.filter(|outer| has_grown || (outer.mtu, outer.group) != wanted) {
-            let inside = Netlink::open(&Netns::At(names.task_netns(&record.id)))?;
+        let Some(outer) = network.netlink.find(&container_link(&record.id, leg.number)).await? else { continue };
+        let place = Netns::At(names.task_netns(&record.id));
+        if outer.group != big_frames(network, &outer).unwrap_or(0) {
+            size_frames(leg, network, &outer, &Netlink::open(&place)?).await?;
+            // A connection learns the size with its route.
+            place.sysctl(&[("ipv4/route/flush".into(), "1")])?;
+        }
+        if network.net.subnets.len() > leg.net.subnets.len() || outer.mtu != network.mtu.link {
+            let inside = Netlink::open(&place)?;
             let inner = inside.link(&inner_link(leg.number)).await?;
             inside.set_up(&inner, network.mtu.link).await?;
             network.netlink.set_up(&outer, network.mtu.link).await?;
-            size_frames(leg, network, &outer, &inside).await?;
             // The container may have chosen another way out since, as a VPN does.
             route(&Leg { default: Vec::new(), ..leg.clone() }, &network.net, &inner, &inside).await?;
             route_replies(&legs, [&network.net].into_iter(), &inside).await?;
@@ -134,17 +133,16 @@ async fn link(
     route(leg, net, &inner, netlink).await
 }
 
-/// Bytes of the largest frame that a container sends by `leg`, if more than usual. On its way out only what the host's card
-/// takes: the kernel would cut more into single packets for it, at several times the cost.
-fn big_frames(leg: &Leg, network: &Network) -> Option<u32> {
-    let bytes =
-        if leg.default.contains(&Family::V4) { network.mtu.frame.min(FRAME_BYTES_MAX) } else { FRAME_BYTES_MAX };
+/// Bytes of the largest frame that a container sends by the link whose `outer` end this is, if more than usual.
+fn big_frames(network: &Network, outer: &Link) -> Option<u32> {
+    let is_held = network.outbound.as_ref().is_some_and(|links| links.holds(outer.index));
+    let bytes = if is_held { network.mtu.frame.min(FRAME_BYTES_MAX) } else { FRAME_BYTES_MAX };
     (network.has_bypass && bytes > FRAME_BYTES_USUAL).then_some(bytes)
 }
 
 /// The group of the `outer` end is that number of bytes, or 0: it tells the rules, and spares the next daemon a look `inside`.
 async fn size_frames(leg: &Leg, network: &Network, outer: &Link, inside: &Netlink) -> Result<()> {
-    let bytes = big_frames(leg, network);
+    let bytes = big_frames(network, outer);
     if outer.group == bytes.unwrap_or(0) {
         return Ok(());
     }

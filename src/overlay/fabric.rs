@@ -250,7 +250,7 @@ async fn run(
         let due = if manager.weighs() { next_tick.min(next_weighing) } else { next_tick };
         let request = tokio::select! {
             request = tokio::time::timeout_at(due, inbox.recv()) => request,
-            () = manager.paths_changed() => continue,
+            () = manager.sizes_changed() => continue,
         };
         // Whoever asked and did not wait for the answer has lost nothing but the answer.
         match request {

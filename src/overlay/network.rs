@@ -12,6 +12,7 @@ use crate::error::{FabricError, Result};
 use crate::names::{BYPASS, Names, TUN};
 use crate::netlink::{Link, Netlink, Route, everywhere};
 use crate::netns::Netns;
+use crate::outbound::Outbound;
 use crate::rules::network::{REPLY_MARK, REPLY_TABLE};
 use crate::share::Shares;
 use crate::tun::{self, Tun};
@@ -38,10 +39,12 @@ pub(crate) struct Network {
     pub uplink: Option<End>,
     pub shares: Shares,
     pub mtu: Mtu,
-    /// The links of all containers are known to have its size of packets and routes to all its subnets.
+    /// The links of all containers are known to have their sizes of packets and frames, and routes to all its subnets.
     pub is_followed: bool,
     /// Its containers can send big frames.
     pub has_bypass: bool,
+    /// Where they can, and have a way out.
+    pub outbound: Option<Outbound>,
 }
 
 /// Bytes of the largest packet.
@@ -113,6 +116,7 @@ impl Network {
             mtu: Mtu::default(),
             is_followed: false,
             has_bypass: false,
+            outbound: None,
         };
         network.set_mtu(mtu).await?;
         network.grow(host, net).await?;

@@ -6,6 +6,8 @@ use crate::error::Result;
 use crate::network::Mtu;
 use crate::shard::{MTU_MAX, MTU_MIN, OVERHEAD_V4, OVERHEAD_V6};
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::task::Poll;
 use swarm_core::{NodeId, Sensitive};
 
 impl Manager {
@@ -54,13 +56,25 @@ impl Manager {
         Mtu { link: self.link_mtu.into(), tunnel: narrowest.min(self.link_mtu).into(), frame: self.link_gso_max }
     }
 
-    /// Waits until probes have found the paths to be narrower or wider; the next `settle` follows them. May be cancelled.
-    pub async fn paths_changed(&mut self) {
-        if self.shards.narrowest.changed().await.is_err() {
-            // The data path has ended, and has said why.
-            std::future::pending::<()>().await;
+    /// Waits until probes have found the paths to be narrower or wider, or a container has sent big frames to the outside.
+    /// The next `settle` follows that. May be cancelled.
+    pub async fn sizes_changed(&mut self) {
+        let reported = poll_fn(|context| {
+            for network in self.networks.values_mut() {
+                if network.outbound.as_mut().is_some_and(|links| links.poll_news(context).is_ready()) {
+                    network.is_followed = false;
+                    return Poll::Ready(());
+                }
+            }
+            Poll::Pending
+        });
+        tokio::select! {
+            // With an error the data path has ended, and has said why.
+            Ok(()) = self.shards.narrowest.changed() => {
+                tracing::info!(bytes = self.mtu().tunnel, "the largest packet that reaches all peers");
+            }
+            () = reported => {}
         }
-        tracing::info!(bytes = self.mtu().tunnel, "the largest packet that reaches all peers");
         self.unsettled = true;
     }
 }

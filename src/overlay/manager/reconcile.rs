@@ -10,12 +10,14 @@ use crate::bypass::{Bypass, FRAME_BYTES_MAX};
 use crate::error::{FabricError, Result, chain};
 use crate::names::{NETWORK_TABLE, UPLINK};
 use crate::network::Network;
+use crate::outbound::Outbound;
 use crate::plan::{NetworkPlan, Plan};
 use crate::rules::network::{base, elements};
 use crate::rules::{Elements, Table};
 use crate::{conntrack, container, nft};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 impl Manager {
     /// One pass: from what is there to what is wanted. Where only endpoints have changed it costs their services.
@@ -108,6 +110,7 @@ impl Manager {
         bypass.connect(network.net.overlay_id, &network.place, &network.netlink).await?;
         if network.uplink.is_some() {
             network.netlink.set_gso_ipv4_max(&network.netlink.link(UPLINK).await?, FRAME_BYTES_MAX).await?;
+            network.outbound = Some(Outbound::watch(&network.place)?);
         }
         network.has_bypass = true;
         Ok(())
@@ -192,6 +195,9 @@ impl Manager {
     /// port in use becomes free.
     pub async fn tick(&mut self) {
         (self.mtu_unknown, self.unsettled) = (true, true);
+        for network in self.networks.values_mut() {
+            network.is_followed &= !network.outbound.as_mut().is_some_and(|links| links.release(Instant::now()));
+        }
         let mut errors = self.reconcile().await;
         if self.networks.values().any(|n| n.uplink.is_some()) {
             self.open_firewalls();

@@ -57,6 +57,13 @@ pub(crate) fn bypass() -> String {
     s
 }
 
+/// Changes nothing, and is refused by a kernel that could not take the table of a network with a bypass.
+pub(crate) fn bypass_trial() -> String {
+    let mut s = String::new();
+    line!(s, "table ip {NETWORK_TABLE} {{\n{}\nchain trial {{\n{}\n}}\n}}", network::REPORTED, network::REPORT);
+    s + &no_table(Family::V4, NETWORK_TABLE)
+}
+
 /// A container's table: questions to 127.0.0.11:53 go to the resolver's own ports, so that port 53
 /// stays free for a name server in the container. Ports are rewritten as packets pass, without
 /// connection tracking, which would cost every packet of the container.

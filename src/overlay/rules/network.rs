@@ -21,6 +21,9 @@ pub(crate) const REPLY_MARK: u32 = 1;
 pub(crate) const REPLY_TABLE: u32 = 100;
 /// The priority of what leaves by the bypass. Not a mark, which policies overwrite.
 pub(super) const BYPASS_CLASS: &str = "1:1";
+/// Logs the link that a packet has come by, once a second; and the set that it needs.
+pub(super) const REPORT: &str = "iif != @reported add @reported { iif } log group 0";
+pub(super) const REPORTED: &str = "set reported { type iface_index; flags dynamic, timeout; timeout 1s; }";
 /// The set that counts new connections by port of the uplink.
 pub(crate) const COUNTED: &str = "counted";
 /// The number of the first task: a mark that means nothing else.
@@ -115,13 +118,19 @@ fn filter(s: &mut String, family: Family, ingress: bool, guarded: bool, bypass: 
         line!(s, "chain sources {{\ntype filter hook prerouting priority raw; policy accept;");
         line!(s, "iifname \"c*\" ip6 saddr != {{ ::, fe80::/10 }} fib saddr . iif oif missing drop\n}}");
     }
+    let bypass = bypass && family == Family::V4;
+    if bypass {
+        line!(s, "{REPORTED}");
+    }
     line!(s, "chain forward {{\ntype filter hook forward priority filter; policy accept;");
     // The narrower of the routes there and back: neither end has to learn it from ICMP, which clients often never get.
     line!(s, "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu");
     line!(s, "iifname {TUN} oifname {TUN} drop");
-    if bypass && family == Family::V4 {
+    if bypass {
         // Of containers that send big frames the small ones too: a flow on two ways would lose its order.
         line!(s, "ip protocol {} iifgroup != 0 meta priority set {BYPASS_CLASS}", libc::IPPROTO_TCP);
+        // For `outbound`. The host itself takes them whole.
+        line!(s, "oifname {UPLINK} meta length > {} ip daddr != {host} {REPORT}", u16::MAX);
     }
     if guarded {
         line!(s, "iifname != {UPLINK} oifname != {UPLINK} goto guard");

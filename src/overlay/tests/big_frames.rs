@@ -7,7 +7,6 @@ use rtnetlink::LinkUnspec;
 use rtnetlink::packet_route::link::LinkAttribute;
 use std::net::TcpStream;
 use std::path::Path;
-use swarm_core::TaskId;
 use swarm_core::model::{EndpointMode, Party, Policy, PolicyRule};
 
 /// To `FAR`. TCP would keep its frames small on a slow machine, by the round trip.
@@ -115,15 +114,25 @@ async fn networks_with_the_same_addresses_stay_apart_in_the_sockets_that_they_sh
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_way_out_of_a_container_has_them_only_if_the_link_of_its_host_has() {
+async fn one_that_sends_them_to_the_outside_falls_back_to_what_the_link_of_its_host_takes_and_no_other_does() {
     let (mut lab, possible) = (Lab::new(2).await, is_linux([6, 12]));
     let (near, _) = lab.two_tasks().await;
-    assert_big_frames(&connect_eagerly(&near), &near, "output", false);
-    lab.network(INGRESS, false);
-    for (at, big) in [(&[(1, NEAR), (INGRESS, [10, 0, 9, 5])][..], possible), (&[(1, NEAR)], false)] {
-        lab.host(1).fabric().change(TaskId(1), lab.spec(at)).await.expect("changed");
-        assert_big_frames(&connect_eagerly(&near), &near, "output", big);
-    }
+    let other = lab.task(3, 1, &[(1, [10, 0, 1, 7])]).await;
+    lab.apply().await;
+    let (within, beside) = (connect_eagerly(&near), connect_eagerly(&other));
+    serve(&lab.host(2).netns, 80, "outside");
+    let outwards = connect(&near, lab.host(2).addr().octets());
+    assert_big_frames(&within, &near, "output", possible);
+    let network = lab.host(1).options.run_dir.join("netns/net-1");
+    let big_links = || run_in(&network, "ip -o link").lines().filter(|link| !link.contains("group default")).count();
+    wait("one link falls back", || {
+        echo(&outwards, 4 << 20);
+        (big_links() == usize::from(possible)).then_some(())
+    });
+    // Connections that were open too: their frames would be cut at the link.
+    assert_big_frames(&outwards, &near, "output", false);
+    assert_big_frames(&within, &near, "output", false);
+    assert_big_frames(&beside, &other, "output", possible);
     // `ip link set eth0 gso_ipv4_max_size 196608`, which older versions of that program do not know.
     let runtime = tokio::runtime::Handle::current();
     let opened = inside(&lab.host(1).netns, || runtime.block_on(async { rtnetlink::new_connection() }));
@@ -133,5 +142,10 @@ async fn the_way_out_of_a_container_has_them_only_if_the_link_of_its_host_has() 
     message.attributes.push(LinkAttribute::GsoIpv4MaxSize(3 << 16));
     handle.link().set(message).execute().await.expect("set");
     lab.restart(1).await;
-    assert_big_frames(&connect_eagerly(&near), &near, "output", possible);
+    assert_big_frames(&outwards, &near, "output", possible);
+    let fallen = || run_in(&network, "ip -o link").contains(&format!("group {}", 3 << 16));
+    wait("it falls back less far", || {
+        echo(&outwards, 4 << 20);
+        (fallen() == possible).then_some(())
+    });
 }

@@ -17,6 +17,8 @@ use traffic::Way;
 /// Odd, so that the median is a run.
 const RUNS: usize = 3;
 const PARTS: [&str; 5] = ["tcp", "udp", "flood", "dns", "updates"];
+/// Where the container is that sends to the outside, too.
+const OUTBOUND: (u8, [u8; 4]) = (2, [10, 0, 2, 5]);
 
 /// What was measured, with its unit, and how much.
 type Figure = (&'static str, f64);
@@ -42,27 +44,31 @@ async fn main() {
     let (from, to) = lab.two_tasks().await;
     lab.lanes(shards.into()).await;
     let ours = Way { from, to, addr: lab::FAR.into(), pids: vec![std::process::id()] };
-    // No way out, so the containers send big frames whatever the hosts' links take.
-    lab.network(2, true);
-    let (from, to) = (lab.task(3, 1, &[(2, [10, 0, 2, 5])]).await, lab.task(4, 2, &[(2, [10, 0, 2, 6])]).await);
+    lab.network(2, false);
+    let (from, to) = (lab.task(3, 1, &[OUTBOUND]).await, lab.task(4, 2, &[(2, [10, 0, 2, 6])]).await);
     lab.apply().await;
-    let big = Way { from, to, addr: [10, 0, 2, 6].into(), pids: ours.pids.clone() };
+    let outside = Way { from: from.clone(), to: lab.host(2).netns.clone(), addr: lab.host(2).addr(), pids: Vec::new() };
+    let fallen = Way { from, to, addr: [10, 0, 2, 6].into(), pids: ours.pids.clone() };
     let [from, to] = [1, 2].map(|host| lab.host(host).netns.clone());
     let bare = Way { from, to, addr: lab.host(2).addr(), pids: Vec::new() };
     let peers = peers::start(&lab);
-    let mut ways = vec![("swarm", &ours, false), ("swarm, big frames", &big, false)];
+    let mut ways = vec![("swarm", &ours, false), ("to the outside", &outside, false)];
+    ways.push(("swarm, after that", &fallen, false));
     if overlay::has_aes() {
-        ways.extend([("AES-GCM", &ours, true), ("AES-GCM, big frames", &big, true)]);
+        ways.extend([("AES-GCM", &ours, true), ("AES-GCM, after that", &fallen, true)]);
     }
     ways.extend(peers.iter().map(|peer| (peer.name.as_str(), &peer.way, false)));
     ways.push(("no tunnel", &bare, false));
     let mut columns = vec![Vec::new(); ways.len()];
     for run in 1..=runs {
+        // A new link, which has big frames until it has sent some to the outside.
+        lab.host(1).fabric().detach(swarm_core::TaskId(3)).await.expect("detached");
+        lab.attach(1, 3, &[OUTBOUND]).await;
         for ((name, way, aes_gcm), column) in ways.iter().zip(&mut columns) {
             eprintln!("run {run} of {runs}: {name}");
             lab.use_aes_gcm(*aes_gcm).await;
             column.extend(wanted("tcp").then(|| way.tcp()).into_iter().flatten());
-            column.extend((wanted("udp") && way.addr != big.addr).then(|| way.udp()));
+            column.extend((wanted("udp") && way.from != fallen.from).then(|| way.udp()));
             if *name == "swarm" {
                 if wanted("flood") {
                     column.extend(flood::measure(way, &lab).await);
