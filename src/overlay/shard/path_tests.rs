@@ -121,7 +121,7 @@ impl Stage {
         let datagram =
             initiation(&mut Tunn::new([7; 32].into(), Identity::new([1; 32], 0).public, None, None, 1, None));
         for _ in 0..3 * Identity::HANDSHAKES_PER_SECOND {
-            self.paths.router.receive(&datagram, from.local_addr().expect("address"));
+            self.paths.router.receive(&mut datagram.to_vec(), from.local_addr().expect("address"));
         }
     }
 
@@ -157,7 +157,7 @@ fn under_load_an_initiation_is_answered_with_a_cookie_and_taken_with_it() {
     // From elsewhere than the session's own datagrams go.
     let caller = wire();
     for expected in [kind::COOKIE, kind::RESPONSE] {
-        stage.paths.router.receive(&initiation(&mut stage.peer), caller.local_addr().expect("address"));
+        stage.paths.router.receive(&mut initiation(&mut stage.peer), caller.local_addr().expect("address"));
         stage.paths.router.outbox.flush();
         let answer = heard(&mut stage.paths, &caller);
         assert_eq!(kind::of(&answer), expected);
@@ -171,7 +171,7 @@ fn a_flood_from_where_no_peer_is_makes_no_load_and_a_peer_may_call_from_there_on
     let far = socket::bind(SocketAddr::from(([127, 0, 0, 2], 0))).expect("bound");
     stage.flood(&far);
     for caller in [&wire(), &far] {
-        stage.paths.router.receive(&initiation(&mut stage.peer), caller.local_addr().expect("address"));
+        stage.paths.router.receive(&mut initiation(&mut stage.peer), caller.local_addr().expect("address"));
         stage.paths.router.tick(Instant::now());
         stage.paths.router.outbox.flush();
         assert_eq!(kind::of(&heard(&mut stage.paths, caller)), kind::RESPONSE);

@@ -201,7 +201,7 @@ impl Router {
     }
 
     /// Takes a datagram off the wire. `Some` when a packet of it is on its way to a device, by the next `deliver`.
-    pub fn receive(&mut self, datagram: &[u8], from: SocketAddr) -> Option<()> {
+    pub fn receive(&mut self, datagram: &mut [u8], from: SocketAddr) -> Option<()> {
         let Self { networks, peers, outbox, drops, incoming, arrivals, .. } = self;
         // boringtun panics at what does not fit the buffer.
         let sender = peers.sender(datagram, from, outbox).filter(|_| datagram.len() <= incoming.len());

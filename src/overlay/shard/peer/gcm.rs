@@ -147,8 +147,8 @@ impl Seal for Gcm {
         Some(plain.len() + SEAL_BYTES)
     }
 
-    fn open<'a>(&mut self, datagram: &[u8], out: &'a mut [u8]) -> Result<&'a [u8], Refusal> {
-        let (front, text) = datagram.split_first_chunk::<FRONT_BYTES>().ok_or(Refusal::Undecryptable)?;
+    fn open<'a>(&mut self, datagram: &'a mut [u8], _: &'a mut [u8]) -> Result<&'a [u8], Refusal> {
+        let (front, text) = datagram.split_first_chunk_mut::<FRONT_BYTES>().ok_or(Refusal::Undecryptable)?;
         let [_, _, _, _, a, b, c, d, counter @ ..] = *front;
         let (index, counter) = (u32::from_le_bytes([a, b, c, d]), u64::from_le_bytes(counter));
         let mut keys = self.opening.iter_mut().flatten();
@@ -156,9 +156,7 @@ impl Seal for Gcm {
         if !opening.window.is_new(counter) {
             return Err(Refusal::Replayed);
         }
-        let out = &mut out[..text.len()];
-        out.copy_from_slice(text);
-        let plain = opening.key.open_in_place(nonce(counter), Aad::empty(), out).or(Err(Refusal::Undecryptable))?;
+        let plain = opening.key.open_in_place(nonce(counter), Aad::empty(), text).or(Err(Refusal::Undecryptable))?;
         opening.window.mark(counter);
         Ok(plain)
     }

@@ -20,7 +20,7 @@ fn sealed(by: &mut Gcm) -> Option<Vec<u8>> {
 }
 
 fn opened(by: &mut Gcm, datagram: &[u8]) -> Result<(), Refusal> {
-    by.open(datagram, &mut [0; 64]).map(|plain| assert_eq!(plain, b"words"))
+    by.open(&mut datagram.to_vec(), &mut [0; 64]).map(|plain| assert_eq!(plain, b"words"))
 }
 
 #[test]

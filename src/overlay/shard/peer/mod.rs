@@ -52,8 +52,8 @@ trait Seal {
     /// Writes a datagram to `out` and returns its length; `None` without a key.
     fn seal(&mut self, plain: &[u8], out: &mut [u8]) -> Option<usize>;
 
-    /// What the peer has sealed, once; empty for a keepalive.
-    fn open<'a>(&mut self, datagram: &[u8], out: &'a mut [u8]) -> Result<&'a [u8], Refusal>;
+    /// What the peer has sealed, once; empty for a keepalive. It is in `out` or in the datagram, which is used up.
+    fn open<'a>(&mut self, datagram: &'a mut [u8], out: &'a mut [u8]) -> Result<&'a [u8], Refusal>;
 }
 
 /// Why a datagram was not taken. Nothing has changed by it.
@@ -175,7 +175,7 @@ impl Peer {
     /// packet, and whether its checksum is partial.
     pub fn receive<'a>(
         &mut self,
-        datagram: &[u8],
+        datagram: &'a mut [u8],
         from: SocketAddr,
         out: &'a mut [u8],
         outbox: &mut Outbox,

@@ -167,7 +167,7 @@ impl Seal for WireGuard {
         bytes
     }
 
-    fn open<'a>(&mut self, datagram: &[u8], out: &'a mut [u8]) -> Result<&'a [u8], Refusal> {
+    fn open<'a>(&mut self, datagram: &'a mut [u8], out: &'a mut [u8]) -> Result<&'a [u8], Refusal> {
         let opened = open(&mut self.tunn, datagram, out);
         if opened.is_ok() && self.unconfirmed.take_if(|index| Some(*index) == word(datagram, 1)).is_some() {
             self.confirm();
@@ -211,7 +211,7 @@ mod tests {
             a.handshake(&initiation, from, &mut response).expect("taken");
             b.handshake(&response, from, &mut keepalive).expect("taken");
             if completed {
-                a.open(&keepalive, &mut [0; 32]).expect("opened");
+                a.open(&mut keepalive.clone(), &mut [0; 32]).expect("opened");
             }
             assert_eq!(a.tick(Instant::now() + RETRY_MAX, &mut [0; 148]).is_none(), completed);
         }

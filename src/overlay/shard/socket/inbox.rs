@@ -38,7 +38,7 @@ impl Inbox {
     }
 
     /// Calls `take` with each datagram of one batch and its sender, in the order in which they came.
-    pub fn receive(&mut self, mut take: impl FnMut(&[u8], SocketAddr)) {
+    pub fn receive(&mut self, mut take: impl FnMut(&mut [u8], SocketAddr)) {
         let mut parts = [Parts::<libc::c_int>::EMPTY; MESSAGES];
         for (part, Buffer(buffer)) in parts.iter_mut().zip(&mut self.buffers) {
             part.data = libc::iovec { iov_base: buffer.as_mut_ptr().cast(), iov_len: buffer.len() };
@@ -50,9 +50,9 @@ impl Inbox {
         let count = unsafe { libc::recvmmsg(socket, headers.as_mut_ptr(), MESSAGES as _, 0, no_timeout) };
         for index in 0..usize::try_from(count).unwrap_or(0) {
             let Some(from) = raw::from_raw(&parts[index].addr.0) else { continue };
-            let message = &self.buffers[index].0[..headers[index].msg_len as usize];
+            let message = &mut self.buffers[index].0[..headers[index].msg_len as usize];
             match parts[index].ancillary.and_then(|ancillary| ancillary.value_of_udp(libc::UDP_GRO)) {
-                Some(size @ 1..) => message.chunks(size as usize).for_each(|datagram| take(datagram, from)),
+                Some(size @ 1..) => message.chunks_mut(size as usize).for_each(|datagram| take(datagram, from)),
                 Some(_) | None => take(message, from),
             }
         }
