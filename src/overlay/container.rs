@@ -70,9 +70,7 @@ pub(crate) async fn follow(names: &Names, record: &Record, network: &Network) ->
         let Some(outer) = network.netlink.find(&container_link(&record.id, leg.number)).await? else { continue };
         let place = Netns::At(names.task_netns(&record.id));
         if outer.group != big_frames(network, &outer).unwrap_or(0) {
-            size_frames(leg, network, &outer, &Netlink::open(&place)?).await?;
-            // A connection learns the size with its route.
-            place.sysctl(&[("ipv4/route/flush".into(), "1")])?;
+            size_frames(leg, network, &outer, (&place, &Netlink::open(&place)?)).await?;
         }
         if network.net.subnets.len() > leg.net.subnets.len() || outer.mtu != network.mtu.link {
             let inside = Netlink::open(&place)?;
@@ -116,7 +114,7 @@ async fn link(
         network.netlink.add_veth(&unique, &end, network.mtu.link).await?;
         let outer = network.netlink.link(&unique).await?;
         network.admit(&outer, &leg.addrs).await?;
-        size_frames(leg, network, &outer, netlink).await?;
+        size_frames(leg, network, &outer, (place, netlink)).await?;
         &network.net
     };
     if net.has(Family::V6) {
@@ -141,14 +139,17 @@ fn big_frames(network: &Network, outer: &Link) -> Option<u32> {
 }
 
 /// The group of the `outer` end is that number of bytes, or 0: it tells the rules, and spares the next daemon a look `inside`.
-async fn size_frames(leg: &Leg, network: &Network, outer: &Link, inside: &Netlink) -> Result<()> {
+async fn size_frames(leg: &Leg, network: &Network, outer: &Link, (place, inside): (&Netns, &Netlink)) -> Result<()> {
     let bytes = big_frames(network, outer);
     if outer.group == bytes.unwrap_or(0) {
         return Ok(());
     }
-    let inner = inside.link(&inner_link(leg.number)).await?;
+    // A container that has renamed its link keeps what it has.
+    let Some(inner) = inside.find(&inner_link(leg.number)).await? else { return Ok(()) };
     inside.set_gso_segments(&inner, FRAME_SEGMENTS_MAX as u32).await?;
     inside.set_gso_ipv4_max(&inner, bytes.unwrap_or(FRAME_BYTES_USUAL)).await?;
+    // A connection learns the size with its route.
+    place.sysctl(&[("ipv4/route/flush".into(), "1")])?;
     network.netlink.set_group(outer, bytes.unwrap_or(0)).await
 }
 

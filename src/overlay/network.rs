@@ -3,7 +3,7 @@
 //! ```text
 //! host ---- swXXXXX-nnnnn | up0  namespace of the network  c... | eth0  namespace of a task
 //!                                gateway address on lo
-//!           shard (fd) ==== ovl0 route: all subnets
+//!           shard (fd) ==== ovl0 route: all subnets; TCP in big frames passes it by (`bypass`)
 //! ```
 //! Owned by the manager. Everything here may be done again on what is already there.
 

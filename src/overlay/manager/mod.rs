@@ -54,6 +54,8 @@ pub(crate) struct Manager {
     names: Names,
     host: Netns,
     host_netlink: Netlink,
+    /// Dropped before the shards: once their port is free, so are the logs that these listen to.
+    networks: BTreeMap<u32, Network>,
     shards: Shards,
     /// From the first network on that has one.
     bypass: Option<Bypass>,
@@ -63,7 +65,6 @@ pub(crate) struct Manager {
     journal: Journal,
     plan: Arc<Plan>,
     attachments: BTreeMap<String, Attachment>,
-    networks: BTreeMap<u32, Network>,
     /// As the shards were told.
     peers: BTreeMap<NodeId, FabricPeer>,
     slots: Slots,

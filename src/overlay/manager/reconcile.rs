@@ -110,9 +110,13 @@ impl Manager {
         bypass.connect(network.net.overlay_id, &network.place, &network.netlink).await?;
         if network.uplink.is_some() {
             network.netlink.set_gso_ipv4_max(&network.netlink.link(UPLINK).await?, FRAME_BYTES_MAX).await?;
-            network.outbound = Some(Outbound::watch(&network.place)?);
+            // The kernel has passed the trial, so this says nothing of other networks.
+            let refused = |error: &FabricError| {
+                tracing::info!(error = %chain(error), network = network.net.name, "its containers send no big frames");
+            };
+            network.outbound = Outbound::watch(&network.place).inspect_err(refused).ok();
         }
-        network.has_bypass = true;
+        network.has_bypass = network.uplink.is_none() || network.outbound.is_some();
         Ok(())
     }
 

@@ -129,8 +129,8 @@ fn filter(s: &mut String, family: Family, ingress: bool, guarded: bool, bypass: 
     if bypass {
         // Of containers that send big frames the small ones too: a flow on two ways would lose its order.
         line!(s, "ip protocol {} iifgroup != 0 meta priority set {BYPASS_CLASS}", libc::IPPROTO_TCP);
-        // For `outbound`. The host itself takes them whole.
-        line!(s, "oifname {UPLINK} meta length > {} ip daddr != {host} {REPORT}", u16::MAX);
+        // For `outbound`. Those to the host too, which may pass them on.
+        line!(s, "oifname {UPLINK} meta length > {} {REPORT}", u16::MAX);
     }
     if guarded {
         line!(s, "iifname != {UPLINK} oifname != {UPLINK} goto guard");

@@ -49,7 +49,7 @@ async fn a_container_gets_big_frames() {
 #[tokio::test(flavor = "multi_thread")]
 async fn those_that_it_sends_reach_the_shards_whole_and_the_peer_with_or_without_a_lane() {
     let mut lab = Lab::new(2).await;
-    let near = lab.two_tasks_on(true).await.0;
+    let near = lab.two_tasks().await.0;
     let streams = [(); 8].map(|()| connect_eagerly(&near));
     for (shards, lanes) in [([4, 4], 4), ([4, 1], 1)] {
         lab.reshard(shards).await;
@@ -66,7 +66,7 @@ async fn those_that_it_sends_reach_the_shards_whole_and_the_peer_with_or_without
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_goes_on_when_the_namespace_of_the_bypass_is_lost_and_when_no_other_can_be_made() {
     let (mut lab, possible) = (Lab::new(2).await, is_linux([6, 12]));
-    let near = lab.two_tasks_on(true).await.0;
+    let near = lab.two_tasks().await.0;
     let (stream, bypass) = (connect_eagerly(&near), lab.host(1).options.run_dir.join("netns/bypass"));
     // The first lives on, and the link to it.
     let _kept = std::fs::File::open(&bypass);
@@ -89,7 +89,7 @@ async fn a_connection_goes_on_when_the_namespace_of_the_bypass_is_lost_and_when_
 #[tokio::test(flavor = "multi_thread")]
 async fn they_pass_the_policy_of_a_network_as_others_do() {
     let mut lab = Lab::new(2).await;
-    let (near, far) = lab.two_tasks_on(true).await;
+    let (near, far) = lab.two_tasks().await;
     lab.service(1, "web", EndpointMode::Vip, &[], Vec::new());
     let only_near =
         PolicyRule { from: vec![Party::Subnet(std::net::IpAddr::from(NEAR).into())], ..PolicyRule::default() };
@@ -105,7 +105,7 @@ async fn they_pass_the_policy_of_a_network_as_others_do() {
 #[tokio::test(flavor = "multi_thread")]
 async fn networks_with_the_same_addresses_stay_apart_in_the_sockets_that_they_share() {
     let mut lab = Lab::new(2).await;
-    let first = lab.two_tasks_on(true).await.0;
+    let first = lab.two_tasks().await.0;
     lab.network_at(2, 1, true);
     let second = lab.task(3, 1, &[(2, NEAR)]).await;
     lab.task(4, 2, &[(2, FAR)]).await;
@@ -129,9 +129,11 @@ async fn one_that_sends_them_to_the_outside_falls_back_to_what_the_link_of_its_h
         echo(&outwards, 4 << 20);
         (big_links() == usize::from(possible)).then_some(())
     });
-    // Connections that were open too: their frames would be cut at the link.
-    assert_big_frames(&outwards, &near, "output", false);
-    assert_big_frames(&within, &near, "output", false);
+    // Connections that were open too, from their next packet on: their frames would be cut at the link.
+    for stream in [&outwards, &within] {
+        echo(stream, 1);
+        assert_big_frames(stream, &near, "output", false);
+    }
     assert_big_frames(&beside, &other, "output", possible);
     // `ip link set eth0 gso_ipv4_max_size 196608`, which older versions of that program do not know.
     let runtime = tokio::runtime::Handle::current();

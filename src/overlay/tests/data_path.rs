@@ -40,8 +40,7 @@ fn frames(lab: &Lab, host: u8, way: &str) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn checksums_are_right_whichever_offloads_a_host_has() {
     let mut lab = Lab::new(2).await;
-    // With big frames, where they are allowed.
-    let (near, far) = lab.two_tasks_on(true).await;
+    let (near, far) = lab.two_tasks().await;
     // A partial checksum is believed. These links complete it, as a card would, and the containers verify it.
     for (host, task) in [(1, &near), (2, &far)] {
         let (network, links) = network_of(&lab, host);
@@ -69,6 +68,9 @@ async fn checksums_are_right_whichever_offloads_a_host_has() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_kernel_handles_many_packets_of_a_stream_as_one() {
     let mut lab = Lab::new(2).await;
+    // Or they would pass the device by.
+    lab.hosts[0].options.offloads.big_tso = false;
+    lab.restart(1).await;
     let (near, far) = lab.two_tasks().await;
     // In one direction only, so that no acknowledgments are counted.
     let listener = inside(&far, || TcpListener::bind("0.0.0.0:7000").expect("bound"));

@@ -3,6 +3,7 @@
 //! Every figure is the median of several runs, in each of which all take their turn. BENCHMARKS.md says how each is taken.
 //! usage: cargo bench -p overlay --bench network -- [RUNS] [awake] [tcp] [udp] [flood] [dns] [updates]
 
+mod cores;
 mod dns;
 mod flood;
 #[path = "../../tests/lab/mod.rs"]
@@ -20,7 +21,7 @@ const PARTS: [&str; 5] = ["tcp", "udp", "flood", "dns", "updates"];
 /// Where the container is that sends to the outside, too.
 const OUTBOUND: (u8, [u8; 4]) = (2, [10, 0, 2, 5]);
 
-/// What was measured, with its unit, and how much.
+/// What was measured, with its unit, and how much; NaN where a run has nothing to say.
 type Figure = (&'static str, f64);
 
 #[tokio::main]
@@ -84,15 +85,18 @@ async fn main() {
     let names: Vec<&str> = ways.iter().map(|(name, ..)| *name).collect();
     println!("| what | {} |\n|---|{}", names.join(" | "), "---|".repeat(names.len()));
     for (what, _) in &columns[0][..columns[0].len() / runs] {
-        let cells: Vec<String> = columns.iter().map(|column| cell(column, what)).collect();
+        let cells: Vec<String> = columns.iter().map(|column| cell(column, what, runs)).collect();
         println!("| {what} | {} |", cells.join(" | "));
     }
 }
 
-/// The median, and in brackets the least and the most.
-fn cell(column: &[Figure], what: &str) -> String {
+/// The median, and in brackets the least and the most; then in how many of the `runs`, unless in all.
+fn cell(column: &[Figure], what: &str, runs: usize) -> String {
     let mut values: Vec<f64> = column.iter().filter(|figure| figure.0 == what).map(|figure| figure.1).collect();
+    values.retain(|value| !value.is_nan());
     values.sort_by(f64::total_cmp);
     let (Some(least), Some(most)) = (values.first(), values.last()) else { return String::new() };
-    format!("{:.2} ({least:.2}, {most:.2})", values[values.len() / 2])
+    let median = f64::midpoint(values[(values.len() - 1) / 2], values[values.len() / 2]);
+    let count = if values.len() < runs { format!(" in {}", values.len()) } else { String::new() };
+    format!("{median:.2} ({least:.2}, {most:.2}){count}")
 }

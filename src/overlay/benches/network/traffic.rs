@@ -1,7 +1,7 @@
 //! iperf3 and ping along one way.
 
-use crate::Figure;
 use crate::lab::{inside, run_in, wait};
+use crate::{Figure, cores};
 use serde_json::Value;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -81,15 +81,19 @@ impl Way {
         told.split('/').nth(4).and_then(|mean| mean.parse().ok()).unwrap_or_else(|| panic!("no mean in {told}"))
     }
 
-    pub fn tcp(&self) -> [Figure; 4] {
-        let before = self.cpu_seconds();
+    pub fn tcp(&self) -> [Figure; 6] {
+        let (were_near, before) = (cores::are_near(), self.cpu_seconds());
         let (one, round_trip) = std::thread::scope(|scope| {
             let ping = scope.spawn(|| self.mean_round_trip_ms());
             (self.gigabits(1), ping.join().expect("pinged"))
         });
         let cores = (self.cpu_seconds() - before) / TCP_SECONDS as f64;
+        let placement = [were_near, cores::are_near()];
+        let if_near = |near| if placement == [Some(near); 2] { one } else { f64::NAN };
         [
             ("one TCP stream, Gbit/s", one),
+            ("of those, with the cores near before and after", if_near(true)),
+            ("with the cores far apart", if_near(false)),
             ("8 TCP streams, Gbit/s", self.gigabits(8)),
             ("CPU of both ends, % of a core per Gbit/s", 100.0 * cores / one),
             ("mean round trip beside one stream, ms", round_trip),

@@ -351,11 +351,7 @@ impl Lab {
 
     /// Network 1 with a task at `NEAR` on host 1 and one at `FAR` on host 2, applied.
     pub async fn two_tasks(&mut self) -> (PathBuf, PathBuf) {
-        self.two_tasks_on(false).await
-    }
-
-    pub async fn two_tasks_on(&mut self, internal: bool) -> (PathBuf, PathBuf) {
-        self.network(1, internal);
+        self.network(1, false);
         let tasks = (self.task(1, 1, &[(1, NEAR)]).await, self.task(2, 2, &[(1, FAR)]).await);
         self.apply().await;
         tasks
