@@ -114,6 +114,18 @@ async fn networks_with_the_same_addresses_stay_apart_in_the_sockets_that_they_sh
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_network_without_a_way_out_has_them_too() {
+    let mut lab = Lab::new(2).await;
+    lab.network(1, true);
+    let near = lab.task(1, 1, &[(1, NEAR)]).await;
+    lab.task(2, 2, &[(1, FAR)]).await;
+    lab.apply().await;
+    if is_linux([6, 12]) {
+        assert_bypassed(&lab, &connect_eagerly(&near));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn one_that_sends_them_to_the_outside_falls_back_to_what_the_link_of_its_host_takes_and_no_other_does() {
     let (mut lab, possible) = (Lab::new(2).await, is_linux([6, 12]));
     let (near, _) = lab.two_tasks().await;
