@@ -254,7 +254,12 @@ fn one_running_per_slot(view: &View, found: &mut Vec<String>) {
             let begun_before = |task: &Arc<Task>| {
                 task.origin == TaskOrigin::Update && task.meta.created.index < service.spec_written.index
             };
-            let most = if start_first(service) || tasks.iter().any(begun_before) { 2 } else { 1 };
+            // The new task of such a pair may have been restarted since, any number of times.
+            let restarted_beside = |task: &Arc<Task>| {
+                task.origin == TaskOrigin::Restart && tasks.iter().any(|other| other.spec_version != task.spec_version)
+            };
+            let is_pair = tasks.iter().any(|task| begun_before(task) || restarted_beside(task));
+            let most = if start_first(service) || is_pair { 2 } else { 1 };
             // Of a paused update both tasks may have to leave their nodes, one after the other.
             let moving = usize::from(tasks.iter().any(|task| is_moving(task, &tasks)));
             let wanted = tasks.iter().filter(|task| task.desired == TaskState::Running).count();

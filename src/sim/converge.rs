@@ -11,12 +11,12 @@ use crate::settings::{MS, SECOND};
 use crate::world::{Event, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use swarm_core::TaskId;
 use swarm_core::audit::audit_settled;
 use swarm_core::dependency;
 use swarm_core::leader::{Scope, step};
 use swarm_core::model::*;
 use swarm_core::store::View;
+use swarm_core::{NodeId, TaskId};
 
 /// Between looks at a cluster that is not there yet.
 const LOOK_US: u64 = SECOND;
@@ -52,16 +52,8 @@ impl World {
         if self.settings.scenario.is_some() || !self.chance(40) {
             return lost;
         }
-        let view = self.check.newest().clone();
-        let voters: Vec<HostId> = view
-            .nodes()
-            .filter(|node| node.raft.is_some() || node.spec.role == NodeRole::Manager)
-            .filter_map(|node| self.nodes.get(&node.id).copied())
-            .collect();
-        let steady =
-            view.nodes().all(|node| (node.spec.role == NodeRole::Manager) == node.raft.is_some_and(|raft| raft.voter));
-        let most = if steady { voters.len().saturating_sub(1) / 2 } else { 0 };
-        for _ in 0..most {
+        let voters = self.possible_voters();
+        for _ in 0..self.voters_to_spare() {
             let chosen = voters[self.draw(0, voters.len() as u64) as usize];
             lost.insert(chosen);
         }
@@ -71,6 +63,35 @@ impl World {
             }
         }
         lost
+    }
+
+    /// Hosts that the store lists as managers or as members of the Raft group.
+    pub fn possible_voters(&self) -> Vec<HostId> {
+        let nodes =
+            self.check.newest().nodes().filter(|node| node.raft.is_some() || node.spec.role == NodeRole::Manager);
+        nodes.filter_map(|node| self.nodes.get(&node.id).copied()).collect()
+    }
+
+    /// The voters in this manager's Raft configuration.
+    pub fn raft_voters(&mut self, host: HostId) -> BTreeSet<NodeId> {
+        let members = self.manager(host).map(|manager| manager.consensus.status().members).unwrap_or_default();
+        members.iter().filter(|member| member.voter).map(|member| member.node).collect()
+    }
+
+    /// How many voters can be lost with the quorum intact: none while the membership is changing.
+    pub fn voters_to_spare(&mut self) -> usize {
+        let view = self.check.newest().clone();
+        let listed = |node: &Node| node.raft.is_some_and(|raft| raft.voter);
+        if view.nodes().any(|node| (node.spec.role == NodeRole::Manager) != listed(node)) {
+            return 0;
+        }
+        let voters: BTreeSet<NodeId> = view.nodes().filter(|node| listed(node)).map(|node| node.id).collect();
+        // The store lags behind the Raft configuration: it may list a voter that has been removed.
+        let managers: Vec<HostId> = (0..self.hosts.len()).filter(|host| self.has_manager(*host)).collect();
+        if managers.into_iter().any(|host| self.raft_voters(host) != voters) {
+            return 0;
+        }
+        voters.len().saturating_sub(1) / 2
     }
 
     /// Whether it is there; if not, looks again, or gives up.

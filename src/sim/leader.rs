@@ -170,7 +170,8 @@ impl World {
         txn.term = if unfenced { None } else { Some(number) };
         let fence = txn.term;
         let entry = Box::new(Entry { txn, source, decided: Some(number) });
-        let lag = self.command_lag();
+        let script = self.script.as_mut().filter(|_| source == Source::Decision);
+        let lag = script.map_or(0, |script| std::mem::take(&mut script.decision_delay_us)) + self.command_lag();
         self.wake_manager(host, lag, ManagerWake::Propose { entry, fence, waiter });
     }
 

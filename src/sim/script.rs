@@ -37,7 +37,10 @@ enum Act {
     Wish(Word),
     Until(Holds),
     Pass(u64),
+    UntilRemovedFromRaft(Which),
     Lose(Which),
+    LoseMinority(Which),
+    DelayDecision(u64),
     Return,
 }
 
@@ -112,6 +115,21 @@ pub fn lose(words: &'static str, which: impl Fn(&View) -> Option<NodeId> + 'stat
     Step { words: format!("lose {words}"), act: Act::Lose(Box::new(which)) }
 }
 
+/// Waits until the leader's Raft configuration no longer has the node, whatever the store says.
+pub fn until_removed_from_raft(which: impl Fn(&View) -> Option<NodeId> + 'static) -> Step {
+    Step { words: "until it is out of the Raft group".to_owned(), act: Act::UntilRemovedFromRaft(Box::new(which)) }
+}
+
+/// Powers off as many voters as a run may lose for good, other than the leader and the node `except`.
+pub fn lose_minority(except: impl Fn(&View) -> Option<NodeId> + 'static) -> Step {
+    Step { words: "lose a minority of the voters".to_owned(), act: Act::LoseMinority(Box::new(except)) }
+}
+
+/// The leader's next decision is proposed this much later than it is made.
+pub fn delay_next_decision(seconds: u64) -> Step {
+    Step { words: format!("the next decision is {seconds} s late"), act: Act::DelayDecision(seconds * SECOND) }
+}
+
 /// What was lost comes back.
 pub fn give_back() -> Step {
     Step { words: "what was lost is back".to_owned(), act: Act::Return }
@@ -167,6 +185,8 @@ pub struct Script {
     since: u64,
     asked: Option<u64>,
     lost: Vec<HostId>,
+    /// Added to the latency of the leader's next decision.
+    pub decision_delay_us: u64,
 }
 
 impl World {
@@ -178,7 +198,7 @@ impl World {
             })
         });
         let steps = [ready].into_iter().chain(steps).collect();
-        self.script = Some(Script { steps, since: self.now, asked: None, lost: Vec::new() });
+        self.script = Some(Script { steps, since: self.now, asked: None, lost: Vec::new(), decision_delay_us: 0 });
         self.push(LOOK_US, Event::Script);
     }
 
@@ -208,6 +228,24 @@ impl World {
                 }
                 None => false,
             },
+            Act::UntilRemovedFromRaft(which) => {
+                let (node, voters) = (which(self.check.newest()), self.leader().map(|host| self.raft_voters(host)));
+                node.zip(voters).is_some_and(|(node, voters)| !voters.contains(&node))
+            }
+            Act::LoseMinority(except) => {
+                let spared =
+                    [except(self.check.newest()).and_then(|node| self.nodes.get(&node).copied()), self.leader()];
+                let others = self.possible_voters().into_iter().filter(|host| !spared.contains(&Some(*host)));
+                for host in others.take(self.voters_to_spare()) {
+                    script.lost.push(host);
+                    self.crash_host(host);
+                }
+                true
+            }
+            Act::DelayDecision(delay) => {
+                script.decision_delay_us = *delay;
+                true
+            }
             Act::Return => {
                 std::mem::take(&mut script.lost).into_iter().for_each(|host| self.start_host(host));
                 true

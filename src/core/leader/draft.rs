@@ -3,8 +3,8 @@
 use super::oversize::Oversize;
 use super::{STEP_CHANGES_MAX, TXN_CHANGES_MAX};
 use crate::WallTime;
-use crate::model::{ResourceNames, Task, TaskAttachment, TaskStatus};
-use crate::store::{Change, Object, Store, Txn, View};
+use crate::model::{ResourceNames, Task, TaskAttachment, TaskOrigin, TaskStatus};
+use crate::store::{Change, Object, ObjectRef, Precondition, Store, Txn, View};
 
 /// Estimated bytes of one transaction at most, unless a single group of changes is larger: a third of
 /// what fits into a log entry, so that the estimate may be wrong.
@@ -23,6 +23,20 @@ pub(super) struct Draft {
     /// Estimated bytes of the last transaction.
     bytes: usize,
     oversize: Oversize,
+    /// Log index of the view the step began with. Versions above it exist in this draft only.
+    committed: u64,
+    /// The view that the last transaction applies to.
+    before_last: View,
+}
+
+/// Objects that must be unchanged when `change` is applied: it does harm if a user has written one of them meanwhile.
+fn decided_on(change: &Change) -> Vec<ObjectRef> {
+    match change {
+        Change::Create(Object::Task(task)) if task.origin == TaskOrigin::Update => {
+            vec![ObjectRef::Service(task.service)]
+        }
+        _others => Vec::new(),
+    }
 }
 
 /// What of a change may be of any length is counted: specs, labels, names and sentences.
@@ -88,7 +102,8 @@ fn unit_bytes(kind: &str, units: &ResourceNames) -> usize {
 impl Draft {
     pub fn new(view: &View, now: WallTime, oversize: Oversize) -> Self {
         let (store, view) = (Store::from_view(view.clone()), view.clone());
-        Self { store, view, now, txns: Vec::new(), changes: 0, bytes: 0, oversize }
+        let (committed, before_last) = (view.index(), view.clone());
+        Self { store, view, now, txns: Vec::new(), changes: 0, bytes: 0, oversize, committed, before_last }
     }
 
     /// Changes that may be added.
@@ -104,31 +119,48 @@ impl Draft {
         for changes in groups {
             let instead = self.oversize.instead(&self.store.view(), &changes, self.now);
             let changes = instead.unwrap_or(changes);
-            let trial = Txn { wall: self.now, changes, ..Txn::default() };
-            match self.store.apply(self.store.view().index() + 1, 0, &trial) {
-                // What changes nothing is not worth a log entry.
-                Ok(events) if events.is_empty() => {}
-                Ok(_) => self.put(trial.changes),
-                Err(conflict) => tracing::debug!(%conflict, "a decision does not apply"),
-            }
+            self.add(changes);
         }
         self.view = self.store.view();
     }
 
-    fn put(&mut self, changes: Vec<Change>) {
-        self.changes += changes.len();
+    fn add(&mut self, changes: Vec<Change>) {
+        let before = self.store.view();
         let bytes: usize = changes.iter().map(bytes).sum();
-        match self.txns.last_mut() {
-            Some(last)
-                if last.changes.len() + changes.len() <= TXN_CHANGES_MAX && self.bytes + bytes <= TXN_BYTES_MAX =>
-            {
-                last.changes.extend(changes);
+        let joins_last = self.txns.last().is_some_and(|last| {
+            last.changes.len() + changes.len() <= TXN_CHANGES_MAX && self.bytes + bytes <= TXN_BYTES_MAX
+        });
+        let base = if joins_last { &self.before_last } else { &before };
+        let Some(preconditions) = self.preconditions(base, &changes) else { return };
+        let trial = Txn { wall: self.now, changes, ..Txn::default() };
+        match self.store.apply(before.index() + 1, 0, &trial) {
+            // What changes nothing is not worth a log entry.
+            Ok(events) if events.is_empty() => return,
+            Ok(_) => {}
+            Err(conflict) => return tracing::debug!(%conflict, "a decision does not apply"),
+        }
+        self.changes += trial.changes.len();
+        match self.txns.last_mut().filter(|_| joins_last) {
+            Some(last) => {
+                let new: Vec<_> = preconditions.into_iter().filter(|one| !last.preconditions.contains(one)).collect();
+                last.preconditions.extend(new);
+                last.changes.extend(trial.changes);
                 self.bytes += bytes;
             }
-            Some(_) | None => {
-                self.txns.push(Txn { wall: self.now, changes, ..Txn::default() });
-                self.bytes = bytes;
+            None => {
+                self.txns.push(Txn { preconditions, ..trial });
+                (self.bytes, self.before_last) = (bytes, before);
             }
         }
+    }
+
+    /// What a transaction that applies to `base` must require for these changes. `None` if an earlier transaction of
+    /// this step writes one of the objects: its version is not known yet, so the changes are left to the next step.
+    fn preconditions(&self, base: &View, changes: &[Change]) -> Option<Vec<Precondition>> {
+        let unchanged = |object: ObjectRef| match base.meta(object) {
+            Some(meta) => (meta.version <= self.committed).then_some(Precondition::Version(object, meta.version)),
+            None => Some(Precondition::Absent(object)),
+        };
+        changes.iter().flat_map(decided_on).map(unchanged).collect()
     }
 }

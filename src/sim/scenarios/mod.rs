@@ -2,6 +2,7 @@
 //! mended. A story says what a user would have seen.
 
 mod canaries;
+mod managers;
 mod moves;
 mod updates;
 
@@ -39,6 +40,9 @@ pub const ALL: &[Scenario] = &[
     updates::EXCLUDED_NODE,
     moves::NO_LONGER_FITS,
     canaries::EXCLUDED_NODE,
+    managers::PROMOTED_AGAIN,
+    updates::PAIR_OUTLIVES_SETTINGS,
+    updates::STALE_DECISION,
 ];
 
 #[cfg(test)]

@@ -67,6 +67,55 @@ pub const OVERTAKEN: Scenario = Scenario {
     },
 };
 
+pub const PAIR_OUTLIVES_SETTINGS: Scenario = Scenario {
+    name: "a-start-first-pair-outlives-its-settings",
+    story: "The new task of a start-first update failed and was restarted beside the old one. Two later updates left \
+            no trace of start-first in the service, and the audit took the pair for a slot that runs twice. The check \
+            was wrong: a pair is finished in the order it was begun, also when its new task is a restart.",
+    managers: 1,
+    workers: 0,
+    script: || {
+        let first = ServiceSpec {
+            update: Some(UpdateConfig { order: UpdateOrder::StartFirst, ..UpdateConfig::default() }),
+            ..web(ServiceMode::Replicated { replicas: 1 }, "runs:1")
+        };
+        let restarted = |task: &Task| task.origin == TaskOrigin::Restart;
+        vec![
+            create(first),
+            all_run(&[("runs:1", 1)]),
+            update("an image that does not start", |spec| spec.task.container.image = "nocommand:2".to_owned()),
+            until("the new task is restarted", move |view| tasks(view).any(restarted)),
+            update("stop-first", |spec| spec.update = None),
+            update("a label", |spec| spec.labels = Labels::from([("tier".to_owned(), "web".to_owned())])),
+            until("it starts beside the old one", move |view| {
+                tasks(view).any(|task| restarted(task) && task.desired == TaskState::Running)
+                    && tasks(view).count() == 2
+            }),
+        ]
+    },
+};
+
+pub const STALE_DECISION: Scenario = Scenario {
+    name: "an-update-step-is-overtaken-by-narrower-settings",
+    story: "The leader decided to replace two slots, and a user lowered the parallelism to one before that decision \
+            reached the Raft log. Both tasks were stopped, after the user's change had been acknowledged. A step of an \
+            update is now conditional on the version of the service that it was decided on.",
+    managers: 3,
+    workers: 0,
+    script: || {
+        let parallelism = |parallelism: u64| Some(UpdateConfig { parallelism, ..UpdateConfig::default() });
+        vec![
+            create(ServiceSpec { update: parallelism(2), ..web(ServiceMode::Replicated { replicas: 3 }, "runs:1") }),
+            all_run(&[("runs:1", 3)]),
+            delay_next_decision(2),
+            update("a new variable", |spec| spec.task.container.env = vec!["A=1".to_owned()]),
+            pass(1),
+            update("one at a time", move |spec| spec.update = parallelism(1)),
+            completed(),
+        ]
+    },
+};
+
 /// A worker that has a task and takes others.
 fn used(view: &View) -> Option<NodeId> {
     let takes = |id: &NodeId| view.node(*id).is_some_and(|node| node.spec.availability == Availability::Active);
