@@ -5,6 +5,7 @@ use crate::compat::Answer;
 use crate::filters::Filters;
 use crate::json::{read_node_spec, role_name, write_node};
 use crate::lookup;
+use crate::ports::SwarmStatus;
 use crate::routes::unknown_below;
 use axum::http::StatusCode;
 use futures_util::StreamExt;
@@ -29,12 +30,23 @@ pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
     }
 }
 
+/// The node's status, in which a manager is reachable only if its Raft log keeps up. Gossip also sees a manager whose
+/// database has failed.
+async fn raft_status(call: &Call) -> SwarmStatus {
+    let replicating = call.ports.cluster.replicating().await;
+    let mut status = call.ports.cluster.status();
+    for manager in &mut status.managers {
+        manager.reachable = replicating.contains(&manager.node);
+    }
+    status
+}
+
 async fn list(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &FILTERS)?;
     filters.words("role", &["worker", "manager"])?;
     filters.words("membership", &["accepted", "pending"])?;
     let view = call.view().await?;
-    let status = call.ports.cluster.status();
+    let status = raft_status(&call).await;
     let nodes = view.nodes().filter(|node| {
         let engine_labels = node.description.as_ref().map(|d| d.engine_labels.clone()).unwrap_or_default();
         filters.any("id", |id| node.id.to_string().starts_with(id))
@@ -50,7 +62,7 @@ async fn list(call: Call) -> Outcome {
 
 async fn inspect(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
-    let status = call.ports.cluster.status();
+    let status = raft_status(&call).await;
     let node = find(&call, &view, name)?;
     ok(call.write(Answer::Node, write_node(&node, &view, &status)))
 }

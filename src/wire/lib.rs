@@ -23,8 +23,10 @@ mod dispatch;
 mod fabric;
 mod log;
 mod objects;
+mod snapshot;
 mod txn;
 
 pub use convert::{Wire, WireError};
 pub use log::{decode_entry, decode_snapshot, encode_entry, encode_snapshot};
 pub use prost::Message;
+pub use snapshot::{object_bytes, read_snapshot, write_snapshot};

@@ -34,6 +34,10 @@ impl Cluster for Narrowed {
         self.whole.answering()
     }
 
+    fn replicating(&self) -> BoxFuture<'_, BTreeSet<NodeId>> {
+        self.whole.replicating()
+    }
+
     fn read(&self) -> BoxFuture<'_, Result<View, Unavailable>> {
         Box::pin(async move { Ok(visible(&self.whole.read().await?, &self.scope)) })
     }

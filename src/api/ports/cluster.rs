@@ -134,6 +134,11 @@ pub trait Cluster: Send + Sync + 'static {
         Box::pin(async move { reachable })
     }
 
+    /// The managers whose Raft log keeps up with the leader's.
+    fn replicating(&self) -> BoxFuture<'_, BTreeSet<NodeId>> {
+        self.answering()
+    }
+
     /// A linearizable snapshot: everything acknowledged before the call is in it.
     fn read(&self) -> BoxFuture<'_, Result<View, Unavailable>>;
 

@@ -294,6 +294,8 @@ pub struct MemberStatus {
     pub leader: bool,
     /// Heard from within `REACHABLE_TICKS`. The leader hears all members, the others mostly the leader.
     pub reachable: bool,
+    /// Reachable, and its log is complete or advancing; only the leader knows.
+    pub replicating: bool,
     /// The last entry known to be on its disk; only the leader knows.
     pub match_index: Option<u64>,
 }

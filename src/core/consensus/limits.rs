@@ -31,8 +31,9 @@ pub const PROPOSAL_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Proposals waiting for their outcome on one node; each costs a map entry and a caller.
 pub const PENDING_PROPOSALS_MAX: usize = 16 * 1024;
 
-/// Bytes of a state machine's snapshot. It is held in memory and sent as one message.
-pub const SNAPSHOT_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Bytes of a snapshot that can be sent to another member; the store's quota keeps it far smaller. It is one message
+/// here, which the transport cuts into chunks.
+pub const SNAPSHOT_BYTES_MAX: usize = 1024 * 1024 * 1024;
 
 /// Bytes of one message between managers: a snapshot, its members and framing.
 pub const MESSAGE_BYTES_MAX: usize = SNAPSHOT_BYTES_MAX + 1024 * 1024;
@@ -42,6 +43,10 @@ pub const SNAPSHOT_EVERY_ENTRIES: u64 = 10_000;
 
 /// Applied bytes after which a snapshot is taken: the log is held in memory too.
 pub const SNAPSHOT_EVERY_BYTES: u64 = 8 * 1024 * 1024;
+
+/// A large state is snapshotted once half its size has been applied, so that the cost per write stays constant, but
+/// at the latest after this many bytes: well below `LOG_BYTES_MAX`.
+pub const SNAPSHOT_EVERY_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
 /// Entries kept before a snapshot, so that a follower a little behind needs no snapshot.
 pub const KEEP_ENTRIES: u64 = 500;
@@ -81,6 +86,9 @@ pub const STRANGERS_MAX: usize = 64;
 
 /// Ticks without a message after which a member counts as unreachable in status and in quorum checks.
 pub const REACHABLE_TICKS: u64 = 2 * ELECTION_TICKS_MIN as u64;
+
+/// Ticks after which a follower that is behind and has stored nothing counts as not replicating.
+pub const STALLED_TICKS: u64 = 50;
 
 /// Ticks a leader may wait for its own disk before it hands leadership over.
 pub const DISK_STALL_TICKS: u64 = 30;

@@ -17,6 +17,7 @@ use super::limits::{
 use super::log::LogCache;
 use super::logger::logger;
 use super::members::Members;
+use super::progress::Advance;
 use super::reads::Reads;
 use super::ready::{Disk, last_change};
 use super::snapshot::Snapshots;
@@ -85,6 +86,8 @@ pub struct Consensus {
     /// Senders the members do not name (yet), so that they can be answered.
     pub(super) strangers: VecDeque<(u64, NodeId)>,
     pub(super) heard: BTreeMap<u64, Mono>,
+    /// By raft id; empty unless this node leads.
+    pub(super) advances: BTreeMap<u64, Advance>,
     pub(super) disk: Disk,
     /// By index: the term it was proposed in and who waits for it.
     pub(super) pending: BTreeMap<u64, (u64, RequestId)>,
@@ -102,9 +105,14 @@ pub struct Consensus {
 /// snapshot at index 1. Later members get this history only by snapshot, so it needs no entries.
 /// Store it before `Consensus::new`.
 pub fn bootstrap(raft_id: u64, node: NodeId, state: Bytes) -> Persist {
+    bootstrap_at(1, raft_id, node, state)
+}
+
+/// As [`bootstrap`], for a state whose history ends at `index`, such as a restored backup.
+pub fn bootstrap_at(index: u64, raft_id: u64, node: NodeId, state: Bytes) -> Persist {
     let mut members = Members::default();
     members.insert(raft_id, node);
-    alone::begin(1, 1, raft_id, members, state)
+    alone::begin(index, 1, raft_id, members, state)
 }
 
 fn corrupt(what: String) -> ConsensusError {
@@ -193,6 +201,7 @@ impl Consensus {
             conf_state: meta.conf_state,
             strangers: VecDeque::new(),
             heard: BTreeMap::new(),
+            advances: BTreeMap::new(),
             disk,
             pending: BTreeMap::new(),
             changes: VecDeque::new(),
@@ -292,6 +301,7 @@ impl Consensus {
         }
         self.reads.tick(self.now, &mut out.reads);
         self.tick_snapshots();
+        self.tick_progress();
         self.ask_others(out);
     }
 
@@ -425,6 +435,7 @@ impl Consensus {
             voter: self.conf_state.voters.contains(&raft_id),
             leader: raft_id == self.raw.raft.leader_id,
             reachable: self.reachable(raft_id),
+            replicating: self.replicating(raft_id),
             match_index: progress.and_then(|all| all.get(raft_id)).map(|p| p.matched),
         };
         Status {

@@ -29,6 +29,7 @@ mod logger;
 mod machine;
 mod members;
 mod message;
+mod progress;
 mod reads;
 mod ready;
 mod snapshot;
@@ -41,5 +42,5 @@ pub use io::{
     Apply, Change, Dropped, Effects, Input, LogRecord, MemberStatus, Outcome, Persist, Proposal, ReadOutcome,
     Recovered, Refusal, RequestId, Role, Send, SnapshotRequest, Status, Stop, StoredSnapshot, Waiting,
 };
-pub use machine::{Config, Consensus, ConsensusError, bootstrap};
+pub use machine::{Config, Consensus, ConsensusError, bootstrap, bootstrap_at};
 pub use members::Members;

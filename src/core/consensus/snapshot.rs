@@ -2,7 +2,9 @@
 
 use super::codec::{self, Meta};
 use super::io::{Effects, SnapshotRequest};
-use super::limits::{SNAPSHOT_CACHE_TICKS, SNAPSHOT_EVERY_BYTES, SNAPSHOT_EVERY_ENTRIES, SNAPSHOT_SEND_TICKS};
+use super::limits::{
+    SNAPSHOT_CACHE_TICKS, SNAPSHOT_EVERY_BYTES, SNAPSHOT_EVERY_BYTES_MAX, SNAPSHOT_EVERY_ENTRIES, SNAPSHOT_SEND_TICKS,
+};
 use super::log::CachedSnapshot;
 use super::machine::Consensus;
 use bytes::Bytes;
@@ -22,6 +24,8 @@ pub(super) struct Snapshots {
     /// Entries and bytes are counted from here.
     since_index: u64,
     since_bytes: u64,
+    /// Applied bytes after which the next one is due.
+    every_bytes: u64,
     taking: Option<Taking>,
     /// After a failure: no snapshot for a follower before this tick.
     not_before_tick: u64,
@@ -35,6 +39,7 @@ impl Snapshots {
         Self {
             since_index: index,
             since_bytes: 0,
+            every_bytes: SNAPSHOT_EVERY_BYTES,
             taking: None,
             not_before_tick: 0,
             sending: BTreeMap::new(),
@@ -79,7 +84,7 @@ impl Consensus {
         let wanted = self.raw.store().wanted.get() && self.tick >= self.snapshots.not_before_tick;
         let id = self.raw.raft.id;
         let due = self.applied >= self.snapshots.since_index + staggered(SNAPSHOT_EVERY_ENTRIES, id)
-            || self.snapshots.since_bytes >= staggered(SNAPSHOT_EVERY_BYTES, id);
+            || self.snapshots.since_bytes >= staggered(self.snapshots.every_bytes, id);
         let possible = self.applied > 0 && self.snapshots.taking.is_none() && !self.disk.restoring();
         if !possible || !(wanted || due) {
             return;
@@ -105,6 +110,7 @@ impl Consensus {
 
     pub(super) fn on_snapshot_stored(&mut self, index: u64, state: Bytes) {
         let Some(taken) = self.snapshots.taking.take_if(|taking| taking.meta.index == index) else { return };
+        self.snapshots.every_bytes = (state.len() as u64 / 2).clamp(SNAPSHOT_EVERY_BYTES, SNAPSHOT_EVERY_BYTES_MAX);
         let store = self.raw.mut_store();
         store.compact(taken.floor);
         if taken.wanted || store.wanted.get() {

@@ -196,7 +196,8 @@ pub fn remove_service(view: &View, id: ServiceId, now: WallTime) -> Result<Txn, 
     if old.removing {
         return Ok(txn(now, Vec::new(), Vec::new()));
     }
-    let new = Service { removing: true, ..(**old).clone() };
+    // Without the earlier specs, which together may be larger than a transaction can be.
+    let new = Service { removing: true, previous_spec: None, history: Vec::new(), ..(**old).clone() };
     let preconditions = vec![Precondition::Version(ObjectRef::Service(id), old.meta.version)];
     Ok(txn(now, preconditions, vec![Change::Replace(Object::Service(Arc::new(new)))]))
 }

@@ -7,6 +7,7 @@ mod locking;
 mod membership;
 mod probes;
 mod refusals;
+mod store;
 mod tasks;
 
 use crate::clock::Clock;

@@ -66,16 +66,27 @@ impl Answering {
             Request::AttachContainer(wish) => self.attach_container(peer, wish).await,
             Request::KeepContainers(kept) => self.keep_containers(peer, &kept).await,
             Request::Leader(_) => match self.leader() {
-                Some(leader) => Reply::Leader(leader),
+                Some(leader) => {
+                    let nodes = self.writer.replicating_here().await;
+                    let replicating = nodes.iter().flatten().map(Wire::to_wire).collect();
+                    Reply::Leader(pb::control::Leader { replicating, ..leader })
+                }
                 None => failure(FailureKind::NoLeader, "there is no leader now"),
             },
         }
     }
 
     async fn submit(&self, txn: &Txn) -> Reply {
+        // The sender may be of a version without a quota, and does not see what other managers have in flight.
+        let feed = &self.writer.feed;
+        let _reserved = match feed.quota.admit(&feed.view(), txn, wire::encode_entry(txn).len()) {
+            Ok(reserved) => reserved,
+            Err(full) => return refused(&full.into()),
+        };
         match self.writer.propose_for_other(txn).await {
             Ok(index) => Reply::Submitted(pb::control::Submitted { index }),
             Err(ProposeError::NotDone) => self.not_leader(),
+            Err(ProposeError::Overloaded) => refused(&WriteError::Overloaded),
             Err(ProposeError::Uncertain) => failure(FailureKind::Uncertain, "the outcome is not known"),
         }
     }
@@ -83,7 +94,7 @@ impl Answering {
     fn leader(&self) -> Option<pb::control::Leader> {
         let (leader, _) = self.writer.raft.leader()?;
         let addr = self.addresses.of(&self.writer.feed.view(), leader)?;
-        Some(pb::control::Leader { node: leader.to_wire(), addr: addr.to_wire(), term: 0 })
+        Some(pb::control::Leader { node: leader.to_wire(), addr: addr.to_wire(), ..Default::default() })
     }
 
     /// Who to ask instead.
@@ -343,9 +354,9 @@ fn refused(error: &WriteError) -> Reply {
     let kind = match error {
         WriteError::Refused(Conflict::OutOfSequence { .. }) => FailureKind::OutOfSequence,
         WriteError::Refused(_) => FailureKind::Conflict,
-        WriteError::NoLeader => FailureKind::NoLeader,
+        WriteError::NoLeader | WriteError::Overloaded => FailureKind::NoLeader,
         WriteError::Uncertain => FailureKind::Uncertain,
-        WriteError::TooLarge { .. } => FailureKind::Invalid,
+        WriteError::TooLarge { .. } | WriteError::Full(_) => FailureKind::Invalid,
     };
     failure(kind, &error.to_string())
 }

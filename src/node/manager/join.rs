@@ -70,9 +70,9 @@ impl Refusal {
 impl From<WriteError> for Refusal {
     fn from(error: WriteError) -> Self {
         let kind = match error {
-            WriteError::NoLeader => FailureKind::NoLeader,
+            WriteError::NoLeader | WriteError::Overloaded => FailureKind::NoLeader,
             WriteError::Uncertain => FailureKind::Uncertain,
-            WriteError::Refused(_) | WriteError::TooLarge { .. } => FailureKind::Conflict,
+            WriteError::Refused(_) | WriteError::TooLarge { .. } | WriteError::Full(_) => FailureKind::Conflict,
         };
         Self { kind, message: error.to_string() }
     }

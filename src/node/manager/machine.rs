@@ -1,6 +1,7 @@
 //! The store as the log's state machine: applies committed entries, tells who watches, makes and takes
 //! snapshots.
 
+use super::quota::{Quota, Usage};
 use super::snapshot;
 use crate::clock::Clock;
 use bytes::Bytes;
@@ -63,9 +64,15 @@ pub struct StoreFeed {
     time: watch::Receiver<leader::Clock>,
     outcomes: watch::Receiver<Arc<Outcomes>>,
     news: broadcast::Sender<Arc<News>>,
+    pub(super) quota: Arc<Quota>,
 }
 
 impl StoreFeed {
+    /// How much of its quota the store uses.
+    pub fn usage(&self) -> Usage {
+        self.quota.usage(&self.view())
+    }
+
     /// From now on.
     pub fn news(&self) -> broadcast::Receiver<Arc<News>> {
         self.news.subscribe()
@@ -104,6 +111,7 @@ pub struct StoreMachine {
     views: watch::Sender<View>,
     outcomes: watch::Sender<Arc<Outcomes>>,
     news: broadcast::Sender<Arc<News>>,
+    quota: Arc<Quota>,
 }
 
 impl StoreMachine {
@@ -118,9 +126,17 @@ impl StoreMachine {
         let (views, views_seen) = watch::channel(store.view());
         let (outcomes, outcomes_seen) = watch::channel(Arc::default());
         let (news, _) = broadcast::channel(NEWS_KEPT);
-        let feed = StoreFeed { views: views_seen, time: time_heard, outcomes: outcomes_seen, news: news.clone() };
+        let quota = Arc::new(Quota::default());
+        quota.measure(&store);
+        let feed = StoreFeed {
+            views: views_seen,
+            time: time_heard,
+            outcomes: outcomes_seen,
+            news: news.clone(),
+            quota: quota.clone(),
+        };
         let (refused, fresh) = (Vec::new(), Vec::new());
-        (Self { store, applied: 0, restored: 0, refused, fresh, clock, time, views, outcomes, news }, feed)
+        (Self { store, applied: 0, restored: 0, refused, fresh, clock, time, views, outcomes, news, quota }, feed)
     }
 }
 
@@ -136,6 +152,7 @@ impl StateMachine for StoreMachine {
         self.applied = index;
         Ok(match self.store.apply(index, term, &txn) {
             Ok(events) => {
+                self.quota.applied(&events);
                 if !events.is_empty() {
                     self.fresh.push(Arc::new(News::Applied { index, wall: txn.wall, events }));
                 }
@@ -170,12 +187,17 @@ impl StateMachine for StoreMachine {
 
     fn snapshot(&self) -> Box<dyn FnOnce() -> Bytes + Send> {
         // A copy of persistent maps: quick to take, and encoded elsewhere.
-        let store = self.store.clone();
-        Box::new(move || snapshot::pack(&store))
+        let (store, quota) = (self.store.clone(), self.quota.clone());
+        Box::new(move || {
+            let (packed, plain) = snapshot::pack(&store);
+            quota.compressed(plain, packed.len());
+            packed
+        })
     }
 
     fn restore(&mut self, index: u64, state: &Bytes) -> Result<(), ApplyError> {
         self.store = snapshot::unpack(state)?;
+        self.quota.compressed(self.quota.measure(&self.store), state.len());
         (self.applied, self.restored) = (index, index);
         // What was not told yet is in the state that is read again.
         self.fresh = vec![Arc::new(News::Restored)];

@@ -14,10 +14,12 @@ mod machine;
 mod members;
 mod orchestrate;
 mod peers;
+mod quota;
 mod raft;
 mod reach;
 mod sessions;
 mod snapshot;
+mod transfer;
 mod unlock;
 mod write;
 
@@ -25,6 +27,7 @@ pub use addresses::Addresses;
 pub use alone::stand_alone;
 pub use join::{IssuedClient, Issuer, new_node, seal_ca};
 pub use machine::{News, StoreFeed, StoreMachine};
+pub use quota::{StoreFull, Usage};
 pub use raft::Member;
 pub use unlock::seal_unlock_key;
 pub use write::{WriteError, Writer};
@@ -32,7 +35,7 @@ pub use write::{WriteError, Writer};
 use crate::clock::{Clock, TermClock};
 use crate::raft::{LeaderState, RaftError, start as start_log};
 use crate::storage::DataKey;
-use crate::transport::{CONTROL, DISPATCH, Endpoint, JOIN, Peer, RAFT, ServeGuard, Stream};
+use crate::transport::{CONTROL, DISPATCH, Endpoint, JOIN, Peer, RAFT, SNAPSHOT, ServeGuard, Stream};
 use control::Answering;
 use leader::{LeaderParts, LeaderTerm};
 use raft::RaftHandle;
@@ -85,7 +88,7 @@ pub struct Manager {
     issuer: Arc<Issuer>,
     stop: CancellationToken,
     ended: watch::Receiver<Option<ManagerEnd>>,
-    _serving: [ServeGuard; 4],
+    _serving: [ServeGuard; 5],
 }
 
 type CurrentTerm = Arc<Mutex<Option<LeaderTerm>>>;
@@ -174,10 +177,12 @@ impl Manager {
     }
 }
 
-fn serve(endpoint: &Endpoint, answering: Answering, term: CurrentTerm, log: raft::LogHandle) -> [ServeGuard; 4] {
+fn serve(endpoint: &Endpoint, answering: Answering, term: CurrentTerm, log: raft::LogHandle) -> [ServeGuard; 5] {
     let control = answering.clone();
     let joining = answering.clone();
+    let snapshots = log.clone();
     [
+        endpoint.serve(&SNAPSHOT, move |peer: Peer, stream: Stream| transfer::receive(peer, stream, snapshots.clone())),
         endpoint.serve(&RAFT, move |peer: Peer, stream: Stream| peers::receive(peer, stream, log.clone())),
         endpoint.serve_calls(&CONTROL, move |peer, request| {
             let control = control.clone();

@@ -2,6 +2,7 @@
 //! fence, again and again until there is nothing to do.
 
 use super::leader::LeaderParts;
+use super::quota::largest_new_task;
 use super::write::{WriteError, Writer};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,6 +17,8 @@ const RETRY: Duration = Duration::from_millis(200);
 const REFUSALS: u32 = 8;
 /// Longest sleep, and how often to look at what nothing tells of: due times are by the leaders' time, which may be set.
 const LOOK: Duration = Duration::from_secs(5);
+/// Space to be freed in a full store before the tasks that did not fit are tried again.
+const FREED_BYTES: u64 = 512 * 1024;
 
 /// What became of the writes of one step.
 enum Written {
@@ -26,6 +29,10 @@ enum Written {
     },
     /// One may or may not come through; what follows it was not tried.
     Broken,
+    /// The store had no room for a task while it used so many bytes. Its service gets no more tasks, and says why.
+    Full {
+        used: u64,
+    },
 }
 
 /// Writes what was decided at `now`, in its order.
@@ -56,6 +63,17 @@ async fn write(ledger: &mut Ledger, txns: Vec<Txn>, term: u64, now: WallTime, wr
                     false => sleep(RETRY).await,
                 }
             }
+            // Not split: a task must not be stopped when its replacement cannot be created.
+            Err(WriteError::Full(full)) => {
+                let Some((change, bytes)) = largest_new_task(&txn) else { return Written::Broken };
+                let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+                let room = full.limit.saturating_sub(full.used);
+                if !ledger.too_large(change, size(full.needed.max(bytes)), size(room)) {
+                    return Written::Broken;
+                }
+                tracing::warn!(error = %full, term, "cannot create a task");
+                return Written::Full { used: writer.feed.usage().used };
+            }
             Err(error) => {
                 tracing::info!(%error, term, "a decision was not written");
                 return Written::Broken;
@@ -76,6 +94,8 @@ pub async fn run(term: u64, parts: LeaderParts) {
     // Follows from the views it is shown; a new term begins with a new one, which looks at everything.
     let mut ledger = Ledger::default();
     let mut looked = Instant::now();
+    // The size of the store when a task last did not fit.
+    let mut full_at = None;
     loop {
         if behind {
             // What is committed after them shows that they are applied, or never will be.
@@ -91,6 +111,10 @@ pub async fn run(term: u64, parts: LeaderParts) {
         let now = parts.clock.wall();
         if looked.elapsed() >= LOOK {
             looked = Instant::now();
+            if full_at.take_if(|used| parts.writer.feed.usage().used + FREED_BYTES <= *used).is_some() {
+                // Forgets which services were left without tasks.
+                ledger = Ledger::default();
+            }
             ledger.look();
         }
         let step = ledger.step(&view, now, &mut rand::rng());
@@ -99,6 +123,7 @@ pub async fn run(term: u64, parts: LeaderParts) {
             Written::All => refused = 0,
             Written::Overtaken { after: true } => refused = 1,
             Written::Overtaken { after: false } => refused = refused.saturating_add(1),
+            Written::Full { used } => full_at = Some(used),
             Written::Broken => {
                 behind = true;
                 // Decided anew it may end the same way.

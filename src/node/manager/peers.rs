@@ -4,14 +4,17 @@
 use super::addresses::Addresses;
 use super::machine::StoreFeed;
 use super::raft::LogHandle;
+use super::transfer::{self, TransferError};
 use crate::raft::Outgoing;
 use crate::transport::{Endpoint, Expect, Peer, RAFT, Stream};
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::consensus::as_question;
 use swarm_core::model::NodeRole;
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use wire::{Message, pb};
 
@@ -21,6 +24,8 @@ const QUEUE: usize = 256;
 const DIAL: Duration = Duration::from_secs(2);
 /// Before a peer that could not be reached is dialled again.
 const PAUSE: Duration = Duration::from_millis(250);
+/// Before a snapshot is offered again to a manager that must be upgraded to accept it.
+const UPGRADE_PAUSE: Duration = Duration::from_secs(10);
 
 /// Sends what comes out of the log to whom it is for, until `stop`.
 pub async fn send_all(way: Way, mut outgoing: mpsc::Receiver<Outgoing>, log: LogHandle, stop: CancellationToken) {
@@ -56,10 +61,19 @@ struct Sender {
 impl Sender {
     async fn run(mut self, node: NodeId, mut waiting: mpsc::Receiver<Outgoing>, stop: CancellationToken) {
         let mut stream: Option<Stream> = None;
+        // At most one; it is aborted when this task ends.
+        let mut transfers = JoinSet::new();
         while let Some(Some(message)) = stop.run_until_cancelled(waiting.recv()).await {
+            if message.snapshot {
+                while transfers.try_join_next().is_some() {}
+                // Raft repeats a snapshot that takes long. The transfer in progress reports for both.
+                if transfers.is_empty() {
+                    transfers.spawn(self.transfer(node, message));
+                }
+                continue;
+            }
             match stop.run_until_cancelled(self.send(node, &message, &mut stream)).await {
                 None => return,
-                Some(Ok(())) if message.snapshot => self.log.report_snapshot(message.raft_id, true),
                 Some(Ok(())) => {}
                 Some(Err(reason)) => {
                     tracing::debug!(%node, reason, "a log message was not sent");
@@ -75,11 +89,30 @@ impl Sender {
         }
     }
 
+    /// The address to try now; it changes with each failure to dial.
+    fn address(&self, node: NodeId) -> Option<SocketAddr> {
+        let all = self.way.addresses.all_of(&self.way.feed.view(), node);
+        all.get(self.failures.checked_rem(all.len())?).copied()
+    }
+
+    /// Sends a snapshot and reports the result to Raft.
+    fn transfer(&self, node: NodeId, message: Outgoing) -> impl Future<Output = ()> + use<> {
+        let (endpoint, log, address) = (self.way.endpoint.clone(), self.log.clone(), self.address(node));
+        async move {
+            let Some(address) = address else { return lost(&log, &message) };
+            let Err(error) = transfer::send(&endpoint, node, address, message.bytes.clone()).await else {
+                return log.report_snapshot(message.raft_id, true);
+            };
+            tracing::warn!(%node, %error, "failed to send a snapshot");
+            let is_lasting = matches!(error, TransferError::TooLargeForPeer { .. });
+            tokio::time::sleep(if is_lasting { UPGRADE_PAUSE } else { PAUSE }).await;
+            lost(&log, &message);
+        }
+    }
+
     async fn send(&mut self, node: NodeId, message: &Outgoing, stream: &mut Option<Stream>) -> Result<(), String> {
         if stream.is_none() {
-            let all = self.way.addresses.all_of(&self.way.feed.view(), node);
-            let turn = self.failures.checked_rem(all.len()).unwrap_or(0);
-            let address = *all.get(turn).ok_or("its address is not known")?;
+            let address = self.address(node).ok_or("its address is not known")?;
             let opened = self.way.endpoint.open(address, Expect::Node(node), &RAFT, DIAL).await;
             *stream = Some(match opened {
                 Ok((_, stream)) => stream,

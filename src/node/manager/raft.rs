@@ -3,6 +3,7 @@
 use super::machine::StoreMachine;
 use crate::raft::{Handle, LeaderState, ProposeError as LogError, StateMachine};
 use swarm_core::NodeId;
+use swarm_core::consensus::Dropped;
 use tokio::sync::watch;
 
 /// What became of an entry: its index, and whether the store took it.
@@ -16,6 +17,8 @@ pub type LogHandle = Handle<Applied>;
 pub enum ProposeError {
     /// Certainly not done.
     NotDone,
+    /// Not done: too many writes are waiting for the disks or for a snapshot.
+    Overloaded,
     /// May have been, or may still be, done.
     Uncertain,
 }
@@ -27,6 +30,8 @@ pub struct Member {
     pub node: NodeId,
     pub voter: bool,
     pub reachable: bool,
+    /// It answers the leader, and its log is complete or growing. Only the leader knows.
+    pub replicating: bool,
     pub leader: bool,
 }
 
@@ -86,6 +91,7 @@ impl RaftHandle {
             node: m.node,
             voter: m.voter,
             reachable: m.reachable,
+            replicating: m.replicating,
             leader: m.leader,
         };
         status.consensus.members.into_iter().map(member).collect()
@@ -109,6 +115,10 @@ impl RaftHandle {
 
 impl From<LogError> for ProposeError {
     fn from(error: LogError) -> Self {
-        if error.outcome_unknown() { Self::Uncertain } else { Self::NotDone }
+        match error {
+            LogError::Dropped(Dropped::Overloaded) => Self::Overloaded,
+            error if error.outcome_unknown() => Self::Uncertain,
+            _ => Self::NotDone,
+        }
     }
 }

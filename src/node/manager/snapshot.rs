@@ -3,32 +3,29 @@
 
 use crate::raft::ApplyError;
 use bytes::Bytes;
-use std::io::Read as _;
+use std::io::BufReader;
 use swarm_core::store::Store;
-use wire::{decode_snapshot, encode_snapshot};
+use wire::{read_snapshot, write_snapshot};
 
 /// The fastest: it takes the repetition out, and that is what there is.
 const LEVEL: i32 = 1;
-/// Bytes of a store decoded: more than a manager could work with, and an end to what damaged bytes can ask for.
-const STORE_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
-/// Packs a store. Takes some milliseconds per megabyte.
-pub fn pack(store: &Store) -> Bytes {
-    let plain = encode_snapshot(store);
+/// Compresses a store, and also returns the uncompressed size of its objects. Takes some milliseconds per megabyte.
+pub fn pack(store: &Store) -> (Bytes, u64) {
+    let packed = zstd::stream::write::Encoder::new(Vec::new(), LEVEL).and_then(|mut encoder| {
+        let plain = write_snapshot(store, &mut encoder)?;
+        Ok((encoder.finish()?.into(), plain))
+    });
     // Memory to memory at a fixed level: the only error is a lack of memory, which ends the process anyway.
-    zstd::bulk::compress(&plain, LEVEL).expect("compression in memory does not fail").into()
+    packed.expect("compression in memory does not fail")
 }
 
-/// The store that was packed.
+/// The store that was packed, whatever its size: snapshots come only from this node's sealed database and from
+/// authenticated managers.
 pub fn unpack(bytes: &[u8]) -> Result<Store, ApplyError> {
-    let broken = |error: std::io::Error| ApplyError(format!("it does not unpack: {error}"));
-    let mut plain = Vec::new();
-    let mut decoder = zstd::stream::read::Decoder::new(bytes).map_err(broken)?.take(STORE_BYTES_MAX + 1);
-    decoder.read_to_end(&mut plain).map_err(broken)?;
-    if plain.len() as u64 > STORE_BYTES_MAX {
-        return Err(ApplyError(format!("it unpacks to more than {STORE_BYTES_MAX} bytes")));
-    }
-    decode_snapshot(&plain).map_err(|error| ApplyError(error.to_string()))
+    let decoder = zstd::stream::read::Decoder::with_buffer(bytes);
+    let decoder = decoder.map_err(|error| ApplyError(format!("it does not unpack: {error}")))?;
+    read_snapshot(BufReader::new(decoder)).map_err(|error| ApplyError(error.to_string()))
 }
 
 #[cfg(test)]
@@ -38,6 +35,7 @@ mod tests {
     use swarm_core::ConfigId;
     use swarm_core::model::{Config, ConfigSpec, Labels, Meta};
     use swarm_core::store::Object;
+    use wire::encode_snapshot;
 
     fn config(id: u128) -> Object {
         let spec = ConfigSpec {
@@ -58,7 +56,7 @@ mod tests {
     #[test]
     fn a_store_survives_and_its_repetition_takes_no_room() {
         let store = Store::restore(7, (1..2000).map(config));
-        let packed = pack(&store);
+        let (packed, _) = pack(&store);
         let copy = unpack(&packed).expect("unpacks");
         assert_eq!(copy.view().index(), 7);
         assert_eq!(copy.objects(), store.objects());
@@ -67,5 +65,15 @@ mod tests {
             assert!(unpack(&packed[..cut]).is_err(), "cut at {cut}");
         }
         assert!(unpack(&encode_snapshot(&store)).is_err(), "what is not packed is no snapshot");
+    }
+
+    #[test]
+    fn the_streamed_format_is_one_compressed_protobuf_message() {
+        for store in [Store::new(), Store::restore(0, [config(1)]), Store::restore(1 << 40, (1..50).map(config))] {
+            let whole = encode_snapshot(&store);
+            assert_eq!(zstd::decode_all(&pack(&store).0[..]).expect("decompresses"), whole);
+            let copy = unpack(&zstd::bulk::compress(&whole, LEVEL).expect("compresses")).expect("unpacks");
+            assert_eq!((copy.view().index(), copy.objects()), (store.view().index(), store.objects()));
+        }
     }
 }

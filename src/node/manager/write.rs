@@ -2,6 +2,7 @@
 //! has everything acknowledged before.
 
 use super::machine::{Outcome, StoreFeed};
+use super::quota::{StoreFull, is_removal};
 use super::raft::{Applied, ProposeError, RaftHandle};
 use crate::managers::Managers;
 use crate::transport::{CONTROL, Endpoint, Expect, Refusal, TransportError};
@@ -9,6 +10,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::consensus::limits::PROPOSAL_BYTES_MAX;
+use swarm_core::control;
 use swarm_core::store::{Conflict, Txn, View};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use wire::{Message, Wire, encode_entry, pb};
@@ -37,10 +39,18 @@ pub enum WriteError {
     /// Too large for the log.
     #[error("the change is too large: {bytes} bytes, at most {limit} fit")]
     TooLarge { bytes: usize, limit: usize },
+    /// Nothing was done.
+    #[error(transparent)]
+    Full(#[from] StoreFull),
+    /// Nothing was done.
+    #[error("the managers cannot keep up with the writes (slow disks, or a snapshot in progress); try again")]
+    Overloaded,
 }
 
 /// Largest transaction: one log entry and one frame.
 const TXN_BYTES_MAX: usize = 3 * 1024 * 1024;
+/// A removal repeats its object with what the cluster has added to it, so it may fill the frame.
+const REMOVAL_BYTES_MAX: usize = CONTROL.frame_bytes_max as usize - 1024;
 
 /// Writes and reads at this manager.
 #[derive(Clone)]
@@ -57,6 +67,10 @@ enum Attempt {
     Committed(u64),
     /// Nothing was done: try again, at this leader if it is known.
     Again(Option<(NodeId, SocketAddr)>),
+    /// Nothing was done: try again.
+    Overloaded,
+    /// The leader's reason for not proposing it.
+    Rejected(String),
     Uncertain,
 }
 
@@ -64,9 +78,11 @@ impl Writer {
     /// Commits a transaction and waits until it is applied here. Returns its index.
     pub async fn submit(&self, txn: &Txn) -> Result<u64, WriteError> {
         let entry = encode_entry(txn);
-        if entry.len() > TXN_BYTES_MAX {
-            return Err(WriteError::TooLarge { bytes: entry.len(), limit: TXN_BYTES_MAX });
+        let limit = if is_removal(txn) { REMOVAL_BYTES_MAX } else { TXN_BYTES_MAX };
+        if entry.len() > limit {
+            return Err(WriteError::TooLarge { bytes: entry.len(), limit });
         }
+        let _reserved = self.feed.quota.admit(&self.feed.view(), txn, entry.len())?;
         let deadline = Instant::now() + LEADER_WAIT;
         loop {
             let attempt = match self.raft.leader() {
@@ -74,18 +90,21 @@ impl Writer {
                 Some((leader, false)) => self.propose_there(leader, txn).await,
                 None => Attempt::Again(None),
             };
-            match attempt {
+            let failure = match attempt {
                 Attempt::Applied((index, result)) => return Ok(result.map(|()| index)?),
                 Attempt::Committed(index) => return self.applied(index).await,
                 Attempt::Uncertain => return Err(WriteError::Uncertain),
+                Attempt::Rejected(reason) => return Err(Conflict::Refused(control::Refusal::NotNow(reason)).into()),
+                Attempt::Overloaded => WriteError::Overloaded,
                 Attempt::Again(hint) => {
                     if let Some((leader, address)) = hint {
                         self.managers.set_leader(leader, address);
                     }
+                    WriteError::NoLeader
                 }
-            }
+            };
             if Instant::now() + PAUSE > deadline {
-                return Err(WriteError::NoLeader);
+                return Err(failure);
             }
             sleep(PAUSE).await;
         }
@@ -98,15 +117,13 @@ impl Writer {
         if entry.len() > PROPOSAL_BYTES_MAX {
             return Err(WriteError::TooLarge { bytes: entry.len(), limit: PROPOSAL_BYTES_MAX });
         }
+        let _reserved = self.feed.quota.admit(&self.feed.view(), txn, entry.len())?;
         let proposed = match txn.term {
             Some(term) => self.raft.propose_in_term(term, entry).await,
             None => self.raft.propose(entry).await,
         };
-        match proposed {
-            Ok((index, result)) => Ok(result.map(|()| index)?),
-            Err(ProposeError::NotDone) => Err(WriteError::NoLeader),
-            Err(ProposeError::Uncertain) => Err(WriteError::Uncertain),
-        }
+        let (index, result) = proposed?;
+        Ok(result.map(|()| index)?)
     }
 
     /// Commits for another manager: the index is where it finds the outcome.
@@ -140,6 +157,7 @@ impl Writer {
         match self.raft.propose(entry).await {
             Ok(applied) => Attempt::Applied(applied),
             Err(ProposeError::NotDone) => Attempt::Again(None),
+            Err(ProposeError::Overloaded) => Attempt::Overloaded,
             Err(ProposeError::Uncertain) => Attempt::Uncertain,
         }
     }
@@ -171,11 +189,26 @@ impl Writer {
                     Some((NodeId::from_wire(leader.node).ok()?, SocketAddr::from_wire(leader.addr).ok()?))
                 });
                 match kind {
+                    // Sent as this kind because older managers retry only that.
+                    pb::control::FailureKind::NoLeader if failure.message == WriteError::Overloaded.to_string() => {
+                        Attempt::Overloaded
+                    }
                     pb::control::FailureKind::NotLeader | pb::control::FailureKind::NoLeader => Attempt::Again(hint),
+                    pb::control::FailureKind::Invalid => Attempt::Rejected(failure.message),
                     _ => Attempt::Uncertain,
                 }
             }
             Some(_) | None => Attempt::Uncertain,
+        }
+    }
+}
+
+impl From<ProposeError> for WriteError {
+    fn from(error: ProposeError) -> Self {
+        match error {
+            ProposeError::NotDone => Self::NoLeader,
+            ProposeError::Overloaded => Self::Overloaded,
+            ProposeError::Uncertain => Self::Uncertain,
         }
     }
 }

@@ -37,8 +37,8 @@ pub trait StateMachine: Send + 'static {
     /// one of them is applied: a hundred writes that were committed together wake readers once.
     fn publish(&mut self) {}
 
-    /// Captures the state as it is now, quickly; the closure makes the bytes later, on another thread. At most
-    /// `SNAPSHOT_BYTES_MAX`.
+    /// Captures the state as it is now, quickly; the closure makes the bytes later, on another thread. Any size is
+    /// stored; at most `SNAPSHOT_BYTES_MAX` can be sent to another member.
     fn snapshot(&self) -> Box<dyn FnOnce() -> Bytes + Send>;
 
     /// Replaces the state by that of a snapshot which covers the log up to `index`.

@@ -7,7 +7,7 @@ use crate::storage::{Identity, RaftStorage};
 use bytes::Bytes;
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
-use swarm_core::consensus::limits::{SNAPSHOT_BYTES_MAX, TICK_MS};
+use swarm_core::consensus::limits::TICK_MS;
 use swarm_core::consensus::{
     Apply, Config, Consensus, Effects, Input, Members, Outcome, Proposal, ReadOutcome, Recovered, RequestId,
     SnapshotRequest, Stop,
@@ -358,13 +358,12 @@ impl<S: StateMachine> Shell<S> {
 
     fn snapshot_encoded(&mut self, request: SnapshotRequest, state: Option<Bytes>) -> Result<(), RaftError> {
         match state {
-            Some(state) if state.len() <= SNAPSHOT_BYTES_MAX => {
+            Some(state) => {
                 self.disk.store_snapshot(request, state);
                 Ok(())
             }
-            other => {
-                let size = other.map_or_else(|| "could not be made".to_owned(), |s| format!("has {} bytes", s.len()));
-                tracing::error!("raft: the snapshot {size} (limit {SNAPSHOT_BYTES_MAX}); the log is not cut");
+            None => {
+                tracing::error!("raft: failed to encode a snapshot; the log is not compacted");
                 self.input(Input::SnapshotFailed { index: request.index })
             }
         }

@@ -15,6 +15,7 @@
 mod error;
 mod format;
 mod raft;
+mod reserve;
 mod seal;
 #[cfg(test)]
 mod tests;

@@ -5,6 +5,7 @@ use super::format::{
     CHECK, CHUNK_BYTES, CHUNKS, FORMAT, Identity, IdentityRecord, KEY_CHECK, KEY_FORMAT, KEY_HARD_STATE, KEY_IDENTITY,
     KEY_SNAPSHOT, LOG, META, SnapshotRecord, place_of_chunk, place_of_entry, place_of_meta,
 };
+use super::reserve::Reserve;
 use super::seal::{DataKey, Sealer};
 use bytes::Bytes;
 use prost::Message as _;
@@ -14,7 +15,6 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use swarm_core::NodeId;
-use swarm_core::consensus::limits::SNAPSHOT_BYTES_MAX;
 use swarm_core::consensus::{LogRecord, Persist, Recovered, SnapshotRequest, StoredSnapshot};
 
 /// Bytes of pages redb keeps in memory. The log is read only at start, so a cache is of use for the tree's upper
@@ -26,6 +26,7 @@ const CACHE_BYTES: usize = 4 * 1024 * 1024;
 pub struct RaftStorage {
     path: PathBuf,
     db: Database,
+    reserve: Reserve,
     sealer: Sealer,
     /// Of the stored snapshot; 0 without one.
     snapshot_index: u64,
@@ -39,7 +40,7 @@ fn guarded<T>(path: &Path, run: impl FnOnce() -> Result<T, StorageError>) -> Res
         .unwrap_or_else(|_| Err(StorageError::damaged(path, "its structure makes no sense")))
 }
 
-fn open_file(path: &Path, new: bool) -> Result<Database, StorageError> {
+fn open_file(path: &Path, new: bool) -> Result<(Database, Reserve), StorageError> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(new).mode(0o600);
     let action = if new { "created" } else { "opened" };
@@ -48,14 +49,19 @@ fn open_file(path: &Path, new: bool) -> Result<Database, StorageError> {
     if empty && !new {
         return Err(StorageError::Foreign { path: path.to_owned() });
     }
+    // Opened separately: a duplicate of `file` would share the database's lock.
+    let reserved = OpenOptions::new().write(true).open(path).map_err(|e| StorageError::io(path, action, e))?;
     let mut builder = Database::builder();
     builder.set_cache_size(CACHE_BYTES);
-    builder.create_file(file).map_err(|error| match error {
+    let db = builder.create_file(file).map_err(|error| match error {
         redb::DatabaseError::Storage(redb::StorageError::Io(e)) if e.kind() == std::io::ErrorKind::InvalidData => {
             StorageError::Foreign { path: path.to_owned() }
         }
         other => StorageError::redb(path, action, other),
-    })
+    })?;
+    let mut reserve = Reserve::new(reserved);
+    reserve.renew();
+    Ok((db, reserve))
 }
 
 impl RaftStorage {
@@ -87,9 +93,9 @@ impl RaftStorage {
     }
 
     fn write_new(path: &Path, key: &DataKey, identity: Identity, first: Option<&Persist>) -> Result<(), StorageError> {
-        let db = open_file(path, true)?;
+        let (db, reserve) = open_file(path, true)?;
         let sealer = Sealer::new(key.clone())?;
-        let mut storage = Self { path: path.to_owned(), db, sealer, snapshot_index: 0, chunks: 0 };
+        let mut storage = Self { path: path.to_owned(), db, reserve, sealer, snapshot_index: 0, chunks: 0 };
         let record = IdentityRecord { raft_id: identity.raft_id, node: identity.node.to_bytes().to_vec() };
         storage.write(|storage, txn| {
             storage.put_plain(txn, KEY_FORMAT, FORMAT.as_bytes())?;
@@ -106,9 +112,9 @@ impl RaftStorage {
     /// Opens the database and reads everything in it.
     pub fn open(path: &Path, key: &DataKey) -> Result<(Self, Identity, Recovered), StorageError> {
         guarded(path, || {
-            let db = open_file(path, false)?;
+            let (db, reserve) = open_file(path, false)?;
             let sealer = Sealer::new(key.clone())?;
-            let mut storage = Self { path: path.to_owned(), db, sealer, snapshot_index: 0, chunks: 0 };
+            let mut storage = Self { path: path.to_owned(), db, reserve, sealer, snapshot_index: 0, chunks: 0 };
             let txn = storage.db.begin_read().map_err(|e| StorageError::redb(path, "read", e))?;
             let identity = storage.read_identity(&txn)?;
             let recovered = storage.read_state(&txn)?;
@@ -160,7 +166,9 @@ impl RaftStorage {
         guarded(&path, || {
             let txn = self.db.begin_write().map_err(|e| self.failed(e))?;
             fill(self, &txn)?;
-            txn.commit().map_err(|e| self.failed(e))
+            txn.commit().map_err(|e| self.failed(e))?;
+            self.reserve.renew();
+            Ok(())
         })
     }
 
@@ -285,8 +293,9 @@ impl RaftStorage {
         let path = self.path.clone();
         let damaged = |what: String| StorageError::damaged(&path, what);
         let record = SnapshotRecord::decode(bytes).map_err(|_| damaged("its snapshot".to_owned()))?;
-        let len = usize::try_from(record.bytes).ok().filter(|len| *len <= SNAPSHOT_BYTES_MAX);
-        let len = len.ok_or_else(|| damaged(format!("a snapshot of {} bytes", record.bytes)))?;
+        // No limit: the record is authenticated, and whatever was written must be readable.
+        let len =
+            usize::try_from(record.bytes).map_err(|_| damaged(format!("a snapshot of {} bytes", record.bytes)))?;
         let table = txn.open_table(CHUNKS).map_err(|e| self.unread(e))?;
         let mut state = Vec::with_capacity(len);
         for number in 0..record.chunks {

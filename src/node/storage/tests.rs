@@ -267,3 +267,36 @@ fn a_full_disk_is_named_and_what_was_acknowledged_is_still_there() {
     assert!(acknowledged > 0);
     assert_eq!(indexes(&recovered), (1..=acknowledged).collect::<Vec<_>>());
 }
+
+#[test]
+fn a_disk_that_something_else_filled_still_opens_and_takes_writes() {
+    let disk = SmallDisk::new();
+    let remount = MsFlags::MS_REMOUNT;
+    mount(None::<&str>, disk.0.path(), None::<&str>, remount, Some("size=16m")).unwrap();
+    let path = create(disk.0.path());
+    let (mut storage, _) = open(&path);
+    storage.persist(&batch(1, 100, "before")).unwrap();
+    // A copy of an open database is what a crash leaves, and needs a repair.
+    let crashed = std::fs::read(&path).unwrap();
+    drop(storage);
+    std::os::unix::fs::FileExt::write_all_at(&std::fs::File::options().write(true).open(&path).unwrap(), &crashed, 0)
+        .unwrap();
+    let filled = std::fs::write(disk.0.path().join("filler"), vec![1; 16 << 20]).unwrap_err();
+    assert_eq!(filled.kind(), std::io::ErrorKind::StorageFull);
+    for start in [101, 601] {
+        let (mut storage, recovered) = open(&path);
+        assert_eq!(recovered.entries.len() as u64, start - 1);
+        for index in start..start + 500 {
+            storage.persist(&batch(index, index, &"x".repeat(500))).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_snapshot_over_64_mib_is_read_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = create(dir.path());
+    let large = StoredSnapshot { state: vec![7; 65 << 20].into(), ..snapshot(100, 0) };
+    open(&path).0.persist(&Persist { snapshot: Some(large.clone()), ..batch(101, 100, "none") }).unwrap();
+    assert!(open(&path).1.snapshot == Some(large));
+}

@@ -15,8 +15,9 @@ use node::trust::NotAnUnlockKey;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use swarm_core::control::Refusal;
 use swarm_core::model::{self, Availability};
-use swarm_core::store::{Txn, View};
+use swarm_core::store::{Conflict, Txn, View};
 use swarm_core::trust::{CaDigest, JoinToken};
 use swarm_core::{AccessId, NodeId, Sensitive, WallTime};
 use tokio::sync::{broadcast, watch};
@@ -131,6 +132,15 @@ impl Cluster for BoundCluster {
         })
     }
 
+    fn replicating(&self) -> BoxFuture<'_, BTreeSet<NodeId>> {
+        Box::pin(async move {
+            match self.writer() {
+                Ok((member, writer)) => writer.replicating(&member.addresses).await,
+                Err(_) => BTreeSet::new(),
+            }
+        })
+    }
+
     fn read(&self) -> BoxFuture<'_, Result<View, Unavailable>> {
         Box::pin(async move {
             let (_, writer) = self.writer().map_err(|failure| Unavailable(failure.to_string()))?;
@@ -155,6 +165,10 @@ impl Cluster for BoundCluster {
             match writer.submit(&txn).await {
                 Ok(_) => Ok(()),
                 Err(WriteError::Refused(conflict)) => Err(SubmitError::Conflict(conflict)),
+                // Repeating the request does not help, so it is no 503.
+                Err(error @ (WriteError::Full(_) | WriteError::TooLarge { .. })) => {
+                    Err(Conflict::Refused(Refusal::NotNow(error.to_string())).into())
+                }
                 Err(error) => Err(SubmitError::Unavailable(self.own_fault(error))),
             }
         })

@@ -98,6 +98,8 @@ pub struct JoinedRaft {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Left {}
+/// `replicating`: the managers whose Raft log keeps up. Set only in the leader's own reply to LeaderQuery, where it
+/// includes the leader; empty from older versions.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Leader {
     #[prost(bytes = "vec", tag = "1")]
@@ -106,6 +108,8 @@ pub struct Leader {
     pub addr: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
     pub term: u64,
+    #[prost(bytes = "vec", repeated, tag = "4")]
+    pub replicating: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ContainerNetwork {

@@ -5,5 +5,6 @@ mod elections;
 mod faults;
 mod harness;
 mod membership;
+mod progress;
 mod recovery;
 mod writes;
