@@ -186,6 +186,7 @@ fn words(object: &store::Object) -> (&'static str, String, String) {
         store::Object::Secret(o) => ("secret", o.id.to_string(), o.spec.name.clone()),
         store::Object::Config(o) => ("config", o.id.to_string(), o.spec.name.clone()),
         store::Object::Stack(o) => ("stack", o.id.to_string(), o.name.clone()),
+        store::Object::Volume(o) => ("volume", o.id.to_string(), o.name.clone()),
         store::Object::Attachment(o) => ("container", o.id.to_string(), o.name.clone()),
     }
 }
@@ -202,7 +203,8 @@ fn spec(object: &store::Object) -> Value {
         | store::Object::Node(_)
         | store::Object::Task(_)
         | store::Object::Stack(_)
-        | store::Object::Attachment(_) => Value::Null,
+        | store::Object::Attachment(_)
+        | store::Object::Volume(_) => Value::Null,
     }
 }
 
@@ -216,7 +218,8 @@ fn data(object: &store::Object) -> &[u8] {
         | store::Object::Task(_)
         | store::Object::Network(_)
         | store::Object::Stack(_)
-        | store::Object::Attachment(_) => &[],
+        | store::Object::Attachment(_)
+        | store::Object::Volume(_) => &[],
     }
 }
 

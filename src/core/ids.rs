@@ -124,6 +124,8 @@ id!(/// A config.
     ConfigId);
 id!(/// A stack.
     StackId);
+id!(/// A local named volume.
+    VolumeId);
 id!(/// An access token of the API.
     AccessId);
 

@@ -17,6 +17,7 @@ pub mod dependency;
 pub mod dispatch;
 pub mod dns;
 pub mod fabric;
+pub mod feature;
 pub mod ids;
 pub mod leader;
 pub mod lease;
@@ -32,8 +33,9 @@ pub mod store;
 pub mod template;
 pub mod time;
 pub mod trust;
+pub mod volume;
 pub mod worker;
 
-pub use ids::{AccessId, ClusterId, ConfigId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId};
+pub use ids::{AccessId, ClusterId, ConfigId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId, VolumeId};
 pub use sensitive::Sensitive;
 pub use time::{Mono, Stamp, WallTime};

@@ -423,6 +423,11 @@ fn summary(object: &Object) -> String {
         Object::Config(o) => format!("config:{}@{version}", o.spec.name),
         Object::Stack(o) => format!("stack:{}@{version}", o.name),
         Object::Attachment(o) => format!("container:{}@{version}", o.name),
+        Object::Volume(o) => {
+            let moving = o.moving.as_ref().map_or_else(String::new, |to| format!(" {:?} to {:.8}", to.phase, to.to));
+            let released = if o.is_released() { " released" } else { "" };
+            format!("volume:{}@{version} on {:.8}{moving}{released} {:?}", o.name, o.node, o.forks.keys())
+        }
     }
 }
 

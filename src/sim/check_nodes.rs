@@ -57,7 +57,8 @@ fn content_of(object: &Object) -> Option<(ContentId, u64, Written)> {
         | Object::Task(_)
         | Object::Network(_)
         | Object::Stack(_)
-        | Object::Attachment(_) => None,
+        | Object::Attachment(_)
+        | Object::Volume(_) => None,
     }
 }
 

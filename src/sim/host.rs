@@ -148,6 +148,7 @@ fn cluster() -> Cluster {
         gossip_keys: vec![GossipKey { id: 1, key: Sensitive::new([1; 32]) }],
         access_tokens: Vec::new(),
         sealed_unlock_key: Sensitive::default(),
+        feature_level: 0,
     }
 }
 

@@ -392,6 +392,7 @@ fn placement(rng: &mut StdRng) -> Placement {
         spread: if rng.random_bool(0.3) { vec!["node.labels.zone".to_owned()] } else { Vec::new() },
         max_replicas_per_node: some(rng, &[0, 0, 1, 2]).unwrap_or(0),
         priority: 0,
+        replace_after: None,
         platforms: if rng.random_bool(0.2) { vec![linux("x86_64")] } else { Vec::new() },
     }
 }

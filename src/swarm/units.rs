@@ -44,6 +44,11 @@ pub fn parse_duration_ns(text: &str) -> std::result::Result<i64, String> {
     Ok(total.round() as i64)
 }
 
+/// A duration in nanoseconds, or -1 for `never`, as the API's `ReplaceAfter` has it.
+pub fn parse_replace_after(text: &str) -> std::result::Result<i64, String> {
+    if text == "never" { Ok(-1) } else { parse_duration_ns(text) }
+}
+
 /// Prints nanoseconds as Go does: `1h0m0s`, `1m30s`, `1.5s`, `500ms`.
 pub fn go_duration(ns: i64) -> String {
     let sign = if ns < 0 { "-" } else { "" };

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::model::{Party, PortSpan};
 use swarm_core::{
-    AccessId, ClusterId, ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, StackId, TaskId, WallTime,
+    AccessId, ClusterId, ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, StackId, TaskId, VolumeId,
+    WallTime,
 };
 
 /// A message that is not what this version of the binary expects.
@@ -119,7 +120,7 @@ macro_rules! ids {
         }
     )*};
 }
-ids!(AccessId, ClusterId, NodeId, ServiceId, TaskId, NetworkId, SecretId, ConfigId, StackId);
+ids!(AccessId, ClusterId, NodeId, ServiceId, TaskId, NetworkId, SecretId, ConfigId, StackId, VolumeId);
 
 macro_rules! text {
     ($($kind:ty => $what:literal),*) => {$(
@@ -164,6 +165,8 @@ impl ListItem for [u8; 32] {}
 /// Certificates.
 impl ListItem for Vec<u8> {}
 impl<T: ListItem> ListItem for Arc<T> {}
+impl ListItem for NodeId {}
+impl ListItem for TaskId {}
 impl ListItem for WallTime {}
 impl ListItem for IpAddr {}
 impl ListItem for Party {}

@@ -11,7 +11,7 @@ message!(Meta => pb::Meta { version; created, updated });
 message!(ClusterSpec => pb::ClusterSpec {
     name, labels, task_history_limit, snapshot_interval, log_entries_for_slow_followers, heartbeat_period,
     node_cert_expiry, autolock, address_pools, subnet_size, data_path_port, aes_gcm, binpack, preemption,
-    rebalance_moves_per_minute, spec_history_limit, force_rotate
+    rebalance_moves_per_minute, spec_history_limit, force_rotate, replace_after, restart_grace
 });
 message!(ClusterCa => pb::ClusterCa { certificate_der, sealed_key });
 enumeration!(CaStep => pb::CaStep { Learn, Renew });
@@ -21,7 +21,8 @@ message!(GossipKey => pb::GossipKey { id, key });
 message!(AccessScope => pb::AccessScope { read_only, stacks });
 message!(AccessToken => pb::AccessToken { id, name, digest, created, expires; scope });
 message!(Cluster => pb::Cluster {
-    id, gossip_keys, access_tokens, sealed_unlock_key, ca_rotation; meta, spec, ca, worker_secret, manager_secret
+    id, gossip_keys, access_tokens, sealed_unlock_key, ca_rotation, feature_level;
+    meta, spec, ca, worker_secret, manager_secret
 });
 
 enumeration!(NodeRole => pb::NodeRole { Worker, Manager });
@@ -185,7 +186,21 @@ message!(ResourceRequirements => pb::ResourceRequirements {
 });
 enumeration!(RestartCondition => pb::RestartCondition { None, OnFailure, Any });
 message!(RestartPolicy => pb::RestartPolicy { condition, delay, max_attempts, window, backoff_max });
-message!(Placement => pb::Placement { constraints, spread, max_replicas_per_node, platforms, priority });
+impl Wire for ReplaceAfter {
+    type Pb = u64;
+    fn to_wire(&self) -> u64 {
+        match self {
+            Self::Delay(delay) => delay.to_wire(),
+            Self::Never => u64::MAX,
+        }
+    }
+    fn from_wire(pb: u64) -> Result<Self, WireError> {
+        if pb == u64::MAX { Ok(Self::Never) } else { Wire::from_wire(pb).map(Self::Delay) }
+    }
+}
+message!(Placement => pb::Placement {
+    constraints, spread, max_replicas_per_node, platforms, priority, replace_after
+});
 message!(NetworkTarget => pb::NetworkTarget { target, aliases, driver_options, address, address6 });
 message!(LogDriver => pb::LogDriver { name, options });
 message!(TaskSpec => pb::TaskSpec {
@@ -260,16 +275,22 @@ enumeration!(TaskState => pb::TaskState {
 });
 enumeration!(Health => pb::Health { None, Starting, Healthy, Unhealthy });
 message!(ContainerStatus => pb::ContainerStatus { container_id, pid, exit_code, oom_killed, health, ready });
-message!(TaskStatus => pb::TaskStatus { state, timestamp, message, err, container, host_ports });
+message!(TaskStatus => pb::TaskStatus { state, timestamp, message, err, container, host_ports, pulled });
+message!(ImagePull => pb::ImagePull { request, image, policy, auth });
+message!(PullResult => pb::PullResult { request, error });
 message!(TaskAttachment => pb::TaskAttachment { network, addr, addr6, aliases });
 enumeration!(TaskOrigin => pb::TaskOrigin { Scale, Restart, Update, Move });
 message!(RestartHistory => pb::RestartHistory { attempts, total, in_a_row });
 message!(Task => pb::Task {
     id, service, slot, node, spec_version, service_name, service_labels, desired, attachments, host_ports,
     start_after, job_iteration, origin, up_since, ended, ended_index, assigned_resources, preempted_by, on_host_network,
-    network_of; meta, spec, status, restarts
+    network_of, revivable, pull, preferred_node; meta, spec, status, restarts
 });
 message!(Attachment => pb::Attachment { id, node, name, networks, addresses, pending_reason; meta });
+
+enumeration!(MovePhase => pb::MovePhase { Copy, Cutover });
+message!(VolumeMove => pb::VolumeMove { to, phase, started });
+message!(Volume => pb::Volume { id, name, node, stale, forks, moving, error, released; meta });
 
 /// A mode must be there; as `required`, for callers that hold the generated message.
 pub(crate) fn task_status(pb: Option<pb::TaskStatus>, name: &'static str) -> Result<TaskStatus, WireError> {

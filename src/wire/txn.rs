@@ -20,6 +20,7 @@ impl Wire for Object {
             Object::Config(o) => Kind::Config(o.to_wire()),
             Object::Stack(o) => Kind::Stack(o.to_wire()),
             Object::Attachment(o) => Kind::Attachment(o.to_wire()),
+            Object::Volume(o) => Kind::Volume(o.to_wire()),
         };
         pb::Object { object: Some(object) }
     }
@@ -35,6 +36,7 @@ impl Wire for Object {
             Kind::Config(o) => Object::Config(Wire::from_wire(o)?),
             Kind::Stack(o) => Object::Stack(Wire::from_wire(o)?),
             Kind::Attachment(o) => Object::Attachment(Wire::from_wire(o)?),
+            Kind::Volume(o) => Object::Volume(Wire::from_wire(o)?),
         })
     }
 }
@@ -54,6 +56,7 @@ impl Wire for ObjectRef {
             ObjectRef::Config(id) => (Kind::Config, id.to_wire()),
             ObjectRef::Stack(id) => (Kind::Stack, id.to_wire()),
             ObjectRef::Attachment(id) => (Kind::Attachment, id.to_wire()),
+            ObjectRef::Volume(id) => (Kind::Volume, id.to_wire()),
         };
         pb::ObjectRef { kind: kind as i32, id }
     }
@@ -70,6 +73,7 @@ impl Wire for ObjectRef {
             Ok(Kind::Config) => ObjectRef::Config(Wire::from_wire(pb.id)?),
             Ok(Kind::Stack) => ObjectRef::Stack(Wire::from_wire(pb.id)?),
             Ok(Kind::Attachment) => ObjectRef::Attachment(Wire::from_wire(pb.id)?),
+            Ok(Kind::Volume) => ObjectRef::Volume(Wire::from_wire(pb.id)?),
             Ok(Kind::Unspecified) | Err(_) => return Err(unknown),
         })
     }
@@ -143,6 +147,12 @@ impl Wire for Change {
                     addresses: addresses.as_ref().map(Wire::to_wire).unwrap_or_default(),
                     reason: reason.clone(),
                 })
+            }
+            Change::FeatureLevel { level } => Kind::FeatureLevel(*level),
+            Change::TaskSuperseded { task } => Kind::TaskSuperseded(task.to_wire()),
+            Change::TaskRevived { task } => Kind::TaskRevived(task.to_wire()),
+            Change::TaskPull { task, pull } => {
+                Kind::TaskPull(pb::TaskPullChange { task: task.to_wire(), pull: Some(pull.to_wire()) })
             }
             Change::NodeStatus { node, status } => {
                 Kind::NodeStatus(pb::NodeStatusChange { node: node.to_wire(), status: Some(status.to_wire()) })
@@ -232,6 +242,16 @@ impl Wire for Change {
                 network_of: Wire::from_wire(c.network_of)?,
                 reason: c.reason,
             },
+            // This binary would not understand what follows.
+            Kind::FeatureLevel(level) if level > swarm_core::feature::LEVEL => {
+                return Err(WireError::Unknown { what: "Change.feature_level", value: i64::from(level) });
+            }
+            Kind::FeatureLevel(level) => Change::FeatureLevel { level },
+            Kind::TaskSuperseded(task) => Change::TaskSuperseded { task: Wire::from_wire(task)? },
+            Kind::TaskRevived(task) => Change::TaskRevived { task: Wire::from_wire(task)? },
+            Kind::TaskPull(c) => {
+                Change::TaskPull { task: Wire::from_wire(c.task)?, pull: required(c.pull, "TaskPullChange.pull")? }
+            }
             Kind::NodeStatus(c) => Change::NodeStatus {
                 node: Wire::from_wire(c.node)?,
                 status: required(c.status, "NodeStatusChange.status")?,

@@ -103,6 +103,7 @@ fn cluster_of(event: &Event) -> Option<Arc<Cluster>> {
         | Object::Secret(_)
         | Object::Config(_)
         | Object::Stack(_)
-        | Object::Attachment(_) => None,
+        | Object::Attachment(_)
+        | Object::Volume(_) => None,
     }
 }

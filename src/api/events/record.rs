@@ -76,7 +76,9 @@ pub fn describe(event: &Event, wall: WallTime) -> Option<Record> {
         Object::Network(o) => ("network", o.id.to_string(), named(&o.spec.name), &o.spec.labels),
         Object::Secret(o) => ("secret", o.id.to_string(), named(&o.spec.name), &o.spec.labels),
         Object::Config(o) => ("config", o.id.to_string(), named(&o.spec.name), &o.spec.labels),
-        Object::Cluster(_) | Object::Task(_) | Object::Stack(_) | Object::Attachment(_) => return None,
+        Object::Cluster(_) | Object::Task(_) | Object::Stack(_) | Object::Attachment(_) | Object::Volume(_) => {
+            return None;
+        }
     };
     if let Event::Updated { old, new } = event
         && action == "update"
@@ -103,7 +105,8 @@ fn is_removing(object: &Object) -> bool {
         | Object::Secret(_)
         | Object::Config(_)
         | Object::Stack(_)
-        | Object::Attachment(_) => false,
+        | Object::Attachment(_)
+        | Object::Volume(_) => false,
     }
 }
 

@@ -4,6 +4,7 @@ use super::container::nanos;
 use super::data_path::cipher_name;
 use super::fields::{Fields, strings};
 use super::object::Object;
+use super::replace_after::{read_replace_after, write_replace_after};
 use super::time::rfc3339_ms;
 use crate::error::ApiError;
 use crate::ports::JoinTokens;
@@ -94,6 +95,8 @@ fn merge_extension(mut object: Object, spec: &mut ClusterSpec) -> Result<(), Api
     // The first is what stays when none is named.
     let ciphers = [spec.aes_gcm, !spec.aes_gcm].map(|aes_gcm| (cipher_name(aes_gcm), aes_gcm));
     spec.aes_gcm = object.word("DataPathCipher", &ciphers)?;
+    spec.replace_after = read_replace_after(&mut object)?.or(spec.replace_after);
+    spec.restart_grace = object.duration("RestartGrace")?.or(spec.restart_grace);
     if let Some(preemption) = object.opt_bool("Preemption")? {
         spec.preemption = preemption;
     }
@@ -143,13 +146,15 @@ fn write_ca(spec: &ClusterSpec) -> Fields {
 }
 
 fn write_extension(spec: &ClusterSpec) -> Value {
-    json!({
-        "SpecHistoryLimit": spec.spec_history_limit,
-        "Placement": if spec.binpack { "binpack" } else { "spread" },
-        "DataPathCipher": cipher_name(spec.aes_gcm),
-        "Preemption": spec.preemption,
-        "RebalanceMovesPerMinute": spec.rebalance_moves_per_minute,
-    })
+    Fields::new()
+        .set("SpecHistoryLimit", spec.spec_history_limit)
+        .set("Placement", if spec.binpack { "binpack" } else { "spread" })
+        .set("DataPathCipher", cipher_name(spec.aes_gcm))
+        .set("Preemption", spec.preemption)
+        .set("RebalanceMovesPerMinute", spec.rebalance_moves_per_minute)
+        .opt("ReplaceAfter", spec.replace_after.map(write_replace_after))
+        .opt("RestartGrace", spec.restart_grace.map(nanos))
+        .into()
 }
 
 fn write_raft(spec: &ClusterSpec) -> Value {

@@ -13,6 +13,7 @@ mod network;
 mod node;
 mod object;
 mod policy;
+mod replace_after;
 mod service;
 mod standalone;
 mod task;

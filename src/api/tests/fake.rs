@@ -158,6 +158,7 @@ impl FakeCluster {
             gossip_keys: Vec::new(),
             access_tokens: Vec::new(),
             sealed_unlock_key: Sensitive::default(),
+            feature_level: swarm_core::feature::LEVEL,
         };
         let platform = Platform { os: "linux".into(), architecture: "amd64".into() };
         let resources = Resources { nano_cpus: 2_000_000_000, memory_bytes: 1 << 30, ..Resources::default() };

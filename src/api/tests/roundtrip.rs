@@ -394,6 +394,7 @@ fn task() -> impl Strategy<Value = TaskSpec> {
         max_replicas_per_node,
         platforms: vec![Platform { os: "linux".into(), architecture: "amd64".into() }],
         priority: 0,
+        replace_after: None,
     });
     let network = (words(), labels()).prop_map(|(aliases, driver_options)| NetworkTarget {
         aliases,

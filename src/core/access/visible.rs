@@ -24,7 +24,7 @@ pub(super) fn is_own(scope: &Scope, object: &Object) -> bool {
         Object::Config(config) => scope.has(stack_of(&config.spec.labels)),
         Object::Stack(stack) => scope.has(Some(&stack.name)),
         // Containers that people run are of no stack.
-        Object::Cluster(_) | Object::Node(_) | Object::Attachment(_) => false,
+        Object::Cluster(_) | Object::Node(_) | Object::Attachment(_) | Object::Volume(_) => false,
     }
 }
 
@@ -45,6 +45,7 @@ pub fn visible(view: &View, scope: &Scope) -> View {
     let seen = |object: &Object| match object {
         Object::Cluster(_) | Object::Node(_) => true,
         Object::Service(_) | Object::Task(_) | Object::Stack(_) | Object::Attachment(_) => is_own(scope, object),
+        Object::Volume(volume) => view.tasks_of_volume(volume.id).any(|task| scope.has(stack_of_task(task))),
         Object::Network(_) | Object::Secret(_) | Object::Config(_) => may_use(view, scope, object.object_ref()),
     };
     let objects = Store::from_view(view.clone()).objects().into_iter().filter(seen);

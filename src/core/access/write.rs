@@ -59,7 +59,11 @@ fn check_change(view: &View, scope: &Scope, change: &Change) -> Result<(), Denie
         | Change::ContentDropped { .. }
         | Change::StackDropped { .. }
         | Change::NetworkAllocated { .. }
-        | Change::AttachmentAllocated { .. } => Err(scope.outside("what the managers write")),
+        | Change::AttachmentAllocated { .. }
+        | Change::FeatureLevel { .. }
+        | Change::TaskSuperseded { .. }
+        | Change::TaskRevived { .. }
+        | Change::TaskPull { .. } => Err(scope.outside("what the managers write")),
     }
 }
 
@@ -74,6 +78,7 @@ fn name(object: &Object) -> String {
         Object::Config(config) => format!("config {}", config.spec.name),
         Object::Stack(stack) => format!("stack {}", stack.name),
         Object::Attachment(attachment) => format!("container {}", attachment.name),
+        Object::Volume(volume) => format!("volume {}", volume.name),
     }
 }
 
@@ -122,7 +127,7 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
             Err(scope.outside("a network of the hosts"))
         }
         Object::Network(_) | Object::Secret(_) | Object::Config(_) | Object::Stack(_) => Ok(()),
-        Object::Cluster(_) | Object::Node(_) | Object::Task(_) | Object::Attachment(_) => {
+        Object::Cluster(_) | Object::Node(_) | Object::Task(_) | Object::Attachment(_) | Object::Volume(_) => {
             Err(scope.outside(&name(object)))
         }
     }

@@ -310,6 +310,7 @@ fn placement(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Placem
         max_replicas_per_node: count(Some(node), "max_replicas_per_node").unwrap_or(0),
         platforms: Vec::new(),
         priority: 0,
+        replace_after: None,
     }
 }
 

@@ -15,6 +15,7 @@ mod references;
 mod rollback;
 mod service;
 mod stack;
+pub mod volume;
 
 pub use access::{create_access_token, remove_access_token};
 pub use cluster::{KeyRotation, rotate_join_secrets, update_cluster};

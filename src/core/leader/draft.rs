@@ -43,6 +43,10 @@ fn decided_on(change: &Change) -> Vec<ObjectRef> {
 pub(super) fn bytes(change: &Change) -> usize {
     let more = match change {
         Change::Create(Object::Task(task)) => task_bytes(task),
+        Change::Create(Object::Volume(volume)) | Change::Replace(Object::Volume(volume)) => {
+            serde_json::to_vec(volume).map_or(TXN_BYTES_MAX, |record| record.len())
+        }
+        Change::TaskPull { pull, .. } => pull.image.len() + pull.auth.as_ref().map_or(0, |auth| auth.expose().len()),
         // The leader makes and replaces nothing else.
         Change::Create(_) | Change::Replace(_) | Change::SecretSpec { .. } | Change::ConfigSpec { .. } => TXN_BYTES_MAX,
         Change::TaskStatus { status, .. } => status_bytes(status),
@@ -65,6 +69,9 @@ pub(super) fn bytes(change: &Change) -> usize {
         }
         Change::Delete(_)
         | Change::TaskDesired { .. }
+        | Change::FeatureLevel { .. }
+        | Change::TaskSuperseded { .. }
+        | Change::TaskRevived { .. }
         | Change::NodeStatus { .. }
         | Change::NodeDescription { .. }
         | Change::NodeRaft { .. }

@@ -16,7 +16,7 @@ use crate::model::ContentId;
 use crate::plan::{self, Memo, Phase, ROUND_MOVES_MAX};
 use crate::scheduler::{self, Board};
 use crate::store::{Change, Delta, View};
-use crate::{NetworkId, ServiceId, WallTime};
+use crate::{NetworkId, ServiceId, WallTime, feature};
 use rand::RngCore;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -218,6 +218,11 @@ impl Ledger {
     /// Which contents, and as which version, is known only when that is written: users may write the service or the
     /// contents before. A task decided on what they are here could have the number of another version.
     fn round<R: RngCore>(&mut self, draft: &mut Draft, now: WallTime, rng: &mut R) -> bool {
+        // Alone in its step: a node may join before it is applied, and then nothing of the new level may follow it.
+        if let Some(raise) = feature::raise(&draft.view) {
+            draft.take(vec![vec![raise]]);
+            return true;
+        }
         let mut is_raised = false;
         for service in self.turns() {
             if draft.changes >= RECONCILE_CHANGES_MAX {

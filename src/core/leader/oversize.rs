@@ -49,7 +49,11 @@ impl Subject {
             | Change::ConfigSpec { .. }
             | Change::ContentDropped { .. }
             | Change::StackDropped { .. }
-            | Change::AttachmentAllocated { .. } => Self::Small,
+            | Change::AttachmentAllocated { .. }
+            | Change::FeatureLevel { .. }
+            | Change::TaskSuperseded { .. }
+            | Change::TaskRevived { .. }
+            | Change::TaskPull { .. } => Self::Small,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The cluster: its settings, its certificate authority, its tokens and keys. One object.
 
-use super::{AccessToken, Labels, Meta};
+use super::{AccessToken, Labels, Meta, ReplaceAfter};
 use crate::{ClusterId, Sensitive, WallTime};
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
@@ -47,6 +47,22 @@ pub struct ClusterSpec {
     pub rebalance_moves_per_minute: u32,
     /// Beyond the API: earlier specs kept per service, to go back to.
     pub spec_history_limit: u32,
+    /// Extension: how long tasks stay on a node that is down, for services that do not say. `None`: not at all.
+    #[serde(default)]
+    pub replace_after: Option<ReplaceAfter>,
+    /// Extension: see [`ClusterSpec::restart_grace`].
+    #[serde(default)]
+    pub restart_grace: Option<Duration>,
+}
+
+/// Default of [`ClusterSpec::restart_grace`]: enough for a package upgrade, or for an operator to unlock a manager.
+pub const RESTART_GRACE_DEFAULT: Duration = Duration::from_secs(60);
+
+impl ClusterSpec {
+    /// How long a node whose daemon announced its stop keeps its tasks before it counts as down.
+    pub fn restart_grace(&self) -> Duration {
+        self.restart_grace.unwrap_or(RESTART_GRACE_DEFAULT)
+    }
 }
 
 impl Default for ClusterSpec {
@@ -69,6 +85,8 @@ impl Default for ClusterSpec {
             preemption: false,
             rebalance_moves_per_minute: 0,
             spec_history_limit: 10,
+            replace_after: None,
+            restart_grace: None,
         }
     }
 }
@@ -133,6 +151,9 @@ pub struct Cluster {
     pub access_tokens: Vec<AccessToken>,
     /// The key that opens locked managers, sealed as the CA's; empty while `spec.autolock` is off.
     pub sealed_unlock_key: Sensitive<Vec<u8>>,
+    /// Read it with `feature::level`: it is 0 in a cluster that has been at level 1 since it was created.
+    #[serde(default)]
+    pub feature_level: u32,
 }
 
 impl Cluster {
@@ -151,6 +172,7 @@ impl Cluster {
             gossip_keys: Vec::new(),
             access_tokens: Vec::new(),
             sealed_unlock_key: Sensitive::default(),
+            feature_level: 0,
         }
     }
 }

@@ -24,6 +24,7 @@ pub mod stack;
 pub mod standalone;
 pub mod subnet;
 pub mod task;
+pub mod volume;
 
 pub use access::*;
 pub use attachment::*;
@@ -45,6 +46,7 @@ pub use stack::*;
 pub use standalone::*;
 pub use subnet::*;
 pub use task::*;
+pub use volume::*;
 
 use crate::time::Stamp;
 use serde::{Deserialize, Serialize};

@@ -117,6 +117,18 @@ pub struct Placement {
     pub platforms: Vec<Platform>,
     /// Beyond the API: who goes first when there is not room for all; higher is more important, 0 is usual.
     pub priority: i32,
+    /// Extension: how long a task stays on a node that is down. `None`: by its mounts and the cluster's default.
+    #[serde(default)]
+    pub replace_after: Option<ReplaceAfter>,
+}
+
+/// When a task on a node that is down is replaced. Ordered from soonest to latest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ReplaceAfter {
+    /// Once the node has been down for this long.
+    Delay(Duration),
+    /// Only when the node is drained or removed.
+    Never,
 }
 
 /// API `NetworkAttachmentConfig`. In a stored spec `target` is resolved.

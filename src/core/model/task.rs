@@ -4,8 +4,8 @@
 //! managers only, the status by the agent of its node only (by the leader while no node has it, and
 //! for a node that is gone).
 
-use super::{Labels, Meta, PortConfig, ResourceNames, TaskSpec};
-use crate::{NetworkId, NodeId, ServiceId, TaskId, WallTime};
+use super::{Labels, Meta, PortConfig, PullPolicy, ResourceNames, TaskSpec};
+use crate::{NetworkId, NodeId, Sensitive, ServiceId, TaskId, WallTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -118,6 +118,27 @@ pub struct TaskStatus {
     pub container: Option<ContainerStatus>,
     /// Published host-mode ports as bound on the node.
     pub host_ports: Vec<PortConfig>,
+    /// The result of [`Task::pull`].
+    #[serde(default)]
+    pub pulled: Option<PullResult>,
+}
+
+/// A request to the node of a running task: pull the image of the task that is to replace it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImagePull {
+    /// Log index at which the service's spec was written: writing it again asks again.
+    pub request: u64,
+    pub image: String,
+    pub policy: PullPolicy,
+    pub auth: Option<Sensitive<String>>,
+}
+
+/// The result of an [`ImagePull`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PullResult {
+    pub request: u64,
+    /// Empty: the node has the image.
+    pub error: String,
 }
 
 impl Default for TaskStatus {
@@ -129,6 +150,7 @@ impl Default for TaskStatus {
             err: String::new(),
             container: None,
             host_ports: Vec::new(),
+            pulled: None,
         }
     }
 }
@@ -143,7 +165,8 @@ impl TaskStatus {
     /// Cut to those sizes, whole characters: its agent does so before it reports, the leader before it writes.
     pub fn bound(&mut self) {
         let container = self.container.as_mut().map(|container| &mut container.container_id);
-        for text in [&mut self.message, &mut self.err].into_iter().chain(container) {
+        let pull_error = self.pulled.as_mut().map(|pulled| &mut pulled.error);
+        for text in [&mut self.message, &mut self.err].into_iter().chain(container).chain(pull_error) {
             Self::cut(text);
         }
         self.host_ports.truncate(Self::HOST_PORTS_MAX);
@@ -241,6 +264,16 @@ pub struct Task {
     pub assigned_resources: BTreeMap<String, ResourceNames>,
     /// The task before it in the slot had to make room for this one of higher priority; empty: it had not.
     pub preempted_by: String,
+    /// It was shut down only because its node was down, and its replacement has not come up. Its node is not told to
+    /// stop it, and it becomes wanted again if the node returns first.
+    #[serde(default)]
+    pub revivable: bool,
+    /// The image that its node is to pull before an update stops this task.
+    #[serde(default)]
+    pub pull: Option<Arc<ImagePull>>,
+    /// The node that has pulled its image: the scheduler tries that one first.
+    #[serde(default)]
+    pub preferred_node: Option<NodeId>,
 }
 
 impl Task {
@@ -271,6 +304,9 @@ impl Task {
             job_iteration: None,
             assigned_resources: BTreeMap::new(),
             preempted_by: String::new(),
+            revivable: false,
+            pull: None,
+            preferred_node: None,
         }
     }
 

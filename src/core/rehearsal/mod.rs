@@ -157,7 +157,8 @@ impl Rehearsal {
                 | Object::Secret(_)
                 | Object::Config(_)
                 | Object::Stack(_)
-                | Object::Attachment(_) => None,
+                | Object::Attachment(_)
+                | Object::Volume(_) => None,
             }));
             diary.note(self.now, &self.view(), &events);
             let reports = agents::reports(&self.view(), touched, self.now);
@@ -209,8 +210,10 @@ fn objects(before: &View, after: &View, events: &[Event]) -> Vec<Event> {
     for event in events {
         let reference = event.object().object_ref();
         // What a stack was is bookkeeping of what is told anyway.
-        if matches!(reference, ObjectRef::Task(_) | ObjectRef::Stack(_) | ObjectRef::Attachment(_))
-            || !seen.insert(reference)
+        if matches!(
+            reference,
+            ObjectRef::Task(_) | ObjectRef::Stack(_) | ObjectRef::Attachment(_) | ObjectRef::Volume(_)
+        ) || !seen.insert(reference)
         {
             continue;
         }
@@ -236,7 +239,8 @@ fn is_going(object: &Object) -> bool {
         | Object::Secret(_)
         | Object::Config(_)
         | Object::Stack(_)
-        | Object::Attachment(_) => false,
+        | Object::Attachment(_)
+        | Object::Volume(_) => false,
     }
 }
 

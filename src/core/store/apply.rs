@@ -4,7 +4,7 @@ use super::index::{get, name_of, put, references, remove, service_of};
 use super::{Change, Conflict, Event, Object, ObjectRef, Precondition, View};
 use crate::constraint::Constraint;
 use crate::model::*;
-use crate::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, Stamp, TaskId};
+use crate::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, Stamp, TaskId, feature};
 use std::sync::Arc;
 
 /// Other tasks of its service a new one is compared with: while an update goes on some are of another spec.
@@ -55,8 +55,40 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             Ok(())
         }
         Change::TaskDesired { task, desired } => {
-            edit_task(view, stamp, *task, events, |task| task.desired = task.desired.max(*desired));
+            edit_task(view, stamp, *task, events, |task| {
+                task.desired = task.desired.max(*desired);
+                task.revivable &= *desired <= TaskState::Running;
+            });
             Ok(())
+        }
+        Change::TaskSuperseded { task } => {
+            edit_task(view, stamp, *task, events, |task| {
+                task.revivable |= task.desired == TaskState::Running;
+                task.desired = task.desired.max(TaskState::Shutdown);
+            });
+            Ok(())
+        }
+        Change::TaskRevived { task: id } => {
+            // The replacement is removed in the same transaction, so none of it may be applied if this is too late.
+            if !view.task(*id).is_some_and(|task| task.revivable && task.status.state == TaskState::Running) {
+                return Err(Conflict::NotFound { kind: "revivable task", id: id.to_string() });
+            }
+            edit_task(view, stamp, *id, events, |task| (task.desired, task.revivable) = (TaskState::Running, false));
+            Ok(())
+        }
+        Change::TaskPull { task, pull } => {
+            edit_task(view, stamp, *task, events, |task| task.pull = Some(Arc::clone(pull)));
+            Ok(())
+        }
+        Change::FeatureLevel { level } => {
+            let is_supported = view.nodes().all(|node| feature::supported_by(node) >= *level);
+            match view.cluster().filter(|cluster| is_supported && cluster.feature_level < *level) {
+                Some(cluster) => {
+                    let raised = Cluster { feature_level: *level, ..(**cluster).clone() };
+                    replace(view, stamp, &Object::Cluster(Arc::new(raised)), events)
+                }
+                None => Ok(()),
+            }
         }
         Change::TaskAssigned { task, node, message, reason, resources } => {
             // Decided before the node was paused, drained, lost or labelled otherwise: the task waits for another
@@ -411,6 +443,7 @@ fn stamped(object: &Object, old: Option<&Object>, meta: Meta) -> Object {
         Object::Config(o) => with_meta!(Config, o),
         Object::Stack(o) => with_meta!(Stack, o),
         Object::Attachment(o) => with_meta!(Attachment, o),
+        Object::Volume(o) => with_meta!(Volume, o),
     }
 }
 
@@ -444,7 +477,8 @@ fn check_references(view: &View, object: &Object) -> Result<(), Conflict> {
         | Object::Network(_)
         | Object::Secret(_)
         | Object::Config(_)
-        | Object::Stack(_) => Ok(()),
+        | Object::Stack(_)
+        | Object::Volume(_) => Ok(()),
     }
 }
 

@@ -32,6 +32,7 @@ pub struct Delta {
     pub configs: Vec<Changed<Config>>,
     pub stacks: Vec<Changed<Stack>>,
     pub attachments: Vec<Changed<Attachment>>,
+    pub volumes: Vec<Changed<Volume>>,
 }
 
 impl Delta {
@@ -47,6 +48,7 @@ impl Delta {
             configs: changed(&old.configs, &new.configs),
             stacks: changed(&old.stacks, &new.stacks),
             attachments: changed(&old.attachments, &new.attachments),
+            volumes: changed(&old.volumes, &new.volumes),
         }
     }
 }

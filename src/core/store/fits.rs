@@ -9,7 +9,7 @@ mod networks;
 use super::{Change, Object, View};
 use crate::model::*;
 use crate::spec::{self, Refusal, invalid};
-use crate::{NetworkId, NodeId, ServiceId};
+use crate::{NetworkId, NodeId, ServiceId, feature};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub fn writes_spec(change: &Change) -> bool {
             Object::Network(network) => !network.removing,
             Object::Cluster(_) | Object::Node(_) | Object::Secret(_) | Object::Config(_) => true,
             // What a stack was is checked when it is gone back to.
-            Object::Task(_) | Object::Stack(_) | Object::Attachment(_) => false,
+            Object::Task(_) | Object::Stack(_) | Object::Attachment(_) | Object::Volume(_) => false,
         },
         Change::SecretSpec { .. } | Change::ConfigSpec { .. } => true,
         Change::Delete(_)
@@ -46,6 +46,10 @@ pub fn writes_spec(change: &Change) -> bool {
         | Change::ContentDropped { .. }
         | Change::StackDropped { .. }
         | Change::AttachmentAllocated { .. }
+        | Change::FeatureLevel { .. }
+        | Change::TaskSuperseded { .. }
+        | Change::TaskRevived { .. }
+        | Change::TaskPull { .. }
         | Change::NetworkAllocated { .. } => false,
     }
 }
@@ -78,7 +82,7 @@ pub(super) fn change(view: &View, change: &Change, rules: u32) -> Result<(), Ref
                 spec::config(&config.spec)?;
                 new_content(view, config.spec.data.len())
             }
-            Object::Task(_) | Object::Stack(_) | Object::Attachment(_) => Ok(()),
+            Object::Task(_) | Object::Stack(_) | Object::Attachment(_) | Object::Volume(_) => Ok(()),
         },
         Change::SecretSpec { secret, spec } => {
             spec::secret(spec)?;
@@ -98,6 +102,9 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     spec::service(spec)?;
     let period = view.cluster().map(|cluster| cluster.spec.heartbeat_period).unwrap_or_default();
     spec::outlasts_heartbeats(spec, period)?;
+    if spec.task.placement.replace_after.is_some() {
+        feature::require(view, "Swarm.ReplaceAfter")?;
+    }
     no_cycle(view, spec)?;
     networks::networks(view, spec, id)?;
     port_conflicts(view, spec, id)?;
@@ -196,6 +203,12 @@ pub fn node(view: &View, spec: &NodeSpec, id: NodeId) -> Result<(), Refusal> {
 
 /// Of the cluster's settings: slower heartbeats than its services can do with would stop these again and again.
 pub fn cluster(view: &View, spec: &ClusterSpec) -> Result<(), Refusal> {
+    if spec.replace_after.is_some() {
+        feature::require(view, "Swarm.ReplaceAfter")?;
+    }
+    if spec.restart_grace.is_some() {
+        feature::require(view, "Swarm.RestartGrace")?;
+    }
     let fits = |service: &&Arc<Service>| spec::outlasts_heartbeats(&service.spec, spec.heartbeat_period).is_ok();
     match view.services().find(|service| !fits(service)) {
         Some(service) => invalid(format!(

@@ -6,7 +6,7 @@
 use super::view::Named;
 use super::{Object, ObjectRef, View};
 use crate::model::*;
-use crate::{NetworkId, TaskId};
+use crate::{NetworkId, TaskId, spec};
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,6 +23,7 @@ pub(super) fn get(view: &View, reference: ObjectRef) -> Option<Object> {
         ObjectRef::Config(id) => view.config(id).cloned().map(Object::Config),
         ObjectRef::Stack(id) => view.stack(id).cloned().map(Object::Stack),
         ObjectRef::Attachment(id) => view.attachment(id).cloned().map(Object::Attachment),
+        ObjectRef::Volume(id) => view.volumes.get(&id).cloned().map(Object::Volume),
     }
 }
 
@@ -39,6 +40,7 @@ pub(super) fn put(view: &mut View, object: Object, old: Option<&Object>) {
         Object::Config(o) => drop(view.configs.insert(o.id, o)),
         Object::Stack(o) => drop(view.stacks.insert(o.id, o)),
         Object::Attachment(o) => drop(view.attachments.insert(o.id, o)),
+        Object::Volume(o) => drop(view.volumes.insert(o.id, o)),
     }
 }
 
@@ -55,6 +57,7 @@ pub(super) fn remove(view: &mut View, object: &Object) {
         Object::Config(o) => drop(view.configs.remove(&o.id)),
         Object::Stack(o) => drop(view.stacks.remove(&o.id)),
         Object::Attachment(o) => drop(view.attachments.remove(&o.id)),
+        Object::Volume(o) => drop(view.volumes.remove(&o.id)),
     }
 }
 
@@ -69,7 +72,7 @@ pub(super) fn name_of(object: &Object) -> Option<(Named, &'static str, &str, u12
         Object::Secret(o) => Some((Named::Secret, "secret", &o.spec.name, o.id.0)),
         Object::Config(o) => Some((Named::Config, "config", &o.spec.name, o.id.0)),
         Object::Stack(o) => Some((Named::Stack, "stack", &o.name, o.id.0)),
-        Object::Cluster(_) | Object::Node(_) | Object::Task(_) | Object::Attachment(_) => None,
+        Object::Cluster(_) | Object::Node(_) | Object::Task(_) | Object::Attachment(_) | Object::Volume(_) => None,
     }
 }
 
@@ -78,7 +81,8 @@ pub(super) fn uses(service: &Service) -> BTreeSet<ObjectRef> {
     if service.removing {
         return BTreeSet::new();
     }
-    references(&service.spec.task).collect()
+    let volumes = spec::volume_ids(&service.spec.task.container).map(ObjectRef::Volume);
+    references(&service.spec.task).chain(volumes).collect()
 }
 
 /// What a spec names.
@@ -127,9 +131,9 @@ macro_rules! as_kind {
     };
 }
 
-as_kind!(task_of, Task, Cluster | Node | Service | Network | Secret | Config | Stack | Attachment);
-as_kind!(service_of, Service, Cluster | Node | Task | Network | Secret | Config | Stack | Attachment);
-as_kind!(network_of, Network, Cluster | Node | Service | Task | Secret | Config | Stack | Attachment);
+as_kind!(task_of, Task, Cluster | Node | Service | Network | Secret | Config | Stack | Attachment | Volume);
+as_kind!(service_of, Service, Cluster | Node | Task | Network | Secret | Config | Stack | Attachment | Volume);
+as_kind!(network_of, Network, Cluster | Node | Service | Task | Secret | Config | Stack | Attachment | Volume);
 
 fn rename(view: &mut View, old: Option<&Object>, new: Option<&Object>) {
     let (was, is) = (old.and_then(name_of), new.and_then(name_of));
@@ -147,6 +151,16 @@ fn rename(view: &mut View, old: Option<&Object>, new: Option<&Object>) {
 fn reindex_task(view: &mut View, old: Option<&Arc<Task>>, new: Option<&Arc<Task>>, id: TaskId) {
     shift(&mut view.tasks_by_service, old.map(|task| task.service), new.map(|task| task.service), id);
     shift(&mut view.tasks_by_node, old.and_then(|task| task.node), new.and_then(|task| task.node), id);
+    // The volumes of a task never change.
+    match (old, new) {
+        (None, Some(task)) => {
+            spec::local_volumes(task).iter().for_each(|one| shift(&mut view.tasks_by_volume, None, Some(one.id), id));
+        }
+        (Some(task), None) => {
+            spec::local_volumes(task).iter().for_each(|one| shift(&mut view.tasks_by_volume, Some(one.id), None, id));
+        }
+        (Some(_), Some(_)) | (None, None) => {}
+    }
     let networks = |task: Option<&Arc<Task>>| task.into_iter().flat_map(|task| attached(task)).collect::<Vec<_>>();
     let (was, is) = (networks(old), networks(new));
     if was != is {

@@ -109,6 +109,7 @@ impl Store {
         all.extend(view.services().cloned().map(Object::Service));
         all.extend(view.tasks().cloned().map(Object::Task));
         all.extend(view.attachments().cloned().map(Object::Attachment));
+        all.extend(view.volumes.values().cloned().map(Object::Volume));
         all
     }
 
@@ -131,6 +132,12 @@ impl Store {
 impl From<crate::model::Node> for Object {
     fn from(node: crate::model::Node) -> Self {
         Object::Node(Arc::new(node))
+    }
+}
+
+impl From<crate::model::Volume> for Object {
+    fn from(volume: crate::model::Volume) -> Self {
+        Object::Volume(Arc::new(volume))
     }
 }
 

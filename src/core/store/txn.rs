@@ -1,7 +1,7 @@
 //! Write intents: what a writer wants changed, and what must still hold when it is applied.
 
 use crate::model::*;
-use crate::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId, WallTime};
+use crate::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId, VolumeId, WallTime};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -17,6 +17,7 @@ pub enum Object {
     Config(Arc<Config>),
     Stack(Arc<Stack>),
     Attachment(Arc<Attachment>),
+    Volume(Arc<Volume>),
 }
 
 /// Names a stored object.
@@ -31,6 +32,7 @@ pub enum ObjectRef {
     Config(ConfigId),
     Stack(StackId),
     Attachment(TaskId),
+    Volume(VolumeId),
 }
 
 impl ObjectRef {
@@ -46,6 +48,7 @@ impl ObjectRef {
             ObjectRef::Config(id) => ("config", id.to_string()),
             ObjectRef::Stack(id) => ("stack", id.to_string()),
             ObjectRef::Attachment(id) => ("container", id.to_string()),
+            ObjectRef::Volume(id) => ("volume", id.to_string()),
         }
     }
 }
@@ -63,6 +66,7 @@ impl Object {
             Object::Config(o) => ObjectRef::Config(o.id),
             Object::Stack(o) => ObjectRef::Stack(o.id),
             Object::Attachment(o) => ObjectRef::Attachment(o.id),
+            Object::Volume(o) => ObjectRef::Volume(o.id),
         }
     }
 
@@ -78,6 +82,7 @@ impl Object {
             Object::Config(o) => o.meta,
             Object::Stack(o) => o.meta,
             Object::Attachment(o) => o.meta,
+            Object::Volume(o) => o.meta,
         }
     }
 }
@@ -155,6 +160,14 @@ pub enum Change {
     NetworkAllocated { network: NetworkId, allocation: Option<NetworkAllocation>, reason: String },
     /// By the allocator; `None` only explains why it still waits.
     AttachmentAllocated { attachment: TaskId, addresses: Option<Vec<TaskAttachment>>, reason: String },
+    /// By the leader. Ignored unless every node supports the level; it never falls.
+    FeatureLevel { level: u32 },
+    /// By the leader: shuts a wanted task down, but leaves it [`Task::revivable`] until its desired state is set again.
+    TaskSuperseded { task: TaskId },
+    /// By the leader: a revivable task that still runs is wanted again. The one case in which a desired state falls.
+    TaskRevived { task: TaskId },
+    /// By the updater: sets [`Task::pull`].
+    TaskPull { task: TaskId, pull: Arc<ImagePull> },
 }
 
 /// A write: all of it or nothing.

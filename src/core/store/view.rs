@@ -3,7 +3,7 @@
 use super::index::get;
 use super::{Object, ObjectRef};
 use crate::model::*;
-use crate::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId};
+use crate::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId, VolumeId};
 use imbl::{OrdMap, OrdSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -31,11 +31,14 @@ pub struct View {
     pub(super) configs: OrdMap<ConfigId, Arc<Config>>,
     pub(super) stacks: OrdMap<StackId, Arc<Stack>>,
     pub(super) attachments: OrdMap<TaskId, Arc<Attachment>>,
+    pub(super) volumes: OrdMap<VolumeId, Arc<Volume>>,
     pub(super) names: OrdMap<(Named, String), u128>,
     pub(super) tasks_by_service: OrdMap<ServiceId, OrdSet<TaskId>>,
     pub(super) tasks_by_node: OrdMap<NodeId, OrdSet<TaskId>>,
     /// Tasks that have not ended, by the networks they have addresses of.
     pub(super) tasks_by_network: OrdMap<NetworkId, OrdSet<TaskId>>,
+    /// Tasks, ended ones included, by the local named volumes they mount.
+    pub(super) tasks_by_volume: OrdMap<VolumeId, OrdSet<TaskId>>,
     /// Services that are not being removed, by what their specs name.
     pub(super) users: OrdMap<ObjectRef, OrdSet<ServiceId>>,
     /// By the ports they publish or are to publish.
@@ -67,6 +70,7 @@ impl View {
         (
             self.names.clone(),
             tasks,
+            self.tasks_by_volume.clone(),
             self.users.clone(),
             self.services_by_port.clone(),
             self.global_services.clone(),
@@ -92,6 +96,31 @@ impl View {
     table!(config, configs, ConfigId, Config);
     table!(stack, stacks, StackId, Stack);
     table!(attachment, attachments, TaskId, Attachment);
+
+    /// The record of a volume, unless its data was given up.
+    pub fn volume(&self, id: VolumeId) -> Option<&Arc<Volume>> {
+        self.volumes.get(&id).filter(|volume| !volume.is_released())
+    }
+
+    /// As [`View::volume`], by name.
+    pub fn volume_by_name(&self, name: &str) -> Option<&Arc<Volume>> {
+        self.volume(VolumeId::of(name))
+    }
+
+    /// The volumes whose data was not given up, by id.
+    pub fn volumes(&self) -> impl Iterator<Item = &Arc<Volume>> {
+        self.volumes.values().filter(|volume| !volume.is_released())
+    }
+
+    /// What is left of the record of a volume whose data was given up.
+    pub fn released_volume(&self, id: VolumeId) -> Option<&Arc<Volume>> {
+        self.volumes.get(&id).filter(|volume| volume.is_released())
+    }
+
+    /// Tasks that mount the local named volume, on any node, by id; ended ones included.
+    pub fn tasks_of_volume(&self, volume: VolumeId) -> impl Iterator<Item = &Arc<Task>> {
+        self.tasks_by_volume.get(&volume).into_iter().flatten().filter_map(|id| self.tasks.get(id))
+    }
 
     /// The name people know a node by; its id if it is gone.
     pub fn node_name(&self, id: NodeId) -> String {
@@ -173,7 +202,7 @@ impl View {
         self.attachments().filter(move |one| one.networks.iter().any(|target| target.target == network))
     }
 
-    /// Services that are not being removed and name the network, secret or config in their spec, by id.
+    /// Services that are not being removed and name the network, secret, config or volume in their spec, by id.
     pub fn users(&self, object: ObjectRef) -> impl Iterator<Item = &Arc<Service>> {
         self.users.get(&object).into_iter().flatten().filter_map(|id| self.services.get(id))
     }
@@ -227,6 +256,7 @@ impl View {
             ObjectRef::Config(id) => self.config(id).map(|o| o.meta),
             ObjectRef::Stack(id) => self.stack(id).map(|o| o.meta),
             ObjectRef::Attachment(id) => self.attachment(id).map(|o| o.meta),
+            ObjectRef::Volume(id) => self.volumes.get(&id).map(|o| o.meta),
         }
     }
 }

@@ -54,6 +54,17 @@ fn values(task: &Task, node: &NodeFacts) -> Value {
     })
 }
 
+/// The name of a volume as any task of `slot` would get it. `None` if it depends on the node or on the task's id, or
+/// cannot be filled in cheaply: managers do this while they apply the log.
+pub fn fill_volume_name(name: &str, task: &Task, slot: u64) -> Option<String> {
+    let values = json!({
+        "Service": { "ID": task.service.to_string(), "Name": task.service_name, "Labels": task.service_labels },
+        "Task": { "Slot": slot.to_string() },
+    });
+    let limits = Limits { output_bytes: PATH_BYTES_MAX, work_bytes: 16 * PATH_BYTES_MAX };
+    Template::parse(name, Uses::Fields).and_then(|template| template.render(&values, Mode::Strict, limits)).ok()
+}
+
 /// Every text of a container that may be a template: its place below `ContainerSpec`, its largest length, and itself.
 fn fields_mut(spec: &mut ContainerSpec) -> impl Iterator<Item = (String, usize, &mut String)> {
     let env = spec.env.iter_mut().enumerate().map(|(at, entry)| (format!("Env[{at}]"), ENV_BYTES_MAX, entry));

@@ -12,7 +12,10 @@ use wire::{WireError, pb};
 /// What a node says of itself under this identity.
 pub(super) fn described(description: NodeDescription, identity: Option<&NodeIdentity>) -> NodeDescription {
     let authorities = identity.into_iter().flat_map(NodeIdentity::authorities);
-    NodeDescription { authorities: authorities.map(|der| *CaDigest::of(der).as_bytes()).collect(), ..description }
+    NodeDescription {
+        authorities: authorities.map(|der| *CaDigest::of(der).as_bytes()).collect(),
+        ..swarm_core::feature::advertise(description)
+    }
 }
 
 impl Member {

@@ -83,6 +83,7 @@ impl Member {
                 Some(lock) => seal_unlock_key(&SealingKey::new(&keys.sealing), lock)?,
                 None => Sensitive::default(),
             },
+            feature_level: swarm_core::feature::LEVEL,
         };
         let state = MemberState {
             listen,
@@ -131,6 +132,7 @@ impl Member {
             availability: request.availability.to_wire(),
             advertise_addr: request.advertise.map(|addr| addr.to_string()).unwrap_or_default(),
             wall: options.clock.wall().0,
+            feature_level: swarm_core::feature::LEVEL,
         };
         let joined = ask_all(&endpoint, &token, &asked, &request.managers).await?;
         let issued = joined.identity.ok_or(WireError::Missing("JoinReply.identity"))?;

@@ -4,7 +4,7 @@ use crate::cli::Context;
 use crate::error::{CliError, Result};
 use crate::json::{int, set, set_some};
 use crate::table::write_out;
-use crate::units::parse_duration_ns;
+use crate::units::{parse_duration_ns, parse_replace_after};
 use clap::Args;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -21,6 +21,12 @@ pub struct ClusterSettings {
     /// How often nodes tell the managers that they are there
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     dispatcher_heartbeat: Option<i64>,
+    /// How long tasks stay on a node that is down before they are replaced, unless their service sets it (default 0s)
+    #[arg(long, value_name = "DURATION|never", value_parser = parse_replace_after)]
+    replace_after: Option<i64>,
+    /// How long a node whose daemon was stopped cleanly keeps its tasks (default 60s)
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
+    restart_grace: Option<i64>,
     /// Signing service outside the cluster, protocol=PROTOCOL,url=URL (may be repeated)
     #[arg(long = "external-ca", value_name = "CA")]
     external_cas: Vec<String>,
@@ -42,6 +48,8 @@ impl ClusterSettings {
             ("/CAConfig/NodeCertExpiry", self.cert_expiry.map(Value::from)),
             ("/Swarm/DataPathCipher", self.data_path_cipher.clone().map(Value::from)),
             ("/Dispatcher/HeartbeatPeriod", self.dispatcher_heartbeat.map(Value::from)),
+            ("/Swarm/ReplaceAfter", self.replace_after.map(Value::from)),
+            ("/Swarm/RestartGrace", self.restart_grace.map(Value::from)),
             ("/Raft/KeepOldSnapshots", self.max_snapshots.map(Value::from)),
             ("/Raft/SnapshotInterval", self.snapshot_interval.map(Value::from)),
             ("/Orchestration/TaskHistoryRetentionLimit", self.task_history_limit.map(Value::from)),

@@ -55,6 +55,12 @@ pub struct ClusterSpec {
     pub force_rotate: u64,
     #[prost(bool, tag = "17")]
     pub aes_gcm: bool,
+    /// Feature level 2. As in Placement.
+    #[prost(uint64, optional, tag = "18")]
+    pub replace_after: ::core::option::Option<u64>,
+    /// Feature level 2. Absent: 60 s.
+    #[prost(uint64, optional, tag = "19")]
+    pub restart_grace: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClusterCa {
@@ -130,6 +136,9 @@ pub struct Cluster {
     pub sealed_unlock_key: ::prost::alloc::vec::Vec<u8>,
     #[prost(message, optional, tag = "10")]
     pub ca_rotation: ::core::option::Option<CaRotation>,
+    /// 0 stands for level 1.
+    #[prost(uint32, tag = "11")]
+    pub feature_level: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSpec {
@@ -777,6 +786,9 @@ pub struct Placement {
     pub platforms: ::prost::alloc::vec::Vec<Platform>,
     #[prost(int32, tag = "5")]
     pub priority: i32,
+    /// Feature level 2. The largest value means never.
+    #[prost(uint64, optional, tag = "6")]
+    pub replace_after: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NetworkTarget {
@@ -1117,6 +1129,27 @@ pub struct TaskStatus {
     pub container: ::core::option::Option<ContainerStatus>,
     #[prost(message, repeated, tag = "6")]
     pub host_ports: ::prost::alloc::vec::Vec<PortConfig>,
+    #[prost(message, optional, tag = "7")]
+    pub pulled: ::core::option::Option<PullResult>,
+}
+/// Feature level 2: the node of a running task pulls the image of its replacement. `error` is empty on success.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImagePull {
+    #[prost(uint64, tag = "1")]
+    pub request: u64,
+    #[prost(string, tag = "2")]
+    pub image: ::prost::alloc::string::String,
+    #[prost(enumeration = "PullPolicy", tag = "3")]
+    pub policy: i32,
+    #[prost(string, optional, tag = "4")]
+    pub auth: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PullResult {
+    #[prost(uint64, tag = "1")]
+    pub request: u64,
+    #[prost(string, tag = "2")]
+    pub error: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TaskAttachment {
@@ -1194,6 +1227,13 @@ pub struct Task {
     pub on_host_network: bool,
     #[prost(bytes = "vec", optional, tag = "24")]
     pub network_of: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// Feature level 2.
+    #[prost(bool, tag = "25")]
+    pub revivable: bool,
+    #[prost(message, optional, tag = "26")]
+    pub pull: ::core::option::Option<ImagePull>,
+    #[prost(bytes = "vec", optional, tag = "27")]
+    pub preferred_node: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// --- container without a service ---
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1212,6 +1252,42 @@ pub struct Attachment {
     pub addresses: ::prost::alloc::vec::Vec<TaskAttachment>,
     #[prost(string, tag = "7")]
     pub pending_reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VolumeMove {
+    #[prost(bytes = "vec", tag = "1")]
+    pub to: ::prost::alloc::vec::Vec<u8>,
+    #[prost(enumeration = "MovePhase", tag = "2")]
+    pub phase: i32,
+    #[prost(int64, tag = "3")]
+    pub started: i64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Volume {
+    /// The first 16 bytes of the SHA-256 of the name.
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "2")]
+    pub meta: ::core::option::Option<Meta>,
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "4")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    pub stale: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Service name to node id.
+    #[prost(btree_map = "string, bytes", tag = "6")]
+    pub forks: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::vec::Vec<u8>,
+    >,
+    #[prost(message, optional, tag = "7")]
+    pub moving: ::core::option::Option<VolumeMove>,
+    #[prost(string, tag = "8")]
+    pub error: ::prost::alloc::string::String,
+    /// Task ids.
+    #[prost(bytes = "vec", repeated, tag = "9")]
+    pub released: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1926,6 +2002,36 @@ impl TaskOrigin {
             "TASK_ORIGIN_RESTART" => Some(Self::Restart),
             "TASK_ORIGIN_UPDATE" => Some(Self::Update),
             "TASK_ORIGIN_MOVE" => Some(Self::Move),
+            _ => None,
+        }
+    }
+}
+/// --- volume (feature level 2) ---
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum MovePhase {
+    Unspecified = 0,
+    Copy = 1,
+    Cutover = 2,
+}
+impl MovePhase {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "MOVE_PHASE_UNSPECIFIED",
+            Self::Copy => "MOVE_PHASE_COPY",
+            Self::Cutover => "MOVE_PHASE_CUTOVER",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "MOVE_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
+            "MOVE_PHASE_COPY" => Some(Self::Copy),
+            "MOVE_PHASE_CUTOVER" => Some(Self::Cutover),
             _ => None,
         }
     }

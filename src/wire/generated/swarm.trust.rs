@@ -23,6 +23,9 @@ pub struct JoinRequest {
     /// The joiner's clock, milliseconds since 1970: a skew is named instead of a failed handshake later.
     #[prost(int64, tag = "6")]
     pub wall: i64,
+    /// The highest cluster feature level that the joiner supports; 0 stands for level 1.
+    #[prost(uint32, tag = "7")]
+    pub feature_level: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Identity {

@@ -162,6 +162,7 @@ fn service(text: &str, number: u64) -> Service {
                 max_replicas_per_node: 10,
                 platforms: vec![Platform { os: "linux".into(), architecture: "arm64".into() }],
                 priority: -3,
+                replace_after: Some(ReplaceAfter::Never),
             },
             networks: vec![NetworkTarget {
                 target: NetworkId(11),
@@ -275,6 +276,7 @@ fn stamp(index: u64) -> Stamp {
 fn changes(text: &str, number: u64) -> Vec<Change> {
     let service = service(text, number);
     let status = TaskStatus {
+        pulled: Some(PullResult { request: number, error: text.into() }),
         state: TaskState::Failed,
         timestamp: WallTime(1),
         message: text.into(),
@@ -335,6 +337,27 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             pending_reason: text.into(),
         }))),
         Change::Delete(ObjectRef::Attachment(TaskId(4))),
+        Change::Create(Object::from(Volume {
+            stale: vec![NodeId(2)],
+            forks: [(text.to_owned(), NodeId(3))].into(),
+            moving: Some(VolumeMove { to: NodeId(4), phase: MovePhase::Cutover, started: WallTime(5) }),
+            error: text.into(),
+            released: vec![TaskId(6)],
+            ..Volume::new(text, NodeId(1))
+        })),
+        Change::Delete(ObjectRef::Volume(swarm_core::VolumeId::of(text))),
+        Change::FeatureLevel { level: 2 },
+        Change::TaskSuperseded { task: TaskId(4) },
+        Change::TaskRevived { task: TaskId(4) },
+        Change::TaskPull {
+            task: TaskId(4),
+            pull: Arc::new(ImagePull {
+                request: number,
+                image: text.into(),
+                policy: PullPolicy::Always,
+                auth: Some(Sensitive::new(text.into())),
+            }),
+        },
         Change::AttachmentAllocated { attachment: TaskId(4), addresses: Some(vec![attachment]), reason: String::new() },
         Change::AttachmentAllocated { attachment: TaskId(4), addresses: None, reason: text.into() },
         Change::NodeRaft { node: NodeId(1), raft: Some(RaftMember { raft_id: 9, voter: true }) },

@@ -218,6 +218,7 @@ fn read_placement(mut object: Object) -> Read<Placement> {
         max_replicas_per_node: object.u64("MaxReplicas")?,
         platforms,
         priority: 0,
+        replace_after: None,
     };
     object.finish()?;
     Ok(placement)

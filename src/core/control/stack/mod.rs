@@ -137,7 +137,8 @@ impl Deployment {
             | ObjectRef::Task(_)
             | ObjectRef::Network(_)
             | ObjectRef::Stack(_)
-            | ObjectRef::Attachment(_) => self.rest.push(txn),
+            | ObjectRef::Attachment(_)
+            | ObjectRef::Volume(_) => self.rest.push(txn),
         }
         self.done.push(done);
         Ok(())
@@ -424,7 +425,12 @@ fn bytes(txn: &Txn) -> usize {
                 earlier.chain([&service.spec]).map(|spec| spec_bytes(spec)).sum()
             }
             Object::Stack(stack) => stack.revisions.iter().map(history::revision_bytes).sum(),
-            Object::Cluster(_) | Object::Node(_) | Object::Task(_) | Object::Network(_) | Object::Attachment(_) => 0,
+            Object::Cluster(_)
+            | Object::Node(_)
+            | Object::Volume(_)
+            | Object::Task(_)
+            | Object::Network(_)
+            | Object::Attachment(_) => 0,
         },
         Change::SecretSpec { spec, .. } => spec.data.expose().len(),
         Change::ConfigSpec { spec, .. } => spec.data.len(),

@@ -228,6 +228,7 @@ impl Wild {
                 constraints: self.texts(&["node.role==worker", "node.labels.zone!=a", "node.hostname in (a,b)"]),
                 spread: self.texts(&["node.labels.zone"]),
                 max_replicas_per_node: self.count(&[0, 1]),
+                replace_after: None,
                 platforms: self
                     .maybe(|w| vec![Platform { os: w.text(&["linux"]), architecture: w.text(&["amd64"]) }])
                     .unwrap_or_default(),

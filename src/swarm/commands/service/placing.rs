@@ -2,6 +2,7 @@
 
 use crate::error::{CliError, Result};
 use crate::json::{drop_empty, int, list_mut, set_some, text};
+use crate::units::parse_replace_after;
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -12,11 +13,15 @@ pub struct PlacingOptions {
     /// Who goes first when there is not room for all: higher is more important (default 0)
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     priority: Option<i32>,
+    /// How long a task stays on a node that is down before it is replaced
+    #[arg(long, value_name = "DURATION|never", value_parser = parse_replace_after)]
+    replace_after: Option<i64>,
 }
 
 impl PlacingOptions {
     pub fn apply(&self, spec: &mut Value) {
         set_some(spec, "/Swarm/Priority", self.priority);
+        set_some(spec, "/Swarm/ReplaceAfter", self.replace_after);
     }
 }
 

@@ -1,0 +1,83 @@
+//! The cluster feature level: which log entries and fields every node understands.
+//!
+//! A manager stops on a log entry it does not know and drops fields it does not know, so nothing new may be written
+//! while an older binary is a member. Each node advertises the highest level it supports. The leader raises the
+//! cluster's level once all nodes do, and from then on older binaries cannot join. The level never falls.
+//!
+//! Level 1 is the first release. Level 2 adds volume records, revivable tasks, image pulls ahead of an update, and the
+//! settings `ReplaceAfter` and `RestartGrace`.
+
+use crate::model::{Node, NodeDescription};
+use crate::spec::Refusal;
+use crate::store::{Change, View};
+
+/// The highest level this binary supports.
+pub const LEVEL: u32 = 2;
+
+/// The engine label in which a node advertises its level. A new field would not do: older managers would drop it, and
+/// their stores would then differ from the others'.
+pub const LABEL: &str = "swarm.feature-level";
+
+/// Nodes named in one error at most.
+const NAMED_MAX: usize = 10;
+
+/// The description with this binary's level.
+pub fn advertise(mut description: NodeDescription) -> NodeDescription {
+    description.engine_labels.insert(LABEL.to_owned(), LEVEL.to_string());
+    description
+}
+
+/// The highest level that the node supported when it last opened a session.
+pub fn supported_by(node: &Node) -> u32 {
+    let advertised = node.description.as_ref().and_then(|description| description.engine_labels.get(LABEL));
+    advertised.and_then(|level| level.parse().ok()).unwrap_or(1)
+}
+
+/// The cluster's level.
+pub fn level(view: &View) -> u32 {
+    view.cluster().map_or(1, |cluster| cluster.feature_level.max(1))
+}
+
+/// Whether the entries and fields of level 2 may be written.
+pub fn active(view: &View) -> bool {
+    level(view) >= 2
+}
+
+/// Nodes that keep the cluster below [`LEVEL`].
+pub fn outdated(view: &View) -> impl Iterator<Item = &Node> {
+    view.nodes().map(|node| &**node).filter(|node| supported_by(node) < LEVEL)
+}
+
+/// Rejects the request for `what` unless level 2 is [`active`], and names the nodes to upgrade.
+pub fn require(view: &View, what: &str) -> Result<(), Refusal> {
+    // The request that creates the cluster also sets its level.
+    if active(view) || view.cluster().is_none() {
+        return Ok(());
+    }
+    let mut names: Vec<String> = outdated(view).map(Node::display_name).collect();
+    names.sort();
+    let remedy = match names.len() {
+        0 => "all nodes are upgraded and the level is about to rise: try again".to_owned(),
+        1..=NAMED_MAX => format!("upgrade or remove these nodes: {}", names.join(", ")),
+        all => format!("upgrade or remove these nodes: {} and {} more", names[..NAMED_MAX].join(", "), all - NAMED_MAX),
+    };
+    Err(Refusal::NotNow(format!("{what} needs cluster feature level 2, and the level is {}; {remedy}", level(view))))
+}
+
+/// Rejects a joining node whose binary supports only level `supported`; binaries of level 1 send 0.
+pub fn admit(view: &View, supported: u32) -> Result<(), Refusal> {
+    let (supported, needed) = (supported.max(1), level(view));
+    if supported >= needed {
+        return Ok(());
+    }
+    Err(Refusal::Forbidden(format!(
+        "this host supports feature level {supported} and the cluster is at level {needed}: upgrade swarm on this host, \
+         then join again"
+    )))
+}
+
+/// The change that raises the cluster to [`LEVEL`], once every node supports it.
+pub fn raise(view: &View) -> Option<Change> {
+    let is_due = view.cluster().is_some() && level(view) < LEVEL && view.nodes().next().is_some();
+    (is_due && outdated(view).next().is_none()).then_some(Change::FeatureLevel { level: LEVEL })
+}

@@ -1,0 +1,84 @@
+//! Volumes: which node holds the data of a local named volume. The data itself is never in the store.
+
+use super::Meta;
+use crate::{NodeId, TaskId, VolumeId, WallTime};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
+
+/// Volume label of a mount. With the value [`PLACEMENT_ANY`], the volume does not influence where the task runs.
+pub const LABEL_PLACEMENT: &str = "swarm.placement";
+/// See [`LABEL_PLACEMENT`].
+pub const PLACEMENT_ANY: &str = "any";
+
+/// How far a move is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MovePhase {
+    /// The data is copied while the tasks run.
+    Copy,
+    /// The tasks are stopped, and the last changes are copied.
+    Cutover,
+}
+
+/// A move of a volume to another node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeMove {
+    pub to: NodeId,
+    pub phase: MovePhase,
+    pub started: WallTime,
+}
+
+/// The stored record of a volume. It outlives the services that mount the volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Volume {
+    /// Derived from the name: see [`VolumeId::of`].
+    pub id: VolumeId,
+    pub meta: Meta,
+    pub name: String,
+    /// The node that holds the current data.
+    pub node: NodeId,
+    /// Nodes with a copy that a move left behind. Only these may be overwritten by another move.
+    pub stale: Vec<NodeId>,
+    /// Services, by name, that were found running on a separate copy. Each stays with its own copy.
+    pub forks: BTreeMap<String, NodeId>,
+    pub moving: Option<VolumeMove>,
+    /// Why the last move was given up; empty if it was not.
+    pub error: String,
+    /// Not empty once the data has been given up: the tasks that used it, which must not bind the volume again.
+    /// The record then binds nothing, and is deleted with the last of these tasks.
+    pub released: Vec<TaskId>,
+}
+
+impl Volume {
+    /// The record of a volume whose data is on `node`.
+    pub fn new(name: &str, node: NodeId) -> Self {
+        Self {
+            id: VolumeId::of(name),
+            meta: Meta::default(),
+            name: name.to_owned(),
+            node,
+            stale: Vec::new(),
+            forks: BTreeMap::new(),
+            moving: None,
+            error: String::new(),
+            released: Vec::new(),
+        }
+    }
+
+    /// Whether the data has been given up.
+    pub fn is_released(&self) -> bool {
+        !self.released.is_empty()
+    }
+
+    /// The move under way, if it has reached the phase in which no task may use the volume.
+    pub fn cutover(&self) -> Option<&VolumeMove> {
+        self.moving.as_ref().filter(|moving| moving.phase == MovePhase::Cutover)
+    }
+}
+
+impl VolumeId {
+    /// The first 16 bytes of the name's SHA-256, so that a transaction can require that a name has no record.
+    pub fn of(name: &str) -> Self {
+        Self(Sha256::digest(name).iter().take(16).fold(0, |id, byte| id << 8 | u128::from(*byte)))
+    }
+}

@@ -1,0 +1,65 @@
+//! The local named volumes that a task mounts: those whose data is in a directory of one node.
+
+use crate::VolumeId;
+use crate::model::{ContainerSpec, LABEL_PLACEMENT, Mount, MountSource, PLACEMENT_ANY, Task};
+use crate::template::task::{fill_volume_name, is_template};
+
+/// A local named volume of one task.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocalVolume<'a> {
+    pub id: VolumeId,
+    /// With its template filled in.
+    pub name: String,
+    /// The name as the spec has it.
+    pub source: &'a str,
+    /// Each slot has a volume of its own.
+    pub per_slot: bool,
+}
+
+/// The name in the spec. A volume with driver options is a mount of something else, such as NFS or tmpfs.
+fn source(mount: &Mount) -> Option<&str> {
+    match &mount.source {
+        MountSource::Volume { name, driver_options, .. } if !name.is_empty() && driver_options.is_empty() => Some(name),
+        MountSource::Volume { .. } | MountSource::Bind { .. } | MountSource::Tmpfs { .. } => None,
+    }
+}
+
+/// Those whose name is the same on every node and for every task of the slot.
+pub fn local_volumes<'a>(task: &'a Task) -> Vec<LocalVolume<'a>> {
+    let volume = |source: &'a str| {
+        let (name, per_slot) = match is_template(source) {
+            // The slot of a global task is its node.
+            true if task.slot == 0 && fill_volume_name(source, task, 1) != fill_volume_name(source, task, 2) => None?,
+            true => {
+                let name = fill_volume_name(source, task, task.slot)?;
+                let per_slot = fill_volume_name(source, task, task.slot.wrapping_add(1)).as_ref() != Some(&name);
+                (name, per_slot)
+            }
+            false => (source.to_owned(), false),
+        };
+        Some(LocalVolume { id: VolumeId::of(&name), name, source, per_slot })
+    };
+    task.spec.container.mounts.iter().filter_map(source).filter_map(volume).collect()
+}
+
+/// The names in the spec, templates included, of the local named volumes whose mounts do not opt out of placement.
+pub fn placed_sources(container: &ContainerSpec) -> impl Iterator<Item = &str> {
+    container.mounts.iter().filter(|mount| !opts_out(mount)).filter_map(source)
+}
+
+/// The ids of those [`placed_sources`] that are not templates.
+pub fn volume_ids(container: &ContainerSpec) -> impl Iterator<Item = VolumeId> {
+    placed_sources(container).filter(|name| !is_template(name)).map(VolumeId::of)
+}
+
+/// Whether the container's mount of this name in the spec opts out of placement; `None` if it has no such mount.
+pub fn is_opted_out(container: &ContainerSpec, name: &str) -> Option<bool> {
+    container.mounts.iter().find(|mount| source(mount) == Some(name)).map(opts_out)
+}
+
+fn opts_out(mount: &Mount) -> bool {
+    match &mount.source {
+        MountSource::Volume { labels, .. } => labels.get(LABEL_PLACEMENT).is_some_and(|value| value == PLACEMENT_ANY),
+        MountSource::Bind { .. } | MountSource::Tmpfs { .. } => false,
+    }
+}

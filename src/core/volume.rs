@@ -1,0 +1,140 @@
+//! Volume placement: which local named volumes bind a task, and to which node.
+//!
+//! A service *owns* a volume if it has one replica, or if the volume is named per slot. Its tasks, and the tasks of
+//! other replicated services that mount the same volume, run only on the volume's *home*: the node in the volume's
+//! record. Until there is a record, the home is the node where a task last used the volume. So data is protected from
+//! the moment a task is assigned, also at feature level 1, where no record can be written. A task that never started
+//! binds nothing once it has ended.
+//!
+//! A running task is never restarted to satisfy a record: `plan::volumes` makes the record follow the task instead.
+
+use crate::model::{Availability, NodeState, Service, ServiceMode, ServiceSpec, Task, TaskState, Volume};
+use crate::spec::{self, LocalVolume};
+use crate::store::{ObjectRef, View};
+use crate::{NodeId, VolumeId, template};
+use std::sync::Arc;
+
+/// A volume that binds a task.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Claim {
+    pub id: VolumeId,
+    pub name: String,
+    /// The task's service owns the volume; otherwise it shares one that another service owns.
+    pub is_owner: bool,
+}
+
+/// Whether the service has exactly one task at a time, by design.
+pub fn is_singleton(spec: &ServiceSpec) -> bool {
+    match spec.mode {
+        ServiceMode::Replicated { replicas } => spec.autoscale.as_ref().map_or(replicas, |scale| scale.max) == 1,
+        ServiceMode::ReplicatedJob { total_completions, .. } => total_completions == 1,
+        ServiceMode::Global | ServiceMode::GlobalJob => false,
+    }
+}
+
+/// The names, as in the spec, of the volumes that a service with this spec owns.
+pub fn owned_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
+    let names_slot = |name: &str| template::task::is_template(name) && name.contains(".Task.Slot");
+    let owns = move |name: &&str| !spec.mode.is_global() && (is_singleton(spec) || names_slot(name));
+    spec::placed_sources(&spec.task.container).filter(owns)
+}
+
+/// The volumes that bind the task, by its service's current settings.
+pub fn claims(view: &View, task: &Task) -> Vec<Claim> {
+    if task.slot == 0 || task.spec.container.mounts.is_empty() {
+        return Vec::new();
+    }
+    let Some(service) = view.service(task.service) else { return Vec::new() };
+    spec::local_volumes(task).into_iter().filter_map(|volume| claim(view, service, task, volume)).collect()
+}
+
+fn claim(view: &View, service: &Service, task: &Task, volume: LocalVolume<'_>) -> Option<Claim> {
+    let containers = [&service.spec.task.container, &task.spec.container];
+    if containers.into_iter().find_map(|container| spec::is_opted_out(container, volume.source))? {
+        return None;
+    }
+    let is_owner = volume.per_slot || is_singleton(&service.spec);
+    let has_owner = is_owner || view.users(ObjectRef::Volume(volume.id)).any(|user| is_singleton(&user.spec));
+    has_owner.then_some(Claim { id: volume.id, name: volume.name, is_owner })
+}
+
+/// Whether the task's container is known to have started, or was lost with its node.
+pub fn has_started(task: &Task) -> bool {
+    let container = task.status.container.as_ref();
+    matches!(task.status.state, TaskState::Starting | TaskState::Running | TaskState::Orphaned)
+        || task.up_since.is_some()
+        || container.is_some_and(|container| container.pid != 0 || container.exit_code.is_some())
+}
+
+/// Whether a node has the task and has not reported its end.
+pub fn is_live(task: &Task) -> bool {
+    task.status.state >= TaskState::Assigned && !task.status.state.is_terminal()
+}
+
+/// Tasks that may have written to a volume that binds them, each with whether its service owns the volume.
+pub fn writers(view: &View, id: VolumeId) -> impl Iterator<Item = (&Arc<Task>, bool)> {
+    let released = view.released_volume(id).map_or(&[][..], |volume| &volume.released);
+    let tasks = view.tasks_of_volume(id).filter(|task| task.node.is_some() && !released.contains(&task.id));
+    tasks
+        .filter(|task| is_live(task) || has_started(task))
+        .filter_map(move |task| Some((task, claims(view, task).iter().find(|claim| claim.id == id)?.is_owner)))
+}
+
+/// The node on which the task finds the volume's data; `None` while the volume has none anywhere.
+pub fn home(view: &View, task: &Task, claim: &Claim) -> Option<NodeId> {
+    if let Some(volume) = view.volume(claim.id) {
+        return Some(volume.forks.get(&task.service_name).copied().unwrap_or(volume.node));
+    }
+    let rank = |(writer, is_owner): &(&Arc<Task>, bool)| {
+        (*is_owner && writer.service == task.service, *is_owner, writer.meta.created.index, writer.id)
+    };
+    writers(view, claim.id).max_by_key(rank).and_then(|(writer, _)| writer.node)
+}
+
+/// A volume of the task whose data is on the task's node: the task cannot be replaced elsewhere.
+pub fn anchor(view: &View, task: &Task) -> Option<Claim> {
+    let node = task.node.filter(|_| is_live(task))?;
+    claims(view, task).into_iter().find(|claim| home(view, task, claim) == Some(node))
+}
+
+/// The volume whose move is at its cutover and keeps the task from running.
+pub fn in_cutover<'a>(view: &'a View, task: &Task) -> Option<&'a Arc<Volume>> {
+    let volumes = claims(view, task).into_iter().filter_map(|claim| view.volume(claim.id));
+    volumes.into_iter().find(|volume| volume.cutover().is_some() && !volume.forks.contains_key(&task.service_name))
+}
+
+/// Tasks that have not ended and use the volume's current data, or wait to.
+pub fn users<'a>(view: &'a View, name: &str) -> impl Iterator<Item = &'a Arc<Task>> + use<'a> {
+    let id = VolumeId::of(name);
+    let home = view.volume(id).map(|volume| volume.node);
+    view.tasks_of_volume(id).filter(move |task| match is_live(task) {
+        true => home.is_none_or(|home| task.node == Some(home)),
+        false => {
+            let waits = task.is_wanted() && !task.status.state.is_terminal();
+            waits && claims(view, task).iter().any(|claim| claim.id == id && self::home(view, task, claim) == home)
+        }
+    })
+}
+
+/// Whether no task has the volume's current data mounted, or is about to.
+pub fn is_idle(view: &View, name: &str) -> bool {
+    users(view, name).all(|task| !is_live(task))
+}
+
+/// Why a node takes no task at all, as the end of a sentence about it; `None` if it does.
+pub fn obstacle(view: &View, node: NodeId) -> Option<&'static str> {
+    let Some(node) = view.node(node) else { return Some("was removed from the cluster") };
+    match (node.status.state, node.spec.availability) {
+        (NodeState::Down, _) => Some("is down"),
+        (NodeState::Disconnected, _) => Some("is disconnected"),
+        (NodeState::Unknown, _) => Some("has not connected yet"),
+        (NodeState::Ready, Availability::Drain) => Some("is drained"),
+        (NodeState::Ready, Availability::Pause) => Some("is paused"),
+        (NodeState::Ready, Availability::Active) => None,
+    }
+}
+
+/// `waiting for volume shop_pgdata on host2, which is down`.
+pub fn waiting_for(view: &View, name: &str, node: NodeId, obstacle: &str) -> String {
+    format!("waiting for volume {name} on {}, which {obstacle}", view.node_name(node))
+}
