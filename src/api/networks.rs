@@ -289,7 +289,11 @@ async fn prune(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &["label", "label!", "until"])?;
     let until = until(&filters, call.ports.cluster.now())?;
     let mut deleted = local::prune(&call, &filters, until).await?;
-    let (_, view) = known(&call).await?;
+    // `system prune` frees images after this, and must get there when a full disk has stopped the store.
+    let view = known(&call).await.map(|(_, view)| view).unwrap_or_else(|error| {
+        tracing::warn!(error = error.message, "cluster networks were not pruned");
+        None
+    });
     let Some(view) = view else { return ok(json!({ "NetworksDeleted": deleted })) };
     for network in view.networks() {
         let wanted = filters.labels("label", &network.spec.labels)
@@ -305,7 +309,10 @@ async fn prune(call: Call) -> Outcome {
         match call.ports.cluster.submit(txn).await {
             Ok(()) => deleted.push(network.spec.name.clone()),
             Err(crate::ports::SubmitError::Conflict(_)) => {}
-            Err(error) => return Err(error.into()),
+            Err(error) => {
+                tracing::warn!(error = ApiError::from(error).message, "cluster networks were not pruned");
+                break;
+            }
         }
     }
     ok(json!({ "NetworksDeleted": deleted }))

@@ -40,7 +40,7 @@ pub enum DiskError {
         source: io::Error,
     },
     /// Left as it is.
-    #[error("{} is damaged: {detail} (restore it, or move the data directory away and join again)", path.display())]
+    #[error("{} is damaged: {detail}", path.display())]
     Damaged { path: PathBuf, detail: String },
     #[error("the system gives no random bytes")]
     Random,
@@ -196,6 +196,16 @@ impl DataDir {
     /// What the member remembers; `None`: not a member.
     pub fn load_state(&self) -> Result<Option<MemberState>, DiskError> {
         load(self.state())
+    }
+
+    /// As [`Self::load_state`], but an identity without a state, or the reverse, is an error.
+    pub fn load_membership(&self) -> Result<Option<MemberState>, DiskError> {
+        let missing = |path| DiskError::Damaged { path, detail: "the file is missing".to_owned() };
+        match (self.load_state()?, self.identity().exists()) {
+            (None, true) => Err(missing(self.state())),
+            (Some(_), false) => Err(missing(self.identity())),
+            (state, _) => Ok(state),
+        }
     }
 
     pub fn save_state(&self, state: &MemberState) -> Result<(), DiskError> {

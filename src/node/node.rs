@@ -16,6 +16,8 @@ use tokio_util::sync::CancellationToken;
 
 /// Requests that may wait: they are rare and long.
 const REQUESTS: usize = 16;
+/// Stop grace period for the tasks of a damaged membership: Docker's default.
+const DISCARD_GRACE: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// What a node is made of.
 pub struct NodeOptions {
@@ -159,11 +161,9 @@ impl Node {
     ) -> Result<(Self, NodeDone), NodeError> {
         let (requests, asked) = mpsc::channel(REQUESTS);
         let (status, status_seen) = watch::channel(NodeStatus::default());
-        let mut owner = Owner { options, dir, member: None, status };
-        if let Some(state) = owner.dir.load_state()? {
-            owner.member = Some(Member::resume(&owner.options, &owner.dir, state).await?);
-            owner.publish();
-        }
+        let mut owner = Owner { options, dir, member: None, damage: None, status };
+        owner.resume().await?;
+        owner.publish();
         let done = tokio::spawn(owner.run(asked, stop, lock));
         Ok((Self { requests, status: status_seen }, NodeDone(done)))
     }
@@ -226,10 +226,55 @@ struct Owner {
     options: NodeOptions,
     dir: DataDir,
     member: Option<Member>,
+    /// Why the membership on disk cannot be used. The files stay untouched until a forced leave.
+    damage: Option<String>,
     status: watch::Sender<NodeStatus>,
 }
 
 impl Owner {
+    /// Resumes the membership on disk. Damaged files do not stop the daemon, whose API is needed to recover.
+    async fn resume(&mut self) -> Result<(), MemberError> {
+        let resumed = match self.dir.load_membership() {
+            Ok(None) => return Ok(()),
+            Ok(Some(state)) => Member::resume(&self.options, &self.dir, state).await,
+            Err(error) => Err(error.into()),
+        };
+        let cause = match resumed {
+            Ok(member) => {
+                self.member = Some(member);
+                return Ok(());
+            }
+            Err(MemberError::Incomplete(what)) => what.to_owned(),
+            Err(error @ (MemberError::Disk(DiskError::Damaged { .. }) | MemberError::Trust(_))) => {
+                crate::error::chain(&error)
+            }
+            Err(error) => return Err(error),
+        };
+        let damage = format!(
+            "this node cannot rejoin its cluster: {cause}. Restore the file and restart the daemon, or run \"swarm leave --force\" and join again; leaving deletes this node's tasks and Raft log, and keeps its images and named volumes"
+        );
+        tracing::error!("{damage}");
+        self.damage = Some(damage);
+        Ok(())
+    }
+
+    fn check_undamaged(&self) -> Result<(), MemberError> {
+        self.damage.clone().map_or(Ok(()), |damage| Err(MemberError::Refused(damage)))
+    }
+
+    /// Drops a damaged membership and its tasks.
+    async fn discard_damaged(&mut self) -> Result<(), NodeError> {
+        let engine = &self.options.engine;
+        for task in engine.tasks().await {
+            engine.stop(task, DISCARD_GRACE).await;
+            engine.clean(task).await;
+        }
+        engine.close().await;
+        self.dir.forget_cluster()?;
+        self.damage = None;
+        Ok(())
+    }
+
     async fn run(mut self, mut asked: mpsc::Receiver<Request>, stop: CancellationToken, _lock: DirLock) {
         loop {
             tokio::select! {
@@ -253,7 +298,7 @@ impl Owner {
 
     fn publish(&self) {
         let member = self.member.as_ref().map(Member::status);
-        let error = self.member.as_ref().map(Member::trouble).unwrap_or_default();
+        let error = self.member.as_ref().map(Member::trouble).or_else(|| self.damage.clone()).unwrap_or_default();
         self.status.send_replace(NodeStatus { member, error });
     }
 
@@ -291,6 +336,7 @@ impl Owner {
         if self.member.is_some() {
             return Err(NodeError::AlreadyMember);
         }
+        self.check_undamaged()?;
         let made = Member::init(&self.options, &self.dir, request).await;
         self.entered(made).await
     }
@@ -299,6 +345,7 @@ impl Owner {
         if self.member.is_some() {
             return Err(NodeError::AlreadyMember);
         }
+        self.check_undamaged()?;
         let made = Member::join(&self.options, &self.dir, request).await;
         self.entered(made).await
     }
@@ -323,6 +370,10 @@ impl Owner {
     }
 
     async fn leave(&mut self, force: bool) -> Result<(), NodeError> {
+        if force && self.damage.is_some() {
+            return self.discard_damaged().await;
+        }
+        self.check_undamaged()?;
         let Some(member) = self.member.take() else { return Err(NodeError::NotMember) };
         match member.leave(force).await {
             Ok(()) => {

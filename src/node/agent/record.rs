@@ -68,11 +68,11 @@ impl Records {
         let mut tasks = Vec::new();
         for entry in std::fs::read_dir(&dir).map_err(list)? {
             let path = entry.map_err(list)?.path();
-            let bytes =
-                std::fs::read(&path).map_err(|source| RecordError::Io { verb: "read", path: path.clone(), source })?;
-            match decode_task(&bytes) {
+            match std::fs::read(&path).and_then(|bytes| decode_task(&bytes).map_err(io::Error::other)) {
                 Ok(task) => tasks.push(Arc::new(task)),
-                Err(error) => tracing::warn!(path = %path.display(), %error, "a task record is damaged"),
+                Err(error) => {
+                    tracing::warn!(path = %path.display(), %error, "damaged task record; the task starts anew")
+                }
             }
         }
         Ok(tasks)

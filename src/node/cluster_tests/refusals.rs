@@ -133,3 +133,36 @@ async fn a_cluster_that_can_not_be_made_leaves_nothing_and_can_be_made_later() {
     let error = host.node().init(request).await.unwrap_err();
     assert!(error.to_string().contains("already part of a swarm"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_damaged_membership_files_starts_and_can_leave_or_be_repaired() {
+    let mut host = Host::start(91, 1).await;
+    let id = host.init().await;
+    for name in ["node/state", "node/identity", "manager/keys"] {
+        let path = host.dir.path().join(name);
+        // A manager without its keys file rejoins the Raft group by itself.
+        for delete in [false, true].into_iter().filter(|delete| !delete || name != "manager/keys") {
+            host.stop().await;
+            let sound = std::fs::read(&path).unwrap();
+            if delete { std::fs::remove_file(&path) } else { std::fs::write(&path, &sound[..9]) }.unwrap();
+            host.resume().await;
+            let status = host.node().status();
+            assert!(status.member.is_none());
+            assert!(status.error.contains(name) && status.error.contains("swarm leave --force"), "{}", status.error);
+            assert_eq!(host.join("", &[]).await.unwrap_err().to_string(), status.error);
+            assert_eq!(host.node().leave(false).await.unwrap_err().to_string(), status.error);
+            std::fs::write(&path, sound).unwrap();
+        }
+    }
+    host.stop().await;
+    host.resume().await;
+    assert_eq!(host.id(), id);
+
+    host.stop().await;
+    std::fs::remove_file(host.dir.path().join("node/identity")).unwrap();
+    host.resume().await;
+    host.node().leave(true).await.unwrap();
+    assert_eq!(host.node().status().error, "");
+    assert_ne!(host.init().await, id);
+    host.stop().await;
+}

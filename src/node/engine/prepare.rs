@@ -145,7 +145,7 @@ impl LocalEngine {
     pub(super) async fn clean_task(&self, task: TaskId) {
         let id = container_id(task);
         let known = self.attributes(&id);
-        if known.is_some() {
+        if self.containers.exists(&id) {
             if let Err(error) = self.containers.kill(&id).await {
                 tracing::debug!(%task, error = %crate::error::chain(&error), "nothing to kill");
             }

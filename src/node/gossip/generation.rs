@@ -3,7 +3,7 @@
 //! It is the wall clock in milliseconds, so that it survives a lost file; and the file makes it
 //! survive a clock that was set back.
 
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use swarm_core::WallTime;
@@ -37,22 +37,29 @@ pub enum GenerationError {
     },
 }
 
-/// A generation above all that earlier lives of this node used, noted in the file `path`.
+/// A generation above all that earlier lives of this node used, noted in the file `path`. A damaged file or a full disk
+/// does not stop the node: the clock is enough unless it was also set back.
 pub fn next_generation(path: &Path, now: WallTime) -> Result<u64, GenerationError> {
-    let stored = match std::fs::read_to_string(path) {
-        Ok(text) => text.trim().parse::<u64>().map_err(|_| GenerationError::Damaged { path: path.to_owned() })?,
+    let stored = match std::fs::read(path) {
+        Ok(bytes) => String::from_utf8_lossy(&bytes).trim().parse::<u64>().unwrap_or_else(|_| {
+            tracing::warn!(path = %path.display(), "damaged gossip generation; using the clock");
+            0
+        }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
         Err(source) => {
             return Err(GenerationError::File { action: "read", path: path.to_owned(), source });
         }
     };
     let generation = stored.max(u64::try_from(now.0).unwrap_or(0)).max(1);
-    let reserved = generation.saturating_add(RESERVED);
-    write_private_file(path, format!("{reserved}\n").as_bytes()).map_err(|source| GenerationError::File {
-        action: "write",
-        path: path.to_owned(),
-        source,
-    })?;
+    let reserved = format!("{}\n", generation.saturating_add(RESERVED));
+    // Overwriting in place needs no free block, and the number never gets shorter.
+    let overwrite = |_| {
+        let mut file = std::fs::File::options().write(true).open(path)?;
+        file.write_all(reserved.as_bytes()).and_then(|()| file.sync_all())
+    };
+    if let Err(error) = write_private_file(path, reserved.as_bytes()).or_else(overwrite) {
+        tracing::warn!(path = %path.display(), %error, "cannot record the gossip generation");
+    }
     Ok(generation)
 }
 
@@ -73,12 +80,20 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_file_is_replaced_by_the_clock_and_a_damaged_one_is_named() {
+    fn a_lost_file_is_replaced_by_the_clock_and_so_is_a_damaged_one() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("generation");
         assert_eq!(next_generation(&path, WallTime(77)).unwrap(), 77);
         std::fs::write(&path, "?").unwrap();
-        let error = next_generation(&path, WallTime(77)).unwrap_err();
-        assert!(error.to_string().contains("does not hold a number"), "{error}");
+        assert_eq!(next_generation(&path, WallTime(78)).unwrap(), 78);
+    }
+
+    #[test]
+    fn generations_rise_when_no_new_file_can_be_written() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("generation");
+        next_generation(&path, WallTime(5_000)).unwrap();
+        std::fs::create_dir(directory.path().join("generation.new")).unwrap();
+        assert_eq!([5, 5].map(|now| next_generation(&path, WallTime(now)).unwrap()), [6_000, 7_000]);
     }
 }

@@ -219,7 +219,8 @@ impl Keeper {
                 Life::ended(restart, auto_remove, record.past, code, &mut due)
             }
         };
-        if !record.made || record.removing.is_some() {
+        // A removal on a full disk is not recorded; it begins by deleting the container's directory.
+        if !record.made || record.removing.is_some() || !containers.exists(&id) {
             due = Effects { start: false, remove: true };
         } else if due.remove {
             record.removing = Some(true);
@@ -319,11 +320,11 @@ impl Keeper {
             (entry.busy, entry.due) = (true, Effects::default());
             let (record, following) = (entry.record.clone(), entry.following.take());
             tokio::spawn(async move {
-                // Nothing of it comes back after a crash in the middle.
-                let removed = match record.save(&maker.dir).await {
-                    Ok(()) => maker.remove(&record, following).await,
-                    Err(error) => Err(Refused::Failed(format!("its removal cannot be written down: {error}"))),
-                };
+                // Recorded so that the next daemon finishes it. Removing is how a full disk is freed, so it goes ahead.
+                if let Err(error) = record.save(&maker.dir).await {
+                    tracing::warn!(container = id, %error, "cannot record the removal of a container");
+                }
+                let removed = maker.remove(&record, following).await;
                 let _ = done.send(Done::Removed(id, removed)).await;
             });
         } else if std::mem::take(&mut entry.due.start) {
@@ -382,6 +383,9 @@ impl Keeper {
                 entry.busy = false;
                 entry.record.removing = None;
                 std::mem::take(&mut entry.removing).into_iter().for_each(|c| drop(c.send(Err(refused.clone()))));
+                let end = End { error: format!("cannot remove the container: {refused}"), ..entry.end() };
+                let waiting = entry.waiting.extract_if(.., |(until, _)| *until == Until::Removed);
+                waiting.for_each(|(_, client)| drop(client.send(end.clone())));
                 self.input(&id, Input::NotRemoved);
             }
         }

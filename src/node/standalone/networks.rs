@@ -115,7 +115,7 @@ pub(super) fn load_all(dir: &Path) -> io::Result<Networks> {
         match read {
             Ok(network) => drop(networks.insert(network.id, Arc::new(network))),
             Err(error) => {
-                tracing::error!(path = %path.display(), error = %chain(&error), "a network cannot be taken up again");
+                tracing::error!(path = %path.display(), error = %chain(&error), "damaged network: delete the file and create the network again");
             }
         }
     }

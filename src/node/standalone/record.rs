@@ -48,6 +48,24 @@ pub(super) fn path(dir: &Path, id: &str) -> PathBuf {
 }
 
 impl Record {
+    /// The record of a container that is about to be created.
+    pub(super) fn new(id: String, task: TaskId, name: String, created_ms: i64, spec: StandaloneSpec) -> Self {
+        Self {
+            id,
+            task,
+            name,
+            created_ms,
+            spec,
+            made: false,
+            past: Past::default(),
+            runs: false,
+            exit: None,
+            places: Vec::new(),
+            volumes: Vec::new(),
+            removing: None,
+        }
+    }
+
     /// Written when this returns, also for a host that stops hard.
     pub(super) async fn save(&self, dir: &Path) -> std::io::Result<()> {
         let (path, text) = (path(dir, &self.id), serde_json::to_vec(self)?);
@@ -83,7 +101,8 @@ impl Record {
             match read {
                 Ok(record) => records.push(record),
                 Err(error) => {
-                    tracing::error!(path = %path.display(), error = %chain(&error), "a container cannot be taken up again");
+                    let (id, error) = (path.file_stem().unwrap_or_default().display(), chain(&error));
+                    tracing::error!(path = %path.display(), error, "damaged container: remove it with \"swarm rm -f {id}\"");
                 }
             }
         }

@@ -37,8 +37,10 @@ fn replace<'p>(path: &'p Path, contents: &[u8], sync: fn(&File) -> io::Result<()
         Err(error) => return Err(error),
     }
     let mut file = OpenOptions::new().write(true).create_new(true).mode(IDENTITY_FILE_MODE).open(&temporary)?;
-    file.write_all(contents)?;
-    sync(&file)?;
+    if let Err(error) = file.write_all(contents).and_then(|()| sync(&file)) {
+        let _ = std::fs::remove_file(&temporary);
+        return Err(error);
+    }
     drop(file);
     std::fs::rename(&temporary, path)?;
     Ok(directory)

@@ -77,10 +77,11 @@ impl Containers {
         // Before the first look, so that nothing written meanwhile is missed.
         let watch =
             options.follow.then(|| self.inner.watches.add(&dir)).transpose().map_err(io_error("watch", &dir))?;
+        let run_dir = self.run_dir(id);
         let (sender, receiver) = mpsc::channel(LINES_AHEAD);
         tokio::spawn(async move {
             let mark_at_ns = options.follow.then(now_ns);
-            let mut reader = Reader { dir, options, sender, file: None, rest: Vec::new(), mark_at_ns };
+            let mut reader = Reader { dir, run_dir, options, sender, file: None, rest: Vec::new(), mark_at_ns };
             if let Err(error) = reader.run(watch).await {
                 let _ = reader.sender.send(Err(error)).await;
             }
@@ -100,6 +101,8 @@ struct Entry {
 
 struct Reader {
     dir: PathBuf,
+    /// Holds the exit record if the disk was full.
+    run_dir: PathBuf,
     options: LogOptions,
     sender: mpsc::Sender<io::Result<Option<LogLine>>>,
     /// The file being read, and its number to know it again after a rotation.
@@ -141,8 +144,9 @@ impl Reader {
     async fn follow(&mut self, mut watch: Watch) -> io::Result<()> {
         loop {
             // First the record, then the log: what is in the log by now is all there will be.
-            let dir = self.dir.clone();
-            let over = blocking(move || Ok(dir.join(EXIT_FILE).exists() || !dir.exists())).await?;
+            let (dir, run_dir) = (self.dir.clone(), self.run_dir.clone());
+            let over = move || dir.join(EXIT_FILE).exists() || run_dir.join(EXIT_FILE).exists() || !dir.exists();
+            let over = blocking(move || Ok(over())).await?;
             if !self.drain().await? || !self.next_file().await? {
                 return Ok(());
             }
@@ -402,7 +406,8 @@ mod tests {
         let (sender, mut receiver) = mpsc::channel(LINES_AHEAD);
         let options = LogOptions { follow: true, ..LogOptions::default() };
         let (dir, mark_at_ns) = (dir.path().to_owned(), Some(2_000_000_000));
-        let mut reader = Reader { dir, options, sender, file: None, rest: Vec::new(), mark_at_ns };
+        let mut reader =
+            Reader { run_dir: dir.clone(), dir, options, sender, file: None, rest: Vec::new(), mark_at_ns };
         assert!(reader.next_file().await.expect("read") && reader.mark().await);
         drop(reader);
         let mut given = Vec::new();

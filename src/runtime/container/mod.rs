@@ -57,6 +57,9 @@ const KILL_ANSWER_MS_MAX: u64 = 2_000;
 /// Longest wait for the end of a killed container, in milliseconds; only a process stuck in the kernel takes longer.
 const KILL_MS_MAX: u64 = 10_000;
 
+/// The action of the [`Error::Io`] that reports an unparsable specification.
+const DAMAGED: &str = "use this container (remove it and create it again): damaged file";
+
 /// What went wrong with a container.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -199,7 +202,10 @@ impl Containers {
         builder().create(run_dir).map_err(io_error("create", run_dir))?;
         let file = state_dir.join(SPEC_FILE);
         let text = serde_json::to_vec(spec).map_err(|error| io_error("write", &file)(error.into()))?;
-        write_private(&file, &text).map_err(io_error("write", &file))?;
+        // Atomically: a reader would report half a file as damage.
+        let partial = file.with_extension("new");
+        let written = write_private(&partial, &text).and_then(|()| std::fs::rename(&partial, &file));
+        written.map_err(io_error("write", &file))?;
         match self.spawn_shim(id, state_dir, run_dir).await? {
             Response::State { .. } => Ok(()),
             Response::Failed { message, .. } => Err(Error::Create { id: id.to_owned(), message }),
@@ -360,7 +366,7 @@ impl Containers {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Error::NotFound(id.to_owned())),
             Err(error) => return Err(io_error("read", &path)(error)),
         };
-        serde_json::from_slice(&text).map_err(|error| io_error("understand", &path)(error.into()))
+        serde_json::from_slice(&text).map_err(|error| io_error(DAMAGED, &path)(error.into()))
     }
 
     /// When it was made, in milliseconds since 1970; 0 when the file system does not tell.
@@ -377,11 +383,7 @@ impl Containers {
     pub fn exit(&self, id: &str) -> Result<Option<Exit>> {
         check_id(id)?;
         let path = self.state_dir(id).join(EXIT_FILE);
-        match std::fs::read(&path) {
-            Ok(text) => Ok(serde_json::from_slice(&text).ok()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(io_error("read", &path)(error)),
-        }
+        crate::shim::exit_file::read(&self.state_dir(id), &self.run_dir(id)).map_err(io_error("read", &path))
     }
 
     /// Stops every process of the container where it stands.
@@ -464,6 +466,30 @@ impl Containers {
         self.state_dir(id).join(LOG_FILE)
     }
 
+    /// Whether the container has a directory, even if its files are damaged.
+    pub fn exists(&self, id: &str) -> bool {
+        check_id(id).is_ok() && self.state_dir(id).is_dir()
+    }
+
+    /// The host paths that a container mounts. If its specification is damaged they come from the OCI configuration
+    /// of its last run, so that the volumes of a running container still count as in use.
+    pub fn mount_sources(&self, id: &str) -> Result<Vec<PathBuf>> {
+        let error = match self.spec(id) {
+            Ok(spec) => return Ok(spec.mounts.iter().filter_map(|mount| mount.kind.source()).collect()),
+            Err(error) => error,
+        };
+        if matches!(&error, Error::Io { action, .. } if *action != DAMAGED) {
+            return Err(error);
+        }
+        let config = match std::fs::read(self.run_dir(id).join("config.json")) {
+            Ok(text) => serde_json::from_slice::<serde_json::Value>(&text).map_err(|_| error)?,
+            Err(missing) if missing.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(_) => return Err(error),
+        };
+        let mounts = config["mounts"].as_array().into_iter().flatten();
+        Ok(mounts.filter_map(|mount| mount["source"].as_str()).map(PathBuf::from).collect())
+    }
+
     /// Ids of all containers that have a directory, in order.
     pub fn list(&self) -> Result<Vec<String>> {
         let dir = &self.inner.options.state_dir;
@@ -481,14 +507,7 @@ impl Containers {
     pub fn binding(&self, source: &Path) -> Result<Vec<String>> {
         let mut out = Vec::new();
         for id in self.list()? {
-            let spec = match self.spec(&id) {
-                Ok(spec) => spec,
-                Err(Error::NotFound(_)) => continue,
-                Err(error) => return Err(error),
-            };
-            let mut sources = spec.mounts.iter().filter_map(|mount| mount.kind.source());
-            let binds = sources.any(|found| found.starts_with(source));
-            if binds {
+            if self.mount_sources(&id)?.iter().any(|found| found.starts_with(source)) {
                 out.push(id);
             }
         }

@@ -3,9 +3,10 @@
 use std::io;
 use std::time::Duration;
 
-use super::{Containers, Error, Exit, KILL_MS_MAX, Result, Status, blocking, io_error, write_private};
+use super::{Containers, Error, Exit, KILL_MS_MAX, Result, Status, blocking, io_error};
+use crate::shim::exit_file;
 use crate::shim::log::now_ns;
-use crate::shim::protocol::{EXIT_FILE, PID_FILE};
+use crate::shim::protocol::PID_FILE;
 
 /// A container found on disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,14 +87,12 @@ impl Containers {
             finished_at_ms: now_ns() / 1_000_000,
             error: Some("its shim was killed or the host was restarted; how it ended is not known".to_owned()),
         };
-        let path = self.state_dir(id).join(EXIT_FILE);
-        let text = serde_json::to_vec(&exit).map_err(|error| io_error("write", &path)(error.into()))?;
-        // Whole or not at all, as the shim does it; not the shim's name for it.
-        let partial = path.with_extension("new");
-        match write_private(&partial, &text).and_then(|()| std::fs::rename(&partial, &path)) {
+        match exit_file::write(&self.state_dir(id), &self.run_dir(id), &exit, "daemon") {
             // Deleted meanwhile, or never made.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            written => written.map_err(io_error("write", &path))?,
+            // The container is dead either way, and callers must be able to remove it.
+            Err(error) => tracing::warn!(container = id, %error, "cannot record the exit of a container"),
+            Ok(()) => {}
         }
         Ok(Found::Lost(exit))
     }

@@ -1,4 +1,7 @@
 //! Which images there are and what they are called: one file, replaced as a whole.
+//!
+//! A copy of the file is kept beside it. It replaces a damaged catalog, and its blocks hold the next version when the
+//! disk is full, so that removing an image needs no free space.
 
 use super::digest::Digest;
 use super::disk;
@@ -7,7 +10,7 @@ use super::reference::Reference;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Version of the file; a newer one is refused rather than misread.
 const CATALOG_VERSION: u32 = 1;
@@ -45,26 +48,49 @@ impl Default for Catalog {
     }
 }
 
+fn copy_of(path: &Path) -> PathBuf {
+    path.with_extension("copy")
+}
+
 impl Catalog {
-    /// Reads the file; none is an empty catalog, a damaged one an error.
+    /// Reads the file, or its copy if it is missing or damaged. Without either the catalog is empty.
     pub(crate) fn read(path: &Path) -> Result<Self> {
-        let bytes = match fs::read(path) {
-            Ok(bytes) => bytes,
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Self::default()),
-            Err(e) => return Err(ImageError::io("cannot read", path, e)),
-        };
         let bad = |reason: String| ImageError::BadStoreFile { path: path.to_path_buf(), reason };
-        let catalog: Catalog = serde_json::from_slice(&bytes).map_err(|e| bad(e.to_string()))?;
+        let parse = |path: &Path| fs::read(path).and_then(|bytes| Ok(serde_json::from_slice::<Self>(&bytes)?));
+        let catalog = match parse(path).map_err(|error| (error, parse(&copy_of(path)))) {
+            Ok(catalog) => catalog,
+            Err((error, Ok(copy))) => {
+                tracing::warn!(path = %path.display(), %error, "cannot read the image catalog; using its copy");
+                copy
+            }
+            Err((error, Err(_))) if error.kind() == std::io::ErrorKind::NotFound => Self::default(),
+            Err((error, Err(_))) => {
+                return Err(bad(format!("{error} (restore it, or delete it and pull or load all images again)")));
+            }
+        };
         if catalog.version != CATALOG_VERSION {
             return Err(bad(format!("version {} is not known to this build, only {CATALOG_VERSION}", catalog.version)));
         }
         Ok(catalog)
     }
 
-    /// Replaces the file, durably.
+    /// Replaces the file, durably. On a full disk this succeeds as long as the catalog does not grow.
     pub(crate) fn write(&self, path: &Path) -> Result<()> {
         let bytes = serde_json::to_vec_pretty(self).map_err(|e| ImageError::io("cannot write", path, e.into()))?;
-        disk::write_atomic(path, &bytes)
+        let copy = copy_of(path);
+        let copied = match disk::write_atomic(path, &bytes) {
+            Ok(()) => disk::write_atomic(&copy, &bytes),
+            Err(ImageError::DiskFull { .. }) if fs::metadata(&copy).is_ok_and(|c| c.len() >= bytes.len() as u64) => {
+                disk::overwrite(&copy, &bytes)?;
+                disk::exchange(path, &copy)?;
+                disk::overwrite(&copy, &bytes)
+            }
+            Err(error) => return Err(error),
+        };
+        if let Err(error) = copied {
+            tracing::warn!(error = %error.one_line(), "the copy of the image catalog is out of date");
+        }
+        Ok(())
     }
 
     /// Finds by full id, by name (a digest in it wins over the tag), or by the first digits of an id.
@@ -169,6 +195,8 @@ mod tests {
         catalog().write(&path).expect("written");
         assert_eq!(Catalog::read(&path).expect("read"), catalog());
         fs::write(&path, b"{").expect("damage");
+        assert_eq!(Catalog::read(&path).expect("the copy is read"), catalog());
+        fs::write(copy_of(&path), b"").expect("damage");
         assert!(matches!(Catalog::read(&path), Err(ImageError::BadStoreFile { .. })));
     }
 }

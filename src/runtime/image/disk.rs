@@ -1,9 +1,11 @@
 //! Writing so that a killed process or a lost power supply leaves either the old or the new.
 
 use super::error::{ImageError, Result};
+use std::ffi::CString;
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::fd::AsRawFd;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -47,6 +49,30 @@ pub(crate) fn write_atomic(path: &Path, bytes: &[u8]) -> Result<()> {
         return Err(ImageError::io("cannot write", path, e));
     }
     path.parent().map_or(Ok(()), sync_dir)
+}
+
+/// Overwrites `path` in place and syncs it. Needs no free space if the file does not grow. Not atomic.
+pub(crate) fn overwrite(path: &Path, bytes: &[u8]) -> Result<()> {
+    let write = || -> std::io::Result<()> {
+        let mut file = fs::OpenOptions::new().write(true).open(path)?;
+        file.write_all(bytes)?;
+        file.set_len(bytes.len() as u64)?;
+        file.sync_all()
+    };
+    write().map_err(|e| ImageError::io("cannot write", path, e))
+}
+
+/// Atomically and durably swaps two files of one directory.
+pub(crate) fn exchange(one: &Path, other: &Path) -> Result<()> {
+    let swap = || -> std::io::Result<()> {
+        let (a, b) = (CString::new(one.as_os_str().as_bytes())?, CString::new(other.as_os_str().as_bytes())?);
+        let (cwd, flags) = (libc::AT_FDCWD, libc::RENAME_EXCHANGE);
+        // SAFETY: both strings are NUL-terminated and outlive the call. A raw call, because musl has no wrapper.
+        let result = unsafe { libc::syscall(libc::SYS_renameat2, cwd, a.as_ptr(), cwd, b.as_ptr(), flags) };
+        if result == 0 { Ok(()) } else { Err(std::io::Error::last_os_error()) }
+    };
+    swap().map_err(|e| ImageError::io("cannot replace", one, e))?;
+    one.parent().map_or(Ok(()), sync_dir)
 }
 
 /// Makes renames and removals in `dir` durable.

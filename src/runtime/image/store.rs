@@ -81,6 +81,8 @@ pub(crate) struct State {
     pub catalog: Catalog,
     pub(super) configs: BTreeMap<Digest, Arc<ConfigFile>>,
     pub snapshots: BTreeMap<String, SnapshotMeta>,
+    /// Containers whose `snapshot.json` cannot be read, and whether their root is mounted.
+    pub damaged_roots: BTreeMap<String, bool>,
     /// Containers whose root is being made or removed.
     pub busy: HashSet<String>,
     pins: HashMap<Digest, usize>,
@@ -154,6 +156,9 @@ impl Inner {
         let mut removed = Vec::new();
         {
             let state = self.state();
+            if state.damaged_roots.values().any(|mounted| *mounted) {
+                return Ok(()); // Any layer may be part of that root.
+            }
             let mut used: HashSet<&str> = state.catalog.layers().into_iter().map(Digest::hex).collect();
             used.extend(state.snapshots.values().flat_map(|s| &s.chain_ids).map(Digest::hex));
             used.extend(state.pins.keys().map(Digest::hex));
@@ -244,10 +249,11 @@ impl ImageStore {
         for path in overlay::mounts_below(&tmp)?.iter().rev() {
             overlay::unmount(path)?;
         }
-        disk::remove_tree(&tmp)?;
         for sub in ["tmp", "snapshots", "empty"] {
             disk::make_dir(&dir.join(sub))?;
         }
+        // Emptied, not recreated: a full disk may have no room for a new directory.
+        disk::names(&tmp)?.iter().try_for_each(|name| disk::remove_tree(&tmp.join(name)))?;
         let inner = Inner {
             blobs: BlobStore::new(&dir)?,
             layers: LayerStore::new(dir.join("layers"), tmp.clone(), Limits::default())?,
@@ -356,12 +362,13 @@ impl Inner {
         }
         let damaged: Vec<Digest> =
             state.catalog.images.keys().filter(|id| !configs.contains_key(*id)).cloned().collect();
-        self.change(&mut state, |catalog| {
-            damaged.iter().for_each(|id| catalog.forget(id));
-            Ok(())
-        })?;
+        damaged.iter().for_each(|id| state.catalog.forget(id));
+        // Written even if unchanged, which repairs the file and its copy.
+        if let Err(error) = state.catalog.write(&self.catalog_path()) {
+            tracing::warn!(error = %error.one_line(), "cannot rewrite the image catalog");
+        }
         state.configs = configs;
-        state.snapshots = super::snapshot::read_all(&self.snapshots_dir())?;
+        super::snapshot::read_all(&self.snapshots_dir(), &mut state)?;
         let needed = needed_blobs(&self.blobs, &state.catalog);
         drop(state);
         self.blobs.recover(&needed)?;

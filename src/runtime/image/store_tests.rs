@@ -350,3 +350,61 @@ fn an_image_whose_files_were_damaged_behind_our_back_says_so_and_can_be_loaded_a
     store.load(&archive[..]).expect("loads again");
     assert_eq!(store.inspect("web:2").expect("there").id, image.id);
 }
+
+#[test]
+fn a_damaged_layer_record_is_repaired_by_loading_the_image_again() {
+    let (_dir, store) = store();
+    let archive = one_layer("a").docker_save(&["a:1"]);
+    let image = store.load(&archive[..]).expect("loads").remove(0).image;
+    fs::write(store.inner.layers.diff_dir(&image.diff_ids[0]).with_file_name("layer.json"), "").expect("damage");
+    let store = reopen(store);
+    assert!(matches!(store.prepare("c1", &image), Err(ImageError::Damaged { .. })));
+    store.load(&archive[..]).expect("loads again");
+    store.prepare("c1", &image).expect("mounts");
+    store.release("c1").expect("releases");
+}
+
+#[test]
+fn a_damaged_snapshot_record_affects_one_container_and_keeps_its_mounted_layers() {
+    let (_dir, store) = store();
+    let load = |name: &str| store.load(&one_layer(name).docker_save(&[name])[..]).expect("loads").remove(0).image;
+    let (a, b) = (load("a:1"), load("b:1"));
+    let root = store.prepare_kept("damaged", &a).expect("mounts");
+    store.prepare_kept("sound", &b).expect("mounts");
+    fs::write(root.path.with_file_name("snapshot.json"), "{").expect("damage");
+    let store = reopen(store);
+    store.remount("sound").expect("is unaffected");
+    let error = store.remount("damaged").expect_err("is damaged").to_string();
+    assert!(error.ends_with("remove the container and create it again"), "{error}");
+    store.remove("a:1", false).expect("removes");
+    assert_eq!(fs::read_to_string(root.path.join("f")).expect("its layer stays"), "a:1");
+    store.release("damaged").expect("releases");
+    assert_eq!(layers_on_disk(&store), 1);
+    store.release("sound").expect("releases");
+}
+
+#[test]
+fn the_store_opens_and_removes_images_on_a_full_disk() {
+    use nix::mount::{MntFlags, MsFlags, mount, umount2};
+    let dir = tempfile::tempdir().expect("tempdir");
+    mount(Some("tmpfs"), dir.path(), Some("tmpfs"), MsFlags::empty(), Some("size=1m")).expect("mounts");
+    let fill = |name: &str| fs::write(dir.path().join(name), vec![0; 2 << 20]).expect_err("the disk is full");
+    let names = |store: &ImageStore| -> Vec<String> {
+        store.list().expect("list").into_iter().flat_map(|image| image.repo_tags).collect()
+    };
+    let store = ImageStore::open(&dir.path().join("images"), StoreOptions::default()).expect("opens");
+    for name in ["a:1", "b:1"] {
+        store.load(&one_layer(name).docker_save(&[name])[..]).expect("loads");
+    }
+    fill("one");
+    let store = reopen(store);
+    assert!(matches!(store.tag("a:1", &reference("c:1")), Err(ImageError::DiskFull { .. })));
+    store.remove("a:1", false).expect("removes");
+    fill("two");
+    let store = reopen(store);
+    assert_eq!(names(&store), ["b:1"]);
+    store.prune(true, |_| true).expect("prunes");
+    let store = reopen(store);
+    assert_eq!((names(&store).len(), layers_on_disk(&store)), (0, 0));
+    umount2(dir.path(), MntFlags::MNT_DETACH).expect("unmounts");
+}

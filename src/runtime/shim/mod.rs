@@ -7,6 +7,7 @@
 mod client;
 mod create;
 mod executor;
+pub(crate) mod exit_file;
 mod init;
 mod joined;
 pub(crate) mod lease;

@@ -13,14 +13,15 @@ use std::sync::{Arc, PoisonError};
 use tokio::sync::Mutex;
 
 /// Directory of a volume with a file for each that holds it.
-const HOLDERS: &str = "_holders";
+pub(super) const HOLDERS: &str = "_holders";
 
 impl Volumes {
     /// Makes the content of a volume be there for `holder` (a task, a container), until [`Volumes::let_go`]. Without
     /// options that is so anyway. May be called again.
     pub async fn hold(&self, name: &str, holder: &str) -> Result<Volume> {
         check(holder)?;
-        let volume = self.inspect(name).await?;
+        check(name)?;
+        let volume = self.read(name)?;
         if volume.options.is_empty() {
             return Ok(volume);
         }

@@ -24,6 +24,8 @@ use crate::shim::log::{now_ns, rfc3339_nanos};
 
 const DATA: &str = "_data";
 const META: &str = "volume.json";
+/// The action of the [`VolumeError::Io`] that reports an unparsable record.
+const DAMAGED: &str = "use this volume (create it again with its driver options, or remove it): damaged file";
 
 /// What went wrong with a volume.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +58,10 @@ type Result<T> = std::result::Result<T, VolumeError>;
 fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> VolumeError {
     let path = path.to_owned();
     move |source| VolumeError::Io { action, path, source }
+}
+
+fn is_damaged(error: &VolumeError) -> bool {
+    matches!(error, VolumeError::Io { action: DAMAGED, .. })
 }
 
 /// A volume (Docker API: `Volume`).
@@ -123,6 +129,10 @@ impl Volumes {
         let _guard = self.changing.lock().await;
         match self.read(name) {
             Err(VolumeError::NotFound(_)) => {}
+            // Not if it may have been a mount: its user would get an empty directory in place of the data.
+            Err(error) if is_damaged(&error) && (!options.is_empty() || self.holds_plain_data(name)) => {
+                tracing::warn!(volume = name, "rewriting the damaged record of a volume; its data is kept");
+            }
             Ok(found) if !options.is_empty() && found.options != options => {
                 return Err(VolumeError::Differs(name.to_owned()));
             }
@@ -142,15 +152,16 @@ impl Volumes {
         let meta = self.dir.join(name).join(META);
         let partial = meta.with_extension("tmp");
         let text = serde_json::to_vec(&volume).map_err(|error| failed("write", &meta)(error.into()))?;
-        std::fs::write(&partial, text).map_err(failed("write", &partial))?;
+        let write = move |path: &Path| std::fs::write(path, text).and_then(|()| std::fs::File::open(path)?.sync_all());
+        blocking(&partial, write).await.map_err(failed("write", &partial))?;
         std::fs::rename(&partial, &meta).map_err(failed("write", &meta))?;
         Ok(volume)
     }
 
-    /// One volume.
+    /// One volume. Of one whose record is damaged only the name and the mount point are known.
     pub async fn inspect(&self, name: &str) -> Result<Volume> {
         check(name)?;
-        self.read(name)
+        self.read_or_placeholder(name)
     }
 
     /// All volumes, by name.
@@ -158,7 +169,7 @@ impl Volumes {
         let mut out = Vec::new();
         for entry in std::fs::read_dir(&self.dir).map_err(failed("read", &self.dir))?.flatten() {
             let Ok(name) = entry.file_name().into_string() else { continue };
-            match self.read(&name) {
+            match self.read_or_placeholder(&name) {
                 Ok(volume) => out.push(volume),
                 Err(VolumeError::NotFound(_)) => {}
                 Err(error) => return Err(error),
@@ -172,7 +183,7 @@ impl Volumes {
     pub async fn remove(&self, name: &str) -> Result<()> {
         check(name)?;
         let _guard = self.changing.lock().await;
-        self.read(name)?;
+        self.read_or_placeholder(name)?;
         let dir = self.dir.join(name);
         blocking(&dir, |dir| hold::unmount_all(&dir.join(DATA))).await.map_err(failed("unmount", &dir))?;
         let meta = dir.join(META);
@@ -204,6 +215,26 @@ impl Volumes {
         filled.map_err(failed("copy the image's files into", &data))
     }
 
+    /// Whether the volume has files and was never mounted from a device.
+    fn holds_plain_data(&self, name: &str) -> bool {
+        let dir = self.dir.join(name);
+        !dir.join(hold::HOLDERS).exists() && std::fs::read_dir(dir.join(DATA)).is_ok_and(|mut it| it.next().is_some())
+    }
+
+    fn read_or_placeholder(&self, name: &str) -> Result<Volume> {
+        match self.read(name) {
+            Err(error) if is_damaged(&error) => Ok(Volume {
+                name: name.to_owned(),
+                labels: BTreeMap::new(),
+                options: BTreeMap::new(),
+                created_at: String::new(),
+                owner: None,
+                mountpoint: self.dir.join(name).join(DATA),
+            }),
+            result => result,
+        }
+    }
+
     fn read(&self, name: &str) -> Result<Volume> {
         let path = self.dir.join(name).join(META);
         let text = match std::fs::read(&path) {
@@ -213,8 +244,7 @@ impl Volumes {
             }
             Err(error) => return Err(failed("read", &path)(error)),
         };
-        let mut volume: Volume =
-            serde_json::from_slice(&text).map_err(|error| failed("understand", &path)(error.into()))?;
+        let mut volume: Volume = serde_json::from_slice(&text).map_err(|error| failed(DAMAGED, &path)(error.into()))?;
         volume.mountpoint = self.dir.join(name).join(DATA);
         Ok(volume)
     }
@@ -315,5 +345,26 @@ mod tests {
         let data = volumes.create("v", BTreeMap::new(), BTreeMap::new()).await.expect("create").mountpoint;
         volumes.populate("v", &rootfs, Path::new("/data"), |_| false).await.expect("populate");
         assert_eq!(std::fs::read_dir(data).expect("read").count(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_damaged_record_affects_one_volume_and_never_its_data() {
+        let (_dir, volumes) = volumes().await;
+        let create = |name| volumes.create(name, BTreeMap::new(), BTreeMap::new());
+        for name in ["data", "empty", "sound"] {
+            create(name).await.expect("create");
+        }
+        let file = volumes.dir.join("data").join(DATA).join("rows");
+        std::fs::write(&file, "kept").expect("write");
+        for name in ["data", "empty"] {
+            std::fs::write(volumes.dir.join(name).join(META), "").expect("damage");
+        }
+        assert_eq!(volumes.list().await.expect("list").len(), 3);
+        create("data").await.expect("its record is rewritten");
+        volumes.hold("data", "c").await.expect("it is usable again");
+        assert_eq!(std::fs::read_to_string(file).expect("read"), "kept");
+        assert!(is_damaged(&create("empty").await.expect_err("it may have been a network mount")));
+        assert!(is_damaged(&volumes.hold("empty", "c").await.expect_err("likewise")));
+        volumes.remove("empty").await.expect("remove");
     }
 }

@@ -49,6 +49,8 @@ impl Volumes {
             let removable = match self.read(&name) {
                 Ok(volume) => volume.owner.as_deref() == Some(owner) && !in_use(&volume.mountpoint),
                 Err(VolumeError::NotFound(_)) => true,
+                // The name shows whose it is.
+                Err(error) if super::is_damaged(&error) => !in_use(&self.dir.join(&name).join(DATA)),
                 Err(error) => return Err(error),
             };
             if removable {

@@ -59,8 +59,7 @@ impl BoundLocal {
     /// Paths of the host that containers have mounted.
     fn used_volumes(&self) -> Vec<std::path::PathBuf> {
         let ids = self.engine.containers.list().unwrap_or_default();
-        let specs = ids.iter().filter_map(|id| self.engine.containers.spec(id).ok());
-        specs.flat_map(|spec| spec.mounts).filter_map(|mount| mount.kind.source()).collect()
+        ids.iter().flat_map(|id| self.engine.containers.mount_sources(id).unwrap_or_default()).collect()
     }
 }
 

@@ -58,13 +58,26 @@ impl Keeper {
             }
             Ask::Update { id, change, answer } => drop(answer.send(self.update(&id, *change).await)),
             Ask::Remove { id, volumes, answer } => {
-                let Some(entry) = self.entries.get_mut(&id) else { return drop(answer.send(Err(missing(&id)))) };
+                let Some(entry) = self.entries.get_mut(&id) else {
+                    return match self.maker.engine.containers.exists(&id) {
+                        true => self.remove_damaged(id, answer),
+                        false => drop(answer.send(Err(missing(&id)))),
+                    };
+                };
                 entry.removing.push(answer);
                 // One that removes itself takes its volumes, whoever else asks.
                 let volumes = volumes || entry.record.removing == Some(true);
                 self.remove(&id, volumes);
             }
         }
+    }
+
+    /// Removes a container that has no readable record. Its volumes stay. It has no network here any more: unclaimed
+    /// attachments are removed at start.
+    fn remove_damaged(&self, id: String, answer: Answer<()>) {
+        let record = Record::new(id, TaskId::random(&mut rand::rng()), String::new(), 0, StandaloneSpec::default());
+        let maker = self.maker.clone();
+        tokio::spawn(async move { answer.send(maker.remove(&record, None).await) });
     }
 
     /// A start reads what the runtime knows of a container and writes it again: a new name or limit in between would be
@@ -132,20 +145,7 @@ impl Keeper {
         let task = TaskId::random(&mut rand::rng());
         let id = container_id(task);
         let life = Life::new(spec.restart, spec.auto_remove);
-        let mut record = Record {
-            id: id.clone(),
-            task,
-            name,
-            created_ms: self.clock.wall().0,
-            spec,
-            made: false,
-            past: life.past(),
-            runs: false,
-            exit: None,
-            places: Vec::new(),
-            volumes: Vec::new(),
-            removing: None,
-        };
+        let mut record = Record { past: life.past(), ..Record::new(id.clone(), task, name, self.clock.wall().0, spec) };
         let mut entry = Entry::new(record.clone(), life);
         (entry.busy, entry.creating) = (true, Some(answer));
         self.entries.insert(id.clone(), entry);

@@ -25,8 +25,9 @@ use crate::spec::ContainerSpec;
 use pack::Packer;
 use view::Scope;
 
-/// Operations at a time: each has a thread, and may wait for a client as long as that likes.
-pub(super) const FILES_AT_ONCE_MAX: usize = 16;
+/// Concurrent operations. Each holds a thread and about 400 KiB for as long as its client stalls, so the limit is high
+/// enough that stalled clients do not lock out others.
+pub(super) const FILES_AT_ONCE_MAX: usize = 256;
 
 /// Why files were not read or written. What was written before stays.
 #[derive(Debug, thiserror::Error)]

@@ -193,6 +193,10 @@ impl LayerStore {
             }
             // Somebody else unpacked the same meanwhile; ours is dropped.
             Err(_) if self.get(&meta.chain_id).is_some() => Ok(meta),
+            // Its layer.json is damaged. Only that is replaced: running containers may have the files mounted.
+            Err(_) if target.join("diff").is_dir() => fs::rename(&file, target.join("layer.json"))
+                .map(|()| meta)
+                .map_err(|e| ImageError::io("cannot repair the layer", &target, e)),
             Err(e) => Err(ImageError::io("cannot move a layer to", &target, e)),
         }
     }

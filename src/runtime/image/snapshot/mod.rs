@@ -8,9 +8,8 @@ use super::digest::Digest;
 use super::disk::{self, Scratch};
 use super::error::{ImageError, Result};
 use super::layer::overlay::{self, Overlay};
-use super::store::{Image, ImageStore, Inner};
+use super::store::{Image, ImageStore, Inner, State};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::PoisonError;
@@ -59,26 +58,28 @@ pub(crate) struct SnapshotMeta {
     pub kept: bool,
 }
 
-/// What is on disk. A directory appears with its file in it, so one that cannot be read is damage.
-pub(crate) fn read_all(dir: &Path) -> Result<BTreeMap<String, SnapshotMeta>> {
-    let mut all = BTreeMap::new();
+/// Loads what is on disk into `state`. A directory appears with its file in it, so one that cannot be read is damage.
+pub(crate) fn read_all(dir: &Path, state: &mut State) -> Result<()> {
     for name in disk::names(dir)? {
-        let path = dir.join(&name).join("snapshot.json");
-        let bytes = match fs::read(&path) {
-            Ok(bytes) => bytes,
-            Err(e)
-                if e.kind() == std::io::ErrorKind::NotFound && overlay::mounts_below(&dir.join(&name))?.is_empty() =>
-            {
-                disk::remove_tree(&dir.join(&name))?;
+        let (root, id) = (dir.join(&name), name.to_string_lossy().into_owned());
+        let path = root.join("snapshot.json");
+        let error = match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice::<SnapshotMeta>(&bytes)?)) {
+            Ok(meta) => {
+                state.snapshots.insert(meta.container_id.clone(), meta);
                 continue;
             }
-            Err(e) => return Err(ImageError::io("cannot read", &path, e)),
+            Err(error) => error,
         };
-        let meta: SnapshotMeta = serde_json::from_slice(&bytes)
-            .map_err(|e| ImageError::BadStoreFile { path: path.clone(), reason: e.to_string() })?;
-        all.insert(meta.container_id.clone(), meta);
+        let mounted = !overlay::mounts_below(&root)?.is_empty();
+        if error.kind() == std::io::ErrorKind::NotFound && !mounted {
+            disk::remove_tree(&root)?;
+            continue;
+        }
+        let until = if mounted { "; until then no image layer is deleted" } else { "" };
+        tracing::error!(path = %path.display(), %error, "damaged container: remove it with \"swarm rm -f {id}\"{until}");
+        state.damaged_roots.insert(id, mounted);
     }
-    Ok(all)
+    Ok(())
 }
 
 impl ImageStore {
@@ -104,6 +105,7 @@ impl ImageStore {
     pub fn remount(&self, container_id: &str) -> Result<Rootfs> {
         check_id(container_id)?;
         let _turn = Turn::wait(&self.inner, container_id);
+        self.check_undamaged(container_id)?;
         let known = self.inner.state().snapshots.get(container_id).filter(|meta| meta.kept).cloned();
         let meta = known.ok_or_else(|| ImageError::NotFound { name: format!("of container {container_id}") })?;
         self.inner.mount_snapshot(&meta, true)
@@ -112,6 +114,7 @@ impl ImageStore {
     fn prepare_as(&self, container_id: &str, image: &Image, kept: bool) -> Result<Rootfs> {
         check_id(container_id)?;
         let _turn = Turn::wait(&self.inner, container_id);
+        self.check_undamaged(container_id)?;
         let (meta, existed) = self.reserve(container_id, &image.id, kept)?;
         let result = self.inner.mount_snapshot(&meta, existed);
         if result.is_err() && !existed {
@@ -133,7 +136,8 @@ impl ImageStore {
         let forgotten = {
             let mut state = self.inner.state();
             let meta = state.snapshots.remove(container_id);
-            meta.is_some_and(|m| !state.catalog.images.contains_key(&m.image))
+            let damaged = state.damaged_roots.remove(container_id).is_some();
+            damaged || meta.is_some_and(|m| !state.catalog.images.contains_key(&m.image))
         };
         disk::remove_tree(&gone)?;
         if forgotten { self.inner.collect_layers() } else { Ok(()) }
@@ -158,6 +162,14 @@ impl ImageStore {
             upper: self.inner.snapshots_dir().join(container_id).join("upper"),
             work: self.inner.snapshots_dir().join(container_id).join("work"),
         })
+    }
+
+    fn check_undamaged(&self, container_id: &str) -> Result<()> {
+        if !self.inner.state().damaged_roots.contains_key(container_id) {
+            return Ok(());
+        }
+        let path = self.inner.snapshots_dir().join(container_id).join("snapshot.json");
+        Err(ImageError::BadStoreFile { path, reason: "remove the container and create it again".to_owned() })
     }
 
     /// From here on the layers stay.

@@ -511,15 +511,9 @@ impl Shim {
         self.exit = Some(exit);
     }
 
-    /// exit.json appears whole or not at all.
     fn record(&self, exit: &Exit) {
-        let path = self.arguments.state_dir.join(EXIT_FILE);
-        let partial = path.with_extension("tmp");
-        if let Ok(text) = serde_json::to_vec(exit)
-            && std::fs::write(&partial, text).is_ok()
-        {
-            let _ = std::fs::rename(partial, path);
-        }
+        // If this fails, the daemon reports the container as lost.
+        let _ = crate::shim::exit_file::write(&self.arguments.state_dir, &self.arguments.run_dir, exit, "shim");
     }
 
     /// Lets clients take the rest, makes the record durable, and leaves nothing behind but it and the log.

@@ -19,7 +19,7 @@ use api::ports::{
 };
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
-use node::engine::Notes;
+use node::engine::{Notes, task_of};
 use node::standalone::Change;
 use runtime::container::{Error, LogOptions as RuntimeLogOptions, Status, WriteOptions};
 use runtime::image::RootParts;
@@ -248,9 +248,10 @@ impl Containers for BoundLocal {
 
     fn remove<'a>(&'a self, id: &'a str, volumes: bool) -> Answer<'a, ()> {
         Box::pin(async move {
-            match self.standalone.get(id) {
-                Some(_) => self.standalone.remove(id, volumes).await.map_err(standalone::failure),
-                None => self.engine.remove_container(id).await.map_err(Failure::Internal),
+            match self.engine.containers.spec(id).ok().and_then(|spec| task_of(id, &spec)) {
+                Some(_) => self.engine.remove_container(id).await.map_err(Failure::Internal),
+                // Also a container whose owner is unknown because its files are damaged.
+                None => self.standalone.remove(id, volumes).await.map_err(standalone::failure),
             }
         })
     }

@@ -6,7 +6,7 @@ use api::ports::{
 };
 use node::engine::{Check, LocalEngine, Notes, name_of, task_of};
 use node::standalone::{Seen, Standalone};
-use runtime::container::Status;
+use runtime::container::{Error, Status};
 use runtime::spec::{ContainerSpec, Device, Mount, MountKind, Network, Seccomp, Ulimit};
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -17,12 +17,21 @@ use swarm_core::standalone::networks::find;
 
 /// The container `id`; `None` when it went meanwhile.
 pub async fn record(engine: &LocalEngine, standalone: &Standalone, id: String) -> Option<ContainerRecord> {
-    let spec = engine.containers.spec(&id).ok()?;
+    let own = standalone.get(&id);
+    let (spec, damage) = match engine.containers.spec(&id) {
+        Ok(spec) => (spec, None),
+        Err(Error::NotFound(_)) if own.as_ref().is_none_or(|own| own.phase == Phase::Removing) => return None,
+        Err(_) if !engine.containers.exists(&id) => return None,
+        // Listed with what is known of it, so that it can be removed.
+        Err(error) => (ContainerSpec::default(), Some(node::error::chain(&error))),
+    };
     let created_ns = ns(engine.containers.created_at_ms(&id).unwrap_or(0));
     let status = engine.containers.status(&id).await.ok();
     let files = files(engine, &id, &spec);
-    let own = standalone.get(&id);
     let mut record = described(id, spec);
+    if record.name.is_empty() {
+        record.name = own.as_ref().map_or(&record.id, |own| &own.record.name).clone();
+    }
     record.files = files;
     record.created_ns = created_ns;
     let known_as = own.as_ref().map(|own| own.record.task).or(record.task);
@@ -37,6 +46,9 @@ pub async fn record(engine: &LocalEngine, standalone: &Standalone, id: String) -
         if own.phase != Phase::Running {
             record.networks = own.record.spec.networks.iter().map(|wish| wished(wish, standalone)).collect();
         }
+    }
+    if let Some(damage) = damage {
+        record.error = damage;
     }
     Some(record)
 }
