@@ -4,9 +4,10 @@
 //! with `env_file` are others: docker takes their lines as they are, and so does `words`.
 
 use super::SourceFile;
+use super::budget::EXPANDED_BYTES_MAX;
 use super::interpolate::expand_value;
 use super::parse::brief;
-use super::report::{ComposeError, Note, Warning};
+use super::report::{ComposeError, NOTES_MAX, Note, Warning};
 use std::collections::BTreeMap;
 
 /// Most bytes of one file of variables.
@@ -51,6 +52,8 @@ struct Told {
     file: String,
     errors: Vec<ComposeError>,
     warnings: Vec<Warning>,
+    /// Bytes of all values so far, with their variables put in.
+    expanded: usize,
 }
 
 impl Told {
@@ -88,7 +91,7 @@ impl<'a> Reader<'a> {
     fn file(&mut self) {
         loop {
             self.skip(|c| c.is_whitespace());
-            if self.rest.is_empty() {
+            if self.rest.is_empty() || self.told.errors.len() >= NOTES_MAX || self.told.expanded > EXPANDED_BYTES_MAX {
                 return;
             }
             if self.rest.starts_with('#') {
@@ -149,6 +152,10 @@ impl<'a> Reader<'a> {
         self.skip(is_blank);
         let written = self.value().map_err(|why| format!("{}: {why}", brief(name)))?;
         let value = self.expanded(name, written, line)?;
+        self.told.expanded += value.len();
+        if self.told.expanded > EXPANDED_BYTES_MAX {
+            return Err(format!("the variables expand to more than {EXPANDED_BYTES_MAX} bytes"));
+        }
         if !self.shell.contains_key(name) {
             self.environment.insert(name.to_owned(), value);
         }
@@ -200,7 +207,7 @@ impl<'a> Reader<'a> {
         let mut unset = Vec::new();
         let value =
             expand_value(&text, self.environment, &mut unset).map_err(|why| format!("{}: {why}", brief(name)))?;
-        for unset in unset {
+        for unset in unset.into_iter().take(NOTES_MAX.saturating_sub(self.told.warnings.len())) {
             let message = format!("the variable {unset} is not set; an empty string is used");
             let note = self.told.note(line, name, message);
             self.told.warnings.push(Warning(note));

@@ -4,6 +4,7 @@
 //! Everything of that service is taken over, also what it depends on; but of its file nothing else: networks, volumes,
 //! secrets and configs that it uses are to be declared by the file that extends it.
 
+use super::budget::cost;
 use super::interpolate::join;
 use super::normal::{normal, single};
 use super::origin::{Surroundings, directory, is_remote};
@@ -141,12 +142,7 @@ impl Reader<'_> {
             self.report.error(base.pos, &path, format!("more than {CHAIN_MAX} services extend one another"));
             return None;
         }
-        let size = self.written.get(file).and_then(|services| services.get(name)).map_or(0, Node::size);
-        let Some(left) = self.values_left.checked_sub(size) else {
-            self.report.error(base.pos, &path, "the services of the stack take over too much from those they extend");
-            return None;
-        };
-        self.values_left = left;
-        Some(())
+        let bytes = self.written.get(file).and_then(|services| services.get(name)).map_or(0, cost);
+        self.report.spend(bytes, base.pos, &path)
     }
 }

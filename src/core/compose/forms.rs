@@ -2,6 +2,7 @@
 //!
 //! Called by `normal`. The forms are those of the Compose specification ("ports", "volumes: short syntax").
 
+use super::budget::VALUE_BYTES;
 use super::normal::Normal;
 use super::parse::brief;
 use super::schema;
@@ -26,7 +27,8 @@ pub(crate) fn ports(normal: &mut Normal<'_>, node: Node, path: &str) -> Option<N
             out.extend(long_ports(normal, item, &here)?);
         } else if let Some(text) = item.scalar_text() {
             match short_ports(&text) {
-                Ok(ports) => out.extend(ports.iter().map(|port| port.node(item.pos))),
+                Ok(ports) if normal.report.spend(ports.len() * VALUE_BYTES, item.pos, &here).is_none() => return None,
+                Ok(ports) => out.extend(ports.iter().take(PORTS_MAX + 1).map(|port| port.node(item.pos))),
                 Err(why) => {
                     normal.report.error(item.pos, &here, format!("\"{}\": {why}", brief(&text)));
                     return None;
@@ -72,7 +74,10 @@ fn long_ports(normal: &mut Normal<'_>, mut item: Node, here: &str) -> Option<Vec
         }
         port
     };
-    Some((first..=last).map(published).collect())
+    let count = (usize::from(last - first) + 1).min(PORTS_MAX + 1);
+    // What else the port has is copied too, and may be large.
+    normal.report.spend((count - 1) * super::budget::cost(&port), port.pos, here)?;
+    Some((first..=last).take(count).map(published).collect())
 }
 
 fn long_port(normal: &mut Normal<'_>, item: Node, here: &str) -> Option<Node> {
@@ -169,7 +174,7 @@ fn short_ports(text: &str) -> Result<Vec<Port>, String> {
         }
         Some(_) => return Err("both ranges must have the same length".to_owned()),
     };
-    ports.sort_by_key(|port| port.target.to_string());
+    ports.sort_by_cached_key(|port| port.target.to_string());
     Ok(ports)
 }
 

@@ -4,6 +4,7 @@
 //! in. What two included files have, or one and the file that includes it, is an error unless it is the same in both.
 //! Later files of the command line change what is included as they change all else.
 
+use super::budget::VALUE_BYTES;
 use super::interpolate::{Environment, join};
 use super::normal::{normal, single};
 use super::origin::{Surroundings, directory, is_remote};
@@ -144,6 +145,9 @@ impl Reader<'_> {
         match variables(&sources, &around.env) {
             Ok(Variables { environment, warnings }) => {
                 warnings.iter().for_each(|warning| self.report.warn(at, &path, warning.to_string()));
+                // Each include keeps a copy.
+                let bytes = environment.iter().map(|(name, value)| VALUE_BYTES + name.len() + value.len()).sum();
+                self.report.spend(bytes, at, &path)?;
                 Some(environment)
             }
             Err(errors) => {

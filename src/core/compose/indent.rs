@@ -10,7 +10,8 @@
 //! Blanks at the start of such a line mean nothing, so it is moved before the text is read. Only where the parser says
 //! so: inside a block of text, brackets and quotes are text.
 
-use saphyr_parser::{Parser, ScanError};
+use super::lookahead::{TooDense, first_error};
+use saphyr_parser::ScanError;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -22,12 +23,12 @@ const COLUMNS: usize = 64;
 
 /// The text with such lines moved, and by how many columns each was, by its number. A text that is wrong all the same
 /// stays as it is: a bracket that is never closed is best told of where the parser first stumbled.
-pub(super) fn moved(text: &str) -> (Cow<'_, str>, BTreeMap<usize, usize>) {
+pub(super) fn moved(text: &str) -> Result<(Cow<'_, str>, BTreeMap<usize, usize>), TooDense> {
     let (mut out, mut shifts) = (Cow::Borrowed(text), BTreeMap::new());
     let mut parsed = 0;
     while parsed + out.len() <= BYTES_MAX {
         parsed += out.len();
-        let Some(error) = Parser::new_from_str(&out).find_map(Result::err) else { return (out, shifts) };
+        let Some(error) = first_error(&out)? else { return Ok((out, shifts)) };
         let Some(lines) = too_far_left(&out, &error).filter(|lines| !shifts.contains_key(lines.start())) else { break };
         shifts.extend(lines.map(|line| (line, COLUMNS)));
         if shifts.len() * COLUMNS > BYTES_MAX {
@@ -36,7 +37,7 @@ pub(super) fn moved(text: &str) -> (Cow<'_, str>, BTreeMap<usize, usize>) {
         let blanks = |number| " ".repeat(shifts.get(&number).copied().unwrap_or_default());
         out = text.split_inclusive('\n').zip(1..).map(|(line, number)| blanks(number) + line).collect();
     }
-    (Cow::Borrowed(text), BTreeMap::new())
+    Ok((Cow::Borrowed(text), BTreeMap::new()))
 }
 
 /// The numbers of the lines that `error` wants further right; `None` for any other error.

@@ -13,17 +13,25 @@ const NESTING_MAX: usize = 32;
 /// Most bytes of one value after expansion; the kernel takes no longer argument or variable (MAX_ARG_STRLEN).
 const VALUE_BYTES_MAX: usize = 128 * 1024;
 
+/// Most unset variables of one value that are warned about.
+const UNSET_MAX: usize = 100;
+
 pub(crate) type Environment = BTreeMap<String, String>;
 
 /// Expands all values below `node`. `path` is the node's own.
 pub(crate) fn expand_tree(node: &mut Node, path: &str, env: &Environment, report: &mut Report) {
     match &mut node.value {
         Value::Text { text, expanded } => {
-            if !text.contains('$') {
+            if !text.contains('$') || report.budget.is_exceeded() {
                 return;
             }
             let mut unset = Vec::new();
-            match expand(text, env, &mut unset) {
+            let mut expander = Expander { env, unset: &mut unset, keeps_others: false, inserted: 0 };
+            let result = expander.text(text, 0);
+            if report.spend(expander.inserted, node.pos, path).is_none() {
+                return;
+            }
+            match result {
                 Ok(new) => {
                     *expanded = *expanded || new != *text;
                     *text = new;
@@ -56,12 +64,12 @@ pub(crate) fn join(path: &str, key: &str) -> String {
 
 /// Expands one text. Names without a value and without a default go to `unset`.
 pub(crate) fn expand(text: &str, env: &Environment, unset: &mut Vec<String>) -> Result<String, String> {
-    Expander { env, unset, keeps_others: false }.text(text, 0)
+    Expander { env, unset, keeps_others: false, inserted: 0 }.text(text, 0)
 }
 
 /// The same for a file of variables, where a `$` that begins none is a character like others, as in a password.
 pub(crate) fn expand_value(text: &str, env: &Environment, unset: &mut Vec<String>) -> Result<String, String> {
-    Expander { env, unset, keeps_others: true }.text(text, 0)
+    Expander { env, unset, keeps_others: true, inserted: 0 }.text(text, 0)
 }
 
 struct Expander<'a> {
@@ -69,6 +77,8 @@ struct Expander<'a> {
     unset: &'a mut Vec<String>,
     /// A `$` before anything but a name stays.
     keeps_others: bool,
+    /// Bytes of the values of variables that were copied.
+    inserted: usize,
 }
 
 /// Length in bytes of the variable name that `text` begins with.
@@ -135,10 +145,14 @@ impl Expander<'_> {
     }
 
     fn plain(&mut self, name: &str) -> String {
-        self.env.get(name).cloned().unwrap_or_else(|| {
-            self.unset.push(name.to_owned());
+        let value = self.env.get(name).cloned().unwrap_or_else(|| {
+            if self.unset.len() < UNSET_MAX {
+                self.unset.push(name.to_owned());
+            }
             String::new()
-        })
+        });
+        self.inserted += value.len();
+        value
     }
 
     fn braced(&mut self, inside: &str, whole: &str, depth: usize) -> Result<String, String> {
@@ -151,12 +165,12 @@ impl Expander<'_> {
             return Ok(self.plain(name));
         }
         let (filled_only, rest) = rest.strip_prefix(':').map_or((false, rest), |rest| (true, rest));
-        let value = self.env.get(name).filter(|value| !filled_only || !value.is_empty()).cloned();
+        let value = self.env.get(name).filter(|value| !filled_only || !value.is_empty());
         let mut chars = rest.chars();
         let operator = chars.next();
         let argument = chars.as_str();
         match (operator, value) {
-            (Some('-' | '?'), Some(value)) => Ok(value),
+            (Some('-' | '?'), Some(_)) => Ok(self.plain(name)),
             (Some('-'), None) | (Some('+'), Some(_)) => self.text(argument, depth + 1),
             (Some('+'), None) => Ok(String::new()),
             (Some('?'), None) => {

@@ -9,6 +9,7 @@
 //! `extends` and `include` bring in more files, `profiles` leaves services out. Then `emit` (canonical text) or `stack`
 //! (specifications) and `rehearse` (would an empty cluster take them).
 
+mod budget;
 mod container;
 mod depends;
 mod dotenv;
@@ -20,6 +21,7 @@ mod host;
 mod include;
 mod indent;
 mod interpolate;
+mod lookahead;
 mod marks;
 mod merge;
 mod networks;

@@ -4,6 +4,7 @@
 //! Called by `compose::load`. Never follows a text beyond the bounds below, so that aliases cannot
 //! blow it up and depth cannot exhaust the stack.
 
+use super::budget::{VALUE_BYTES, cost};
 use super::indent;
 use super::report::Report;
 use super::value::{Entry, Map, Mark, Node, Pos, Value};
@@ -13,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Most bytes of one compose file; larger ones are a mistake.
 pub(crate) const FILE_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Most nodes of one file after aliases are resolved (a real stack has a few thousand).
-const NODES_MAX: usize = 50_000;
+pub(super) const NODES_MAX: usize = 50_000;
 /// Deepest nesting; the specification needs about ten.
 const DEPTH_MAX: usize = 64;
 
@@ -58,7 +59,11 @@ pub(crate) fn parse(text: &str, file: usize, report: &mut Report) -> Option<Node
     }
     // Editors put a byte order mark there; it is no part of the first key.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let (text, moved) = indent::moved(text);
+    let Ok((text, moved)) = indent::moved(text) else {
+        let message = "one value or [...] or {...} has more than 250000 tokens; use block style, or move it to a file";
+        report.error(top, "", message);
+        return None;
+    };
     let (stack, anchors) = (Vec::new(), BTreeMap::new());
     let mut builder = Builder { report, file, moved, stack, anchors, nodes: 0, root: None };
     let mut parser = Parser::new_from_str(&text);
@@ -132,11 +137,11 @@ impl Builder<'_> {
                 self.finish(Node::new(pos, value).marked(mark), anchor)
             }
             Event::Alias(id) => {
-                let Some((node, size)) = self.anchors.get(&id).cloned() else {
+                let Some((size, bytes)) = self.anchors.get(&id).map(|(node, size)| (*size, cost(node))) else {
                     return Err(self.stop(pos, "the alias names an anchor that is not complete yet"));
                 };
-                self.count(size, pos)?;
-                self.place(node)
+                self.count(size, bytes, pos)?;
+                self.place(self.anchors[&id].0.clone())
             }
             Event::SequenceStart(anchor, tag) => {
                 let mark = self.check_tag(tag.as_deref(), "seq", pos)?;
@@ -154,14 +159,14 @@ impl Builder<'_> {
         }
     }
 
-    fn count(&mut self, nodes: usize, pos: Pos) -> Result<(), Stopped> {
+    fn count(&mut self, nodes: usize, bytes: usize, pos: Pos) -> Result<(), Stopped> {
         self.nodes = self.nodes.saturating_add(nodes);
         if self.nodes > NODES_MAX {
             return Err(
                 self.stop(pos, format!("the file has more than {NODES_MAX} values once its aliases are resolved"))
             );
         }
-        Ok(())
+        self.report.spend(bytes, pos, "").ok_or(Stopped)
     }
 
     fn open(&mut self, frame: Frame) -> Result<(), Stopped> {
@@ -224,10 +229,10 @@ impl Builder<'_> {
 
     /// A node is complete: remembers it under its anchor and puts it where it belongs.
     fn finish(&mut self, node: Node, anchor: usize) -> Result<(), Stopped> {
-        self.count(1, node.pos)?;
+        self.count(1, VALUE_BYTES, node.pos)?;
         if anchor != 0 {
             let size = node.size();
-            self.count(size, node.pos)?;
+            self.count(size, cost(&node), node.pos)?;
             self.anchors.insert(anchor, (node.clone(), size));
         }
         self.place(node)

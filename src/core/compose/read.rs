@@ -6,6 +6,7 @@
 //! A service is a pile of layers until the end: what each file says of it, and below that the services it extends.
 //! Nothing of a layer is looked at before it is known what is reset and whether the service is on.
 
+use super::budget::cost;
 use super::include::Trail;
 use super::interpolate::{Environment, expand_tree, join};
 use super::marks;
@@ -24,8 +25,6 @@ use std::sync::Arc;
 
 /// Most files that extends and include bring in; more are a mistake.
 const FILES_BROUGHT_MAX: usize = 500;
-/// Most values that services take over from those they extend, in one stack: a big one must not be copied without end.
-const VALUES_BROUGHT_MAX: usize = 1_000_000;
 
 static SERVICES: Kind = Kind::Members(&Kind::Object(schema::SERVICE));
 
@@ -45,7 +44,6 @@ pub(crate) struct Reader<'a> {
     files_left: usize,
     /// Whether variables are put in; in what names other files they always are.
     expand: bool,
-    pub values_left: usize,
 }
 
 /// What one file, or a service it extends, says of a service.
@@ -92,7 +90,6 @@ impl<'a> Reader<'a> {
             sets: 1,
             files_left: FILES_BROUGHT_MAX,
             expand,
-            values_left: VALUES_BROUGHT_MAX,
         }
     }
 
@@ -125,12 +122,17 @@ impl<'a> Reader<'a> {
             return None;
         };
         self.files_left = left;
+        self.report.spend(0, at, path)?;
         let text = self
             .files
             .read(full)
             .and_then(|bytes| String::from_utf8(bytes).map_err(|_| "it is no UTF-8 text".to_owned()));
         match text {
-            Ok(text) => Some(SourceFile { name: self.shown(full), text }),
+            Ok(text) => {
+                let bytes = self.report.budget.cost_of_reading(full, text.len());
+                self.report.spend(bytes, at, path)?;
+                Some(SourceFile { name: self.shown(full), text })
+            }
             Err(why) => {
                 self.report.error(at, path, format!("cannot read {full}: {why}"));
                 None
@@ -243,6 +245,7 @@ impl<'a> Reader<'a> {
     /// A service, complete. `None` when it is off, or wrong; a mark when the files take it away.
     fn service(&mut self, wanted: &Wanted) -> Option<Entry> {
         let Wanted { name, pos, files } = wanted;
+        self.report.spend(0, *pos, "")?;
         let entry = |node| Entry { key: name.clone(), pos: *pos, node };
         if files.is_empty() {
             return Some(entry(Node::new(*pos, Value::Null).marked(Mark::Reset)));
@@ -274,9 +277,13 @@ impl<'a> Reader<'a> {
         if self.expand {
             expand_tree(&mut node, &join("services", &name), &around.env, self.report);
         }
+        self.report.spend(0, pos, "")?;
+        let written = cost(&node);
         let alone = Map(vec![Entry { key: name.clone(), pos, node }]);
         let mut checked = normal(&SERVICES, Node::new(pos, Value::Map(alone)), "services", self.report)?;
         let mut service = checked.as_map_mut()?.remove(&name)?;
+        // Port ranges and other short forms grow.
+        self.report.spend(cost(&service).saturating_sub(written), pos, &join("services", &name))?;
         self.resolver().settle(&mut service);
         Some(service)
     }

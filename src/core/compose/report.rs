@@ -2,12 +2,13 @@
 //!
 //! Owned by `compose`. Collected in one [`Report`] while a file is read, so that one run names all of them.
 
+use super::budget::{Budget, EXPANDED_BYTES_MAX};
 use super::value::Pos;
 use std::collections::BTreeSet;
 use std::fmt;
 
 /// Most errors, and most warnings, kept of one run; a person reads no more, and a hostile file must not grow them without end.
-const NOTES_MAX: usize = 1000;
+pub(crate) const NOTES_MAX: usize = 1000;
 
 /// One line about one place of a file: `stack.yml:12:7: services.web.prots: unknown key (did you mean ports?)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,9 +61,27 @@ pub(crate) struct Report {
     errors: Vec<(Pos, Note)>,
     warnings: Vec<(Pos, Note)>,
     seen: BTreeSet<(Pos, String)>,
+    pub budget: Budget,
 }
 
 impl Report {
+    /// Charges an expansion to the budget. `None`: stop; the error was reported where the budget ran out.
+    #[must_use]
+    pub fn spend(&mut self, bytes: usize, pos: Pos, path: &str) -> Option<()> {
+        if self.budget.is_exceeded() {
+            return None;
+        }
+        self.budget.spend(bytes);
+        if self.budget.is_exceeded() {
+            let message = format!(
+                "the stack expands to more than {EXPANDED_BYTES_MAX} bytes through aliases, extends, include, variables and ranges; split it, or move large values into configs"
+            );
+            self.error(pos, path, message);
+            return None;
+        }
+        Some(())
+    }
+
     /// One more file, under the name that messages use; its number is that of [`Pos::file`].
     pub fn file(&mut self, name: String) -> usize {
         self.files.push(name);

@@ -4,11 +4,12 @@
 //! Called by `read` for each file after `normal`, for services after those they extend are merged in. What a value
 //! means depends on the file that it is written in. Reads files only through [`Files`].
 
+use super::budget::VALUE_BYTES;
 use super::interpolate::join;
 use super::origin::Origins;
 use super::parse::brief;
 use super::report::Report;
-use super::value::{Map, Mark, Node, Value};
+use super::value::{Entry, Map, Mark, Node, Value};
 use super::{Files, words};
 
 /// Most bytes of an environment file.
@@ -103,15 +104,13 @@ impl Resolver<'_> {
     /// Environment files first, then what the service itself says; a name without a value takes the caller's. A name
     /// that is reset stays away, also where an environment file has it.
     fn environment(&mut self, service: &mut Map, path: &str) {
-        let mut all = Map::default();
+        let mut all = Vec::new();
         let files = service.get("env_file").filter(|files| !files.is_reset()).cloned();
         for file in files.iter().flat_map(Node::items) {
             self.env_file(file, &join(path, "env_file"), &mut all);
         }
         let own = service.get("environment").cloned();
-        for entry in own.iter().flat_map(|node| node.entries()) {
-            all.put(&entry.key, entry.pos, entry.node.clone());
-        }
+        let mut all = Map::from_entries(all.into_iter().chain(own.iter().flat_map(Node::entries).cloned()));
         self.fill(&mut all);
         // What the service resets or overrides is gone from the earlier files already; their environment files stay.
         if let Some(pos) = own.as_ref().or(files.as_ref()).map(|node| node.pos) {
@@ -120,18 +119,19 @@ impl Resolver<'_> {
     }
 
     /// A name without a value takes the caller's.
-    fn fill(&self, variables: &mut Map) {
+    fn fill(&mut self, variables: &mut Map) {
         for entry in &mut variables.0 {
             if entry.node.is_null()
                 && entry.node.mark == Mark::Plain
                 && let Some(value) = self.origins.of(entry.node.pos).env.get(&entry.key)
+                && self.report.spend(value.len(), entry.pos, "").is_some()
             {
                 entry.node = Node::text(entry.node.pos, value.clone());
             }
         }
     }
 
-    fn hooks(&self, service: &mut Map) {
+    fn hooks(&mut self, service: &mut Map) {
         for key in ["post_start", "pre_stop"] {
             let Some(Node { value: Value::List(hooks), .. }) = service.get_mut(key) else { continue };
             for hook in hooks.iter_mut().filter_map(Node::as_map_mut) {
@@ -157,7 +157,7 @@ impl Resolver<'_> {
         }
     }
 
-    fn env_file(&mut self, file: &Node, path: &str, all: &mut Map) {
+    fn env_file(&mut self, file: &Node, path: &str, all: &mut Vec<Entry>) {
         let around = self.origins.of(file.pos).clone();
         for (name, value) in self.pairs(file, path) {
             // Compose would take them away, `docker stack` does not: whoever comes from the one is told.
@@ -166,8 +166,12 @@ impl Resolver<'_> {
                 let words = "are a part of it, as with docker stack; remove them, or say format: raw beside path";
                 self.report.warn(file.pos, path, format!("the quotes around the value of {name} {words}"));
             }
-            if let Some(value) = value.or_else(|| around.env.get(&name).cloned()) {
-                all.put(&name, file.pos, Node::text(file.pos, value));
+            let inherited = around.env.get(&name).filter(|_| value.is_none());
+            if self.report.spend(inherited.map_or(0, String::len), file.pos, path).is_none() {
+                return;
+            }
+            if let Some(value) = value.or_else(|| inherited.cloned()) {
+                all.push(Entry { key: name, pos: file.pos, node: Node::text(file.pos, value) });
             }
         }
     }
@@ -175,15 +179,14 @@ impl Resolver<'_> {
     /// Files of labels first, then what the service itself says; nothing behind knows the files.
     fn labels(&mut self, service: &mut Map, path: &str) {
         let Some(files) = service.remove("label_file") else { return };
-        let mut all = Map::default();
+        let mut all = Vec::new();
         for file in files.items() {
             for (name, value) in self.pairs(file, &join(path, "label_file")) {
-                all.put(&name, file.pos, Node::text(file.pos, value.unwrap_or_default()));
+                all.push(Entry { key: name, pos: file.pos, node: Node::text(file.pos, value.unwrap_or_default()) });
             }
         }
-        for entry in service.get("labels").map_or(&[][..], Node::entries) {
-            all.put(&entry.key, entry.pos, entry.node.clone());
-        }
+        all.extend_from_slice(service.get("labels").map_or(&[][..], Node::entries));
+        let all = Map::from_entries(all);
         service.put("labels", files.pos, Node::new(files.pos, Value::Map(all)));
     }
 
@@ -192,7 +195,14 @@ impl Resolver<'_> {
         let optional = file.get("required").and_then(Node::as_bool) == Some(false);
         let Some(name) = file.get("path").unwrap_or(file).as_text() else { return Vec::new() };
         let full = self.origins.of(file.pos).path(name);
-        let lines = match self.files.read(&full) {
+        if self.report.budget.is_exceeded() {
+            return Vec::new();
+        }
+        let read = self.files.read(&full);
+        if self.report.spend(read.as_deref().map_or(0, cost_of_lines), file.pos, path).is_none() {
+            return Vec::new();
+        }
+        let lines = match read {
             Err(_) if optional => return Vec::new(),
             Err(why) => Err(format!("cannot read {full}: {why}")),
             Ok(bytes) if bytes.len() > ENV_FILE_BYTES_MAX => {
@@ -208,6 +218,15 @@ impl Resolver<'_> {
             Vec::new()
         })
     }
+}
+
+/// The cost of one use of an environment file. Comments count a little, because they take time to read.
+fn cost_of_lines(file: &[u8]) -> usize {
+    // A longer file is rejected for that.
+    let file = if file.len() > ENV_FILE_BYTES_MAX { &[] } else { file };
+    let lines = file.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_start);
+    let variables = lines.filter(|line| line.first().is_some_and(|first| *first != b'#'));
+    file.len() / 8 + variables.map(|line| VALUE_BYTES + line.len()).sum::<usize>()
 }
 
 fn is_quoted(value: &str) -> bool {

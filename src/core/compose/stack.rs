@@ -400,6 +400,7 @@ fn content(
         return None;
     };
     let text = node.as_text().unwrap_or_default();
+    context.report.spend(0, node.pos, &path)?;
     let data = match *kind {
         "content" => Ok(text.as_bytes().to_vec()),
         "environment" => match origins.of(node.pos).env.get(text) {
@@ -408,6 +409,10 @@ fn content(
         },
         _ => files.read(text).map_err(|why| format!("cannot read {text}: {why}")),
     };
+    if *kind != "content" {
+        let bytes = context.report.budget.cost_of_reading(text, data.as_ref().map_or(0, Vec::len));
+        context.report.spend(bytes, node.pos, &path)?;
+    }
     match data {
         Ok(data) if data.len() > bytes_max => {
             let message = format!("has {} bytes; at most {bytes_max} are allowed", data.len());

@@ -80,6 +80,18 @@ impl Map {
         }
     }
 
+    /// Collects entries in O(n log n). Of equal keys the first keeps its place and the last its value, as with `put`.
+    pub fn from_entries(entries: impl IntoIterator<Item = Entry>) -> Self {
+        let (mut all, mut places) = (Vec::<Entry>::new(), std::collections::BTreeMap::new());
+        for entry in entries {
+            match *places.entry(entry.key.clone()).or_insert(all.len()) {
+                place if place == all.len() => all.push(entry),
+                place => all[place].node = entry.node,
+            }
+        }
+        Self(all)
+    }
+
     pub fn remove(&mut self, key: &str) -> Option<Node> {
         let at = self.0.iter().position(|entry| entry.key == key)?;
         Some(self.0.remove(at).node)

@@ -1,5 +1,8 @@
 //! A command line as words, and environment files.
 
+/// Most words of a command: as many as a file may have values.
+const WORDS_MAX: usize = 50_000;
+
 /// Splits a command as a POSIX shell does: blanks separate, `'…'` is literal, in `"…"` a backslash escapes
 /// `$ " \` and the backquote, outside it escapes anything. No expansion.
 pub(crate) fn split(text: &str) -> Result<Vec<String>, &'static str> {
@@ -7,6 +10,9 @@ pub(crate) fn split(text: &str) -> Result<Vec<String>, &'static str> {
     let mut word: Option<String> = None;
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
+        if words.len() > WORDS_MAX {
+            return Err("it has more than 50000 words");
+        }
         match c {
             ' ' | '\t' | '\r' | '\n' => words.extend(word.take()),
             '\'' => {

@@ -216,7 +216,7 @@ fn a_big_service_is_not_copied_without_end() {
     let labels: String = (0..20_000).map(|n| format!("      l{n}: x\n")).collect();
     let users: String = (0..100).map(|n| format!("  u{n}: {{extends: big}}\n")).collect();
     let said = refused(&[&format!("services:\n  big:\n    image: b\n    x-notes:\n{labels}{users}")], &memory());
-    assert!(said[0].contains("take over too much"), "{:?}", said[0]);
+    assert!(said[0].contains("the stack expands to more than"), "{:?}", said[0]);
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod extends;
 mod forms;
 mod host;
 mod include;
+mod limits;
 mod marks;
 mod merging;
 mod messages;
