@@ -213,11 +213,15 @@ async fn update(mut call: Call, name: &str) -> Outcome {
         let (new, old) = (&mut reading.spec.task.resources, &service.spec.task.resources);
         (new.swap_bytes, new.swappiness) = (old.swap_bytes, old.swappiness);
     }
-    let txn = control::update_service(&view, service.id, version, reading.spec, now)?;
+    let decide = |view: &View, now| {
+        let rebased = view.service(service.id).filter(|service| service.only_took_contents_since(version));
+        let version = rebased.map_or(version, |service| service.meta.version);
+        Ok(control::update_service(view, service.id, version, reading.spec.clone(), now)?)
+    };
     if rehearsals::is_wanted(&call) {
-        return rehearsals::answer(&call, &view, &txn).await;
+        return rehearsals::answer(&call, &view, &decide(&view, now)?).await;
     }
-    call.submit(txn).await?;
+    decide_and_submit(&call, decide).await?;
     ok(Fields::new().set("Warnings", reading.warnings))
 }
 

@@ -26,6 +26,29 @@ impl Service {
         self.revision += 1;
     }
 
+    /// Whether the spec that a client read at object version `read` is still the present one, except that the service
+    /// has since taken newer contents of its secrets or configs. An update based on that read overwrites nobody's change.
+    ///
+    /// `docker stack deploy` needs this: it updates a secret, lists the services, and then updates each of them, while
+    /// the leader is already rolling out the secret.
+    pub fn only_took_contents_since(&self, read: u64) -> bool {
+        // The autoscaler's count is shown as part of the spec, and has no history.
+        if read > self.meta.version || self.scaled.is_some() {
+            return false;
+        }
+        let mut newer = &self.spec;
+        for (record, revision) in self.history.iter().zip((0..self.revision).rev()) {
+            if record.revision != revision || !has_newer_contents_only(newer, &record.spec) {
+                return false;
+            }
+            if record.written.index <= read {
+                return true;
+            }
+            newer = &record.spec;
+        }
+        false
+    }
+
     /// How many slots the update that goes on may reach before it is promoted; `None` when nothing holds it.
     pub fn canaries(&self) -> Option<u64> {
         let status = self.update_status.as_ref().filter(|status| status.spec_version == self.spec_version)?;
@@ -39,4 +62,12 @@ impl Service {
         let canary = self.spec.update.as_ref().map_or(0, |update| update.canary);
         (held && canary > 0).then_some(canary)
     }
+}
+
+fn has_newer_contents_only(newer: &ServiceSpec, older: &ServiceSpec) -> bool {
+    let mut raised = older.clone();
+    for ((_, version), (_, new)) in raised.task.container.contents_mut().zip(newer.task.container.contents()) {
+        *version = new.max(*version);
+    }
+    raised == *newer
 }

@@ -284,3 +284,27 @@ fn an_update_that_fails_after_a_new_content_came_goes_back_before_both() {
     assert_eq!(versions(&world, web), [1, 1, 1]);
     check(&world);
 }
+
+#[test]
+fn a_read_stays_current_while_only_contents_change() {
+    let mut world = World::new(2);
+    let (_, web) = running(&mut world, UpdateConfig::default());
+    let before = world.service(web).meta.version;
+    world.secret("key", "two");
+    world.settle();
+    let between = world.service(web).meta.version;
+    world.pass(60 * SECOND);
+    world.secret("key", "three");
+    world.pass(60 * SECOND);
+    let service = world.service(web).clone();
+    assert!(service.only_took_contents_since(before) && service.only_took_contents_since(between));
+    assert!(!service.only_took_contents_since(0) && !service.only_took_contents_since(service.meta.version + 1));
+
+    let mut scaled = (*service).clone();
+    let spec = ServiceSpec { mode: ServiceMode::Replicated { replicas: 9 }, ..(*service.spec).clone() };
+    scaled.put_spec(spec.into(), 10);
+    assert!(!scaled.only_took_contents_since(between), "another user's update is never overwritten");
+    let mut rolled_back = (*service).clone();
+    rolled_back.put_spec(service.history[0].spec.clone(), 10);
+    assert!(!rolled_back.only_took_contents_since(service.meta.version), "nor is a rollback");
+}
