@@ -120,15 +120,7 @@ impl Call {
 
     /// As above, of so many bytes at most.
     pub async fn value_within(&mut self, bytes_max: usize) -> Result<Value, ApiError> {
-        let body = self.take_body();
-        let bytes = axum::body::to_bytes(body, bytes_max).await.map_err(|_| {
-            let message = format!("request body is larger than {bytes_max} bytes or broke off");
-            ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message)
-        })?;
-        if bytes.iter().all(u8::is_ascii_whitespace) {
-            return Ok(Value::Null);
-        }
-        serde_json::from_slice(&bytes).map_err(|error| ApiError::bad(format!("invalid JSON: {error}")))
+        crate::body::json(self.take_body(), bytes_max).await
     }
 
     /// The body as a JSON object, without what the request's version lacks.

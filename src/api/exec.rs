@@ -167,8 +167,8 @@ pub async fn create(mut call: Call, server: &Server, container: &str) -> Outcome
     let container = containers::find_running(&call, container).await?;
     let mut object = call.object().await?;
     let request = ExecRequest {
-        command: object.strings("Cmd")?,
-        env: object.strings("Env")?,
+        command: object.exec_strings("Cmd")?,
+        env: object.exec_strings("Env")?,
         working_dir: object.string("WorkingDir")?,
         user: object.string("User")?,
         tty: object.bool("Tty")?,

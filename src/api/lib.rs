@@ -6,10 +6,12 @@
 #![forbid(unsafe_code)]
 
 mod access;
+mod body;
 mod call;
 mod carry;
 mod compat;
 mod configs;
+mod connection;
 mod containers;
 pub mod detach;
 mod disk_usage;
@@ -52,13 +54,9 @@ pub use axum::serve::Listener;
 pub use error::ApiError;
 pub use version::ApiVersion;
 
-use axum::body::Body;
-use axum::http::{Request, StatusCode};
-use hyper::body::Incoming;
-use hyper_util::rt::TokioIo;
-use ports::{Cluster, Connections, Duplex, Local};
-use std::convert::Infallible;
+use ports::{Cluster, Connections, Local};
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -92,44 +90,18 @@ where
     let server = Server { ports, events, execs, sessions, shutdown: shutdown.clone() };
     tokio::spawn(carry::serve(carried, server.clone()));
     let mut clients = JoinSet::new();
+    let silent = Arc::new(Semaphore::new(connection::SILENT_MAX));
     loop {
         tokio::select! {
-            (io, caller) = listener.accept() => drop(clients.spawn(serve_client(io, caller, server.clone()))),
+            (io, caller) = listener.accept() => {
+                clients.spawn(connection::serve(io, caller, server.clone(), silent.clone()));
+            }
             Some(_) = clients.join_next() => {}
             () = shutdown.cancelled() => break,
         }
     }
     drop(listener);
     while clients.join_next().await.is_some() {}
-}
-
-async fn serve_client(io: impl Duplex, caller: Caller, server: Server) {
-    let shutdown = server.shutdown.clone();
-    let caller = Arc::new(caller);
-    let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-        let (server, caller) = (server.clone(), caller.clone());
-        let enough = CancellationToken::new();
-        let request = request.map(|body| unread::hear_out(Body::new(body), enough.clone()));
-        async move {
-            let response = routes::respond(&server, request, Some(&caller)).await;
-            if response.status() == StatusCode::UNAUTHORIZED {
-                enough.cancel(); // A stranger does not keep a connection by what it writes.
-            }
-            Ok::<_, Infallible>(response)
-        }
-    });
-    let connection = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(io), service);
-    let mut connection = std::pin::pin!(connection.with_upgrades());
-    let ended = tokio::select! {
-        ended = connection.as_mut() => ended,
-        () = shutdown.cancelled() => {
-            connection.as_mut().graceful_shutdown();
-            connection.await
-        }
-    };
-    if let Err(error) = ended {
-        tracing::debug!(%error, "a client's connection broke");
-    }
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::rehearsals;
 use crate::routes::unknown_below;
 use crate::services::{WRITE_TRIES, decide_and_submit};
 use axum::http::StatusCode;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::control::{self, Deed, Deployed, Deployment, Refusal};
 use swarm_core::model::{ConfigSpec, ContentId, NetworkSpec, SecretSpec, Stack, StackContent, StackRevision};
@@ -54,7 +54,7 @@ struct Wish {
     secrets: Vec<SecretSpec>,
     configs: Vec<ConfigSpec>,
     /// API `ServiceSpec`s. What they name may be made by the same deployment: they are read when that is there.
-    services: Value,
+    services: Vec<Object>,
     /// Credentials for images, by the name of the service.
     auths: BTreeMap<String, Sensitive<String>>,
 }
@@ -84,7 +84,7 @@ impl Wish {
             networks,
             secrets: body.objects("Secrets")?.into_iter().map(secret).collect::<Result<_, ApiError>>()?,
             configs: body.objects("Configs")?.into_iter().map(config).collect::<Result<_, ApiError>>()?,
-            services: body.take("Services")?,
+            services: body.objects("Services")?,
             auths,
         };
         body.finish()?;
@@ -92,10 +92,10 @@ impl Wish {
     }
 
     fn decide(&self, mut deployment: Deployment, id: &mut dyn FnMut() -> u128) -> Decided {
-        let services =
-            || Object::root(json!({ "Services": self.services })).and_then(|mut all| all.objects("Services"));
+        // Copied one at a time: all at once would double the memory of a large stack.
+        let services = || self.services.iter().cloned();
         if self.prune {
-            let names = services()?.into_iter().map(|mut service| service.string("Name"));
+            let names = services().map(|mut service| service.string("Name"));
             let names = names.collect::<Result<Vec<String>, _>>()?;
             deployment.prune(&names.iter().map(String::as_str).collect::<BTreeSet<_>>())?;
         }
@@ -110,7 +110,7 @@ impl Wish {
         }
         let view = deployment.view();
         let (mut specs, mut warnings) = (Vec::new(), Vec::new());
-        for service in services()? {
+        for service in services() {
             let reading = read_service_spec(service, &view)?;
             let mut spec = reading.spec;
             warnings.extend(reading.warnings.into_iter().map(|warning| format!("service {}: {warning}", spec.name)));

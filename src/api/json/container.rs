@@ -26,10 +26,10 @@ pub(super) fn read_container(mut object: Object, view: &View, warnings: &mut Vec
     let spec = ContainerSpec {
         image: object.string("Image")?,
         labels: object.map("Labels")?,
-        command: object.strings("Command")?,
-        args: object.strings("Args")?,
+        command: object.exec_strings("Command")?,
+        args: object.exec_strings("Args")?,
         hostname: object.string("Hostname")?,
-        env: object.strings("Env")?,
+        env: object.exec_strings("Env")?,
         dir: object.string("Dir")?,
         user: object.string("User")?,
         groups: object.strings("Groups")?,
@@ -184,7 +184,7 @@ pub(super) fn read_health(object: &mut Object) -> Read<Option<HealthConfig>> {
     // 0 means "as in the image", like absent.
     let set = |duration: Option<Duration>| duration.filter(|duration| !duration.is_zero());
     let config = HealthConfig {
-        test: health.strings("Test")?,
+        test: health.exec_strings("Test")?,
         interval: set(health.duration("Interval")?),
         timeout: set(health.duration("Timeout")?),
         retries: Some(health.number("Retries", "0 or more")?).filter(|retries| *retries != 0),

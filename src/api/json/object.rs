@@ -8,6 +8,9 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// `MAX_ARG_STRLEN` of execve(2) with 4 KiB pages, less the terminating NUL.
+const EXEC_STRING_BYTES_MAX: usize = 128 * 1024 - 1;
+
 /// A JSON object being read. `finish` must be called, or an unknown field would pass unseen.
 #[must_use]
 #[derive(Clone, Debug)]
@@ -160,6 +163,24 @@ impl Object {
             Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Object(_) => {
                 self.wrong(name, "a list of strings")
             }
+        }
+    }
+
+    /// Arguments or environment variables of a process; empty when absent.
+    pub fn exec_strings(&mut self, name: &str) -> Read<Vec<String>> {
+        let strings = self.strings(name)?;
+        self.check_exec_strings(name, strings)
+    }
+
+    /// Rejects what `execve` would reject when the process starts.
+    pub fn check_exec_strings(&self, name: &str, strings: Vec<String>) -> Read<Vec<String>> {
+        match strings.iter().enumerate().find(|(_, text)| text.len() > EXEC_STRING_BYTES_MAX) {
+            None => Ok(strings),
+            Some((index, text)) => Err(ApiError::bad(format!(
+                "{}[{index}]: has {} bytes, and Linux allows {EXEC_STRING_BYTES_MAX} for one argument or environment variable (put the value in a config or a secret)",
+                self.path(name),
+                text.len()
+            ))),
         }
     }
 

@@ -78,7 +78,7 @@ fn read_program(config: &mut Object) -> Read<ContainerSpec> {
         args: words(config, "Cmd")?,
         hostname: config.string("Hostname")?,
         domainname: config.string("Domainname")?,
-        env: config.strings("Env")?,
+        env: config.exec_strings("Env")?,
         dir: config.string("WorkingDir")?,
         user: config.string("User")?,
         tty: config.bool("Tty")?,
@@ -192,11 +192,11 @@ pub fn read_restart(host: &mut Object) -> Read<ContainerRestart> {
 /// One string is one word.
 fn words(object: &mut Object, name: &str) -> Read<Vec<String>> {
     match object.take(name)? {
-        Value::String(word) => Ok(vec![word]),
+        Value::String(word) => object.check_exec_strings(name, vec![word]),
         Value::Null => Ok(Vec::new()),
         list => {
             let wrong = || ApiError::bad(format!("{}: must be a list of strings", object.path(name)));
-            serde_json::from_value(list).map_err(|_| wrong())
+            object.check_exec_strings(name, serde_json::from_value(list).map_err(|_| wrong())?)
         }
     }
 }

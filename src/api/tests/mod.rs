@@ -16,6 +16,7 @@ mod fake_containers;
 mod fake_images;
 mod fake_networks;
 mod images;
+mod limits;
 mod lists;
 mod networks;
 mod recorded;

@@ -60,7 +60,7 @@ fn read_probe(mut object: Object) -> Read<Probe> {
         tcp.finish()?;
     }
     if let Some(mut exec) = object.object("Exec")? {
-        actions.push(ProbeAction::Exec { command: exec.strings("Command")? });
+        actions.push(ProbeAction::Exec { command: exec.exec_strings("Command")? });
         exec.finish()?;
     }
     let (Some(action), true) = (actions.pop(), actions.is_empty()) else {

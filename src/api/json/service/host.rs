@@ -56,11 +56,11 @@ fn read_device(mut object: Object) -> Read<Device> {
 
 fn read_hook(mut object: Object) -> Read<Hook> {
     let hook = Hook {
-        command: object.strings("Command")?,
+        command: object.exec_strings("Command")?,
         user: object.string("User")?,
         privileged: object.bool("Privileged")?,
         dir: object.string("WorkingDir")?,
-        env: object.strings("Env")?,
+        env: object.exec_strings("Env")?,
     };
     object.finish()?;
     Ok(hook)
