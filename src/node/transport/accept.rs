@@ -190,6 +190,7 @@ impl Acceptor {
         let mut peer = Peer { identity: dialled_peer(&connection), address, former: false };
         match self.let_in(conversation, &mut peer) {
             Ok((registration, None)) => {
+                super::config::widen_for_clients(&connection, conversation, STREAMS_MAX);
                 if welcome(&connection).await {
                     self.streams(&connection, conversation, peer, &registration).await;
                 }

@@ -10,7 +10,7 @@ use quinn::{
 };
 use ring::hmac;
 
-use super::conversation::{CONVERSATIONS, Conversation};
+use super::conversation::{CONVERSATIONS, Conversation, ENGINE, LOGS};
 use super::error::TransportError;
 use crate::trust::tls::{self, FailureSlot};
 use crate::trust::{NodeIdentity, TrustError, random_bytes};
@@ -100,10 +100,30 @@ pub(super) fn client_config(
     let mut config = ClientConfig::new(Arc::new(quic));
     let mut transport = base_transport(conversation.idle_timeout)?;
     transport.keep_alive_interval(conversation.keep_alive);
+    if carries_clients(conversation) {
+        transport.receive_window(VarInt::MAX);
+    }
     // The one stream by which the accepting side says that it accepts.
     transport.max_concurrent_uni_streams(VarInt::from_u32(1));
     config.transport_config(Arc::new(transport));
     Ok((config, failure))
+}
+
+/// Whether the streams of a conversation belong to API clients, each of which may stop reading for any time.
+///
+/// Unread data counts against the connection's window as well as the stream's, so a few stalled clients would block
+/// all others. These connections therefore have only the per-stream window, and as many streams as the node serves.
+fn carries_clients(conversation: &Conversation) -> bool {
+    [LOGS.alpn, ENGINE.alpn].contains(&conversation.alpn)
+}
+
+/// Applies [`carries_clients`] on the accepting side, once the peer is authenticated. `streams`: how many the node
+/// serves at once; one more may be opened, so that it is rejected as busy and does not wait.
+pub(super) fn widen_for_clients(connection: &quinn::Connection, conversation: &Conversation, streams: usize) {
+    if carries_clients(conversation) {
+        connection.set_receive_window(VarInt::MAX);
+        connection.set_max_concurrent_bi_streams(VarInt::from_u32(u32::try_from(streams + 1).unwrap_or(u32::MAX)));
+    }
 }
 
 fn base_transport(idle: Duration) -> Result<TransportConfig, TransportError> {

@@ -221,3 +221,33 @@ async fn closing_is_said_to_the_peers() {
     let end = session.receive().await.unwrap_err();
     assert!(matches!(end, TransportError::Refused { refusal: Refusal::ShuttingDown, .. }), "{end}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stalled_streams_of_api_clients_block_no_other_stream() {
+    /// Sends 1.5 MiB, which fits the window of one stream. Eight of these exceed the default window of a connection.
+    async fn flood(stream: &mut Stream) {
+        for _ in 0..24 {
+            stream.send(vec![0; 64 << 10]).await.unwrap();
+        }
+    }
+    let cluster = TestCluster::new(1);
+    let ((server, address), (client, _)) = (bind(cluster.worker(10)), bind(cluster.manager(11)));
+    for conversation in [&LOGS, &ENGINE] {
+        let (accepted, mut streams) = tokio::sync::mpsc::unbounded_channel();
+        let _serving = server.serve(conversation, move |_: Peer, stream: Stream| {
+            accepted.send(stream).unwrap();
+            async {}
+        });
+        let mut stalled = Vec::new();
+        // More streams than a connection has by default.
+        for number in 0..300 {
+            let (_, mut near) = client.open(address, Expect::Anyone, conversation, WITHIN).await.unwrap();
+            let mut far = tokio::time::timeout(WITHIN, streams.recv()).await.unwrap().unwrap();
+            if number < 8 {
+                let both = async { tokio::join!(flood(&mut near), flood(&mut far)) };
+                tokio::time::timeout(WITHIN, both).await.expect("neither direction is blocked");
+            }
+            stalled.push((near, far));
+        }
+    }
+}
