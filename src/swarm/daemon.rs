@@ -147,7 +147,10 @@ fn close_inherited() -> Vec<OwnedFd> {
 fn start_log(args: &DaemonArgs) -> Result<(), String> {
     let filter = EnvFilter::try_new(&args.log_level)
         .map_err(|error| format!("log level \"{}\" is not understood: {error}", args.log_level))?;
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false);
+    let log = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(|| crate::escape::LogLines(std::io::stderr()))
+        .with_ansi(false);
     match args.log_format.as_str() {
         "json" => log.json().init(),
         _ => log.init(),

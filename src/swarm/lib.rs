@@ -1,5 +1,9 @@
 //! The binary `swarm`: command line, daemon, and a cluster on one machine.
 
+// First, because its macro applies to the modules below.
+#[macro_use]
+mod escape;
+
 mod archive;
 mod attached;
 pub mod bind;

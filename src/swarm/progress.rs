@@ -40,6 +40,7 @@ impl Board {
 
     /// Sets the line of that name; a new one comes below the others.
     pub fn set(&mut self, name: &str, text: &str) {
+        let text = &*crate::escape::line(text);
         match self.lines.get_mut(name) {
             Some(line) if line.text == text => return,
             Some(line) => {
@@ -68,7 +69,7 @@ impl Board {
     /// As `set`; where lines pile up, one that differs in its numbers alone, as a time that is left, is not repeated.
     pub fn set_words(&mut self, name: &str, text: &str) {
         let said = self.lines.get(name).filter(|_| !self.is_live());
-        if said.is_none_or(|line| words(&line.text) != words(text)) {
+        if said.is_none_or(|line| words(&line.text) != words(&crate::escape::line(text))) {
             self.set(name, text);
         }
     }

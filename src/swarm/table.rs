@@ -5,9 +5,10 @@
 
 use crate::config_file;
 use crate::error::Result;
+use crate::escape;
 use crate::template::Template;
 use serde_json::{Map, Value};
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Write as _};
 
 /// Space between columns, and least width of a column with it, in characters.
 const PADDING: usize = 3;
@@ -110,9 +111,9 @@ impl Table {
             self.headers.iter().map(|(field, header)| ((*field).to_owned(), Value::from(*header))).collect();
         let mut lines = vec![template.render_headers(&Value::from(headers))?];
         for row in rows {
-            lines.push(self.row(&template, row)?);
+            lines.push(self.row(&template, &escape::strings(row))?);
         }
-        Ok(align(&lines))
+        Ok(aligned(&lines, WIDTH_MIN))
     }
 }
 
@@ -123,6 +124,11 @@ pub fn align(lines: &[String]) -> String {
 
 /// As `align`, with columns of at least `width_min` characters.
 pub fn align_from(lines: &[String], width_min: usize) -> String {
+    let lines: Vec<String> = lines.iter().map(|line| escape::except(line, &['\t']).into_owned()).collect();
+    aligned(&lines, width_min)
+}
+
+fn aligned(lines: &[String], width_min: usize) -> String {
     let cells: Vec<Vec<&str>> = lines.iter().map(|line| line.split('\t').collect()).collect();
     let columns = cells.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| {
@@ -144,8 +150,13 @@ pub fn align_from(lines: &[String], width_min: usize) -> String {
     out
 }
 
-/// Writes to standard output. A reader that went away (`| head`) ends the program quietly.
+/// Writes to standard output, with control characters escaped if that is a terminal.
 pub fn write_out(text: &str) {
+    if std::io::stdout().is_terminal() { write_raw(&escape::text(text)) } else { write_raw(text) }
+}
+
+/// Writes to standard output as it is. A reader that went away (`| head`) ends the program quietly.
+pub fn write_raw(text: &str) {
     let mut out = std::io::stdout().lock();
     if out.write_all(text.as_bytes()).and_then(|()| out.flush()).is_err() {
         std::process::exit(1);

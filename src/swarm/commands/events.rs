@@ -50,7 +50,7 @@ pub async fn run(context: &Context, args: EventsArgs) -> Result<()> {
         let event = event?;
         let line = match &template {
             Some(template) => template.render_typed(&event, Object::Event).map_err(wrong)?,
-            None => line(&event),
+            None => crate::escape::line(&line(&event)).into_owned(),
         };
         write_out(&format!("{line}\n"));
     }

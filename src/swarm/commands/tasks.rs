@@ -117,7 +117,7 @@ pub async fn print(client: &Client, tasks: Vec<Value>, args: &TaskListArgs) -> R
     let rows = rows(&tasks, &names, form, OffsetDateTime::now_utc());
     TASKS.print(&rows, &Output { quiet: args.quiet, format: args.format.as_deref() })?;
     if !args.no_trunc && !args.quiet && args.format.is_none() {
-        whole_errors(&sorted(&tasks, &names)).iter().for_each(|line| eprintln!("{line}"));
+        whole_errors(&sorted(&tasks, &names)).iter().for_each(|line| eprintln!("{}", crate::escape::line(line)));
     }
     Ok(())
 }

@@ -147,7 +147,7 @@ async fn follow(client: &Client, args: &StatsArgs) -> Result<()> {
         tokio::select! {
             // The first picture waits for figures, but not for ever.
             _ = pictures.tick() => if begun.elapsed() > FIGURES_AGE_MAX || followed.iter().all(|known| known.last.is_some()) {
-                write_out(&picture(args, &followed)?);
+                crate::table::write_raw(&picture(args, &followed)?);
             },
             Some((name, found)) = all.next() => match found {
                 Some(Ok(found)) => set(&mut followed, &name, found),
@@ -203,6 +203,7 @@ fn picture(args: &StatsArgs, followed: &[Followed]) -> Result<String> {
         figures::row(&known.name, fresh.map(|(found, _)| found), args.no_trunc)
     };
     let rows: Vec<Value> = followed.iter().map(row).collect();
-    let lines: String = render(args, &rows)?.lines().map(|line| format!("{line}\x1b[K\n")).collect();
+    let lines: String =
+        crate::escape::text(&render(args, &rows)?).lines().map(|line| format!("{line}\x1b[K\n")).collect();
     Ok(format!("\x1b[H{lines}\x1b[J"))
 }
