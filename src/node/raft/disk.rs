@@ -18,7 +18,13 @@ enum Job {
     Snapshot(SnapshotRequest, Bytes),
 }
 
-type Done = Result<Input, StorageError>;
+enum Progress {
+    Finished(Input),
+    /// One step of a large snapshot is written; the rest comes back to wait for its turn.
+    Unfinished(SnapshotRequest, Bytes),
+}
+
+type Done = Result<Progress, StorageError>;
 
 pub(super) struct Disk {
     /// `None` once closed.
@@ -39,10 +45,13 @@ pub(super) struct Disk {
 fn run(mut storage: RaftStorage, jobs: &std_mpsc::Receiver<Job>, done: &mpsc::Sender<Done>) {
     while let Ok(job) = jobs.recv() {
         let result = match job {
-            Job::Persist(batch) => storage.persist(&batch).map(|()| Input::Persisted { number: batch.number }),
-            Job::Snapshot(request, state) => {
-                storage.store_snapshot(&request, &state).map(|()| Input::SnapshotStored { index: request.index, state })
+            Job::Persist(batch) => {
+                storage.persist(&batch).map(|()| Progress::Finished(Input::Persisted { number: batch.number }))
             }
+            Job::Snapshot(request, state) => storage.store_snapshot_step(&request, &state).map(|last| match last {
+                true => Progress::Finished(Input::SnapshotStored { index: request.index, state }),
+                false => Progress::Unfinished(request, state),
+            }),
         };
         let failed = result.is_err();
         if done.blocking_send(result).is_err() || failed {
@@ -117,11 +126,22 @@ impl Disk {
 
     /// The next finished job, as the input it is for consensus. Cancel safe.
     pub async fn done(&mut self) -> Result<Input, RaftError> {
-        let result = self.done.recv().await.ok_or(RaftError::DiskThread)?;
-        self.busy = false;
-        let input = result?;
-        self.next_job();
-        Ok(input)
+        loop {
+            let result = self.done.recv().await.ok_or(RaftError::DiskThread)?;
+            self.busy = false;
+            match result? {
+                Progress::Finished(input) => {
+                    self.next_job();
+                    return Ok(input);
+                }
+                Progress::Unfinished(request, state) => {
+                    // Steps alternate with batches. A newer snapshot that waits makes this one obsolete.
+                    self.let_by = BATCHES_BEFORE_SNAPSHOT - 1;
+                    self.waiting_snapshot.get_or_insert((request, state));
+                    self.next_job();
+                }
+            }
+        }
     }
 
     /// Lets the job under way finish and closes the database.

@@ -20,6 +20,13 @@ pub(super) const CHECK: &[u8] = b"this key opens";
 /// Bytes of one chunk of a snapshot, so that no value is so large that the database has to grow for it at once.
 pub(super) const CHUNK_BYTES: usize = 1024 * 1024;
 
+/// A snapshot of up to this many chunks is written in one transaction, from key 0, as every version reads it. A larger
+/// one is staged in steps beside the stored one, at whichever of [`STAGING_KEYS`] that does not use.
+pub(super) const UNSTAGED_CHUNKS_MAX: usize = 64;
+pub(super) const STAGING_KEYS: [u32; 2] = [1 << 30, 2 << 30];
+/// Chunks staged in one transaction; log entries are written in between.
+pub(super) const CHUNKS_PER_STEP: usize = 8;
+
 /// Whose database this is. Written once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
@@ -48,6 +55,9 @@ pub(super) struct SnapshotRecord {
     pub chunks: u32,
     #[prost(uint64, tag = "5")]
     pub bytes: u64,
+    /// Key of chunk 0.
+    #[prost(uint32, tag = "6")]
+    pub first_key: u32,
 }
 
 pub(super) fn place_of_meta(key: &str) -> String {

@@ -10,7 +10,7 @@
 //! - `meta`: `format` in the clear, so that a foreign file is recognised; sealed: `check` (tells a wrong key from a
 //!   damaged file), `identity`, `hard_state`, `snapshot` (its head)
 //! - `log`: index -> sealed entry
-//! - `snapshot`: number -> sealed chunk
+//! - `snapshot`: the head's first key + number -> sealed chunk
 
 mod error;
 mod format;

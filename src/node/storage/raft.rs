@@ -2,8 +2,9 @@
 
 use super::error::StorageError;
 use super::format::{
-    CHECK, CHUNK_BYTES, CHUNKS, FORMAT, Identity, IdentityRecord, KEY_CHECK, KEY_FORMAT, KEY_HARD_STATE, KEY_IDENTITY,
-    KEY_SNAPSHOT, LOG, META, SnapshotRecord, place_of_chunk, place_of_entry, place_of_meta,
+    CHECK, CHUNK_BYTES, CHUNKS, CHUNKS_PER_STEP, FORMAT, Identity, IdentityRecord, KEY_CHECK, KEY_FORMAT,
+    KEY_HARD_STATE, KEY_IDENTITY, KEY_SNAPSHOT, LOG, META, STAGING_KEYS, SnapshotRecord, UNSTAGED_CHUNKS_MAX,
+    place_of_chunk, place_of_entry, place_of_meta,
 };
 use super::reserve::Reserve;
 use super::seal::{DataKey, Sealer};
@@ -11,6 +12,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use redb::{Database, ReadTransaction, ReadableDatabase, ReadableTable, TableError, WriteTransaction};
 use std::fs::{File, OpenOptions};
+use std::ops::Range;
 use std::os::unix::fs::OpenOptionsExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -30,7 +32,9 @@ pub struct RaftStorage {
     sealer: Sealer,
     /// Of the stored snapshot; 0 without one.
     snapshot_index: u64,
-    chunks: u32,
+    first_key: u32,
+    /// Index of the snapshot that is being staged, and how many of its chunks are written.
+    staged: (u64, usize),
 }
 
 /// redb checks its pages only when it repairs; on a page damaged in another way it may panic. Such a file is damaged,
@@ -95,7 +99,8 @@ impl RaftStorage {
     fn write_new(path: &Path, key: &DataKey, identity: Identity, first: Option<&Persist>) -> Result<(), StorageError> {
         let (db, reserve) = open_file(path, true)?;
         let sealer = Sealer::new(key.clone())?;
-        let mut storage = Self { path: path.to_owned(), db, reserve, sealer, snapshot_index: 0, chunks: 0 };
+        let mut storage =
+            Self { path: path.to_owned(), db, reserve, sealer, snapshot_index: 0, first_key: 0, staged: (0, 0) };
         let record = IdentityRecord { raft_id: identity.raft_id, node: identity.node.to_bytes().to_vec() };
         storage.write(|storage, txn| {
             storage.put_plain(txn, KEY_FORMAT, FORMAT.as_bytes())?;
@@ -114,7 +119,8 @@ impl RaftStorage {
         guarded(path, || {
             let (db, reserve) = open_file(path, false)?;
             let sealer = Sealer::new(key.clone())?;
-            let mut storage = Self { path: path.to_owned(), db, reserve, sealer, snapshot_index: 0, chunks: 0 };
+            let mut storage =
+                Self { path: path.to_owned(), db, reserve, sealer, snapshot_index: 0, first_key: 0, staged: (0, 0) };
             let txn = storage.db.begin_read().map_err(|e| StorageError::redb(path, "read", e))?;
             let identity = storage.read_identity(&txn)?;
             let recovered = storage.read_state(&txn)?;
@@ -126,35 +132,57 @@ impl RaftStorage {
 
     /// Writes a batch, with one fsync: it is on stable storage when this returns.
     pub fn persist(&mut self, batch: &Persist) -> Result<(), StorageError> {
-        let mut after = (self.snapshot_index, self.chunks);
         self.write(|storage, txn| {
             storage.put_meta(txn, KEY_HARD_STATE, &batch.hard_state)?;
-            if let Some(snapshot) = &batch.snapshot {
-                let StoredSnapshot { index, meta, state, floor } = snapshot;
-                after = storage.put_snapshot(txn, *index, meta, floor, state)?;
+            if let Some(StoredSnapshot { index, meta, state, floor }) = &batch.snapshot {
+                storage.put_chunks(txn, *index, 0, state, 0..usize::MAX)?;
+                storage.put_snapshot(txn, *index, meta, floor, 0, state)?;
                 let mut log = txn.open_table(LOG).map_err(|e| storage.failed(e))?;
                 log.retain(|_, _| false).map_err(|e| storage.failed(e))?;
             }
             storage.append(txn, &batch.append)
         })?;
-        (self.snapshot_index, self.chunks) = after;
+        if let Some(snapshot) = &batch.snapshot {
+            (self.snapshot_index, self.first_key, self.staged) = (snapshot.index, 0, (0, 0));
+        }
         Ok(())
     }
 
     /// Replaces the stored snapshot and cuts the log up to `request.floor_index`. Does nothing when a later snapshot
     /// is stored already (the leader's came in between).
     pub fn store_snapshot(&mut self, request: &SnapshotRequest, state: &[u8]) -> Result<(), StorageError> {
+        while !self.store_snapshot_step(request, state)? {}
+        Ok(())
+    }
+
+    /// One transaction of [`Self::store_snapshot`]; true after the last. Batches may be persisted between steps, and
+    /// until the last one a crash finds the previous snapshot.
+    pub fn store_snapshot_step(&mut self, request: &SnapshotRequest, state: &[u8]) -> Result<bool, StorageError> {
         if request.index <= self.snapshot_index {
-            return Ok(());
+            return Ok(true);
         }
-        let mut after = (self.snapshot_index, self.chunks);
+        let chunks = state.len().div_ceil(CHUNK_BYTES);
+        let (first_key, step) = if chunks <= UNSTAGED_CHUNKS_MAX {
+            (0, 0..chunks)
+        } else {
+            let done = if self.staged.0 == request.index { self.staged.1 } else { 0 };
+            (STAGING_KEYS[usize::from(self.first_key == STAGING_KEYS[0])], done..done + CHUNKS_PER_STEP)
+        };
+        let is_last = step.end >= chunks;
         self.write(|storage, txn| {
-            after = storage.put_snapshot(txn, request.index, &request.meta, &request.floor, state)?;
+            storage.put_chunks(txn, request.index, first_key, state, step.clone())?;
+            if !is_last {
+                return Ok(());
+            }
+            storage.put_snapshot(txn, request.index, &request.meta, &request.floor, first_key, state)?;
             let mut log = txn.open_table(LOG).map_err(|e| storage.failed(e))?;
             log.retain_in(..=request.floor_index, |_, _| false).map_err(|e| storage.failed(e))
         })?;
-        (self.snapshot_index, self.chunks) = after;
-        Ok(())
+        self.staged = (request.index, step.end);
+        if is_last {
+            (self.snapshot_index, self.first_key) = (request.index, first_key);
+        }
+        Ok(is_last)
     }
 
     /// One transaction; nothing of it stays when `fill` fails.
@@ -205,30 +233,41 @@ impl RaftStorage {
         Ok(())
     }
 
-    /// Returns the index and number of chunks now stored.
+    /// Writes those chunks of `state` whose numbers are in `numbers`.
+    fn put_chunks(
+        &mut self,
+        txn: &WriteTransaction,
+        index: u64,
+        first_key: u32,
+        state: &[u8],
+        numbers: Range<usize>,
+    ) -> Result<(), StorageError> {
+        let mut table = txn.open_table(CHUNKS).map_err(|e| self.failed(e))?;
+        for (number, chunk) in (0..).zip(state.chunks(CHUNK_BYTES)).take(numbers.end).skip(numbers.start) {
+            let sealed = self.sealer.seal(&place_of_chunk(index, number), chunk)?;
+            table.insert(first_key + number, sealed.as_slice()).map_err(|e| self.failed(e))?;
+        }
+        Ok(())
+    }
+
+    /// Makes the chunks from `first_key` the stored snapshot, and deletes all others.
     fn put_snapshot(
         &mut self,
         txn: &WriteTransaction,
         index: u64,
         meta: &Bytes,
         floor: &Bytes,
+        first_key: u32,
         state: &[u8],
-    ) -> Result<(u64, u32), StorageError> {
+    ) -> Result<(), StorageError> {
+        let chunks = state.chunks(CHUNK_BYTES).fold(0, |count, _| count + 1);
         let mut table = txn.open_table(CHUNKS).map_err(|e| self.failed(e))?;
-        let mut chunks = 0;
-        for (number, chunk) in (0..).zip(state.chunks(CHUNK_BYTES)) {
-            let sealed = self.sealer.seal(&place_of_chunk(index, number), chunk)?;
-            table.insert(number, sealed.as_slice()).map_err(|e| self.failed(e))?;
-            chunks = number + 1;
-        }
-        for number in chunks..self.chunks {
-            table.remove(number).map_err(|e| self.failed(e))?;
-        }
+        table.retain_in(..first_key, |_, _| false).map_err(|e| self.failed(e))?;
+        table.retain_in(first_key + chunks.., |_, _| false).map_err(|e| self.failed(e))?;
         drop(table);
         let (meta, floor, bytes) = (meta.clone(), floor.clone(), state.len() as u64);
-        let record = SnapshotRecord { index, meta, floor, chunks, bytes };
-        self.put_meta(txn, KEY_SNAPSHOT, &record.encode_to_vec())?;
-        Ok((index, chunks))
+        let record = SnapshotRecord { index, meta, floor, chunks, bytes, first_key };
+        self.put_meta(txn, KEY_SNAPSHOT, &record.encode_to_vec())
     }
 
     /// The value at `key` of the meta table as it is stored.
@@ -299,7 +338,7 @@ impl RaftStorage {
         let table = txn.open_table(CHUNKS).map_err(|e| self.unread(e))?;
         let mut state = Vec::with_capacity(len);
         for number in 0..record.chunks {
-            let sealed = table.get(number).map_err(|e| self.unread(e))?;
+            let sealed = table.get(record.first_key + number).map_err(|e| self.unread(e))?;
             let place = place_of_chunk(record.index, number);
             let chunk = sealed.and_then(|sealed| self.sealer.open(&place, sealed.value()));
             state.extend(chunk.ok_or_else(|| damaged(format!("part {number} of its snapshot")))?);
@@ -307,7 +346,7 @@ impl RaftStorage {
         if state.len() != len {
             return Err(damaged("the length of its snapshot".to_owned()));
         }
-        (self.snapshot_index, self.chunks) = (record.index, record.chunks);
+        (self.snapshot_index, self.first_key) = (record.index, record.first_key);
         let SnapshotRecord { index, meta, floor, .. } = record;
         Ok(Some(StoredSnapshot { index, meta, state: state.into(), floor }))
     }

@@ -293,10 +293,23 @@ fn a_disk_that_something_else_filled_still_opens_and_takes_writes() {
 }
 
 #[test]
-fn a_snapshot_over_64_mib_is_read_back() {
+fn a_snapshot_over_64_mib_is_read_back_and_replaced_in_steps_that_a_crash_may_interrupt() {
     let dir = tempfile::tempdir().unwrap();
     let path = create(dir.path());
-    let large = StoredSnapshot { state: vec![7; 65 << 20].into(), ..snapshot(100, 0) };
-    open(&path).0.persist(&Persist { snapshot: Some(large.clone()), ..batch(101, 100, "none") }).unwrap();
-    assert!(open(&path).1.snapshot == Some(large));
+    let large = |index: u8| StoredSnapshot { state: vec![index; 65 << 20].into(), ..snapshot(index.into(), 0) };
+    let request = |index| SnapshotRequest { index, meta: "meta".into(), floor: "floor".into(), floor_index: index };
+    // In one transaction from key 0, as older versions wrote it.
+    let (mut storage, _) = open(&path);
+    storage.persist(&Persist { snapshot: Some(large(10)), ..batch(11, 20, "a") }).unwrap();
+    assert!(!storage.store_snapshot_step(&request(15), &large(15).state).unwrap());
+    storage.persist(&batch(21, 21, "between steps")).unwrap();
+    drop(storage);
+    let (mut storage, recovered) = open(&path);
+    assert!(recovered.snapshot == Some(large(10)) && recovered.entries.len() == 11);
+    storage.store_snapshot(&request(18), &large(18).state).unwrap();
+    assert!(!storage.store_snapshot_step(&request(20), &large(20).state).unwrap());
+    drop(storage);
+    let (_, recovered) = open(&path);
+    assert!(recovered.snapshot == Some(large(18)));
+    assert_eq!(indexes(&recovered), [19, 20, 21]);
 }
