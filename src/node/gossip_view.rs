@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::Duration;
 use swarm_core::NodeId;
+use swarm_core::membership::Absence;
 
 /// One node as gossip sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,6 +14,10 @@ pub struct GossipMember {
     pub manager: bool,
     /// Where its conversations are (QUIC).
     pub control: SocketAddr,
+    /// Why it has no session, if it announced that.
+    pub absence: Option<Absence>,
+    /// How much longer than on a LAN to wait for it.
+    pub allowance: Duration,
 }
 
 /// All nodes gossip has heard of, without this one.

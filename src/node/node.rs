@@ -5,7 +5,7 @@ use crate::carry::Carrier;
 use crate::clock::Clock;
 use crate::disk::{DataDir, DirLock, DiskError};
 use crate::manager::{Issuer, StoreFeed, Writer};
-use crate::member::{self, Member, MemberError};
+use crate::member::{self, Duplicate, Member, MemberError};
 use crate::trust::UnlockKey;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -126,7 +126,12 @@ pub enum NodeError {
 impl NodeError {
     /// Whether the wish was right and can't be granted as long as this node is a manager, or locked.
     pub fn not_now(&self) -> bool {
-        matches!(self, Self::Member(MemberError::IsManager { .. } | MemberError::Locked | MemberError::NoState))
+        matches!(
+            self,
+            Self::Member(
+                MemberError::IsManager { .. } | MemberError::Locked | MemberError::NoState | MemberError::Duplicate(_)
+            )
+        )
     }
 
     /// Whether the unlock key was another one.
@@ -161,7 +166,7 @@ impl Node {
     ) -> Result<(Self, NodeDone), NodeError> {
         let (requests, asked) = mpsc::channel(REQUESTS);
         let (status, status_seen) = watch::channel(NodeStatus::default());
-        let mut owner = Owner { options, dir, member: None, damage: None, status };
+        let mut owner = Owner { options, dir, member: None, damage: None, duplicate: None, status };
         owner.resume().await?;
         owner.publish();
         let done = tokio::spawn(owner.run(asked, stop, lock));
@@ -228,6 +233,8 @@ struct Owner {
     member: Option<Member>,
     /// Why the membership on disk cannot be used. The files stay untouched until a forced leave.
     damage: Option<String>,
+    /// Why there is no member although the data directory holds a membership.
+    duplicate: Option<Duplicate>,
     status: watch::Sender<NodeStatus>,
 }
 
@@ -242,6 +249,10 @@ impl Owner {
         let cause = match resumed {
             Ok(member) => {
                 self.member = Some(member);
+                return Ok(());
+            }
+            Err(MemberError::Duplicate(duplicate)) => {
+                self.stay_out(duplicate).await;
                 return Ok(());
             }
             Err(MemberError::Incomplete(what)) => what.to_owned(),
@@ -291,14 +302,35 @@ impl Owner {
             self.publish();
         }
         if let Some(member) = self.member.take() {
+            if stop.is_cancelled() {
+                member.announce_restart().await;
+            }
             member.stop().await;
         }
         self.publish();
     }
 
+    /// Another daemon has this node's identity: stops whatever would compete with it. Containers keep running.
+    async fn stay_out(&mut self, duplicate: Duplicate) {
+        tracing::error!("{duplicate}");
+        self.duplicate = Some(duplicate);
+        if let Some(member) = self.member.take() {
+            member.stop().await;
+            if let Err(error) = self.options.fabric.close().await {
+                tracing::warn!(%error, "failed to close the overlay");
+            }
+        }
+    }
+
+    fn reject_if_duplicate(&self) -> Result<(), MemberError> {
+        self.duplicate.map_or(Ok(()), |duplicate| Err(duplicate.into()))
+    }
+
     fn publish(&self) {
         let member = self.member.as_ref().map(Member::status);
-        let error = self.member.as_ref().map(Member::trouble).or_else(|| self.damage.clone()).unwrap_or_default();
+        let duplicate = self.duplicate.map(|duplicate| duplicate.to_string());
+        let error =
+            self.member.as_ref().map(Member::trouble).or(duplicate).or_else(|| self.damage.clone()).unwrap_or_default();
         self.status.send_replace(NodeStatus { member, error });
     }
 
@@ -337,6 +369,7 @@ impl Owner {
             return Err(NodeError::AlreadyMember);
         }
         self.check_undamaged()?;
+        self.reject_if_duplicate()?;
         let made = Member::init(&self.options, &self.dir, request).await;
         self.entered(made).await
     }
@@ -346,6 +379,7 @@ impl Owner {
             return Err(NodeError::AlreadyMember);
         }
         self.check_undamaged()?;
+        self.reject_if_duplicate()?;
         let made = Member::join(&self.options, &self.dir, request).await;
         self.entered(made).await
     }
@@ -374,6 +408,12 @@ impl Owner {
             return self.discard_damaged().await;
         }
         self.check_undamaged()?;
+        if let Some(duplicate) = self.duplicate.filter(|_| force) {
+            duplicate.leave(&self.options, &self.dir).await?;
+            self.duplicate = None;
+            return Ok(());
+        }
+        self.reject_if_duplicate()?;
         let Some(member) = self.member.take() else { return Err(NodeError::NotMember) };
         match member.leave(force).await {
             Ok(()) => {
@@ -402,6 +442,9 @@ impl Owner {
     }
 
     async fn member_event(&mut self, event: member::Event) {
+        if let member::Event::Rejected(duplicate) = event {
+            return self.stay_out(duplicate).await;
+        }
         let Some(member) = self.member.as_mut() else { return };
         let handled = member.handle(&self.options, &self.dir, event).await;
         if let Err(error) = handled.or_else(MemberError::unless_lingering) {

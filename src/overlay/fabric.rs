@@ -127,6 +127,14 @@ impl Fabric {
         self.look(Manager::connections).await?
     }
 
+    /// A table of ours that should be in the host's ruleset and is not, as `FAMILY NAME`.
+    ///
+    /// # Errors
+    /// `NftMissing`, `Nft`: the ruleset could not be listed.
+    pub async fn missing_table(&self) -> Result<Option<String>> {
+        self.look(Manager::missing_table).await?
+    }
+
     /// The state applied last, by this daemon or the one before.
     pub async fn state(&self) -> Result<FabricState> {
         self.look(Manager::state).await

@@ -11,6 +11,8 @@ use rand::seq::IndexedRandom;
 #[derive(Clone, Debug)]
 pub enum Fault {
     Daemon(HostId),
+    /// The daemon stops cleanly, and announces that it will be back.
+    Restart(HostId),
     Host(HostId),
     /// Ways that are closed, from and to.
     Cut(Vec<(HostId, HostId)>),
@@ -31,6 +33,7 @@ pub enum Fault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Daemon,
+    Restart,
     Host,
     Halves,
     OneWay,
@@ -48,8 +51,9 @@ enum Kind {
 }
 
 /// With the weight of each.
-const KINDS: [(Kind, u32); 15] = [
+const KINDS: [(Kind, u32); 16] = [
     (Kind::Daemon, 14),
+    (Kind::Restart, 10),
     (Kind::Host, 10),
     (Kind::Halves, 10),
     (Kind::OneWay, 10),
@@ -113,6 +117,8 @@ impl World {
             Kind::StandsStill => return self.stand_still(host),
             Kind::HandsOver => return self.hand_over(),
             Kind::Daemon => (Fault::Daemon(host), lasts),
+            // Some outlast the restart grace.
+            Kind::Restart => (Fault::Restart(host), if self.chance(15) { lasts + 55 * SECOND } else { lasts }),
             Kind::Host => (Fault::Host(host), lasts),
             Kind::Halves => (Fault::Cut(self.halves()), lasts),
             Kind::OneWay => (Fault::Cut(self.one_way()), lasts),
@@ -236,6 +242,7 @@ impl World {
     fn break_it(&mut self, fault: &Fault) {
         match fault {
             Fault::Daemon(host) => self.crash_daemon(*host),
+            Fault::Restart(host) => self.stop_daemon(*host),
             Fault::Host(host) => self.crash_host(*host),
             Fault::Cut(ways) => ways.iter().for_each(|(from, to)| self.net.close(*from, *to)),
             Fault::SlowDisk(host) => self.hosts[*host].sync_us = (100 * MS, 5 * SECOND),
@@ -275,6 +282,10 @@ impl World {
         self.note(&format!("mended {fault:?}"));
         match fault {
             Fault::Daemon(host) => self.start_daemon(*host),
+            Fault::Restart(host) => {
+                self.finish_stop(*host);
+                self.start_daemon(*host);
+            }
             Fault::Host(host) => self.start_host(*host),
             Fault::Cut(ways) => ways.iter().for_each(|(from, to)| self.net.open(*from, *to)),
             Fault::SlowDisk(host) => self.hosts[*host].sync_us = (MS, 8 * MS),

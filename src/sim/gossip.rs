@@ -14,7 +14,9 @@ use bytes::Bytes;
 use rand::Rng;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use swarm_core::membership::{Effects, Input, MemberInfo, MemberState, Membership, Notice};
+use std::time::Duration;
+use swarm_core::dispatch::Liveness;
+use swarm_core::membership::{Absence, Effects, Input, Member, MemberInfo, MemberState, Membership, Notice};
 use swarm_core::model::NodeRole;
 use swarm_core::{Mono, NodeId};
 
@@ -55,7 +57,26 @@ fn info(host: HostId, role: NodeRole) -> MemberInfo {
     }
 }
 
+/// As `node::manager::sessions` has it.
+fn liveness(member: &Member) -> Liveness {
+    match (member.absence, member.state != MemberState::Down) {
+        (Some(Absence::Restarting), _) => Liveness::Restarting,
+        (Some(Absence::Locked), true) => Liveness::Locked,
+        (None, true) => Liveness::Up,
+        (Some(Absence::Locked) | None, false) => Liveness::Down,
+    }
+}
+
 impl World {
+    /// How much longer than on a LAN `host` waits for `node`, in microseconds.
+    pub fn allowance_us(&self, host: HostId, node: NodeId) -> u64 {
+        let Some(Gossip::Real { membership, .. }) = self.hosts[host].daemon.as_ref().map(|daemon| &daemon.gossip)
+        else {
+            return 0;
+        };
+        membership.members().get(&node).map_or(0, |member| member.allowance.as_micros().try_into().unwrap_or(0))
+    }
+
     pub fn new_gossip(&mut self, host: HostId) -> Gossip {
         if self.settings.hosts() > REAL_GOSSIP_NODES_MAX {
             return Gossip::Modelled { reached: BTreeMap::new() };
@@ -85,7 +106,7 @@ impl World {
         }
     }
 
-    fn gossip_input(&mut self, host: HostId, input: Input) {
+    pub fn gossip_input(&mut self, host: HostId, input: Input) {
         let (mono, wall, now) = (self.mono(host), self.wall(host), self.now);
         let Some(Gossip::Real { membership, .. }) = self.daemon(host).map(|daemon| &mut daemon.gossip) else { return };
         let revision = membership.revision();
@@ -168,14 +189,17 @@ impl World {
         }
         let nodes: Vec<NodeId> = self.hosts.iter().map(|host| host.node).collect();
         let Some(daemon) = self.daemon(host) else { return };
-        let alive: BTreeMap<NodeId, bool> = match &daemon.gossip {
-            Gossip::Real { membership, .. } => {
-                membership.members().iter().map(|(node, member)| (*node, member.state != MemberState::Down)).collect()
-            }
+        let seen: BTreeMap<NodeId, (Liveness, Duration)> = match &daemon.gossip {
+            Gossip::Real { membership, .. } => membership
+                .members()
+                .iter()
+                .map(|(node, member)| (*node, (liveness(member), member.allowance)))
+                .collect(),
             Gossip::Modelled { reached } => {
-                reached.iter().map(|(other, at)| (nodes[*other], now < at + DOWN_AFTER_US)).collect()
+                let liveness = |at: u64| if now < at + DOWN_AFTER_US { Liveness::Up } else { Liveness::Down };
+                reached.iter().map(|(other, at)| (nodes[*other], (liveness(*at), Duration::ZERO))).collect()
             }
         };
-        self.sessions_gossip(host, &alive);
+        self.sessions_gossip(host, &seen);
     }
 }

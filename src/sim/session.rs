@@ -8,6 +8,7 @@ use crate::stream::{Frame, Side};
 use crate::world::{Wake, World};
 use std::collections::{BTreeMap, VecDeque};
 use swarm_core::dispatch::Message;
+use swarm_core::membership::{self, Absence};
 use swarm_core::worker::Input;
 use swarm_core::{Mono, NodeId};
 
@@ -18,6 +19,8 @@ const RETRY_MAX_US: u64 = 2 * SECOND;
 const LASTING_US: u64 = 2 * SECOND;
 const PERIOD_US: u64 = SECOND;
 const SILENT_PERIODS: u64 = 2;
+/// How long a stopping daemon waits for its announcement to be committed (`node::member::restart`).
+const ANNOUNCE_US: u64 = 2 * SECOND;
 /// Heartbeats remembered: a later lease is worth nothing.
 const BEATS_MAX: usize = 64;
 
@@ -46,13 +49,21 @@ pub struct Session {
     state: State,
     retry_us: u64,
     scheduled: bool,
+    /// The daemon was asked to stop, and announces that it will be back.
+    stopping: bool,
     /// When heartbeats were sent, for the leases that answer them.
     beats: BTreeMap<u64, Mono>,
 }
 
 impl Default for Session {
     fn default() -> Self {
-        Self { state: State::Waiting, retry_us: RETRY_MIN_US, scheduled: false, beats: BTreeMap::new() }
+        Self {
+            state: State::Waiting,
+            retry_us: RETRY_MIN_US,
+            scheduled: false,
+            stopping: false,
+            beats: BTreeMap::new(),
+        }
     }
 }
 
@@ -111,7 +122,7 @@ impl World {
             let description = Box::new(description(self.settings.asks, host));
             self.send_reliably(host, to, Packet::Open { from: host, life, attempt, description });
         }
-        self.wake(host, OPEN_US, Wake::SessionTimeout { attempt });
+        self.wake(host, OPEN_US + self.allowance_us(host, asked), Wake::SessionTimeout { attempt });
     }
 
     pub fn session_timeout(&mut self, host: HostId, attempt: u64) {
@@ -160,7 +171,11 @@ impl World {
         agent.session.state = State::Open { stream, leader: asked, since: now, heard: now };
         // Whatever was under way may be lost: everything is told again.
         agent.unsent = agent.worker.statuses().into_iter().collect();
+        let stopping = agent.session.stopping;
         daemon.book.leads(asked);
+        if stopping {
+            self.stream_send(stream, Side::Leader, Frame::Restarting);
+        }
         self.send_reports(host);
         self.wake(host, 0, Wake::Heartbeat { stream });
     }
@@ -168,11 +183,11 @@ impl World {
     pub fn heartbeat(&mut self, host: HostId, stream: u64) {
         let now = self.now;
         let Some(session) = self.session(host) else { return };
-        let State::Open { stream: open, heard, .. } = &session.state else { return };
-        if *open != stream {
+        let State::Open { stream: open, heard, leader, .. } = session.state else { return };
+        if open != stream {
             return;
         }
-        if now > heard + PERIOD_US * SILENT_PERIODS {
+        if now > heard + PERIOD_US * SILENT_PERIODS + self.allowance_us(host, leader) {
             self.stream_close(stream, Side::Agent);
             self.session_over(host, stream);
             return;
@@ -211,10 +226,42 @@ impl World {
             Frame::Told(Message::Assign(assignments)) => self.assignments(host, assignments),
             Frame::Told(Message::HeartbeatAck | Message::ReportsAck { .. }) => {}
             Frame::Told(Message::Lease { sequence }) => self.leased(host, sequence),
+            Frame::Told(Message::RestartAck) => self.finish_stop(host),
+            Frame::Told(Message::Duplicate { .. }) => panic!("h{host} has one daemon, and is rejected as a duplicate"),
             Frame::Told(Message::End { .. }) => self.session_over(host, stream),
             Frame::Cluster(info) => self.cluster_told(host, &info),
             Frame::Sampling(sampling) => self.sampling_told(host, sampling),
-            Frame::Opened { .. } | Frame::Heartbeat { .. } | Frame::Reports { .. } | Frame::Loads(_) | Frame::End => {}
+            Frame::Opened { .. }
+            | Frame::Heartbeat { .. }
+            | Frame::Reports { .. }
+            | Frame::Loads(_)
+            | Frame::Restarting
+            | Frame::End => {}
+        }
+    }
+
+    /// SIGTERM: the daemon announces a restart, and stops when that is committed or has taken too long.
+    pub fn stop_daemon(&mut self, host: HostId) {
+        let Some(session) = self.session(host).filter(|session| !session.stopping) else { return };
+        session.stopping = true;
+        if let Some(stream) = session.stream() {
+            self.stream_send(stream, Side::Leader, Frame::Restarting);
+        }
+        self.gossip_input(host, membership::Input::Absent(Some(Absence::Restarting)));
+        self.wake(host, ANNOUNCE_US, Wake::Stops);
+    }
+
+    /// Ends a daemon that is stopping.
+    pub fn finish_stop(&mut self, host: HostId) {
+        let Some(session) = self.session(host).filter(|session| session.stopping) else { return };
+        if let Some(stream) = session.stream() {
+            self.stream_close(stream, Side::Agent);
+        }
+        self.note(&format!("h{host} daemon stops"));
+        self.gossip_input(host, membership::Input::Leave);
+        self.crash_daemon(host);
+        if self.calm {
+            self.start_daemon(host);
         }
     }
 

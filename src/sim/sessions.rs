@@ -10,6 +10,8 @@ use crate::stream::{End, Frame, Info, Side};
 use crate::table::Source;
 use crate::world::World;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
 use swarm_core::dispatch::{Dispatch, Effects, Input, Liveness, Message, SessionId};
 use swarm_core::model::{NodeDescription, NodeRole};
 use swarm_core::store::{Txn, View};
@@ -27,14 +29,14 @@ struct Open {
 pub struct Sessions {
     dispatch: Dispatch,
     open: BTreeMap<SessionId, Open>,
-    alive: BTreeMap<NodeId, bool>,
+    gossiped: BTreeMap<NodeId, (Liveness, Duration)>,
     next: u64,
     token: u64,
 }
 
 impl Sessions {
     pub fn new(now: Mono, view: View) -> Self {
-        Self { dispatch: Dispatch::new(now, view), open: BTreeMap::new(), alive: BTreeMap::new(), next: 0, token: 0 }
+        Self { dispatch: Dispatch::new(now, view), open: BTreeMap::new(), gossiped: BTreeMap::new(), next: 0, token: 0 }
     }
 
     pub fn streams(&self) -> Vec<u64> {
@@ -107,15 +109,22 @@ impl World {
     }
 
     /// What gossip at this host says now, as far as it differs.
-    pub fn sessions_gossip(&mut self, host: HostId, alive: &BTreeMap<NodeId, bool>) {
+    pub fn sessions_gossip(&mut self, host: HostId, seen: &BTreeMap<NodeId, (Liveness, Duration)>) {
         let Some(term) = self.manager(host).and_then(|manager| manager.term.as_mut()) else { return };
         let number = term.number;
-        let before = std::mem::replace(&mut term.sessions.alive, alive.clone());
-        let changed: Vec<(NodeId, Liveness)> = alive
-            .iter()
-            .filter(|(node, alive)| before.get(node) != Some(alive))
-            .map(|(node, alive)| (*node, if *alive { Liveness::Up } else { Liveness::Down }))
-            .collect();
+        let before = std::mem::replace(&mut term.sessions.gossiped, seen.clone());
+        let (mut changed, mut allowances) = (Vec::new(), Vec::new());
+        for (node, (liveness, allowance)) in seen {
+            if before.get(node).map(|before| before.0) != Some(*liveness) {
+                changed.push((*node, *liveness));
+            }
+            if before.get(node).map(|before| before.1).unwrap_or_default() != *allowance {
+                allowances.push((*node, *allowance));
+            }
+        }
+        if !allowances.is_empty() {
+            self.dispatch(host, number, Input::Allowances(allowances));
+        }
         if changed.is_empty() {
             return;
         }
@@ -159,7 +168,8 @@ impl World {
         self.note(&format!("h{host} session {} with h{from}", session.0));
         self.tell_cluster(host, number, &view);
         let addr = address(from);
-        self.dispatch(host, number, Input::Opened { session, node, addr, description });
+        let source = SocketAddr::new(addr, 2377);
+        self.dispatch(host, number, Input::Opened { session, node, source, addr, description });
     }
 
     fn tell(&mut self, host: HostId, number: u64, session: SessionId, message: Message) {
@@ -220,6 +230,7 @@ impl World {
             Frame::Reports { sequence, reports } => {
                 self.dispatch(host, number, Input::Reported { session, heard, sequence, reports });
             }
+            Frame::Restarting => self.dispatch(host, number, Input::Restarting { session }),
             Frame::Loads(loads) => {
                 let from = self.streams.get(&stream).map(|stream| stream.end(Side::Agent).host);
                 from.into_iter().for_each(|from| self.loads_told(host, number, from, loads.clone()));

@@ -51,6 +51,8 @@ pub enum Frame {
     /// Of which services the agent is to tell what they use.
     Sampling(Arc<Sampling>),
     Loads(Loads),
+    /// The daemon is about to stop and will be back.
+    Restarting,
     /// The other side ended it in order.
     End,
 }

@@ -68,6 +68,8 @@ pub enum Wake {
     Follow,
     /// It was brittle.
     Dies,
+    /// A stopping daemon has waited long enough for the leader.
+    Stops,
     /// The next attempt of a submission.
     Submit {
         submission: u64,
@@ -272,6 +274,7 @@ impl World {
             Wake::Gossip => self.gossip_tick(host),
             Wake::Follow => self.follow(host),
             Wake::Dies => self.dies(host),
+            Wake::Stops => self.finish_stop(host),
             Wake::Submit { submission } => self.submit_again(submission),
             Wake::SubmitTimeout { submission } => self.submit_timed_out(submission),
         }

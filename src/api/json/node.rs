@@ -7,6 +7,7 @@ use super::time::rfc3339_ms;
 use crate::error::ApiError;
 use crate::ports::SwarmStatus;
 use serde_json::{Value, json};
+use swarm_core::dispatch::conditions;
 use swarm_core::model::*;
 use swarm_core::store::View;
 
@@ -73,7 +74,8 @@ fn machine_name(architecture: &str) -> &str {
     }
 }
 
-/// API `Node`. `Swarm.TasksLeft`, beyond the API, is there while a node that is drained still has tasks.
+/// API `Node`. Two extensions: `Swarm.TasksLeft` while a drained node still has tasks, and `Swarm.Conditions` while a
+/// node reports problems of its host.
 pub fn write_node(node: &Node, view: &View, status: &SwarmStatus) -> Fields {
     let left = match node.spec.availability {
         Availability::Drain => view.tasks_of_node(node.id).filter(|task| task.occupies_node()).count(),
@@ -84,6 +86,10 @@ pub fn write_node(node: &Node, view: &View, status: &SwarmStatus) -> Fields {
         .set("Labels", strings(&node.spec.labels))
         .set("Role", role_name(node.spec.role))
         .set("Availability", availability_name(node.spec.availability));
+    let reported = node.description.iter().flat_map(conditions::of);
+    let reported: Vec<Value> = reported.map(|(kind, message)| json!({ "Type": kind, "Message": message })).collect();
+    let has_extensions = left > 0 || !reported.is_empty();
+    let extensions = Fields::new().opt("TasksLeft", (left > 0).then_some(left)).filled("Conditions", reported);
     let observed = Fields::new()
         .set("State", state_name(node.status.state))
         .filled("Message", node.status.message.as_str())
@@ -97,7 +103,7 @@ pub fn write_node(node: &Node, view: &View, status: &SwarmStatus) -> Fields {
         .set("Description", node.description.as_ref().map(|told| write_description(told, view)).unwrap_or_default())
         .set("Status", observed)
         .opt("ManagerStatus", node.raft.map(|_| write_manager(node, status)))
-        .opt("Swarm", (left > 0).then(|| json!({ "TasksLeft": left })))
+        .opt("Swarm", has_extensions.then_some(extensions))
 }
 
 fn write_description(description: &NodeDescription, view: &View) -> Fields {
@@ -109,9 +115,11 @@ fn write_description(description: &NodeDescription, view: &View) -> Fields {
         .set("MemoryBytes", description.resources.memory_bytes)
         .filled("GenericResources", all);
     let plugins = json!([{ "Type": "Network", "Name": "overlay" }, { "Type": "Volume", "Name": "local" }]);
+    let mut labels = description.engine_labels.clone();
+    labels.retain(|key, _| !key.starts_with(conditions::LABEL_PREFIX));
     let engine = Fields::new()
         .set("EngineVersion", description.engine_version.as_str())
-        .filled("Labels", strings(&description.engine_labels))
+        .filled("Labels", strings(&labels))
         .set("Plugins", plugins);
     let platform =
         json!({ "Architecture": machine_name(&description.platform.architecture), "OS": description.platform.os });

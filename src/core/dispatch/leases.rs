@@ -66,12 +66,13 @@ impl Dispatch {
         self.view.tasks_of_node(node).any(|task| task_over_after(task).is_some())
     }
 
-    /// Of a lost node, the tasks whose lease and grace have passed for certain. Only of one that is down for all: then
-    /// the plan has others in their place already.
+    /// Of a lost node, the tasks whose lease and grace have passed for certain. Only of one that the store shows as down
+    /// or disconnected. A restart grace does not extend a lease, so the task's replacement need not wait for it.
     pub(super) fn over(&mut self, now: Mono, wall: WallTime, node: NodeId) -> Vec<Change> {
         let Some(presence) = self.nodes.get_mut(&node) else { return Vec::new() };
+        let state = self.view.node(node).map(|node| node.status.state);
         let is_lost =
-            presence.session.is_none() && self.view.node(node).is_none_or(|node| node.status.state == NodeState::Down);
+            presence.session.is_none() && matches!(state, None | Some(NodeState::Down | NodeState::Disconnected));
         presence.over_at = None;
         let mut changes = Vec::new();
         for task in self.view.tasks_of_node(node) {

@@ -4,32 +4,31 @@
 //! gives every node time to come to it. It never decides placement: it turns sessions, heartbeats and
 //! gossip into node states, and committed tasks into assignments for one node each.
 //!
-//! A node is down when its session is lost and gossip agrees, or when the session has been lost past
-//! [`SESSION_DEADLINE`].
+//! The rules for a node's state are in `verdict.rs`.
 
 mod assignments;
+pub mod conditions;
+mod duplicates;
 mod leases;
+mod verdict;
 
 use assignments::Touched;
 pub use assignments::{Assignments, NodeWork};
+use duplicates::Contender;
 use leases::Leases;
+use verdict::Grace;
+pub use verdict::{SESSION_DEADLINE, TAKEOVER_GRACE, heartbeat_interval};
 
 use crate::model::{NodeDescription, NodeState, NodeStatus, TaskState, TaskStatus};
 use crate::store::{Change, View};
 use crate::{Mono, NodeId, TaskId, WallTime};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-/// Without a heartbeat for this long a session counts as lost: two and a half heartbeats of 1 s. With a longer
-/// heartbeat period as many of those.
+/// Without a heartbeat for this long a session counts as lost: two and a half heartbeats of 1 s. The node's
+/// allowance is added.
 pub const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(2500);
-/// A new leader gives a node that gossip does not see this long to come to it: what gossip says is then some
-/// seconds old already.
-pub const TAKEOVER_GRACE: Duration = Duration::from_millis(1000);
-/// A node without a session is down after this even if gossip still sees it: its daemon may be
-/// restarting, and an upgrade takes a few seconds.
-pub const SESSION_DEADLINE: Duration = Duration::from_secs(15);
 /// A tick later than this says that the process stood still, not the nodes: a busy machine is some tens of ms late.
 pub const LATE: Duration = Duration::from_millis(250);
 /// Status reports wait this long at most for others to be written with them.
@@ -46,15 +45,21 @@ pub struct SessionId(pub u64);
 pub enum Liveness {
     Up,
     Down,
+    /// Its daemon announced that it stops and will be back.
+    Restarting,
+    /// It is up, but is a manager that cannot open a session until it is unlocked.
+    Locked,
 }
 
 /// What can happen.
 #[derive(Debug)]
 pub enum Input {
-    /// A node opened a session; an older one of the same node is void.
+    /// A node opened a session. It replaces an older one with the same `source`; see `duplicates.rs` for others.
     Opened {
         session: SessionId,
         node: NodeId,
+        /// Where its packets come from.
+        source: SocketAddr,
         addr: IpAddr,
         description: NodeDescription,
     },
@@ -70,9 +75,15 @@ pub enum Input {
         sequence: u64,
         reports: Vec<(TaskId, TaskStatus)>,
     },
+    /// The node's daemon is about to stop and will be back. Answered with [`Message::RestartAck`].
+    Restarting {
+        session: SessionId,
+    },
     Closed {
         session: SessionId,
     },
+    /// How much longer than on a LAN to wait for these nodes, as gossip measured it.
+    Allowances(Vec<(NodeId, Duration)>),
     /// What gossip thinks now, of the nodes it thinks otherwise of than before.
     Gossip(Vec<(NodeId, Liveness)>),
     /// Something was committed.
@@ -102,6 +113,12 @@ pub enum Message {
     ReportsAck {
         sequence: u64,
     },
+    /// The announced restart is committed.
+    RestartAck,
+    /// Another daemon with the same identity holds the node's session. [`Message::End`] follows.
+    Duplicate {
+        original: SocketAddr,
+    },
     /// The session is void: another took its place, or the node is gone.
     End {
         reason: String,
@@ -123,7 +140,10 @@ pub struct Effects {
 #[derive(Debug)]
 struct Session {
     node: NodeId,
+    source: SocketAddr,
     last_heard: Mono,
+    /// A copy of the node's, because every input looks at every session's deadline.
+    allowance: Duration,
     /// It was given the time that this process stood still, once since it was heard.
     spared: bool,
     work: NodeWork,
@@ -134,7 +154,13 @@ struct Presence {
     session: Option<SessionId>,
     /// Since when there is none.
     lost_since: Mono,
+    /// When its last session was last heard.
+    last_heard: Mono,
     gossip: Option<Liveness>,
+    allowance: Duration,
+    /// Its latest session announced a restart.
+    restarting: bool,
+    grace: Option<Grace>,
     /// What the session said, until it is committed.
     opened: Option<(IpAddr, NodeDescription)>,
     /// When the next of its tasks with a lease is over for certain.
@@ -144,11 +170,26 @@ struct Presence {
 impl Presence {
     /// Not here yet, since this leader began.
     fn since(started: Mono) -> Self {
-        Self { session: None, lost_since: started, gossip: None, opened: None, over_at: None }
+        Self {
+            session: None,
+            lost_since: started,
+            last_heard: started,
+            gossip: None,
+            allowance: Duration::ZERO,
+            restarting: false,
+            grace: None,
+            opened: None,
+            over_at: None,
+        }
     }
 }
 
 impl Session {
+    /// When it is closed if it stays silent.
+    fn expires_at(&self) -> Mono {
+        self.last_heard + HEARTBEAT_TIMEOUT + self.allowance
+    }
+
     fn hear(&mut self, at: Mono) {
         self.last_heard = self.last_heard.max(at);
         self.spared = false;
@@ -161,6 +202,9 @@ pub struct Dispatch {
     started: Mono,
     view: View,
     sessions: BTreeMap<SessionId, Session>,
+    contenders: BTreeMap<SessionId, Contender>,
+    /// Sessions that wait for their `RestartAck`.
+    restarts: BTreeSet<SessionId>,
     nodes: BTreeMap<NodeId, Presence>,
     reports: BTreeMap<TaskId, TaskStatus>,
     /// Sessions and sequences whose reports are in `reports`, or in the write under way.
@@ -181,6 +225,8 @@ pub struct Dispatch {
 struct Writing {
     acks: Vec<(SessionId, u64)>,
     reports: BTreeMap<TaskId, TaskStatus>,
+    /// Nodes whose status is in it.
+    nodes: BTreeSet<NodeId>,
 }
 
 impl Dispatch {
@@ -190,6 +236,8 @@ impl Dispatch {
             started: now,
             view: View::default(),
             sessions: BTreeMap::new(),
+            contenders: BTreeMap::new(),
+            restarts: BTreeSet::new(),
             nodes: BTreeMap::new(),
             reports: BTreeMap::new(),
             waiting: Vec::new(),
@@ -208,6 +256,10 @@ impl Dispatch {
     /// Every node of the view has its presence; those whose tasks or which themselves differ are looked at, and told.
     fn look_at(&mut self, view: View) -> Touched {
         let touched = Touched::between(&self.view, &view);
+        if self.view.cluster().map(|old| old.meta.version) != view.cluster().map(|new| new.meta.version) {
+            // A shorter timeout may have passed already.
+            self.dirty.extend(self.nodes.keys().copied());
+        }
         self.view = view;
         let started = self.started;
         for id in &touched.nodes {
@@ -225,21 +277,41 @@ impl Dispatch {
     /// Takes one input.
     pub fn input(&mut self, now: Mono, wall: WallTime, input: Input, out: &mut Effects) {
         match input {
-            Input::Opened { session, node, addr, description } => {
-                self.opened(now, session, node, addr, description, out);
+            Input::Opened { session, node, source, addr, description } => {
+                if !self.hold_contender(now, session, node, source) {
+                    self.opened(now, session, node, source, (addr, description), out);
+                }
             }
             Input::Heartbeat { session, sequence, heard } => {
                 if let Some(open) = self.sessions.get_mut(&session) {
                     open.hear(heard);
                     out.sends.push((session, Message::HeartbeatAck));
                     self.ask_lease(session, sequence, out);
+                    self.reject_contenders(session, heard, out);
+                } else if self.contenders.contains_key(&session) {
+                    out.sends.push((session, Message::HeartbeatAck));
                 }
             }
             Input::Confirmed { leads } => self.confirmed(leads, out),
             Input::Reported { session, heard, sequence, reports } => {
                 self.reported(now, heard, session, sequence, reports);
             }
-            Input::Closed { session } => self.close(now, session),
+            Input::Restarting { session } => {
+                if let Some(node) = self.sessions.get(&session).map(|open| open.node) {
+                    self.presence(node).restarting = true;
+                    self.restarts.insert(session);
+                }
+            }
+            Input::Closed { session } => self.close(now, session, out),
+            Input::Allowances(changes) => {
+                for (node, allowance) in changes {
+                    let presence = self.presence(node);
+                    presence.allowance = allowance;
+                    if let Some(open) = presence.session.and_then(|session| self.sessions.get_mut(&session)) {
+                        open.allowance = allowance;
+                    }
+                }
+            }
             Input::Gossip(changes) => {
                 for (node, liveness) in changes {
                     self.presence(node).gossip = Some(liveness);
@@ -250,6 +322,7 @@ impl Dispatch {
             Input::Tick => self.tick(now, out),
         }
         self.write(now, wall, out);
+        self.acknowledge_restarts(out);
         self.schedule(out);
     }
 
@@ -268,8 +341,8 @@ impl Dispatch {
         now: Mono,
         session: SessionId,
         node: NodeId,
-        addr: IpAddr,
-        description: NodeDescription,
+        source: SocketAddr,
+        introduction: (IpAddr, NodeDescription),
         out: &mut Effects,
     ) {
         if self.view.node(node).is_none() {
@@ -277,7 +350,9 @@ impl Dispatch {
             return;
         }
         let presence = self.presence(node);
-        presence.opened = Some((addr, description));
+        presence.opened = Some(introduction);
+        presence.restarting = false;
+        let allowance = presence.allowance;
         // It talks to us: an older verdict of gossip is void until gossip speaks again.
         presence.gossip = None;
         if let Some(old) = presence.session.replace(session) {
@@ -286,7 +361,7 @@ impl Dispatch {
         }
         let mut work = NodeWork::new(node);
         out.sends.push((session, Message::Assign(work.whole(&self.view))));
-        self.sessions.insert(session, Session { node, last_heard: now, spared: false, work });
+        self.sessions.insert(session, Session { node, source, last_heard: now, allowance, spared: false, work });
     }
 
     /// The last words to a node that was removed: nothing is assigned to it any more.
@@ -319,12 +394,29 @@ impl Dispatch {
         self.report_due.get_or_insert(now + REPORT_DELAY);
     }
 
-    fn close(&mut self, now: Mono, session: SessionId) {
+    /// Answers the announcements whose node is no longer `Ready` in the store, and is not about to be.
+    fn acknowledge_restarts(&mut self, out: &mut Effects) {
+        let (sessions, view, writing) = (&self.sessions, &self.view, &self.writing);
+        self.restarts.retain(|session| {
+            let Some(node) = sessions.get(session).and_then(|open| view.node(open.node)) else { return false };
+            let being_written = writing.as_ref().is_some_and(|writing| writing.nodes.contains(&node.id));
+            let waits = node.status.state == NodeState::Ready || being_written;
+            if !waits {
+                out.sends.push((*session, Message::RestartAck));
+            }
+            waits
+        });
+    }
+
+    fn close(&mut self, now: Mono, session: SessionId, out: &mut Effects) {
+        self.contenders.remove(&session);
         let Some(open) = self.sessions.remove(&session) else { return };
         let presence = self.presence(open.node);
         if presence.session == Some(session) {
             presence.session = None;
             presence.lost_since = now;
+            presence.last_heard = open.last_heard;
+            self.release_contenders(open.node, out);
         }
     }
 
@@ -344,7 +436,7 @@ impl Dispatch {
         }
         for id in ended {
             Self::dismiss(id, out);
-            self.close(now, id);
+            self.close(now, id, out);
         }
         self.strangers.extend(touched.nodes);
         for node in std::mem::take(&mut self.strangers) {
@@ -376,7 +468,6 @@ impl Dispatch {
         let late = self.wake_at.map_or(Duration::ZERO, |due| now.since(due));
         self.ticked = now;
         self.dirty.extend(self.nodes.iter().filter(|(_, presence)| presence.session.is_none()).map(|(id, _)| *id));
-        let timeout = self.heartbeat_timeout();
         if late > LATE {
             // This process stood still, and what was sent to it meanwhile is still on its way to us.
             for session in self.sessions.values_mut().filter(|session| !session.spared) {
@@ -384,12 +475,12 @@ impl Dispatch {
                 session.spared = true;
             }
         }
-        let silent = |session: &Session| now.since(session.last_heard) >= timeout;
+        let silent = |session: &Session| now >= session.expires_at();
         let gone: Vec<SessionId> =
             self.sessions.iter().filter(|(_, session)| silent(session)).map(|(id, _)| *id).collect();
         for id in gone {
             out.sends.push((id, Message::End { reason: "no heartbeat arrived in time".to_owned() }));
-            self.close(now, id);
+            self.close(now, id, out);
         }
     }
 
@@ -399,7 +490,11 @@ impl Dispatch {
             return;
         }
         let mut changes = self.node_changes(now, wall);
-        let mut writing = Writing { acks: Vec::new(), reports: BTreeMap::new() };
+        let nodes = changes.iter().filter_map(|change| {
+            let Change::NodeStatus { node, .. } = change else { return None };
+            Some(*node)
+        });
+        let mut writing = Writing { acks: Vec::new(), reports: BTreeMap::new(), nodes: nodes.collect() };
         if self.report_due.is_some_and(|due| due <= now) || !changes.is_empty() {
             while writing.reports.len() < REPORTS_PER_TXN_MAX {
                 let Some((task, status)) = self.reports.pop_first() else { break };
@@ -423,19 +518,23 @@ impl Dispatch {
     /// Node states and descriptions that differ from what is committed.
     fn node_changes(&mut self, now: Mono, wall: WallTime) -> Vec<Change> {
         let mut changes = Vec::new();
+        let timeouts = self.timeouts();
         for id in std::mem::take(&mut self.dirty) {
             changes.extend(self.over(now, wall, id));
-            let (Some(node), Some(presence)) = (self.view.node(id), self.nodes.get(&id)) else { continue };
-            let (state, message) = self.verdict(now, presence);
+            let (Some(node), Some(presence)) = (self.view.node(id), self.nodes.get_mut(&id)) else { continue };
+            presence.track_grace(now, wall, &node.status, timeouts);
             if let Some((_, description)) = &presence.opened
                 && node.description.as_ref() != Some(description)
             {
                 changes.push(Change::NodeDescription { node: id, description: description.clone() });
             }
-            let Some(state) = state else { continue };
+            let Some((state, message)) = presence.verdict(now, node.status.state, timeouts) else { continue };
             let addr = presence.opened.as_ref().map(|(addr, _)| *addr).or(node.status.addr);
-            if node.status.state != state || node.status.addr != addr {
-                let status = NodeStatus { state, message, addr, since: wall };
+            let still_away = (node.status.state, state) == (NodeState::Disconnected, NodeState::Disconnected);
+            if node.status.state != state || node.status.addr != addr || (still_away && node.status.message != message)
+            {
+                let status =
+                    NodeStatus { state, message, addr, since: if still_away { node.status.since } else { wall } };
                 changes.push(Change::NodeStatus { node: id, status });
                 if state == NodeState::Down {
                     changes.extend(self.unfinished(id));
@@ -459,34 +558,11 @@ impl Dispatch {
             .collect()
     }
 
-    /// What to say of a node: `None` leaves what is committed.
-    fn verdict(&self, now: Mono, presence: &Presence) -> (Option<NodeState>, String) {
-        if presence.session.is_some() {
-            return (Some(NodeState::Ready), String::new());
-        }
-        let lost = now.since(presence.lost_since);
-        let grace = if presence.opened.is_none() { TAKEOVER_GRACE } else { Duration::ZERO };
-        if presence.gossip == Some(Liveness::Down) && lost >= grace {
-            (Some(NodeState::Down), "its session is lost and gossip does not see it".to_owned())
-        } else if lost >= SESSION_DEADLINE.max(self.heartbeat_timeout()) {
-            (Some(NodeState::Down), format!("no session for {} s", lost.as_secs()))
-        } else {
-            (None, String::new())
-        }
-    }
-
-    /// As nodes were told how often to speak up when their session began.
-    fn heartbeat_timeout(&self) -> Duration {
-        let period = self.view.cluster().map(|cluster| cluster.spec.heartbeat_period).unwrap_or_default();
-        HEARTBEAT_TIMEOUT.max(period.saturating_mul(5) / 2)
-    }
-
     fn schedule(&mut self, out: &mut Effects) {
-        let timeout = self.heartbeat_timeout();
-        let sessions = self.sessions.values().map(|session| session.last_heard + timeout);
+        let timeouts = self.timeouts();
+        let sessions = self.sessions.values().map(Session::expires_at);
         let absent = self.nodes.values().filter(|presence| presence.session.is_none());
-        let deadlines =
-            absent.flat_map(|p| [p.lost_since + TAKEOVER_GRACE, p.lost_since + SESSION_DEADLINE.max(timeout)]);
+        let deadlines = absent.flat_map(|presence| [false, true].map(|seen| presence.down_at(seen, timeouts)));
         let over = self.nodes.values().filter_map(|presence| presence.over_at);
         let report = self.report_due.filter(|_| self.writing.is_none());
         // One that passed during another input still waits for its tick.
@@ -495,6 +571,8 @@ impl Dispatch {
     }
 }
 
+#[cfg(test)]
+mod liveness_tests;
 #[cfg(test)]
 mod properties;
 #[cfg(test)]

@@ -203,7 +203,13 @@ impl Run {
         self.told.retain(|_, (node, _)| *node != id);
         self.told.insert(session, (id, Told::default()));
         let addr = "192.0.2.1".parse().expect("address");
-        self.give(Input::Opened { session, node: id, addr, description: NodeDescription::default() });
+        self.give(Input::Opened {
+            session,
+            node: id,
+            source: SocketAddr::new(addr, 2377),
+            addr,
+            description: NodeDescription::default(),
+        });
     }
 }
 

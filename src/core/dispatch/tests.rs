@@ -4,13 +4,13 @@ use crate::model::*;
 use crate::store::{Delta, Object, Store, Txn};
 use std::sync::Arc;
 
-const NODE: NodeId = NodeId(1);
-const SESSION: SessionId = SessionId(10);
+pub(super) const NODE: NodeId = NodeId(1);
+pub(super) const SESSION: SessionId = SessionId(10);
 
-struct Bench {
-    store: Store,
-    dispatch: Dispatch,
-    now: Mono,
+pub(super) struct Bench {
+    pub store: Store,
+    pub dispatch: Dispatch,
+    pub now: Mono,
 }
 
 pub(super) fn node(id: NodeId) -> Object {
@@ -41,19 +41,25 @@ impl Bench {
         Self { store, dispatch, now: Mono(0) }
     }
 
-    fn give(&mut self, input: Input) -> Effects {
+    pub fn give(&mut self, input: Input) -> Effects {
         let mut out = Effects::default();
-        self.dispatch.input(self.now, WallTime(9), input, &mut out);
+        self.dispatch.input(self.now, WallTime(0) + self.now.since(Mono(0)), input, &mut out);
         out
     }
 
-    fn open(&mut self, session: SessionId) -> Effects {
+    pub fn open(&mut self, session: SessionId) -> Effects {
         let addr = "192.0.2.1".parse().expect("address");
-        self.give(Input::Opened { session, node: NODE, addr, description: NodeDescription::default() })
+        self.give(Input::Opened {
+            session,
+            node: NODE,
+            source: SocketAddr::new(addr, 2377),
+            addr,
+            description: NodeDescription::default(),
+        })
     }
 
     /// Commits what was handed out, as the leader's shell does.
-    fn commit(&mut self, write: Vec<Change>) -> Effects {
+    pub fn commit(&mut self, write: Vec<Change>) -> Effects {
         let index = self.store.view().index() + 1;
         let txn = Txn { changes: write, ..Txn::default() };
         self.store.apply(index, 1, &txn).expect("applies");
@@ -64,7 +70,7 @@ impl Bench {
     }
 
     /// Time passes, with a tick whenever one is due and at the end.
-    fn pass(&mut self, time: Duration) -> Effects {
+    pub fn pass(&mut self, time: Duration) -> Effects {
         let end = self.now + time;
         let mut all = Effects::default();
         while self.now < end {
@@ -77,7 +83,7 @@ impl Bench {
         all
     }
 
-    fn state(&self) -> NodeState {
+    pub fn state(&self) -> NodeState {
         self.store.view().node(NODE).expect("is there").status.state
     }
 }
@@ -219,19 +225,6 @@ fn a_newer_session_of_a_node_takes_the_place_of_the_older() {
 }
 
 #[test]
-fn a_session_with_long_heartbeats_is_not_given_up_between_two() {
-    let mut bench = Bench::new();
-    let spec = ClusterSpec { heartbeat_period: Duration::from_secs(5), ..ClusterSpec::default() };
-    let cluster = Cluster::new(crate::ClusterId(1), spec, ClusterCa::default());
-    bench.store = Store::restore(2, [node(NODE), Object::Cluster(Arc::new(cluster))]);
-    bench.give(Input::Committed(bench.store.view()));
-    bench.open(SESSION);
-    let ends = |out: &Effects| out.sends.iter().any(|(_, message)| matches!(message, Message::End { .. }));
-    assert!(!ends(&bench.pass(Duration::from_secs(12))));
-    assert!(ends(&bench.pass(Duration::from_millis(500))));
-}
-
-#[test]
 fn a_node_whose_heartbeat_waited_to_be_looked_at_is_not_silent() {
     let mut bench = Bench::new();
     let out = bench.open(SESSION);
@@ -317,18 +310,18 @@ fn single(id: u128, node: NodeId) -> Object {
 }
 
 impl Bench {
-    fn with_single() -> Self {
+    pub fn with_single() -> Self {
         let store = Store::restore(1, [node(NODE), node(NodeId(2)), single(5, NODE), task(6, NodeId(2))]);
         let dispatch = Dispatch::new(Mono(0), store.view());
         Self { store, dispatch, now: Mono(0) }
     }
 
-    fn beat(&mut self, sequence: u64) -> Effects {
+    pub fn beat(&mut self, sequence: u64) -> Effects {
         self.give(Input::Heartbeat { session: SESSION, sequence, heard: self.now })
     }
 
     /// Lets time pass and commits whatever is to be written.
-    fn live(&mut self, time: Duration) {
+    pub fn live(&mut self, time: Duration) {
         let end = self.now + time;
         while self.now < end {
             let step = end.since(self.now).min(Duration::from_millis(500));
@@ -338,13 +331,13 @@ impl Bench {
         }
     }
 
-    fn task_state(&self, id: u128) -> TaskState {
+    pub fn task_state(&self, id: u128) -> TaskState {
         self.store.view().task(TaskId(id)).expect("is there").status.state
     }
 }
 
 /// 30 s of lease, 10 s to stop, 5 s of margin, and a hundredth for the clocks.
-const OVER: Duration = Duration::from_millis(45_450);
+pub(super) const OVER: Duration = Duration::from_millis(45_450);
 
 #[test]
 fn a_lease_is_granted_only_once_a_quorum_has_confirmed_the_leader_after_the_heartbeat() {

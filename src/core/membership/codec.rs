@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::identity::{Horizon, MemberIdentity, NAME_BYTES_MAX};
+use super::view::Absence;
 use crate::NodeId;
 
 /// Version of everything below.
@@ -30,6 +31,8 @@ const HELLO: u8 = 1;
 const HELLO_REPLY: u8 = 2;
 const DIGEST: u8 = 3;
 const MEMBERS: u8 = 4;
+/// Earlier releases drop this kind as malformed.
+const ABSENT: u8 = 5;
 
 /// What a packet is.
 #[derive(Debug, PartialEq, Eq)]
@@ -44,6 +47,8 @@ pub(super) enum Packet {
     Digest(u64),
     /// Some of the members the sender knows.
     Members(Vec<foca::Member<MemberIdentity>>),
+    /// "This generation of mine is away on purpose."
+    Absent(MemberIdentity, Absence),
 }
 
 /// Who is at an address, and what it knows of the asker.
@@ -82,6 +87,15 @@ pub(super) fn encode_hello_reply(reply: &HelloReply) -> Option<Bytes> {
 
 pub(super) fn encode_digest(digest: u64) -> Option<Bytes> {
     encode_packet(DIGEST, &digest)
+}
+
+pub(super) fn encode_absent(identity: &MemberIdentity, absence: Absence) -> Option<Bytes> {
+    encode_packet(ABSENT, &(identity, absence))
+}
+
+/// The header of one of foca's packets, given with its envelope.
+pub(super) fn foca_header(packet: &[u8]) -> Option<foca::Header<MemberIdentity>> {
+    decode(packet.strip_prefix(&[VERSION, FOCA])?).ok().map(|(header, _)| header)
 }
 
 /// Packets that hold all of `members`, as many in each as fit.
@@ -148,6 +162,7 @@ pub(super) fn decode_packet(mut packet: Bytes, horizon: &Horizon) -> Result<Pack
         }
         DIGEST => Ok(Packet::Digest(decode_all(&packet)?)),
         MEMBERS => Ok(Packet::Members(decode_members(&packet, horizon)?)),
+        ABSENT => decode_all(&packet).map(|(identity, absence)| Packet::Absent(identity, absence)),
         _ => Err(PacketError::Malformed),
     }
 }
@@ -385,7 +400,7 @@ mod tests {
         fn junk_is_refused_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
             let mut codec = Codec::default();
             let _ = decode_packet(Bytes::from(bytes.clone()), &Horizon::default());
-            for kind in 0..6 {
+            for kind in 0..=ABSENT + 1 {
                 let _ = decode_packet(Bytes::from([&[VERSION, kind], bytes.as_slice()].concat()), &Horizon::default());
             }
             let _ = codec.decode_header(bytes.as_slice());

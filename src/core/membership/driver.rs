@@ -15,7 +15,7 @@ pub(super) struct Timed {
     pub due: Mono,
     pub count: u64,
     pub event: Event,
-    /// It was put off once because this process had not run.
+    /// It was put off once, because this process had not run or the link is slow.
     pub deferred: bool,
 }
 

@@ -11,15 +11,20 @@ use bytes::Bytes;
 use tracing::debug;
 
 use super::codec::{
-    Codec, HelloReply, Packet, decode_packet, encode_digest, encode_hello, encode_hello_reply, encode_members,
+    Codec, HelloReply, Packet, decode_packet, encode_absent, encode_digest, encode_hello, encode_hello_reply,
+    encode_members, foca_header,
 };
 use super::driver::{Collected, Event, Timed};
 use super::hints::{EndpointHint, HintHandler, encode_hint};
 use super::identity::{Horizon, MemberIdentity, MemberInfo, MemberInfoError};
+use super::latency::Latency;
 use super::random::Sequence;
 use super::sync::{Answers, digest};
-use super::timing::{LATE, LocalHealth, PROBE_PERIOD, SEEK_PERIOD, SYNC_PERIOD, settings};
-use super::view::{Member, MemberState, Members, Notice};
+use super::timing::{
+    LATE, LocalHealth, PROBE_PERIOD, SEEK_PERIOD, SYNC_PERIOD, indirect_probe_after, probe_period, settings,
+};
+use super::view::{Absence, Member, MemberState, Members, Notice};
+use crate::model::NodeRole;
 use crate::{Mono, NodeId, TaskId, WallTime};
 
 /// Addresses asked at once by a member without active peers.
@@ -62,6 +67,8 @@ pub enum Input {
     },
     /// The node was removed from the cluster: forget what is known of it, once it is down.
     Forget(NodeId),
+    /// Tell the managers, repeatedly, why this node has no session; `None` withdraws it.
+    Absent(Option<Absence>),
     /// Say goodbye. Nothing is done afterwards.
     Leave,
 }
@@ -107,6 +114,8 @@ pub struct Membership {
     seeds: Vec<SocketAddr>,
     random: Sequence,
     health: LocalHealth,
+    latency: Latency,
+    absence: Option<Absence>,
     sync_answers: Answers,
     horizon: Horizon,
     /// Active members, ourselves included, rounded up to a power of two.
@@ -156,6 +165,8 @@ impl Membership {
             seeds: Vec::new(),
             random,
             health: LocalHealth::default(),
+            latency: Latency::default(),
+            absence: None,
             sync_answers: Answers::default(),
             horizon,
             size_class: 1,
@@ -222,6 +233,7 @@ impl Membership {
             Input::UpdateSelf(info) => self.update_self(now, info, out),
             Input::Hint { task, reachable } => self.hint(now, task, reachable, out),
             Input::Forget(node) => self.forget(now, node, out),
+            Input::Absent(absence) => self.set_absence(now, absence, out),
             Input::Leave => {
                 self.drive(now, out, |foca, runtime| foca.leave_cluster(runtime));
                 self.left = true;
@@ -241,21 +253,28 @@ impl Membership {
             if late {
                 self.health.trouble(now);
             }
+            if self.is_refuted(&timed.event) {
+                continue;
+            }
+            let extension = self.suspicion_extension(&timed, late);
+            if !extension.is_zero() {
+                self.push(Timed { due: now + extension, deferred: true, ..timed });
+                continue;
+            }
             match timed.event {
-                Event::Foca(event @ foca::Timer::ChangeSuspectToDown { .. }) if late && !timed.deferred => {
-                    // This process did not run when the suspect may have spoken up.
-                    self.push(Timed { due: now + PROBE_PERIOD, event: Event::Foca(event), deferred: true, ..timed });
-                }
                 Event::Foca(event) => {
                     self.drive(now, out, |foca, runtime| foca.handle_timer(event, runtime));
                 }
                 Event::Sync => {
                     self.sync(out);
                     self.greet_unknown_seeds(out);
+                    self.publish_allowances();
                     self.schedule(now + SYNC_PERIOD, Event::Sync);
                 }
                 Event::Seek => {
                     self.end_future_lives(now, out);
+                    self.announce_absence(out);
+                    self.notify_suspects(out);
                     if !self.connected {
                         self.seek(out);
                     }
@@ -265,7 +284,66 @@ impl Membership {
         }
     }
 
+    /// Tells the members that this node suspects directly, because the rumour may run out before it reaches them
+    /// (Lifeguard's buddy system).
+    fn notify_suspects(&self, out: &mut Effects) {
+        let suspects = self.foca.iter_members().filter(|member| member.state() == foca::State::Suspect);
+        for suspect in suspects.filter(|member| self.suspected.contains(&member.id().node)) {
+            let packets = encode_members(std::iter::once(suspect));
+            out.sends.extend(packets.into_iter().map(|packet| (suspect.id().info.gossip, packet)));
+        }
+    }
+
+    /// Whether this is the end of a suspicion that no longer stands. foca 2.0 would keep the member, yet tell it that
+    /// it is down, which makes it declare its own generation down and rejoin.
+    fn is_refuted(&self, event: &Event) -> bool {
+        let Event::Foca(foca::Timer::ChangeSuspectToDown { member_id, incarnation, .. }) = event else { return false };
+        !self.foca.iter_members().any(|member| member.id() == member_id && member.incarnation() == *incarnation)
+    }
+
+    /// How much longer a suspicion lasts that is about to end. It is decided now and not at its start, because the
+    /// first measurement of a slow link is the late answer to the probe that raised it.
+    fn suspicion_extension(&self, timed: &Timed, late: bool) -> Duration {
+        let (Event::Foca(foca::Timer::ChangeSuspectToDown { member_id, .. }), false) = (&timed.event, timed.deferred)
+        else {
+            return Duration::ZERO;
+        };
+        // If the timer is late, this process did not run when the suspect may have spoken up.
+        self.latency.allowance(member_id.node) + if late { PROBE_PERIOD } else { Duration::ZERO }
+    }
+
+    fn publish_allowances(&mut self) {
+        let changed = self.members.iter().filter_map(|(node, member)| {
+            let allowance = self.latency.allowance(*node);
+            (allowance != member.allowance).then(|| (*node, Member { allowance, ..member.clone() }))
+        });
+        for (node, member) in changed.collect::<Vec<_>>() {
+            self.members.insert(node, member);
+            self.revision += 1;
+        }
+    }
+
+    fn set_absence(&mut self, now: Mono, absence: Option<Absence>, out: &mut Effects) {
+        let withdrawn = std::mem::replace(&mut self.absence, absence).is_some() && absence.is_none();
+        // An announcement holds for one generation.
+        if let Some(next) = foca::Identity::renew(self.identity()).filter(|_| withdrawn) {
+            self.become_identity(now, next, out);
+        }
+        self.announce_absence(out);
+    }
+
+    fn announce_absence(&self, out: &mut Effects) {
+        let Some(packet) = self.absence.and_then(|absence| encode_absent(self.identity(), absence)) else { return };
+        let infos = self.members.values().map(|member| &member.identity.info);
+        out.sends.extend(infos.filter(|info| info.role == NodeRole::Manager).map(|info| (info.gossip, packet.clone())));
+    }
+
     fn packet(&mut self, now: Mono, from: SocketAddr, data: Bytes, out: &mut Effects) {
+        if self.latency.is_waiting()
+            && let Some(foca::Header { src, message: foca::Message::Ack(number), .. }) = foca_header(&data)
+        {
+            self.latency.acknowledged(now, &src, number);
+        }
         match decode_packet(data, &self.horizon) {
             Ok(Packet::Foca(body)) => {
                 self.drive(now, out, |foca, runtime| foca.handle_data(&body, runtime));
@@ -283,6 +361,14 @@ impl Membership {
                 // News that were not passed on are not counted, so the comparison is forced.
                 self.news_seen = u64::MAX;
                 self.drive(now, out, |foca, runtime| foca.apply_many(members.into_iter(), false, runtime));
+            }
+            Ok(Packet::Absent(identity, absence)) => {
+                if let Some(member) = self.members.get_mut(&identity.node)
+                    && member.identity == identity
+                    && member.absence.replace(absence) != Some(absence)
+                {
+                    self.revision += 1;
+                }
             }
             Err(error) => {
                 self.counters.packets_refused += 1;
@@ -372,6 +458,7 @@ impl Membership {
             self.forgotten.insert(node, known.identity.generation);
             self.drive(now, out, |foca, runtime| foca.handle_timer(event, runtime));
             self.members.remove(&node);
+            self.latency.forget(node);
             self.revision += 1;
         }
     }
@@ -423,9 +510,10 @@ impl Membership {
             self.counters.inputs_refused += 1;
             debug!(%error, "gossip input refused");
         }
+        let round_trip = self.note_probe(now, &collected);
         out.sends.append(&mut collected.sends);
         for (event, after) in collected.timers {
-            self.schedule_foca(now, event, after);
+            self.schedule_foca(now, event, after, round_trip);
         }
         let was_connected = self.connected;
         for notification in collected.notifications {
@@ -443,15 +531,27 @@ impl Membership {
         self.resize();
     }
 
-    fn schedule_foca(&mut self, now: Mono, event: foca::Timer<MemberIdentity>, after: Duration) {
+    /// If foca has just started a probe, records it and returns the round trip to its target; otherwise zero.
+    fn note_probe(&mut self, now: Mono, collected: &Collected) -> Duration {
+        if collected.timers.iter().any(|(timer, _)| matches!(timer, foca::Timer::SendIndirectProbe { .. }))
+            && let Some((_, packet)) = collected.sends.last()
+            && let Some(foca::Header { dst, message: foca::Message::Ping(number), .. }) = foca_header(packet)
+        {
+            self.latency.probed(now, &dst, number);
+            return self.latency.round_trip(dst.node);
+        }
+        Duration::ZERO
+    }
+
+    fn schedule_foca(&mut self, now: Mono, event: foca::Timer<MemberIdentity>, after: Duration, round_trip: Duration) {
         let after = match &event {
             foca::Timer::ChangeSuspectToDown { member_id, .. } => {
                 self.suspected.insert(member_id.node);
                 after * self.health.factor()
             }
-            foca::Timer::ProbeRandomMember(_)
-            | foca::Timer::SendIndirectProbe { .. }
-            | foca::Timer::PeriodicAnnounce(_)
+            foca::Timer::ProbeRandomMember(_) => probe_period(round_trip),
+            foca::Timer::SendIndirectProbe { .. } => indirect_probe_after(round_trip),
+            foca::Timer::PeriodicAnnounce(_)
             | foca::Timer::PeriodicAnnounceDown(_)
             | foca::Timer::PeriodicGossip(_)
             | foca::Timer::RemoveDown(_) => after,
@@ -514,7 +614,9 @@ impl Membership {
                 Some(known) if known.state == state => known.since,
                 Some(_) | None => now,
             };
-            let member = Member { identity: identity.clone(), state, since };
+            let absence = known.filter(|known| known.identity == *identity).and_then(|known| known.absence);
+            let allowance = self.latency.allowance(identity.node);
+            let member = Member { identity: identity.clone(), state, since, absence, allowance };
             self.members.insert(identity.node, member);
             self.revision += 1;
         }

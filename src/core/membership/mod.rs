@@ -9,12 +9,15 @@
 //! generation, never by address, so a host that comes up on another's address evicts nobody.
 //!
 //! References: SWIM (Das, Gupta, Motivala 2002) for probing and suspicion; Lifeguard (Dadgar,
-//! Phillips, Currey 2018) for timeouts that grow while this node itself is slow.
+//! Phillips, Currey 2018) for timeouts that grow while this node itself is slow. They also grow with
+//! the measured round-trip time and loss (`latency.rs`).
 
 mod codec;
 mod driver;
+mod duplicate;
 mod hints;
 mod identity;
+mod latency;
 mod machine;
 mod random;
 mod sync;
@@ -22,10 +25,11 @@ mod timing;
 mod view;
 
 pub use codec::PACKET_BYTES_MAX;
+pub use duplicate::{CheckStep, DuplicateCheck};
 pub use hints::EndpointHint;
 pub use identity::{MemberIdentity, MemberInfo, MemberInfoError, NAME_BYTES_MAX};
 pub use machine::{Counters, Effects, Input, Membership};
-pub use view::{Member, MemberState, Members, Notice};
+pub use view::{Absence, Member, MemberState, Members, Notice};
 
 #[cfg(test)]
 mod tests;

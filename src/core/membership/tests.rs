@@ -6,6 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+mod absence;
+mod duplicates;
+mod wan;
+
 use super::random::Sequence;
 use super::*;
 use crate::model::NodeRole;
@@ -52,6 +56,8 @@ struct Net {
     side: BTreeMap<SocketAddr, u8>,
     /// Of 256 packets, how many are lost.
     loss: u64,
+    /// One way between two members, to which up to a tenth is added.
+    delay: fn(SocketAddr, SocketAddr) -> Duration,
     random: Sequence,
     notices: BTreeMap<u128, Vec<Notice>>,
 }
@@ -69,6 +75,7 @@ impl Net {
             told: 0,
             side: BTreeMap::new(),
             loss: 0,
+            delay: |_, _| DELAY,
             random: Sequence::new(seed),
             notices: BTreeMap::new(),
         }
@@ -96,7 +103,9 @@ impl Net {
         for (to, data) in out.sends {
             self.sent += 1;
             let from = member.identity().info.gossip;
-            self.flying.insert((self.now + DELAY, self.sent), (from, to, data));
+            let delay = (self.delay)(from, to);
+            let jitter = delay * u32::try_from(self.sent * 7919 % 100).unwrap() / 1000;
+            self.flying.insert((self.now + delay + jitter, self.sent), (from, to, data));
         }
         let wake = member.wake_at();
         self.told += out.notices.len();

@@ -4,7 +4,7 @@
 //! one other per period, so a dead one is probed within one or two periods whatever `n` is; then a
 //! period passes until the probe has failed, then the suspicion. The suspicion must be long enough
 //! for the rumour to reach the suspect and its answer to come back, which takes a number of gossip
-//! rounds that grows with log n.
+//! rounds that grows with log n. The constants are for a LAN; slower links stretch them.
 
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
@@ -70,6 +70,16 @@ pub(super) fn settings(members: usize) -> foca::Config {
             num_members: at_least_one(GOSSIP_MEMBERS),
         }),
     }
+}
+
+/// When a peer with this round trip is probed through others, if it has not answered.
+pub(super) fn indirect_probe_after(round_trip: Duration) -> Duration {
+    PROBE_RTT.max(round_trip * 3 / 2)
+}
+
+/// When such a probe has failed: the indirect probe takes two more round trips.
+pub(super) fn probe_period(round_trip: Duration) -> Duration {
+    PROBE_PERIOD.max(round_trip * 4)
 }
 
 fn at_least_one(count: usize) -> NonZeroUsize {

@@ -1,5 +1,9 @@
 //! What others see of the membership: a map of members, and notices of its changes.
 
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
 use crate::{Mono, NodeId};
 
 use super::hints::EndpointHint;
@@ -26,6 +30,15 @@ impl MemberState {
     }
 }
 
+/// Why a node has no session with the leader although it has not failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Absence {
+    /// Its daemon is stopping cleanly.
+    Restarting,
+    /// It is a manager that waits for its unlock key.
+    Locked,
+}
+
 /// Another node as this one sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
@@ -35,6 +48,10 @@ pub struct Member {
     pub state: MemberState,
     /// Since when, by this process's clock.
     pub since: Mono,
+    /// What this generation announced. Only managers are told.
+    pub absence: Option<Absence>,
+    /// How much longer than on a LAN to wait for it, given the measured round-trip time and loss.
+    pub allowance: Duration,
 }
 
 /// All other nodes ever heard of, by id. Cloning is cheap.

@@ -219,9 +219,17 @@ pub trait Fabric: Send + Sync + 'static {
     /// The state applied last, also by an earlier daemon.
     fn applied(&self) -> BoxFuture<'static, Option<FabricState>>;
 
+    /// An nftables table of the host that was created for the network and has been deleted since, as `FAMILY NAME`.
+    fn missing_table(&self) -> BoxFuture<'static, Option<String>> {
+        Box::pin(std::future::ready(None))
+    }
+
     /// The WireGuard key that this node is to be known by.
     fn public_key(&self) -> [u8; 32];
 
     /// Makes that another. It is used from the first state on that names it.
     fn rotate_key(&self) -> Result<(), EngineError>;
+
+    /// Discards the WireGuard key at once, because another host has a copy. Only while the overlay is closed.
+    fn replace_key(&self) -> Result<(), EngineError>;
 }

@@ -13,7 +13,7 @@ mod record;
 pub mod session;
 
 pub use record::{RecordError, Records};
-pub use session::{ClusterInfo, Introduction};
+pub use session::{ClusterInfo, Introduction, SessionControl};
 
 use crate::clock::Clock;
 use crate::gossip::GossipHandle;
@@ -63,6 +63,7 @@ pub struct AgentParts {
     pub endpoint: Endpoint,
     pub managers: Managers,
     pub introduction: watch::Receiver<Introduction>,
+    pub session: SessionControl,
     pub clock: Clock,
 }
 
@@ -136,7 +137,8 @@ impl Agent {
         let outgoing = session::Outgoing { reports: reports_seen, loads: loads_seen };
         let loads_run = loads::run(engine, parts.fabric, asked_seen, loads);
         tasks.spawn(stop.clone().run_until_cancelled_owned(loads_run));
-        let sessions_run = session::run(endpoint, managers, clock, session::Wishes { me, wish }, outgoing, inbox);
+        let wishes = session::Wishes { me, wish, control: parts.session };
+        let sessions_run = session::run(endpoint, managers, clock, wishes, outgoing, inbox);
         tasks.spawn(stop.clone().run_until_cancelled_owned(sessions_run));
         tasks.spawn(shell.run(requests_seen, observed, from_session, stop));
         tasks.close();

@@ -1,9 +1,15 @@
 //! The agent's session with the leader: finds it, says who this node is, carries assignments in and
 //! statuses out, and begins again when it is lost.
 
+mod control;
+mod decode;
+
+pub use control::{Restart, SessionControl};
+
 use crate::clock::Clock;
 use crate::managers::{Managers, ManagersWatch};
 use crate::transport::{DISPATCH, Endpoint, Expect, FrameReceiver, FrameSender, Refusal, TransportError};
+use decode::{Heard, read};
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -15,12 +21,12 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use wire::{Message, Wire, WireError, pb};
 
-/// To find the leader by asking a manager.
+/// To find the leader by asking a manager; the allowance for a slow link is added.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 /// Between attempts: the first retry is at once for a leader that just changed, then slower.
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(2);
-/// Heartbeats without an answer after which the manager is given up.
+/// Heartbeats without an answer after which the manager is given up; the allowance is added.
 const SILENT_PERIODS: u32 = 2;
 /// A session that lasted this long was a good one: the next is asked for at once.
 const LASTING: Duration = Duration::from_secs(2);
@@ -93,6 +99,7 @@ pub struct SessionWish {
 pub struct Wishes {
     pub me: watch::Receiver<Introduction>,
     pub wish: watch::Receiver<SessionWish>,
+    pub control: SessionControl,
 }
 
 /// Runs until the reports are closed.
@@ -113,17 +120,16 @@ pub async fn run(
         wishes.me.borrow_and_update();
         // A session that ends at once is as good as none: without the pause, a manager that turns this node away
         // would be asked without end.
-        let next = match connect(&endpoint, &managers, &wishes.me).await {
-            Ok((leader, sender, receiver, period)) => {
+        let next = match connect(&endpoint, &managers, &wishes).await {
+            Ok((leader, opened)) => {
                 let since = Instant::now();
                 if inbox.send(FromSession::Opened).await.is_err() {
                     return;
                 }
                 // Those of an earlier time say nothing about now.
                 while outgoing.loads.try_recv().is_ok() {}
-                let (streams, leads) = ((sender, receiver), (leader, &managers));
-                let pulse = Pulse::new(clock.clone(), period);
-                let reason = converse(streams, pulse, &mut outgoing, &inbox, &mut wishes, leads).await;
+                let pulse = Pulse::new(clock.clone(), opened.period);
+                let reason = converse(*opened, pulse, &mut outgoing, &inbox, &mut wishes, (leader, &managers)).await;
                 if inbox.send(FromSession::Lost).await.is_err() || reason == Over::Agent {
                     return;
                 }
@@ -219,25 +225,25 @@ impl From<WireError> for Failed {
     }
 }
 
-async fn connect(
-    endpoint: &Endpoint,
-    managers: &Managers,
-    me: &watch::Receiver<Introduction>,
-) -> Result<(NodeId, FrameSender, FrameReceiver, Duration), Failed> {
+async fn connect(endpoint: &Endpoint, managers: &Managers, wishes: &Wishes) -> Result<(NodeId, Box<Opened>), Failed> {
+    let ask = |node, address| {
+        let within = OPEN_TIMEOUT + wishes.control.allowance(node);
+        timeout(within, try_one(endpoint, node, address, &wishes.me, within))
+    };
     let mut last = Failed::because("no manager is known");
     for (node, address) in managers.in_order() {
-        match timeout(OPEN_TIMEOUT, try_one(endpoint, node, address, me)).await {
+        match ask(node, address).await {
             Err(_) => last = Failed::because(format!("manager {address} did not answer")),
             Ok(Err(reason)) => last = reason,
-            Ok(Ok(Answer::Open(sender, receiver, period))) => {
+            Ok(Ok(Answer::Open(opened))) => {
                 managers.leads(node);
-                return Ok((node, *sender, *receiver, period));
+                return Ok((node, opened));
             }
             Ok(Ok(Answer::Elsewhere(leader, at))) => {
                 managers.set_leader(leader, at);
                 let at = managers.address(leader).unwrap_or(at);
-                match timeout(OPEN_TIMEOUT, try_one(endpoint, leader, at, me)).await {
-                    Ok(Ok(Answer::Open(sender, receiver, period))) => return Ok((leader, *sender, *receiver, period)),
+                match ask(leader, at).await {
+                    Ok(Ok(Answer::Open(opened))) => return Ok((leader, opened)),
                     Ok(Ok(Answer::Elsewhere(..))) => {
                         last = Failed::because(format!("{at} is not the leader any more"));
                     }
@@ -250,8 +256,16 @@ async fn connect(
     Err(last)
 }
 
+/// A session that the leader has accepted.
+struct Opened {
+    sender: FrameSender,
+    receiver: FrameReceiver,
+    period: Duration,
+    accepts_restart: bool,
+}
+
 enum Answer {
-    Open(Box<FrameSender>, Box<FrameReceiver>, Duration),
+    Open(Box<Opened>),
     Elsewhere(NodeId, SocketAddr),
 }
 
@@ -260,8 +274,9 @@ async fn try_one(
     node: NodeId,
     address: SocketAddr,
     me: &watch::Receiver<Introduction>,
+    within: Duration,
 ) -> Result<Answer, Failed> {
-    let (_, stream) = endpoint.open(address, Expect::Node(node), &DISPATCH, OPEN_TIMEOUT).await?;
+    let (_, stream) = endpoint.open(address, Expect::Node(node), &DISPATCH, within).await?;
     let (mut sender, mut receiver) = stream.split();
     let introduction = me.borrow().clone();
     let open = pb::dispatch::Open {
@@ -276,7 +291,7 @@ async fn try_one(
     match reply.message {
         Some(pb::dispatch::to_node::Message::Opened(opened)) => {
             let period = Duration::from_nanos(opened.heartbeat_period).max(Duration::from_millis(100));
-            Ok(Answer::Open(Box::new(sender), Box::new(receiver), period))
+            Ok(Answer::Open(Box::new(Opened { sender, receiver, period, accepts_restart: opened.accepts_restart })))
         }
         Some(pb::dispatch::to_node::Message::Failure(failure)) => match failure.leader {
             Some(leader) => Ok(Answer::Elsewhere(NodeId::from_wire(leader.node)?, SocketAddr::from_wire(leader.addr)?)),
@@ -296,7 +311,7 @@ async fn send(
 /// Why a session ended.
 #[derive(Debug, PartialEq, Eq)]
 enum Over {
-    /// The agent itself is gone.
+    /// The agent itself is gone, or is about to be stopped.
     Agent,
     /// This side wants it: what this node says of itself changed, for example.
     Changed,
@@ -337,7 +352,7 @@ impl Pulse {
 }
 
 async fn converse(
-    (mut sender, receiver): (FrameSender, FrameReceiver),
+    Opened { mut sender, receiver, accepts_restart, .. }: Opened,
     mut pulse: Pulse,
     outgoing: &mut Outgoing,
     inbox: &mpsc::Sender<FromSession>,
@@ -352,6 +367,7 @@ async fn converse(
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut book = managers.watch();
     let mut heard = Instant::now();
+    let (control, mut announced) = (wishes.control.clone(), false);
     let over = loop {
         tokio::select! {
             report = outgoing.reports.recv() => {
@@ -378,11 +394,31 @@ async fn converse(
                 Some(Ok(Some(Heard::Lease(sequence)))) => if let Some(sent) = pulse.sent(sequence)
                     && inbox.send(FromSession::Leased { sent }).await.is_err() { break Over::Agent },
                 Some(Ok(Some(Heard::Message(message)))) => if inbox.send(message).await.is_err() { break Over::Agent },
+                Some(Ok(Some(Heard::LeaderTime(time)))) => {
+                    control.clock_offset_ms.send_replace(pulse.clock.wall().0.saturating_sub(time.0));
+                }
+                Some(Ok(Some(Heard::RestartAck))) => {
+                    control.restart.send_replace(Restart::Committed);
+                    break Over::Agent;
+                }
+                Some(Ok(Some(Heard::Duplicate(original)))) => {
+                    control.duplicate.send_replace(Some(original));
+                    break Over::Agent;
+                }
                 Some(Ok(None)) => {}
                 }
             }
+            () = control.restart_requested(), if !announced => {
+                announced = true;
+                let message = pb::dispatch::from_node::Message::Restarting(pb::dispatch::Restarting {});
+                if !accepts_restart {
+                    control.restart.send_replace(Restart::Unsupported);
+                } else if let Err(error) = send(&mut sender, message).await {
+                    break Over::Peer(error.to_string());
+                }
+            }
             _ = beat.tick() => {
-                if heard.elapsed() > period * SILENT_PERIODS {
+                if heard.elapsed() > period * SILENT_PERIODS + control.allowance(leader) {
                     break Over::Peer("the manager is silent".to_owned());
                 }
                 let heartbeat = pulse.beat();
@@ -405,81 +441,4 @@ fn statuses(report: &Report) -> pb::dispatch::from_node::Message {
     };
     let reports = report.reports.iter().map(one).collect();
     pb::dispatch::from_node::Message::Statuses(pb::dispatch::Statuses { sequence: report.sequence, reports })
-}
-
-/// What a manager said.
-enum Heard {
-    Message(FromSession),
-    /// In answer to the heartbeat of this number.
-    Lease(u64),
-}
-
-async fn read(mut receiver: FrameReceiver, incoming: mpsc::Sender<Result<Option<Heard>, String>>) {
-    let mut parts = None;
-    loop {
-        let message = match receiver.receive().await {
-            Ok(Some(frame)) => understand(&frame, &mut parts),
-            Ok(None) => return,
-            Err(error) => Err(error.to_string()),
-        };
-        let last = message.is_err();
-        if incoming.send(message).await.is_err() || last {
-            return;
-        }
-    }
-}
-
-/// A message of the manager; `None` for a mere sign of life, and for a part whose rest (gathered in `parts`) is
-/// still to come.
-fn understand(frame: &[u8], parts: &mut Option<pb::dispatch::Assignments>) -> Result<Option<Heard>, String> {
-    use pb::dispatch::to_node::Message as To;
-    let wrong = |error: WireError| format!("the manager sent what this version does not understand: {error}");
-    let message = pb::dispatch::ToNode::decode(frame).map_err(|error| wrong(error.into()))?;
-    let message = match message.message {
-        Some(To::Assignments(part)) => {
-            let more = part.more;
-            let whole = match parts.take() {
-                Some(gathered) => join(gathered, part)?,
-                None => part,
-            };
-            if more {
-                *parts = Some(whole);
-                return Ok(None);
-            }
-            Some(FromSession::Assigned(Box::new(Assignments::from_wire(whole).map_err(wrong)?)))
-        }
-        Some(To::StatusesAck(ack)) => Some(FromSession::Acked(ack.sequence)),
-        Some(To::Cluster(info)) => Some(FromSession::Cluster(cluster_info(info).map_err(wrong)?)),
-        Some(To::Sampling(sampling)) => Some(FromSession::Sampling(Sampling::from_wire(sampling).map_err(wrong)?)),
-        Some(To::Failure(failure)) => return Err(failure.message),
-        Some(To::Lease(lease)) => return Ok(Some(Heard::Lease(lease.sequence))),
-        Some(To::HeartbeatAck(_) | To::Opened(_)) | None => None,
-    };
-    Ok(message.map(Heard::Message))
-}
-
-/// Assignments of a node in all: a thousand tasks of 4 KiB are 4 MiB.
-const ASSIGNMENTS_BYTES_MAX: usize = 256 * 1024 * 1024;
-
-fn join(
-    mut gathered: pb::dispatch::Assignments,
-    part: pb::dispatch::Assignments,
-) -> Result<pb::dispatch::Assignments, String> {
-    gathered.tasks.extend(part.tasks);
-    gathered.secrets.extend(part.secrets);
-    gathered.configs.extend(part.configs);
-    if gathered.encoded_len() > ASSIGNMENTS_BYTES_MAX {
-        return Err(format!("the manager assigned more than {ASSIGNMENTS_BYTES_MAX} bytes"));
-    }
-    Ok(gathered)
-}
-
-fn cluster_info(info: pb::dispatch::ClusterInfo) -> Result<ClusterInfo, WireError> {
-    let address = |m: pb::trust::ManagerAddress| Ok((NodeId::from_wire(m.node)?, SocketAddr::from_wire(m.addr)?));
-    Ok(ClusterInfo {
-        managers: info.managers.into_iter().map(address).collect::<Result<_, WireError>>()?,
-        gossip_keys: Vec::from_wire(info.gossip_keys)?,
-        role: NodeRole::from_wire(info.role)?,
-        authorities: info.authorities,
-    })
 }

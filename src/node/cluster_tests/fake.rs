@@ -256,6 +256,10 @@ impl Fabric for SharedFabric {
         Ok(())
     }
 
+    fn replace_key(&self) -> Result<(), EngineError> {
+        self.rotate_key()
+    }
+
     fn apply(&self, _: FabricState, _: Doubts) -> BoxFuture<'static, Result<(), EngineError>> {
         Box::pin(async { Ok(()) })
     }

@@ -103,12 +103,28 @@ impl AgentFabric for Net {
         Box::pin(async move { net.fabric().ok()?.state().await.ok() })
     }
 
+    fn missing_table(&self) -> BoxFuture<'static, Option<String>> {
+        let net = self.clone();
+        Box::pin(async move { net.fabric().ok()?.missing_table().await.ok()? })
+    }
+
     fn public_key(&self) -> [u8; 32] {
         self.keys().announced()
     }
 
     fn rotate_key(&self) -> Result<(), EngineError> {
         self.keys().rotate().map_err(|error| line(&error))
+    }
+
+    fn replace_key(&self) -> Result<(), EngineError> {
+        let mut keys = self.keys();
+        // The first round may only finish a rotation that was copied too.
+        for _ in 0..2 {
+            keys.rotate().map_err(|error| line(&error))?;
+            let next = keys.announced();
+            keys.confirm(next).map_err(|error| line(&error))?;
+        }
+        Ok(())
     }
 
     fn apply(&self, state: FabricState, doubts: Doubts) -> BoxFuture<'static, Result<(), EngineError>> {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use swarm_core::membership::{MemberIdentity, MemberInfo, MemberInfoError, Members, Notice};
+use swarm_core::membership::{Absence, MemberIdentity, MemberInfo, MemberInfoError, Members, Notice};
 use swarm_core::model::GossipKey;
 use swarm_core::{NodeId, TaskId};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
@@ -51,6 +51,7 @@ pub(super) enum Command {
     UpdateSelf(MemberInfo),
     Hint { task: TaskId, reachable: bool },
     Forget(NodeId),
+    Absent(Option<Absence>),
     SetKeys(KeyRing),
     Leave(oneshot::Sender<()>),
 }
@@ -118,6 +119,11 @@ impl GossipHandle {
     /// Forgets a removed node, once it is down.
     pub async fn forget(&self, node: NodeId) {
         self.send(Command::Forget(node)).await;
+    }
+
+    /// Tells the managers why this node has no session; `None` withdraws it.
+    pub async fn set_absence(&self, absence: Option<Absence>) {
+        self.send(Command::Absent(absence)).await;
     }
 
     /// Replaces the key ring: the first key seals, all open.

@@ -4,11 +4,13 @@
 //! `swarm_core::membership`. The daemon starts it once per process and keeps the [`GossipHandle`];
 //! everyone else watches members through clones of it. Must never place tasks or judge nodes.
 
+mod duplicate;
 mod generation;
 mod handle;
 mod keyring;
 mod task;
 
+pub use duplicate::find_duplicate;
 pub use generation::{GenerationError, next_generation};
 pub use handle::{Counts, GossipHandle, Snapshot};
 pub use keyring::{KeyRing, KeyRingError, SEAL_BYTES};

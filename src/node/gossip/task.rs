@@ -180,6 +180,7 @@ impl Task {
             Command::UpdateSelf(info) => self.input(Input::UpdateSelf(info)),
             Command::Hint { task, reachable } => self.input(Input::Hint { task, reachable }),
             Command::Forget(node) => self.input(Input::Forget(node)),
+            Command::Absent(absence) => self.input(Input::Absent(absence)),
             Command::SetKeys(keys) => self.keys = keys,
             Command::Leave(done) => {
                 self.input(Input::Leave);

@@ -59,7 +59,13 @@ mod tests {
     }
 
     fn addresses(alive: bool) -> Addresses {
-        let seen = GossipMember { alive, manager: true, control: at("10.0.0.66:2377") };
+        let seen = GossipMember {
+            alive,
+            manager: true,
+            control: at("10.0.0.66:2377"),
+            absence: None,
+            allowance: Default::default(),
+        };
         let (_, gossip) = watch::channel(GossipView { members: [(OTHER, seen)].into() });
         let managers = Managers::new([(OTHER, at("10.0.0.3:2377"))]);
         Addresses { managers, gossip, own: (NodeId(1), watch::Sender::new(at("10.0.0.1:2377"))) }

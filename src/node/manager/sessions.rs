@@ -2,13 +2,15 @@
 
 use super::leader::LeaderParts;
 use crate::clock::Clock;
+use crate::gossip_view::{GossipMember, GossipView};
 use crate::transport::{FrameReceiver, FrameSender, Stream};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::autoscale::{Loads, Sampling};
-use swarm_core::dispatch::{Dispatch, Effects, Input, Liveness, Message as ToNode, SessionId};
+use swarm_core::dispatch::{Dispatch, Effects, Input, Liveness, Message as ToNode, SessionId, heartbeat_interval};
+use swarm_core::membership::Absence;
 use swarm_core::model::{NodeDescription, NodeRole, NodeStatus, TaskStatus};
 use swarm_core::store::{Change, Txn, View};
 use swarm_core::trust::authorities;
@@ -60,7 +62,7 @@ struct Shell {
     dispatch: Dispatch,
     sessions: BTreeMap<SessionId, Open>,
     /// What gossip said last.
-    alive: BTreeMap<NodeId, bool>,
+    gossiped: GossipView,
     next: u64,
     inputs: mpsc::Sender<Seen>,
     wake_at: Option<Mono>,
@@ -79,11 +81,11 @@ pub async fn run(
     let (inputs, mut seen) = mpsc::channel(INPUTS);
     let clock = parts.clock.host().clone();
     let dispatch = Dispatch::new(clock.mono(), view);
-    let (sessions, alive) = (BTreeMap::new(), BTreeMap::new());
+    let (sessions, gossiped) = (BTreeMap::new(), GossipView::default());
     let asked = Arc::default();
     let mut shell =
-        Shell { parts, loads, sampling: asked, term, dispatch, sessions, alive, next: 0, inputs, wake_at: None };
-    shell.gossip(&gossip.borrow_and_update().clone());
+        Shell { parts, loads, sampling: asked, term, dispatch, sessions, gossiped, next: 0, inputs, wake_at: None };
+    shell.gossip(gossip.borrow_and_update().clone());
     shell.input(Input::Tick);
     loop {
         let wake = shell.wake_at;
@@ -106,7 +108,7 @@ pub async fn run(
             changed = gossip.changed() => {
                 if changed.is_err() { return }
                 let state = gossip.borrow_and_update().clone();
-                shell.gossip(&state);
+                shell.gossip(state);
                 let view = shell.parts.writer.feed.view();
                 shell.tell_cluster(&view);
             }
@@ -182,14 +184,21 @@ impl Shell {
         });
     }
 
-    fn gossip(&mut self, state: &crate::gossip_view::GossipView) {
-        let mut changes = Vec::new();
+    fn gossip(&mut self, state: GossipView) {
+        let (mut changes, mut allowances) = (Vec::new(), Vec::new());
         for (node, member) in &state.members {
-            if self.alive.insert(*node, member.alive) != Some(member.alive) {
-                changes.push((*node, if member.alive { Liveness::Up } else { Liveness::Down }));
+            let before = self.gossiped.members.get(node);
+            if before.map(liveness) != Some(liveness(member)) {
+                changes.push((*node, liveness(member)));
+            }
+            if before.map(|before| before.allowance).unwrap_or_default() != member.allowance {
+                allowances.push((*node, member.allowance));
             }
         }
-        self.alive.retain(|node, _| state.members.contains_key(node));
+        self.gossiped = state;
+        if !allowances.is_empty() {
+            self.input(Input::Allowances(allowances));
+        }
         if !changes.is_empty() {
             self.input(Input::Gossip(changes));
         }
@@ -198,13 +207,14 @@ impl Shell {
     fn open(&mut self, offer: SessionOffer) {
         self.next += 1;
         let session = SessionId(self.next);
+        let source = offer.stream.peer_address();
         let (sender, receiver) = offer.stream.split();
         let (outbox, waiting) = mpsc::channel(OUTBOX);
         tokio::spawn(send_all(sender, waiting));
         tokio::spawn(read_all(session, receiver, self.parts.clock.host().clone(), self.inputs.clone()));
         let view = self.parts.writer.feed.view();
-        let period = view.cluster().map(|cluster| cluster.spec.heartbeat_period).unwrap_or(Duration::from_secs(1));
-        let opened = pb::dispatch::Opened { heartbeat_period: period.to_wire() };
+        let opened =
+            pb::dispatch::Opened { heartbeat_period: heartbeat_interval(&view).to_wire(), accepts_restart: true };
         let _ = outbox.try_send(frame(pb::dispatch::to_node::Message::Opened(opened)));
         if !self.sampling.services.is_empty() {
             let _ = outbox.try_send(frame(pb::dispatch::to_node::Message::Sampling(self.sampling.to_wire())));
@@ -212,7 +222,7 @@ impl Shell {
         self.sessions.insert(session, Open { node: offer.node, outbox, told: None });
         let (node, addr, description) = (offer.node, offer.addr, offer.description);
         self.tell_cluster(&view);
-        self.input(Input::Opened { session, node, addr, description });
+        self.input(Input::Opened { session, node, source, addr, description });
     }
 
     fn send(&mut self, session: SessionId, message: ToNode) {
@@ -221,9 +231,17 @@ impl Shell {
         let mut last = false;
         let frames = match message {
             ToNode::Assign(assignments) => split(assignments).map(To::Assignments).collect(),
-            ToNode::HeartbeatAck => vec![To::HeartbeatAck(pb::dispatch::HeartbeatAck { sequence: 0 })],
+            ToNode::HeartbeatAck => vec![To::HeartbeatAck(pb::dispatch::HeartbeatAck {
+                sequence: 0,
+                wall: self.parts.clock.host().wall().0,
+            })],
             ToNode::Lease { sequence } => vec![To::Lease(pb::dispatch::Lease { sequence })],
             ToNode::ReportsAck { sequence } => vec![To::StatusesAck(pb::dispatch::StatusesAck { sequence })],
+            ToNode::RestartAck => vec![To::RestartAck(pb::dispatch::RestartAck {})],
+            ToNode::Duplicate { original } => {
+                tracing::warn!(node = %open.node, %original, "rejected a second daemon with this node's identity");
+                vec![To::Duplicate(pb::dispatch::Duplicate { original: original.to_wire() })]
+            }
             ToNode::End { reason } => {
                 last = true;
                 let kind = pb::control::FailureKind::Denied as i32;
@@ -278,6 +296,15 @@ impl Shell {
                 open.told = Some(info);
             }
         }
+    }
+}
+
+fn liveness(member: &GossipMember) -> Liveness {
+    match (member.absence, member.alive) {
+        (Some(Absence::Restarting), _) => Liveness::Restarting,
+        (Some(Absence::Locked), true) => Liveness::Locked,
+        (None, true) => Liveness::Up,
+        (Some(Absence::Locked) | None, false) => Liveness::Down,
     }
 }
 
@@ -371,6 +398,7 @@ fn understand(session: SessionId, heard: Mono, frame: &[u8]) -> Result<Option<Se
             let reports = statuses.reports.into_iter().map(one).collect::<Result<_, _>>()?;
             Some(Seen::Input(Input::Reported { session, heard, sequence: statuses.sequence, reports }))
         }
+        Some(From::Restarting(_)) => Some(Seen::Input(Input::Restarting { session })),
         Some(From::Open(_)) | None => None,
     })
 }

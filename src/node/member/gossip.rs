@@ -72,6 +72,8 @@ impl Gossip {
                 alive: member.state != Liveness::Down,
                 manager: info.role == NodeRole::Manager,
                 control: info.control(),
+                absence: member.absence,
+                allowance: member.allowance,
             };
             (*node, seen)
         });

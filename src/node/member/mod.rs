@@ -3,16 +3,21 @@
 mod alone;
 pub(crate) mod ask;
 mod authorities;
+mod conditions;
+mod duplicate;
 mod entry;
 mod gossip;
 mod leaving;
 mod moving;
 mod removed;
+mod restart;
 mod unlock;
 mod vault;
 
+pub use duplicate::Duplicate;
+
 use crate::agent::engine::{Fabric, FabricMember};
-use crate::agent::{Agent, AgentParts, ClusterInfo, Introduction, RecordError, Records};
+use crate::agent::{Agent, AgentParts, ClusterInfo, Introduction, RecordError, Records, SessionControl};
 use crate::clock::Clock;
 use crate::disk::{DataDir, DiskError, ManagerKeys, MemberState};
 use crate::gossip_view::GossipView;
@@ -31,6 +36,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::NodeId;
+use swarm_core::membership::Absence;
 use swarm_core::model::NodeRole;
 use swarm_core::trust::{KnownManagers, renewal_time};
 use tokio::sync::watch;
@@ -75,6 +81,8 @@ pub enum MemberError {
     GossipKeys(#[from] crate::gossip::KeyRingError),
     #[error(transparent)]
     Generation(#[from] crate::gossip::GenerationError),
+    #[error(transparent)]
+    Duplicate(#[from] Duplicate),
     #[error("the network of this node does not start: {0}")]
     Fabric(#[from] crate::agent::engine::EngineError),
     #[error("the manager answered in words this version does not understand: {0}")]
@@ -136,6 +144,8 @@ pub enum Event {
     ManagerEnded(ManagerEnd),
     /// This manager's store has other settings of the cluster.
     Settings,
+    /// The leader rejected this daemon; the member has to be stopped.
+    Rejected(Duplicate),
     /// It is time to look again: a change was not followed, or the certificate gets old.
     Again,
 }
@@ -148,6 +158,7 @@ pub struct Member {
     gossip: Gossip,
     gossip_view: watch::Sender<GossipView>,
     agent: Agent,
+    session: SessionControl,
     fabric: Arc<dyn Fabric>,
     next_look: Instant,
     managers: Managers,
@@ -184,7 +195,9 @@ impl Member {
         if vault.is_locked() {
             tracing::warn!("this manager is locked: its containers go on, and \"swarm unlock\" opens it");
         }
+        let recorded = state.advertise;
         let state = moving::moved(&state, &moving::host_addresses());
+        duplicate::check(vault.peer().node, recorded, &state, &options.clock).await?;
         let endpoint = entry::bind(state.listen, vault.identity()).await?;
         let start = Start { options, dir, vault, state, endpoint: endpoint.clone(), resumes: true };
         let started = Self::start(start).await;
@@ -223,7 +236,9 @@ impl Member {
         let role = vault.peer().role;
         let description = options.description_at(state.data_path_port);
         let mut gossip = Gossip::start(node, role, &description, &state, dir, &options.clock).await?;
+        gossip.handle().set_absence(vault.is_locked().then_some(Absence::Locked)).await;
         let (gossip_view, gossip_seen) = watch::channel(gossip.view());
+        let session = SessionControl::new(gossip_seen.clone());
         let addresses =
             Addresses { managers: managers.clone(), gossip: gossip_seen, own: (node, watch::Sender::new(control)) };
         let overlay = FabricMember {
@@ -258,9 +273,12 @@ impl Member {
             endpoint: endpoint.clone(),
             managers: managers.clone(),
             introduction,
+            session: session.clone(),
             clock: options.clock.clone(),
         };
         let agent = Agent::start(parts, stop.clone()).await?;
+        let monitor = conditions::run(dir.agent(), options.fabric.clone(), session.clone(), introduce.clone());
+        tokio::spawn(stop.clone().run_until_cancelled_owned(monitor));
         let retry_at = (keys.is_some() && manager.is_none()).then(|| Instant::now() + RETRY);
         let manager = manager.take();
         let cluster = agent.cluster();
@@ -274,6 +292,7 @@ impl Member {
             gossip,
             gossip_view,
             agent,
+            session,
             fabric: options.fabric.clone(),
             next_look: Instant::now(),
             managers,
@@ -360,6 +379,9 @@ impl Member {
             info = cluster_changed(&mut self.cluster) => info.map_or(Event::Again, Event::Cluster),
             state = moving::changed(&self.state, &mut self.next_look) => Event::Moved(state),
             () = self.gossip.changed() => Event::Gossip,
+            original = self.session.rejected() => {
+                Event::Rejected(Duplicate { node: self.vault.peer().node, original: original.ip().to_canonical() })
+            }
             () = sleep(due.min(RENEWAL_LOOK)), if retry_at.is_none() => Event::Again,
             reason = manager_ended(&mut ended) => Event::ManagerEnded(reason),
             () = unlock::settings_after(self.settings_seen, &mut settings) => Event::Settings,
@@ -396,6 +418,7 @@ impl Member {
                 self.gossip_view.send_replace(view);
                 return Ok(());
             }
+            Event::Rejected(duplicate) => return Err(duplicate.into()),
             Event::Moved(state) => return self.follow_address(dir, state).await,
             Event::ManagerEnded(end) => {
                 self.manager = None;

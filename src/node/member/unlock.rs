@@ -26,6 +26,7 @@ impl Member {
         let identity = self.vault.opened()?.identity.clone();
         self.endpoint.set_identity(identity)?;
         self.introduce();
+        self.gossip.handle().set_absence(None).await;
         self.managers.moved(self.node(), *self.addresses.own.1.borrow());
         tracing::info!("this manager was unlocked");
         if let Err(error) = self.handle(options, dir, super::Event::Again).await {

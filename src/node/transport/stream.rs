@@ -71,6 +71,12 @@ impl Stream {
         self.sender.finish();
     }
 
+    /// Where the peer's packets come from.
+    #[must_use]
+    pub fn peer_address(&self) -> SocketAddr {
+        self.sender.address
+    }
+
     /// The two directions, for two tasks.
     #[must_use]
     pub fn split(self) -> (FrameSender, FrameReceiver) {

@@ -6,7 +6,7 @@ use crate::files::load_json;
 use crate::plan::{Forward, HostPort, Passage, Plan};
 use crate::relay::Target;
 use crate::rules::host::{self, HostContent};
-use crate::rules::{Elements, Table, no_table};
+use crate::rules::{Elements, Table, no_table, words};
 use crate::{conntrack, firewall, forwarding, nft};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -98,6 +98,19 @@ impl Manager {
         self.forget_host_connections(&old.unwrap_or_default(), &new);
         self.host_contents.insert(family, new);
         Ok(())
+    }
+
+    /// A host table that was written and is gone, for example after `nft flush ruleset`.
+    pub fn missing_table(&self) -> Result<Option<String>> {
+        let name = self.names.host_table();
+        for (family, _) in self.host_contents.iter().filter(|(_, content)| !content.is_void()) {
+            let (family, _) = words(*family);
+            let listing = nft::list(&self.host, &["list", "chains", family])?;
+            if !nft::objects(&listing, "chain").any(|chain| chain["table"] == name.as_str()) {
+                return Ok(Some(format!("{family} {name}")));
+            }
+        }
+        Ok(None)
     }
 
     /// After a change from `old` to `new`: senders to ports of the host that lead elsewhere now.

@@ -155,8 +155,17 @@ async fn list(client: &Client, args: ListArgs) -> Result<()> {
     NODES.print(&rows, &args.output())?;
     if !args.quiet && args.format.is_none() {
         nodes.iter().filter_map(left).for_each(|words| eprintln!("{words}"));
+        for node in &nodes {
+            conditions(node).for_each(|condition| eprintln!("{}: {condition}", text(node, "/Description/Hostname")));
+        }
     }
     Ok(())
+}
+
+/// The problems that a node reports of its host, each as `TYPE: MESSAGE`.
+fn conditions(node: &Value) -> impl Iterator<Item = String> {
+    let all = json::list(node, "/Swarm/Conditions").iter();
+    all.map(|condition| format!("{}: {}", text(condition, "/Type"), text(condition, "/Message")))
 }
 
 /// That a node that is drained still has tasks.
@@ -242,6 +251,7 @@ fn describe(node: &Value) -> String {
         tasks => line(" Tasks Left:\t\t", &tasks.to_string()),
     }
     line(" Address:\t\t", text(node, "/Status/Addr"));
+    conditions(node).for_each(|condition| line(" Condition:\t\t", &condition));
     if object(node, "/ManagerStatus").is_some() {
         line("Manager Status:", "");
         line(" Address:\t\t", text(node, "/ManagerStatus/Addr"));

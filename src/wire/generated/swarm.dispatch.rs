@@ -2,7 +2,7 @@
 /// From the node.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FromNode {
-    #[prost(oneof = "from_node::Message", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "from_node::Message", tags = "1, 2, 3, 4, 5")]
     pub message: ::core::option::Option<from_node::Message>,
 }
 /// Nested message and enum types in `FromNode`.
@@ -17,6 +17,8 @@ pub mod from_node {
         Statuses(super::Statuses),
         #[prost(message, tag = "4")]
         Loads(super::Loads),
+        #[prost(message, tag = "5")]
+        Restarting(super::Restarting),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -32,6 +34,9 @@ pub struct Heartbeat {
     #[prost(uint64, tag = "1")]
     pub sequence: u64,
 }
+/// The daemon is about to stop and will be back.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Restarting {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TaskReport {
     #[prost(bytes = "vec", tag = "1")]
@@ -78,7 +83,7 @@ pub struct Loads {
 /// To the node.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ToNode {
-    #[prost(oneof = "to_node::Message", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "to_node::Message", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub message: ::core::option::Option<to_node::Message>,
 }
 /// Nested message and enum types in `ToNode`.
@@ -101,17 +106,36 @@ pub mod to_node {
         Sampling(super::Sampling),
         #[prost(message, tag = "8")]
         Lease(super::Lease),
+        #[prost(message, tag = "9")]
+        RestartAck(super::RestartAck),
+        #[prost(message, tag = "10")]
+        Duplicate(super::Duplicate),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Opened {
     #[prost(uint64, tag = "1")]
     pub heartbeat_period: u64,
+    /// The leader answers `Restarting`.
+    #[prost(bool, tag = "2")]
+    pub accepts_restart: bool,
+}
+/// The announced restart is committed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestartAck {}
+/// Another daemon with this node's identity holds its session, from this address.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Duplicate {
+    #[prost(string, tag = "1")]
+    pub original: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HeartbeatAck {
     #[prost(uint64, tag = "1")]
     pub sequence: u64,
+    /// The leader's clock in milliseconds since 1970; 0 from earlier releases.
+    #[prost(int64, tag = "2")]
+    pub wall: i64,
 }
 /// The tasks that are to run once at most may go on for their lease from when this heartbeat was sent.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -139,7 +139,8 @@ fn dispatch_one_change(bencher: Bencher) {
     for (number, node) in (1..).zip(view.nodes()) {
         let addr = "192.0.2.1".parse().expect("an address");
         let description = node.description.clone().unwrap_or_default();
-        let out = give(Input::Opened { session: SessionId(number), node: node.id, addr, description });
+        let source = std::net::SocketAddr::new(addr, 2377);
+        let out = give(Input::Opened { session: SessionId(number), node: node.id, source, addr, description });
         write = write.or(out.write);
     }
     while let Some(changes) = write {

@@ -389,7 +389,7 @@ impl Run {
                 }
             }
             Message::End { .. } => self.hosts[host].session = None,
-            Message::HeartbeatAck | Message::ReportsAck { .. } => {}
+            Message::HeartbeatAck | Message::ReportsAck { .. } | Message::RestartAck | Message::Duplicate { .. } => {}
         }
     }
 
@@ -452,7 +452,12 @@ impl Run {
             let (node, description) =
                 (here.id, self.world.view().node(here.id).and_then(|node| node.description.clone()));
             let (addr, description) = ("192.0.2.1".parse().expect("address"), description.unwrap_or_default());
-            self.send(Post::ToLeader(id, newest, dispatch::Input::Opened { session: id, node, addr, description }));
+            let source = std::net::SocketAddr::new(addr, 2377);
+            self.send(Post::ToLeader(
+                id,
+                newest,
+                dispatch::Input::Opened { session: id, node, source, addr, description },
+            ));
             let worker = self.hosts[host].worker.as_ref();
             let reports = worker.map(Worker::statuses).unwrap_or_default();
             let heard = Mono(t);

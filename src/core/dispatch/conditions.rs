@@ -1,0 +1,167 @@
+//! Node conditions: problems that a node finds on its own host and reports in its description.
+//!
+//! Every change costs a new session and a write to the store. So a condition's message holds no changing figure,
+//! thresholds have hysteresis, and a change is reported only after two consecutive readings agree.
+
+use crate::model::{Labels, NodeDescription};
+
+/// A condition travels as an engine label with this prefix before its type, because managers of earlier releases keep
+/// labels and would drop a new field.
+pub const LABEL_PREFIX: &str = "swarm.condition.";
+
+const DISK_PRESSURE: &str = "DiskPressure";
+const CLOCK_SKEW: &str = "ClockSkew";
+const NETWORK_RULES: &str = "NetworkRules";
+
+/// A file system is under pressure below a tenth of its size, but not while it has this much left.
+const DISK_BYTES_ENOUGH: u64 = 5 << 30;
+/// Log timestamps and certificate lifetimes start to mislead; far above the delay of any link.
+const SKEW_MS_MAX: u64 = 5_000;
+
+/// The conditions in a node's description, as type and message.
+pub fn of(description: &NodeDescription) -> impl Iterator<Item = (&str, &str)> {
+    let labels = description.engine_labels.iter();
+    labels.filter_map(|(key, message)| Some((key.strip_prefix(LABEL_PREFIX)?, message.as_str())))
+}
+
+/// Replaces the conditions in a description. Returns whether they differed.
+pub fn set(description: &mut NodeDescription, conditions: &Labels) -> bool {
+    let changed = !of(description).eq(conditions.iter().map(|(kind, message)| (kind.as_str(), message.as_str())));
+    description.engine_labels.retain(|key, _| !key.starts_with(LABEL_PREFIX));
+    description
+        .engine_labels
+        .extend(conditions.iter().map(|(kind, message)| (format!("{LABEL_PREFIX}{kind}"), message.clone())));
+    changed
+}
+
+/// Free and total amount of something; a total of zero means that there is no limit.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Capacity {
+    pub free: u64,
+    pub total: u64,
+}
+
+/// One look at the host. What could not be measured is left at its default.
+#[derive(Clone, Debug, Default)]
+pub struct Reading {
+    /// Of the data directory's file system.
+    pub bytes: Capacity,
+    pub inodes: Capacity,
+    /// This host's clock minus the leader's.
+    pub clock_offset_ms: i64,
+    /// An nftables table that the daemon created and that is gone, as `FAMILY NAME`.
+    pub missing_table: Option<String>,
+}
+
+/// Turns readings into the conditions to report.
+#[derive(Debug, Default)]
+pub struct Conditions {
+    reported: Labels,
+    previous: Labels,
+}
+
+impl Conditions {
+    /// Takes the next reading. Returns the conditions, as messages by type.
+    pub fn update(&mut self, reading: &Reading) -> &Labels {
+        let found = self.judge(reading);
+        if found == self.previous {
+            self.reported.clone_from(&found);
+        }
+        self.previous = found;
+        &self.reported
+    }
+
+    fn judge(&self, reading: &Reading) -> Labels {
+        let mut found = Labels::new();
+        let margin = |limit: u64| if self.reported.contains_key(DISK_PRESSURE) { limit + limit / 5 } else { limit };
+        let low = if reading.bytes.free < margin((reading.bytes.total / 10).min(DISK_BYTES_ENOUGH)) {
+            Some("space")
+        } else {
+            (reading.inodes.free < margin(reading.inodes.total / 20)).then_some("inodes")
+        };
+        if let Some(what) = low {
+            let message = format!("the data directory's file system is low on {what} (see \"swarm system df\" there)");
+            found.insert(DISK_PRESSURE.to_owned(), message);
+        }
+        let limit = if self.reported.contains_key(CLOCK_SKEW) { SKEW_MS_MAX / 2 } else { SKEW_MS_MAX };
+        if reading.clock_offset_ms.unsigned_abs() > limit {
+            let side = if reading.clock_offset_ms > 0 { "ahead of" } else { "behind" };
+            found.insert(CLOCK_SKEW.to_owned(), format!("the clock is {side} the leader's (check NTP on both hosts)"));
+        }
+        if let Some(table) = &reading.missing_table {
+            let message = format!(
+                "the nftables table \"{table}\" is gone, so published ports and egress fail (restart the daemon)"
+            );
+            found.insert(NETWORK_RULES.to_owned(), message);
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GIB: u64 = 1 << 30;
+
+    fn disk(free: u64, total: u64) -> Reading {
+        Reading { bytes: Capacity { free: free * GIB / 10, total: total * GIB }, ..Reading::default() }
+    }
+
+    fn clock(clock_offset_ms: i64) -> Reading {
+        Reading { clock_offset_ms, ..Reading::default() }
+    }
+
+    /// The types that are reported once the reading has lasted.
+    fn settle(conditions: &mut Conditions, reading: &Reading) -> Vec<String> {
+        conditions.update(reading);
+        conditions.update(reading).keys().cloned().collect()
+    }
+
+    #[test]
+    fn each_problem_has_its_condition() {
+        for (reading, wanted) in [
+            (Reading::default(), &[][..]),
+            (disk(60, 1000), &[]),
+            (disk(40, 1000), &[DISK_PRESSURE]),
+            (disk(11, 10), &[]),
+            (disk(9, 10), &[DISK_PRESSURE]),
+            (Reading { inodes: Capacity { free: 4, total: 100 }, ..Reading::default() }, &[DISK_PRESSURE]),
+            (clock(4_000), &[]),
+            (clock(6_000), &[CLOCK_SKEW]),
+            (clock(i64::MIN), &[CLOCK_SKEW]),
+            (Reading { missing_table: Some("ip swarm".to_owned()), ..clock(6_000) }, &[CLOCK_SKEW, NETWORK_RULES]),
+        ] {
+            assert_eq!(settle(&mut Conditions::default(), &reading), wanted, "{reading:?}");
+        }
+    }
+
+    #[test]
+    fn conditions_come_and_go_without_touching_other_labels() {
+        let plain =
+            NodeDescription { engine_labels: Labels::from([("disk".into(), "ssd".into())]), ..Default::default() };
+        let (mut description, skew) = (plain.clone(), Labels::from([(CLOCK_SKEW.into(), "ahead".into())]));
+        assert_eq!([set(&mut description, &skew), set(&mut description, &skew)], [true, false]);
+        assert_eq!(of(&description).collect::<Vec<_>>(), [(CLOCK_SKEW, "ahead")]);
+        assert!(set(&mut description, &Labels::new()));
+        assert_eq!(description, plain);
+    }
+
+    #[test]
+    fn a_single_reading_changes_nothing() {
+        let mut conditions = Conditions::default();
+        for offset in [0, 9_000, 0, 9_000] {
+            assert!(conditions.update(&clock(offset)).is_empty());
+        }
+    }
+
+    #[test]
+    fn a_condition_ends_only_well_clear_of_its_threshold() {
+        for [bad, near, good] in [[disk(9, 10), disk(11, 10), disk(13, 10)], [clock(6_000), clock(4_000), clock(2_000)]]
+        {
+            let mut conditions = Conditions::default();
+            let counts = [bad, near, good].map(|reading| settle(&mut conditions, &reading).len());
+            assert_eq!(counts, [1, 1, 0]);
+        }
+    }
+}

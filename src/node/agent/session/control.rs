@@ -1,0 +1,77 @@
+//! What the member and its session tell each other about the node itself, bypassing the agent's task handling.
+
+use crate::gossip_view::GossipView;
+use std::net::SocketAddr;
+use std::time::Duration;
+use swarm_core::NodeId;
+use tokio::sync::watch;
+
+/// Progress of announcing that the daemon stops and will be back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Restart {
+    NotRequested,
+    /// The open session, or the next one, announces it.
+    Requested,
+    /// The leader has committed it. No further session is opened.
+    Committed,
+    /// The leader runs a release that does not know announcements.
+    Unsupported,
+}
+
+/// Shared by the member and the session task; clones see the same.
+#[derive(Clone, Debug)]
+pub struct SessionControl {
+    pub(super) restart: watch::Sender<Restart>,
+    pub(super) duplicate: watch::Sender<Option<SocketAddr>>,
+    pub(super) clock_offset_ms: watch::Sender<i64>,
+    gossip: watch::Receiver<GossipView>,
+}
+
+impl SessionControl {
+    /// The session's timeouts follow what `gossip` measures.
+    pub fn new(gossip: watch::Receiver<GossipView>) -> Self {
+        Self {
+            restart: watch::Sender::new(Restart::NotRequested),
+            duplicate: watch::Sender::new(None),
+            clock_offset_ms: watch::Sender::new(0),
+            gossip,
+        }
+    }
+
+    /// Announces a restart. Returns how far that got `within` the time.
+    pub async fn announce_restart(&self, within: Duration) -> Restart {
+        self.restart.send_replace(Restart::Requested);
+        let mut progress = self.restart.subscribe();
+        // After a timeout the state is still `Requested`.
+        let _ = tokio::time::timeout(within, progress.wait_for(|state| *state != Restart::Requested)).await;
+        *self.restart.borrow()
+    }
+
+    /// Resolves to the other daemon's address once the leader has rejected this one as a duplicate. Cancel-safe.
+    pub async fn rejected(&self) -> SocketAddr {
+        let mut duplicate = self.duplicate.subscribe();
+        loop {
+            if let Some(original) = *duplicate.borrow_and_update() {
+                return original;
+            }
+            // Cannot fail: `self` holds a sender.
+            let _ = duplicate.changed().await;
+        }
+    }
+
+    /// Resolves while a restart waits to be announced. Cancel-safe.
+    pub(super) async fn restart_requested(&self) {
+        // Cannot fail: `self` holds a sender.
+        let _ = self.restart.subscribe().wait_for(|state| *state == Restart::Requested).await;
+    }
+
+    /// This host's clock minus the leader's at the last acknowledged heartbeat; it includes the one-way delay.
+    pub fn clock_offset_ms(&self) -> i64 {
+        *self.clock_offset_ms.borrow()
+    }
+
+    /// How much longer than on a LAN to wait for a manager.
+    pub fn allowance(&self, manager: NodeId) -> Duration {
+        self.gossip.borrow().members.get(&manager).map(|member| member.allowance).unwrap_or_default()
+    }
+}

@@ -1,0 +1,46 @@
+//! Polls the host for node conditions and puts them into the node's description.
+
+use crate::agent::engine::Fabric;
+use crate::agent::{Introduction, SessionControl};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use swarm_core::dispatch::conditions::{self, Capacity, Conditions, Reading};
+use tokio::sync::watch;
+
+/// Each poll runs `nft` once. A condition is reported after two polls.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Runs until it is dropped. `data_dir` is any directory on the data directory's file system.
+pub(super) async fn run(
+    data_dir: PathBuf,
+    fabric: Arc<dyn Fabric>,
+    session: SessionControl,
+    introduction: watch::Sender<Introduction>,
+) {
+    let mut tracker = Conditions::default();
+    loop {
+        let (bytes, inodes) = capacity(&data_dir).unwrap_or_default();
+        let missing_table = fabric.missing_table().await;
+        let found =
+            tracker.update(&Reading { bytes, inodes, clock_offset_ms: session.clock_offset_ms(), missing_table });
+        introduction.send_if_modified(|told| {
+            let changed = conditions::set(&mut told.description, found);
+            if changed {
+                tracing::warn!(conditions = ?found, "this node's conditions changed");
+            }
+            changed
+        });
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Bytes and inodes.
+fn capacity(path: &Path) -> nix::Result<(Capacity, Capacity)> {
+    let stats = nix::sys::statvfs::statvfs(path)?;
+    let bytes = |blocks: u64| blocks.saturating_mul(stats.fragment_size());
+    Ok((
+        Capacity { free: bytes(stats.blocks_available()), total: bytes(stats.blocks()) },
+        Capacity { free: stats.files_available(), total: stats.files() },
+    ))
+}
