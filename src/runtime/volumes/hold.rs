@@ -20,6 +20,7 @@ impl Volumes {
     /// options that is so anyway. May be called again.
     pub async fn hold(&self, name: &str, holder: &str) -> Result<Volume> {
         check(holder)?;
+        self.watches.mark_used(name);
         check(name)?;
         let volume = self.read(name)?;
         if volume.options.is_empty() {

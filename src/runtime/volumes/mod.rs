@@ -8,6 +8,8 @@ mod device;
 mod fill;
 mod hold;
 mod owned;
+pub mod transfer;
+mod watch;
 
 pub use owned::owned_name;
 
@@ -94,6 +96,7 @@ pub struct Volumes {
     changing: Arc<Mutex<()>>,
     /// By volume, while it is mounted or unmounted.
     turns: Arc<std::sync::Mutex<Turns>>,
+    watches: Arc<watch::Watches>,
 }
 
 impl Volumes {
@@ -104,7 +107,7 @@ impl Volumes {
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(failed("create", &dir))?;
         std::fs::set_permissions(&dir, std::fs::Permissions::from_mode(0o700)).map_err(failed("close", &dir))?;
         let dir = dir.canonicalize().map_err(failed("find", &dir))?;
-        Ok(Self { dir, changing: Arc::default(), turns: Arc::default() })
+        Ok(Self { dir, changing: Arc::default(), turns: Arc::default(), watches: Arc::default() })
     }
 
     /// Makes a volume; one that exists is returned as it is, as Docker does, unless other options are asked for: its

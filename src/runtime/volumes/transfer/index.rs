@@ -1,0 +1,137 @@
+//! The index of a staged copy: the digests of its files' chunks. The sender uses it to leave out what is already there.
+//!
+//! The index lives in memory only. After a crash or a failed pass it is rebuilt from the staged files, so it cannot
+//! claim data that never reached the disk.
+
+use super::error::{Result, TransferError, at, malformed};
+use super::format::{CHUNK_BYTES, Chunk, INDEX_MAGIC, digest, read_frame, read_magic, write_bytes, write_frame};
+use super::walk::{Step, walk};
+use nix::errno::Errno;
+use nix::unistd::{Whence, lseek};
+use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{Read, Write};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::fs::FileExt;
+
+/// An encoded index: about 3.5 TB of data, or 6 million small files.
+const INDEX_BYTES_MAX: u64 = 1 << 30;
+
+#[derive(Debug, Default)]
+pub(super) struct Index {
+    /// Identifies this state of the copy.
+    pub id: u128,
+    /// Regular files by path. An inode appears under one name only, so patching a file never alters another entry.
+    pub files: HashMap<Vec<u8>, IndexedFile>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct IndexedFile {
+    /// The sender's fingerprint of the source inode, if it is certain that any later write changes it.
+    pub stamp: Option<u128>,
+    /// In ascending order.
+    pub chunks: Vec<Chunk>,
+}
+
+impl IndexedFile {
+    pub fn has(&self, chunk: &Chunk) -> bool {
+        self.chunks.binary_search_by_key(&chunk.offset, |known| known.offset).is_ok_and(|at| self.chunks[at] == *chunk)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+enum Item {
+    File(Vec<u8>, Option<u128>),
+    Chunk(Chunk),
+    End,
+}
+
+impl Index {
+    /// Reads and hashes every file below `root`.
+    pub fn scan(root: &OwnedFd) -> Result<Self> {
+        let mut index = Self::default();
+        let mut buffer = vec![0; CHUNK_BYTES];
+        walk(root, |path, step| {
+            let Step::File(inode) = step else { return Ok(()) };
+            let mut chunks = Vec::new();
+            read_chunks(&inode.reader().map_err(at(path))?, inode.size(), path, &mut buffer, |chunk, _| {
+                chunks.push(chunk);
+                Ok(())
+            })?;
+            index.files.insert(path.to_vec(), IndexedFile { stamp: None, chunks });
+            Ok(())
+        })?;
+        Ok(index)
+    }
+
+    pub fn write(&self, out: &mut impl Write) -> Result<()> {
+        write_bytes(out, INDEX_MAGIC)?;
+        write_frame(out, &self.id)?;
+        for (path, file) in &self.files {
+            write_frame(out, &Item::File(path.clone(), file.stamp))?;
+            file.chunks.iter().try_for_each(|chunk| write_frame(out, &Item::Chunk(*chunk)))?;
+            write_frame(out, &Item::End)?;
+        }
+        write_frame(out, &Item::End)
+    }
+
+    pub fn read(input: impl Read) -> Result<Self> {
+        let mut input = input.take(INDEX_BYTES_MAX);
+        match Self::read_items(&mut input) {
+            Err(TransferError::Interrupted(_)) if input.limit() == 0 => malformed("the volume's index exceeds 1 GiB"),
+            result => result,
+        }
+    }
+
+    fn read_items(input: &mut impl Read) -> Result<Self> {
+        read_magic(input, INDEX_MAGIC)?;
+        let mut index = Self { id: read_frame(input)?, files: HashMap::new() };
+        loop {
+            let (path, mut file) = match read_frame(input)? {
+                Item::File(path, stamp) => (path, IndexedFile { stamp, chunks: Vec::new() }),
+                Item::Chunk(_) => return malformed("the index has a chunk outside a file"),
+                Item::End => return Ok(index),
+            };
+            loop {
+                match read_frame(input)? {
+                    Item::Chunk(chunk) => file.chunks.push(chunk),
+                    Item::File(..) => return malformed("the index has a file inside a file"),
+                    Item::End => break,
+                }
+            }
+            index.files.insert(path, file);
+        }
+    }
+}
+
+/// Calls `visit` for each chunk of the first `size` bytes of a file, skipping holes. The file may shrink meanwhile.
+pub(super) fn read_chunks(
+    file: &File,
+    size: u64,
+    path: &[u8],
+    buffer: &mut [u8],
+    mut visit: impl FnMut(Chunk, &[u8]) -> Result<()>,
+) -> Result<()> {
+    let seek = |from: u64, whence| match lseek(file.as_raw_fd(), from.cast_signed(), whence) {
+        Ok(found) => Ok(found.cast_unsigned().min(size)),
+        Err(Errno::ENXIO) => Ok(size),
+        Err(error) => Err(at(path)(error)),
+    };
+    let mut offset = 0;
+    while offset < size {
+        offset = seek(offset, Whence::SeekData)?;
+        let hole = seek(offset, Whence::SeekHole)?;
+        while offset < hole {
+            let end = hole.min((offset + 1).next_multiple_of(CHUNK_BYTES as u64));
+            let length = file.read_at(&mut buffer[..(end - offset) as usize], offset).map_err(at(path))?;
+            if length == 0 {
+                return Ok(());
+            }
+            let bytes = &buffer[..length];
+            visit(Chunk { offset, length: length as u32, digest: digest(bytes) }, bytes)?;
+            offset += length as u64;
+        }
+    }
+    Ok(())
+}

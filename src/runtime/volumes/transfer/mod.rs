@@ -1,0 +1,340 @@
+//! Copies volumes between hosts, and to and from tar archives.
+//!
+//! A move is a series of passes. In each, the target describes its staged copy ([`Transfers::begin_pass`]), the source
+//! sends what differs ([`Transfers::send`]), and the target applies it ([`Transfers::receive`]). The last pass runs
+//! while no container uses the source, and yields a ticket for [`Transfers::install`].
+//!
+//! Passes only ever write to a staging directory. A ticket is valid for one install, and only until the next pass
+//! begins or a container is given the target's volume of that name. So a caller that gets its ticket first and then
+//! confirms that the move is still current cannot replace live data, however long it is paused in between.
+
+mod archive;
+mod error;
+mod format;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
+mod index;
+mod inode;
+mod receive;
+mod send;
+mod staging;
+#[cfg(test)]
+mod tests;
+mod walk;
+
+pub use error::TransferError;
+
+use super::watch::Watch;
+use super::{DATA, Volume, VolumeError, Volumes, check, failed};
+use crate::image::layer::in_root::open_host_dir;
+use crate::image::layer::overlay::mounts_below;
+use crate::pieces::{Archive, Pieces};
+use crate::shim::log::{now_ns, rfc3339_nanos};
+use error::{Result, at};
+use index::Index;
+use nix::unistd::syncfs;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, BufReader, Read};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The names of the volumes that pruning must keep, as JSON.
+const RESERVED: &str = "reserved.json";
+
+/// Whether a container that has not exited mounts this directory. It may block, and answers true when in doubt.
+pub type InUse = Box<dyn Fn(&Path) -> bool + Send + Sync>;
+
+/// The transfers of one host. All methods block, some for as long as it takes to read a volume.
+pub struct Transfers {
+    volumes: Volumes,
+    in_use: InUse,
+    incoming: Mutex<BTreeMap<String, Arc<Incoming>>>,
+    reserved: Mutex<BTreeSet<String>>,
+}
+
+/// A volume that is being moved here.
+#[derive(Default)]
+struct Incoming {
+    /// Locked while the staging directory is read or written.
+    stage: Mutex<Stage>,
+    received_bytes: AtomicU64,
+}
+
+#[derive(Default)]
+struct Stage {
+    /// `None` when the content of the staging directory is unknown.
+    index: Option<Index>,
+    ready: Option<Ready>,
+}
+
+/// A complete, exact copy that waits to be installed.
+struct Ready {
+    ticket: u128,
+    volume: Volume,
+    watch: Watch,
+}
+
+/// The result of a pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Received {
+    pub data_bytes: u64,
+    /// Entries that were created, modified or deleted.
+    pub changes: u64,
+    /// After a last pass.
+    pub ticket: Option<u128>,
+}
+
+impl Transfers {
+    /// Deletes what interrupted imports left behind. Writes nothing, so it works on a full disk.
+    pub fn new(volumes: Volumes, in_use: InUse) -> Self {
+        staging::delete_in_background(entries(&volumes.scratch_dir()));
+        let reserved = std::fs::read(volumes.transfer_dir().join(RESERVED)).ok();
+        let reserved = reserved.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default();
+        Self { volumes, in_use, incoming: Mutex::default(), reserved: Mutex::new(reserved) }
+    }
+
+    /// On the target: the index of the staged copy, for [`Self::send`]. `None` if the move `move_id` has already
+    /// installed the volume. Fails if a volume of this name exists, unless it may be `replace`d.
+    pub fn begin_pass(&self, name: &str, move_id: &str, replace: bool) -> Result<Option<Archive>> {
+        check(name)?;
+        let incoming = self.incoming(name);
+        let mut stage = lock(&incoming.stage);
+        if self.volumes.was_installed_by(name, move_id) {
+            return self.volumes.sync_dir().map(|()| None);
+        }
+        self.check_replaceable(name, replace)?;
+        stage.ready = None;
+        let mut index = match stage.index.take() {
+            Some(index) => index,
+            None => {
+                let root = staging::open_data(&self.volumes.incoming_dir().join(name))?;
+                let index = Index::scan(&root)?;
+                if std::fs::read_dir(self.volumes.incoming_dir().join(name).join(DATA)).is_ok_and(has_entries) {
+                    // An interrupted pass has not synced what it wrote.
+                    syncfs(root.as_raw_fd()).map_err(at(b""))?;
+                }
+                let chunks = index.files.values().flat_map(|file| &file.chunks);
+                incoming.received_bytes.store(chunks.map(|chunk| u64::from(chunk.length)).sum(), Ordering::Relaxed);
+                index
+            }
+        };
+        index.id = rand::random();
+        let mut encoded = Vec::new();
+        index.write(&mut encoded)?;
+        stage.index = Some(index);
+        Ok(Some(Box::pin(futures_util::stream::iter([Ok(encoded.into())]))))
+    }
+
+    /// On the source: what differs from `index`. A `last` pass fails if a container uses the volume at any time during
+    /// it.
+    pub fn send(self: &Arc<Self>, name: &str, index: impl Read, last: bool) -> Result<Archive> {
+        let index = Index::read(BufReader::new(index))?;
+        let watch = self.volumes.watches.watch(name);
+        let (volume, root) = self.open_source(name)?;
+        if last {
+            self.check_unused(&volume)?;
+        }
+        let this = Arc::clone(self);
+        stream(move |out| {
+            let pass = send::Pass { volume: &volume, root: &root, index: &index, last, settle: send::SETTLE };
+            pass.send(out, || {
+                // A volume that is removed during the pass would look like one whose files were all deleted.
+                if this.volumes.read(&volume.name)? != volume {
+                    return Err(VolumeError::NotFound(volume.name.clone()).into());
+                }
+                match last && (watch.was_used() || (this.in_use)(&volume.mountpoint)) {
+                    true => Err(TransferError::InUse { name: volume.name.clone() }),
+                    false => Ok(()),
+                }
+            })
+        })
+    }
+
+    /// On the target: applies a stream to the staged copy and syncs it.
+    pub fn receive(&self, name: &str, stream: impl Read) -> Result<Received> {
+        check(name)?;
+        let mut stream = BufReader::new(stream);
+        let header = receive::read_header(&mut stream)?;
+        let incoming = self.incoming(name);
+        let mut stage = lock(&incoming.stage);
+        let base = stage.index.take_if(|index| index.id == header.base).ok_or(TransferError::Superseded)?;
+        let root = staging::open_data(&self.volumes.incoming_dir().join(name))?;
+        let mut applied = receive::apply(stream, &header, &root, base, &incoming.received_bytes)?;
+        applied.index.id = rand::random();
+        stage.index = Some(applied.index);
+        stage.ready = header.last.then(|| Ready {
+            ticket: rand::random(),
+            volume: Volume { labels: header.labels, created_at: header.created_at, ..self.new_volume(name) },
+            watch: self.volumes.watches.watch(name),
+        });
+        let ticket = stage.ready.as_ref().map(|ready| ready.ticket);
+        Ok(Received { data_bytes: applied.data_bytes, changes: applied.changes, ticket })
+    }
+
+    /// On the target: atomically and durably makes the staged copy the volume.
+    pub fn install(&self, name: &str, move_id: &str, ticket: u128, replace: bool) -> Result<()> {
+        check(name)?;
+        let incoming = self.incoming(name);
+        let mut stage = lock(&incoming.stage);
+        let ready = stage.ready.take_if(|ready| ready.ticket == ticket).ok_or(TransferError::Superseded)?;
+        stage.index = None;
+        let staging = self.volumes.incoming_dir().join(name);
+        self.volumes.swap_in(&staging, &ready.volume, move_id, &ready.watch, || self.check_replaceable(name, replace))
+    }
+
+    /// Bytes received so far for each volume that has a staged copy.
+    pub fn staged(&self) -> BTreeMap<String, u64> {
+        let names = entries(&self.volumes.incoming_dir());
+        let names = names.iter().filter_map(|path| path.file_name()?.to_str());
+        names.map(|name| (name.to_owned(), self.incoming(name).received_bytes.load(Ordering::Relaxed))).collect()
+    }
+
+    /// Deletes the staged copies of all volumes but `wanted`. Waits for passes that are writing to them.
+    pub fn discard_staged_except(&self, wanted: &BTreeSet<String>) {
+        for name in self.staged().keys().filter(|name| !wanted.contains(*name)) {
+            let incoming = self.incoming(name);
+            let mut stage = lock(&incoming.stage);
+            *stage = Stage::default();
+            self.volumes.discard(&self.volumes.incoming_dir().join(name));
+        }
+    }
+
+    /// Whether the cluster needs the volume on this host even while no container uses it.
+    pub fn is_reserved(&self, name: &str) -> bool {
+        lock(&self.reserved).contains(name)
+    }
+
+    /// Replaces the list of reserved volumes. If it cannot be stored, it still applies until the daemon exits.
+    pub fn reserve(&self, names: BTreeSet<String>) -> Result<()> {
+        let mut reserved = lock(&self.reserved);
+        *reserved = names;
+        let dir = self.volumes.transfer_dir();
+        let (path, temporary) = (dir.join(RESERVED), dir.join("reserved.tmp"));
+        let json = serde_json::to_vec(&*reserved).map_err(io::Error::from).map_err(failed("write", &path))?;
+        if std::fs::read(&path).map_or(reserved.is_empty(), |stored| stored == json) {
+            return Ok(());
+        }
+        let written = std::fs::create_dir_all(&dir).and_then(|()| staging::write_synced(&temporary, &json));
+        Ok(written.and_then(|()| std::fs::rename(&temporary, &path)).map_err(failed("write", &path))?)
+    }
+
+    /// Free bytes on the file system that holds the volumes.
+    pub fn free_bytes(&self) -> Result<u64> {
+        let dir = &self.volumes.dir;
+        let stat = nix::sys::statvfs::statvfs(dir).map_err(io::Error::from).map_err(failed("read", dir))?;
+        Ok(stat.blocks_available().saturating_mul(stat.fragment_size()))
+    }
+
+    /// The volume as a tar archive. It is not a snapshot: a container may write meanwhile.
+    pub fn export(&self, name: &str) -> Result<Archive> {
+        let (_, root) = self.open_source(name)?;
+        stream(move |out| archive::export(&root, out))
+    }
+
+    /// Fills an empty, unused volume from a tar archive, or creates it. All or nothing. Returns whether it is new.
+    pub fn import(&self, name: &str, archive: impl Read) -> Result<bool> {
+        check(name)?;
+        let watch = self.volumes.watches.watch(name);
+        let existing = self.check_importable(name)?;
+        let volume = existing.clone().unwrap_or_else(|| self.new_volume(name));
+        let staging = self.volumes.new_scratch_path();
+        let imported = staging::open_data(&staging).and_then(|root| {
+            archive::import(archive, root.try_clone().map_err(at(b""))?)?;
+            syncfs(root.as_raw_fd()).map_err(at(b""))?;
+            self.volumes.swap_in(&staging, &volume, "", &watch, || self.check_importable(name).map(drop))
+        });
+        imported.map(|()| existing.is_none()).inspect_err(|_| staging::delete(&staging))
+    }
+
+    fn incoming(&self, name: &str) -> Arc<Incoming> {
+        Arc::clone(lock(&self.incoming).entry(name.to_owned()).or_default())
+    }
+
+    fn new_volume(&self, name: &str) -> Volume {
+        Volume {
+            name: name.to_owned(),
+            labels: BTreeMap::new(),
+            options: BTreeMap::new(),
+            created_at: rfc3339_nanos(now_ns()),
+            owner: None,
+            mountpoint: self.volumes.dir.join(name).join(DATA),
+        }
+    }
+
+    fn open_source(&self, name: &str) -> Result<(Volume, OwnedFd)> {
+        check(name)?;
+        let volume = self.volumes.read(name)?;
+        // A disk that the operator mounted at the volume's root is read like any directory.
+        if !volume.options.is_empty() || mounts(&volume)?.iter().any(|mount| *mount != volume.mountpoint) {
+            return Err(TransferError::Mounted { name: volume.name });
+        }
+        let root = open_host_dir(&volume.mountpoint).map_err(failed("open", &volume.mountpoint))?;
+        Ok((volume, root))
+    }
+
+    fn check_unused(&self, volume: &Volume) -> Result<()> {
+        match (self.in_use)(&volume.mountpoint) {
+            true => Err(TransferError::InUse { name: volume.name.clone() }),
+            false => Ok(()),
+        }
+    }
+
+    /// The existing volume, if there is one. Fails if its directory cannot be swapped for another.
+    fn swappable(&self, name: &str) -> Result<Option<Volume>> {
+        let volume = match self.volumes.read(name) {
+            // Data whose metadata file is lost is still somebody's data.
+            Err(VolumeError::NotFound(_)) => match self.new_volume(name) {
+                orphan if std::fs::read_dir(&orphan.mountpoint).is_ok_and(has_entries) => orphan,
+                _ => return Ok(None),
+            },
+            volume => volume?,
+        };
+        if !volume.options.is_empty() || !mounts(&volume)?.is_empty() {
+            return Err(TransferError::Mounted { name: volume.name });
+        }
+        self.check_unused(&volume).map(|()| Some(volume))
+    }
+
+    fn check_replaceable(&self, name: &str, replace: bool) -> Result<()> {
+        match self.swappable(name)? {
+            Some(volume) if !replace => Err(TransferError::Exists { name: volume.name }),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn check_importable(&self, name: &str) -> Result<Option<Volume>> {
+        let Some(volume) = self.swappable(name)? else { return Ok(None) };
+        match has_entries(std::fs::read_dir(&volume.mountpoint).map_err(failed("read", &volume.mountpoint))?) {
+            true => Err(TransferError::NotEmpty { name: volume.name }),
+            false => Ok(Some(volume)),
+        }
+    }
+}
+
+/// Runs `write` on a thread of its own, and returns what it writes. The thread ends when the stream is dropped.
+fn stream(write: impl FnOnce(&mut Pieces) -> Result<()> + Send + 'static) -> Result<Archive> {
+    let (pieces, stream) = Pieces::new();
+    let fill = move || pieces.fill(|out| write(out).map_err(|error| io::Error::other(error.one_line())));
+    std::thread::Builder::new().name("volume-send".to_owned()).spawn(fill).map_err(TransferError::Interrupted)?;
+    Ok(stream)
+}
+
+fn mounts(volume: &Volume) -> Result<Vec<PathBuf>> {
+    let mounts = mounts_below(&volume.mountpoint).map_err(io::Error::other);
+    Ok(mounts.map_err(failed("list the mounts below", &volume.mountpoint))?)
+}
+
+fn entries(dir: &Path) -> Vec<PathBuf> {
+    std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+}
+
+fn has_entries(mut dir: std::fs::ReadDir) -> bool {
+    dir.next().is_some()
+}
+
+/// A panic during a pass leaves the index `None`, so the state behind a poisoned lock is still valid.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
