@@ -85,13 +85,13 @@ async fn serve_one(io: Io, server: Server) {
     }
 }
 
-/// What a manager may ask of a node for its clients: about containers that are there, its network and what happens.
-/// Making and pruning containers is for the clients of the node itself.
+/// What a manager may ask of a node for its clients: about containers that are there, its network, what happens, and
+/// the content of its volumes. Making and pruning containers is for the clients of the node itself.
 pub fn is_carried(method: &str, path: &[&str]) -> bool {
     match path {
         ["containers", "json"] | ["events"] | ["overlay", _] => method == "GET",
         ["containers", _] => method == "DELETE",
-        ["containers", _, _, ..] | ["exec", _, ..] => true,
+        ["containers", _, _, ..] | ["exec", _, ..] | ["volume-data", ..] => true,
         _ => false,
     }
 }
@@ -120,6 +120,11 @@ impl Elsewhere {
     /// The network of a node.
     pub fn overlay(node: NodeId, name: String) -> Self {
         Self { node, name, path: "/overlay".to_owned() }
+    }
+
+    /// The content of a node's volumes.
+    pub fn volume_data(node: NodeId, name: String) -> Self {
+        Self { node, name, path: "/volume-data".to_owned() }
     }
 
     pub fn path(&self) -> &str {

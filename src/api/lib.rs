@@ -89,6 +89,7 @@ where
     let sessions = access::Sessions::start(&ports, shutdown.clone());
     let server = Server { ports, events, execs, sessions, shutdown: shutdown.clone() };
     tokio::spawn(carry::serve(carried, server.clone()));
+    tokio::spawn(shutdown.clone().run_until_cancelled_owned(volumes::mover::run(server.ports.clone())));
     let mut clients = JoinSet::new();
     let silent = Arc::new(Semaphore::new(connection::SILENT_MAX));
     loop {

@@ -91,6 +91,8 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>) -> O
         "configs" => configs::route(call, method, rest).await,
         "images" | "distribution" => images::route(call, method, first, rest).await,
         "volumes" => volumes::route(call, method, rest).await,
+        "cluster-volumes" => volumes::cluster::route(call, method, rest).await,
+        "volume-data" if origin == Origin::Manager => volumes::peer::route(call, method, rest).await,
         "containers" => containers::route(call, server, method, rest).await,
         "exec" => exec::route(call, server, method, rest).await,
         "events" => events::route(call, server, method, rest).await,

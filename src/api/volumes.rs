@@ -1,11 +1,18 @@
-//! `/volumes`: the named volumes of this host.
+//! `/volumes`: the named volumes of this host. The submodules deal with volumes across the cluster.
+
+mod archive;
+pub mod cluster;
+pub mod mover;
+pub mod peer;
+mod plan;
+mod reserve;
 
 use crate::call::{Call, Outcome, created, empty, ok};
 use crate::compat::Answer;
 use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::json::{Fields, rfc3339_ns, strings};
-use crate::ports::{Failure, VolumeRecord};
+use crate::ports::{Failure, SwarmState, VolumeRecord};
 use crate::routes::unknown_below;
 use axum::http::StatusCode;
 
@@ -23,6 +30,8 @@ pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
         ("POST", ["prune"]) => prune(call).await,
         ("GET", [name]) => inspect(call, name).await,
         ("DELETE", [name]) => remove(call, name).await,
+        ("GET", [name, "archive"]) => archive::export(call, name).await,
+        ("PUT", [name, "archive"]) => archive::import(call, name).await,
         _ => Err(unknown_below(method, "volumes", rest)),
     }
 }
@@ -78,14 +87,17 @@ async fn create(mut call: Call) -> Outcome {
 }
 
 /// Removes what no container uses: volumes without a name of their own, and with the filter `all` the others, too.
-/// Before 1.42 that was so without it.
+/// Before 1.42 that was so without it. The current copy of a volume that a service needs is kept.
 async fn prune(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &PRUNE_FILTERS)?;
     let all = filters.flag("all")?.unwrap_or(false) || !call.version.has(42);
     let local = &call.ports.local;
     let volumes = local.volumes().await?;
+    // A node that has left its swarm is not told that the reservations have ended.
+    let in_swarm = call.ports.cluster.status().state != SwarmState::Inactive;
     let unused = volumes.iter().filter(|volume| {
         volume.users == 0
+            && !(in_swarm && local.is_volume_reserved(&volume.name))
             && (all || volume.labels.contains_key(ANONYMOUS_LABEL))
             && filters.labels("label", &volume.labels)
             && filters.no_labels("label!", &volume.labels)

@@ -123,6 +123,9 @@ pub const ROUTES: &[(&str, &str, Does, Of)] = &[
     ("POST", "volumes/create", Acts, Cluster),
     ("DELETE", "volumes/*", Acts, Cluster),
     ("POST", "volumes/prune", Acts, Cluster),
+    // Archives of volumes, moves and releases are left out on purpose: they need full access.
+    ("GET", "cluster-volumes", Looks, Cluster),
+    ("GET", "cluster-volumes/*", Looks, Cluster),
     ("GET", "plugins", Looks, Cluster),
 ];
 

@@ -11,6 +11,7 @@ mod host;
 mod images;
 mod logs;
 mod networks;
+mod volume_data;
 mod volumes;
 
 pub use carry::*;
@@ -20,6 +21,7 @@ pub use host::*;
 pub use images::*;
 pub use logs::*;
 pub use networks::*;
+pub use volume_data::*;
 pub use volumes::*;
 
 use futures_util::future::BoxFuture;

@@ -1,7 +1,8 @@
 //! Named volumes of this host.
 
-use super::Answer;
+use super::{Answer, Failure, VolumeData};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// A named volume of this host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,4 +28,14 @@ pub trait Volumes: Send + Sync + 'static {
 
     /// `Conflict` while a container uses it.
     fn remove_volume<'a>(&'a self, name: &'a str, force: bool) -> Answer<'a, ()>;
+
+    /// The content of the volumes.
+    fn volume_data(&self) -> Result<Arc<dyn VolumeData>, Failure> {
+        Err(Failure::NotImplemented("copying volumes"))
+    }
+
+    /// Whether the leader last said that this volume must not be pruned.
+    fn is_volume_reserved(&self, _name: &str) -> bool {
+        false
+    }
 }

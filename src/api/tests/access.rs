@@ -267,3 +267,22 @@ async fn every_route_that_tokens_have_is_one_that_there_is() {
         assert_eq!(status == StatusCode::FORBIDDEN, *of == Of::Cluster, "{method} {path}: {words}");
     }
 }
+
+#[tokio::test]
+async fn only_full_access_reaches_the_content_of_volumes() {
+    let guarded = Guarded::new().await;
+    let routes = [
+        (Method::GET, "/volumes/shop_data/archive"),
+        (Method::PUT, "/volumes/shop_data/archive"),
+        (Method::POST, "/cluster-volumes/shop_data/move"),
+        (Method::DELETE, "/cluster-volumes/shop_data/move"),
+        (Method::POST, "/cluster-volumes/shop_data/release"),
+    ];
+    for token in [guarded.token("viewer", true, &[]).await, guarded.token("ci", false, &["shop"]).await] {
+        for (method, path) in &routes {
+            assert_eq!(guarded.ask(&token, method.clone(), path, json!({})).await.0, StatusCode::FORBIDDEN, "{path}");
+        }
+    }
+    let full = guarded.token("admin", false, &[]).await;
+    assert_eq!(guarded.get(&full, "/volume-data").await.1["message"], "page not found", "it is for managers only");
+}

@@ -1,6 +1,7 @@
 //! This host, bound to the API's ports: what there is of it as a whole.
 
 use super::images::failure;
+use super::volume_data::BoundVolumeData;
 use super::{blocking, internal, usage};
 use api::ports::{Answer, DiskUsage, Host, HostInfo, LocalEvent};
 use futures_util::StreamExt;
@@ -15,13 +16,15 @@ use tokio::sync::broadcast::error::RecvError;
 pub struct BoundLocal {
     pub(super) engine: LocalEngine,
     pub(super) standalone: Standalone,
+    pub(super) volume_data: Arc<BoundVolumeData>,
     info: Arc<HostInfo>,
 }
 
 impl BoundLocal {
     /// Binds the engine of this host.
     pub fn new(engine: LocalEngine, standalone: Standalone, info: HostInfo) -> Self {
-        Self { engine, standalone, info: Arc::new(info) }
+        let volume_data = Arc::new(BoundVolumeData::new(engine.clone()));
+        Self { engine, standalone, volume_data, info: Arc::new(info) }
     }
 }
 

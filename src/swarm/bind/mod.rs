@@ -9,6 +9,7 @@ mod local;
 mod logs;
 mod networks;
 mod usage;
+mod volume_data;
 mod volumes;
 
 pub use carry::connections;

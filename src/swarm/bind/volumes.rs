@@ -2,9 +2,10 @@
 
 use super::images::seconds;
 use super::{BoundLocal, internal};
-use api::ports::{Answer, Failure, VolumeRecord, Volumes};
+use api::ports::{Answer, Failure, VolumeData, VolumeRecord, Volumes};
 use runtime::volumes::VolumeError;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use swarm_core::spec::volume_options;
 
 impl Volumes for BoundLocal {
@@ -53,6 +54,14 @@ impl Volumes for BoundLocal {
             Ok(())
         })
     }
+
+    fn volume_data(&self) -> Result<Arc<dyn VolumeData>, Failure> {
+        Ok(self.volume_data.clone())
+    }
+
+    fn is_volume_reserved(&self, name: &str) -> bool {
+        self.volume_data.transfers.is_reserved(name)
+    }
 }
 
 impl BoundLocal {
@@ -75,6 +84,6 @@ fn volume_record(volume: runtime::volumes::Volume, users: i64) -> VolumeRecord {
     }
 }
 
-fn driver() -> BTreeMap<String, String> {
+pub(super) fn driver() -> BTreeMap<String, String> {
     [("driver".to_owned(), "local".to_owned())].into()
 }

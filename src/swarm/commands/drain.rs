@@ -2,30 +2,57 @@
 
 use crate::client::Client;
 use crate::commands::tasks::Names;
-use crate::error::Result;
-use crate::json::{int, text};
+use crate::commands::volume::{cluster, moving};
+use crate::error::{CliError, Result};
+use crate::json::{int, object, text, texts};
 use crate::progress::Board;
+use clap::Args;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Time between two looks at the node.
 const LOOK_PERIOD: Duration = Duration::from_millis(500);
 /// Tasks that are named; of more only the number is shown.
 const TASKS_SHOWN_MAX: usize = 19;
 
+#[derive(Debug, Args)]
+pub struct DrainArgs {
+    /// With drain, move the node's volumes to other nodes, and their tasks with them
+    #[arg(long)]
+    pub move_volumes: bool,
+    /// With drain, fail after this long without progress (0 for no limit)
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = crate::units::parse_duration_ns)]
+    timeout: i64,
+}
+
+/// Follows up on the drain of the node `id`: moves its volumes if asked to, and waits unless `detach` is set.
+pub async fn run(client: &Client, id: &str, name: &str, args: &DrainArgs, detach: bool) -> Result<()> {
+    if args.move_volumes {
+        moving::evacuate(client, id, detach).await?;
+    }
+    match detach {
+        true => Ok(()),
+        false => wait(client, id, name, Duration::from_nanos(args.timeout.max(0).cast_unsigned())).await,
+    }
+}
+
 /// Waits until nothing runs on the node `id` any more, or it is no longer drained.
-pub async fn wait(client: &Client, id: &str, name: &str) -> Result<()> {
+///
+/// # Errors
+/// When only tasks that stay with their volumes are left, and when nothing changes for `timeout` (zero: no limit).
+async fn wait(client: &Client, id: &str, name: &str, timeout: Duration) -> Result<()> {
     let mut board = Board::new();
-    let result = watch(client, id, name, &mut board).await;
+    let result = watch(client, id, name, timeout, &mut board).await;
     board.finish();
     result
 }
 
-async fn watch(client: &Client, id: &str, name: &str, board: &mut Board) -> Result<()> {
+async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: &mut Board) -> Result<()> {
     let path = format!("/nodes/{id}");
     let names = Names::fetch(client).await?;
     let mut shown: BTreeMap<String, String> = BTreeMap::new();
+    let (mut left_before, mut changed) = (0, Instant::now());
     loop {
         let node = client.get(&path).await?;
         if text(&node, "/Spec/Availability") != "drain" {
@@ -38,21 +65,65 @@ async fn watch(client: &Client, id: &str, name: &str, board: &mut Board) -> Resu
         }
         let tasks = client.list("/tasks", &[]).await?;
         let left = left(id, &tasks);
+        let volumes = match cluster::held_by(client, id).await {
+            // A daemon of an earlier version records no volumes.
+            Err(error) if error.is_not_found() => Vec::new(),
+            volumes => volumes?,
+        };
+        let (moving, held): (Vec<&Value>, Vec<&Value>) =
+            volumes.iter().partition(|volume| object(volume, "/Move").is_some());
         board.set("", &headline(name, left.len()));
+        let line = |task: &Value| match (volume_of(task, &held), volume_of(task, &moving)) {
+            (Some(volume), _) => format!("stays with volume {volume}"),
+            (None, Some(volume)) => format!("moves with volume {volume}"),
+            (None, None) => why(task, &tasks),
+        };
         let lines: BTreeMap<String, String> =
-            left.iter().take(TASKS_SHOWN_MAX).map(|task| (names.task(task), why(task, &tasks))).collect();
+            left.iter().take(TASKS_SHOWN_MAX).map(|task| (names.task(task), line(task))).collect();
         for (task, why) in &lines {
             board.set(task, &format!("{task}: {why}"));
         }
         for gone in shown.keys().filter(|task| !lines.contains_key(*task)) {
             board.set(gone, &format!("{gone}: gone"));
         }
-        if left.is_empty() {
-            return Ok(());
+        if left.iter().all(|task| volume_of(task, &held).is_some()) {
+            let stuck = tasks.iter().filter_map(|task| Some((names.task(task), volume_of(task, &held)?)));
+            return check_none_stuck(name, &stuck.collect());
+        }
+        if lines != shown || left.len() != left_before || !moving.is_empty() {
+            (left_before, changed) = (left.len(), Instant::now());
+        } else if !timeout.is_zero() && changed.elapsed() >= timeout {
+            let (task, why) = lines.iter().next().map_or(("", ""), |(task, why)| (task, why));
+            let message =
+                format!("no progress in draining {name} for {}: {task}: {why}", humantime::format_duration(timeout));
+            return Err(CliError::hinted(
+                message,
+                format!("the drain goes on; check it with \"swarm node ps {name}\""),
+            ));
         }
         shown = lines;
         tokio::time::sleep(LOOK_PERIOD).await;
     }
+}
+
+/// The first of `volumes` that the task needs, unless the task is already being stopped.
+fn volume_of<'a>(task: &Value, volumes: &[&'a Value]) -> Option<&'a str> {
+    let wanted = !matches!(text(task, "/DesiredState"), "shutdown" | "remove");
+    let uses = |volume: &&&Value| wanted && texts(volume, "/Tasks").iter().any(|id| id == text(task, "/ID"));
+    volumes.iter().find(uses).map(|volume| text(volume, "/Name"))
+}
+
+/// Fails with the tasks that cannot leave the node, each with its volume, and the commands that would move them.
+fn check_none_stuck(node: &str, stuck: &BTreeMap<String, &str>) -> Result<()> {
+    let Some(example) = stuck.values().next() else { return Ok(()) };
+    let tasks: Vec<String> = stuck.iter().map(|(task, volume)| format!("{task} (volume {volume})")).collect();
+    Err(CliError::hinted(
+        format!("these tasks cannot leave {node}, because their data is there: {}", tasks.join(", ")),
+        format!(
+            "move them with \"swarm node update --availability drain --move-volumes {node}\", or one volume with \
+             \"swarm volume move {example} NODE\""
+        ),
+    ))
 }
 
 fn headline(name: &str, left: usize) -> String {

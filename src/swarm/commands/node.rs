@@ -104,6 +104,8 @@ pub struct UpdateArgs {
     /// Do not wait until a drained node has no tasks left
     #[arg(short, long)]
     detach: bool,
+    #[command(flatten)]
+    drain: drain::DrainArgs,
     /// Add or change a label, KEY=VALUE (may be repeated)
     #[arg(long, value_name = "LABEL")]
     label_add: Vec<String>,
@@ -355,6 +357,10 @@ async fn modify(client: &Client, name: &str, mut change: impl FnMut(&mut Value) 
 
 async fn update(client: &Client, args: UpdateArgs) -> Result<()> {
     let (labels, role, availability) = (pairs(&args.label_add), args.role, args.availability);
+    let drains = matches!(availability, Some(Availability::Drain));
+    if args.drain.move_volumes && !drains {
+        return Err(CliError::flag("--move-volumes requires --availability drain"));
+    }
     modify(client, &args.node, |node| {
         if let Some(availability) = availability {
             set(node, "/Spec/Availability", availability.name());
@@ -373,9 +379,9 @@ async fn update(client: &Client, args: UpdateArgs) -> Result<()> {
     })
     .await?;
     write_out(&format!("{}\n", args.node));
-    if matches!(availability, Some(Availability::Drain)) && !args.detach {
+    if drains && (args.drain.move_volumes || !args.detach) {
         let node = client.get(&path(client, &args.node).await?).await?;
-        drain::wait(client, text(&node, "/ID"), text(&node, "/Description/Hostname")).await?;
+        drain::run(client, text(&node, "/ID"), text(&node, "/Description/Hostname"), &args.drain, args.detach).await?;
     }
     Ok(())
 }

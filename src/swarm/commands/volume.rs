@@ -1,4 +1,8 @@
-//! `swarm volume`: the volumes of this host.
+//! `swarm volume`: the volumes of this host, and those of the cluster.
+
+mod archive;
+pub mod cluster;
+pub mod moving;
 
 use crate::cli::Context;
 use crate::client::{Client, segment};
@@ -39,7 +43,7 @@ pub const VOLUMES: Table = Table {
 pub enum VolumeCommand {
     /// List the volumes
     #[command(visible_alias = "list")]
-    Ls(ListArgs),
+    Ls(LsArgs),
     /// Make a volume
     Create(CreateArgs),
     /// Print what is known of volumes
@@ -49,7 +53,24 @@ pub enum VolumeCommand {
     Rm(RemoveArgs),
     /// Remove the volumes that no container uses
     Prune(PruneArgs),
+    /// Move a volume and its tasks to another node
+    Move(moving::MoveArgs),
+    /// Give up a volume's data, so that its tasks can start on any node
+    Release(cluster::ReleaseArgs),
+    /// Write a volume's content as a tar archive
+    Export(archive::ExportArgs),
+    /// Fill a new or empty volume from a tar archive
+    Import(archive::ImportArgs),
     Update(Unserved),
+}
+
+#[derive(Debug, Args)]
+pub struct LsArgs {
+    #[command(flatten)]
+    list: ListArgs,
+    /// List the named volumes of all nodes, with their size and users
+    #[arg(long)]
+    cluster: bool,
 }
 
 #[derive(Debug, Args)]
@@ -93,7 +114,12 @@ pub async fn run(context: &Context, command: VolumeCommand) -> Result<()> {
     match command {
         VolumeCommand::Update(args) => args.answer(context),
         VolumeCommand::Prune(args) => prune(context, args).await,
-        VolumeCommand::Ls(args) => ls(&context.client().await?, args).await,
+        VolumeCommand::Ls(LsArgs { list, cluster: false }) => ls(&context.client().await?, list).await,
+        VolumeCommand::Ls(LsArgs { list, cluster: true }) => cluster::ls(&context.client().await?, list).await,
+        VolumeCommand::Move(args) => moving::run(&context.client().await?, args).await,
+        VolumeCommand::Release(args) => cluster::release(&context.client().await?, args).await,
+        VolumeCommand::Export(args) => archive::export(&context.client().await?, args).await,
+        VolumeCommand::Import(args) => archive::import(&context.client().await?, args).await,
         VolumeCommand::Create(args) => create(&context.client().await?, args).await,
         VolumeCommand::Inspect(args) => args.run(&context.client().await?, Object::Volume, "/volumes").await,
         VolumeCommand::Rm(args) => {

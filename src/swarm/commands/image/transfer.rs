@@ -211,7 +211,7 @@ async fn show(mut lines: BoxStream<'static, Result<Value>>, quiet: bool) -> Resu
 }
 
 /// A file, or standard input for `-` and none, as a body.
-fn upload(path: Option<&Path>) -> Result<Upload> {
+pub fn upload(path: Option<&Path>) -> Result<Upload> {
     let file = match path {
         Some(path) if path != Path::new("-") => {
             let file = File::open(path).map_err(|error| CliError::file("open", path, &error))?;
