@@ -116,6 +116,12 @@ bench: ## time the leader's decisions; measure start rate, failover and memory b
 	$(CARGO) bench --locked -p swarm --bench figures -- $(ONLY:%=--only %) $(if $(WRITE),--write $(CURDIR)/BENCHMARKS.md)
 	$(if $(ONLY),,$(MAKE) bench-network)
 
+.PHONY: test-wan
+test-wan: ## four hosts for ten minutes at 250 ms round trip with 2% loss: no node may be declared down (not in `make test`)
+	scripts/setup.sh build
+	$(CARGO) build --locked --workspace --bin swarm
+	$(AS_ROOT) scripts/test-wan.sh target/debug/swarm
+
 bench-network: ## the overlay beside wireguard-go and boringtun-cli; ONLY="tcp udp flood dns updates" is a part of it, and "awake" there keeps cores from halting
 	scripts/setup.sh bench-network
 	$(CARGO) bench --locked -p overlay --bench network -- $(ONLY)

@@ -7,7 +7,7 @@ PATH=$PATH:/usr/sbin:/sbin
 
 swarm=$(realpath "$1") seconds=${2:-600}
 name=wan-$$ hosts=(1 2 3 4)
-run=/run/swarm-dev/$name work=$(mktemp -d)
+run=/run/swarm-dev/$name
 # A packet crosses two delayed links in each direction.
 LINK_DELAY_MS=62
 LOSS_PERCENT=2
@@ -28,7 +28,12 @@ await() {
     done
 }
 
-helpers=()
+for tool in ip nft ping vde_switch wirefilter; do
+    command -v $tool >/dev/null ||
+        die "$tool is missing; on Debian: apt-get install iproute2 nftables iputils-ping vde-switch vde-wirefilter"
+done
+
+work=$(mktemp -d) helpers=()
 clean_up() {
     local status=$?
     [ $status = 0 ] || tail -n 30 "$run"/*/daemon.log >&2 || true
