@@ -196,8 +196,10 @@ async fn attempt(
     for (at, txn) in deployed.txns.iter().enumerate() {
         match call.ports.cluster.submit(txn.clone()).await {
             Ok(()) => begun.is_written |= at < last,
-            // Whoever may not write it may not do so the next time.
-            Err(error @ SubmitError::Conflict(Conflict::Refused(Refusal::Forbidden(_)))) => return Err(error.into()),
+            // A retry does not help a caller that is not allowed, or a change that is too large for the store.
+            Err(error @ SubmitError::Conflict(Conflict::Refused(Refusal::Forbidden(_) | Refusal::NotNow(_)))) => {
+                return Err(error.into());
+            }
             // The next decision finds what is in the way, and words it.
             Err(SubmitError::Conflict(_)) => return Ok(None),
             Err(error) => return Err(error.into()),

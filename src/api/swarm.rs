@@ -54,7 +54,7 @@ pub fn require_manager(status: &SwarmStatus) -> Result<(), ApiError> {
         SwarmState::Active if !status.error.is_empty() => Err(ApiError::unavailable(&status.error)),
         SwarmState::Active => Err(ApiError::unavailable(WORKER)),
         SwarmState::Locked => Err(ApiError::unavailable(LOCKED)),
-        SwarmState::Inactive | SwarmState::Pending | SwarmState::Error if !status.error.is_empty() => {
+        SwarmState::Pending | SwarmState::Error if !status.error.is_empty() => {
             Err(ApiError::unavailable(format!("{NOT_IN_SWARM} ({})", status.error)))
         }
         SwarmState::Inactive | SwarmState::Pending | SwarmState::Error => Err(ApiError::unavailable(NOT_IN_SWARM)),
@@ -173,9 +173,7 @@ async fn join(mut call: Call) -> Outcome {
 }
 
 async fn leave(call: Call) -> Outcome {
-    let status = call.ports.cluster.status();
-    // An inactive node with an error has a damaged membership, which leaving discards.
-    if status.state == SwarmState::Inactive && status.error.is_empty() {
+    if call.ports.cluster.status().state == SwarmState::Inactive {
         return Err(ApiError::unavailable(NO_SWARM));
     }
     call.ports.cluster.leave(call.query.flag("force")).await?;

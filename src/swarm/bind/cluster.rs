@@ -88,7 +88,9 @@ impl Cluster for BoundCluster {
     fn status(&self) -> SwarmStatus {
         let status = self.node.status();
         let Some(member) = status.member else {
-            return SwarmStatus { error: status.error, ..SwarmStatus::default() };
+            // Without a member, an error means that the membership on disk is damaged.
+            let state = if status.error.is_empty() { SwarmState::Inactive } else { SwarmState::Error };
+            return SwarmStatus { state, error: status.error, ..SwarmStatus::default() };
         };
         let mut out = SwarmStatus {
             state: if member.locked { SwarmState::Locked } else { SwarmState::Active },
