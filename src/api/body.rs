@@ -42,7 +42,8 @@ pub async fn json(body: Body, bytes_max: usize) -> Result<Value, ApiError> {
     parsed.map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?
 }
 
-async fn collect(mut body: Body, bytes_max: usize) -> Result<Vec<u8>, ApiError> {
+/// Reads a body of at most `bytes_max` bytes.
+pub async fn collect(mut body: Body, bytes_max: usize) -> Result<Vec<u8>, ApiError> {
     let mut text = Vec::new();
     loop {
         // With a Content-Length the hint is exact, and the request is rejected before its body is read.

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod access;
+mod backup;
 mod body;
 mod call;
 mod carry;
@@ -39,6 +40,7 @@ mod routes;
 mod secrets;
 mod services;
 mod stacks;
+mod status;
 mod stream;
 mod swarm;
 mod system;

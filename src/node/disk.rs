@@ -7,6 +7,7 @@
 //! node/generation above all generations this node had in gossip
 //! manager/log     the managers' log, sealed
 //! manager/keys    the keys that open the log and the CA's key (0600; sealed while managers are locked)
+//! manager/recall  after a restore: the nodes that have not rejoined yet
 //! agent/          records of tasks and of the network
 //! images/ containers/ volumes/ network/   of the runtime and the overlay
 //! ```
@@ -177,6 +178,11 @@ impl DataDir {
         self.root.join("manager/log")
     }
 
+    /// See [`crate::backup`].
+    pub fn recall(&self) -> PathBuf {
+        self.root.join("manager/recall")
+    }
+
     pub fn generation(&self) -> PathBuf {
         self.root.join("node/generation")
     }
@@ -228,12 +234,14 @@ impl DataDir {
 
     /// Forgets that this node was a manager.
     pub fn forget_manager(&self) -> Result<(), DiskError> {
+        remove(&self.recall())?;
         remove(&self.keys())?;
         remove(&self.log())
     }
 
     /// Forgets the cluster.
     pub fn forget_cluster(&self) -> Result<(), DiskError> {
+        remove(&self.recall())?;
         remove(&self.log())?;
         // Until the state is gone the node still knows that it has to leave. For that it needs its identity, and that
         // of a manager may be sealed with its keys.

@@ -1,6 +1,7 @@
 //! The node: in no cluster, or a member of one. One task owns which; others hold a [`Node`] handle.
 
 use crate::agent::engine::{Engine, Fabric};
+use crate::backup::{Backup, RestoreReport};
 use crate::carry::Carrier;
 use crate::clock::Clock;
 use crate::disk::{DataDir, DirLock, DiskError};
@@ -51,6 +52,18 @@ pub struct InitRequest {
     pub spec: ClusterSpec,
 }
 
+/// A request to rebuild a cluster from a backup.
+#[derive(Clone)]
+pub struct RestoreRequest {
+    pub listen: SocketAddr,
+    pub advertise: IpAddr,
+    pub data_path: IpAddr,
+    pub availability: Availability,
+    /// Go ahead although containers that are newer than the backup will be stopped.
+    pub discard_newer: bool,
+    pub backup: Backup,
+}
+
 /// What is asked to join one.
 #[derive(Clone, Debug)]
 pub struct JoinRequest {
@@ -86,6 +99,8 @@ pub struct MemberStatus {
     pub writer: Option<Writer>,
     /// Likewise.
     pub issuer: Option<Arc<Issuer>>,
+    /// Likewise.
+    pub(crate) sealing_key: Option<Sensitive<[u8; 32]>>,
 }
 
 impl std::fmt::Debug for MemberStatus {
@@ -144,6 +159,7 @@ type Answer<T> = oneshot::Sender<Result<T, NodeError>>;
 
 enum Request {
     Init(Box<InitRequest>, Answer<NodeId>),
+    Restore(Box<RestoreRequest>, Answer<(NodeId, RestoreReport)>),
     Join(Box<JoinRequest>, Answer<NodeId>),
     Leave { force: bool, answer: Answer<()> },
     Unlock(UnlockKey, Answer<()>),
@@ -186,6 +202,11 @@ impl Node {
     /// Makes a new cluster with this node as its manager.
     pub async fn init(&self, request: InitRequest) -> Result<NodeId, NodeError> {
         self.ask(|answer| Request::Init(Box::new(request), answer)).await
+    }
+
+    /// Rebuilds a cluster from a backup, with this node as its only manager.
+    pub async fn restore(&self, request: RestoreRequest) -> Result<(NodeId, RestoreReport), NodeError> {
+        self.ask(|answer| Request::Restore(Box::new(request), answer)).await
     }
 
     /// Joins a cluster; resolves when the node is in.
@@ -341,6 +362,11 @@ impl Owner {
                 self.publish();
                 let _ = answer.send(result);
             }
+            Request::Restore(request, answer) => {
+                let result = self.restore(*request).await;
+                self.publish();
+                let _ = answer.send(result);
+            }
             Request::Join(request, answer) => {
                 let result = self.join(*request).await;
                 self.publish();
@@ -382,6 +408,18 @@ impl Owner {
         self.reject_if_duplicate()?;
         let made = Member::join(&self.options, &self.dir, request).await;
         self.entered(made).await
+    }
+
+    async fn restore(&mut self, request: RestoreRequest) -> Result<(NodeId, RestoreReport), NodeError> {
+        if self.member.is_some() {
+            return Err(NodeError::AlreadyMember);
+        }
+        self.check_undamaged()?;
+        let (made, report) = match Member::restore(&self.options, &self.dir, request).await {
+            Ok((member, report)) => (Ok(member), report),
+            Err(error) => (Err(error), RestoreReport::default()),
+        };
+        Ok((self.entered(made).await?, report))
     }
 
     /// A member that could not be made leaves nothing behind.

@@ -66,6 +66,7 @@ fn spawn(host: &Host, log: &Path) -> Result<Child> {
     let exe = std::env::current_exe().map_err(|error| CliError::usage(format!("cannot find this program: {error}")))?;
     let mut command = Command::new(exe);
     command.args(["daemon", "-H", &host.to_string()]).current_dir("/");
+    command.env_remove(crate::commands::backup::PASSPHRASE_VARIABLE);
     command.stdin(Stdio::null()).stdout(file).stderr(again);
     // SAFETY: between fork and exec only setsid is called, which is async-signal-safe and allocates nothing.
     unsafe {

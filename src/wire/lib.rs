@@ -15,9 +15,11 @@ pub mod pb {
     pub mod control { include!("generated/swarm.control.rs"); }
     pub mod dispatch { include!("generated/swarm.dispatch.rs"); }
     pub mod logs { include!("generated/swarm.logs.rs"); }
+    pub mod backup { include!("generated/swarm.backup.rs"); }
     pub mod engine { include!("generated/swarm.engine.rs"); }
 }
 
+mod backup;
 mod convert;
 mod dispatch;
 mod fabric;
@@ -26,6 +28,7 @@ mod objects;
 mod snapshot;
 mod txn;
 
+pub use backup::{Backup, decode_addresses, encode_addresses};
 pub use convert::{Wire, WireError};
 pub use log::{decode_entry, decode_snapshot, encode_entry, encode_snapshot};
 pub use prost::Message;

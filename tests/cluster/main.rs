@@ -5,6 +5,7 @@
 
 mod access;
 mod acts;
+mod backup;
 mod beside;
 mod canary;
 mod carry;

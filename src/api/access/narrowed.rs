@@ -2,7 +2,7 @@
 
 use crate::ports::{
     Answer, Cluster, Dialled, Failure, InitRequest, IssuedClient, JoinRequest, JoinTokens, LogOptions, LogRecords,
-    LogSelector, SigningCa, SubmitError, SwarmStatus, Unavailable, Watched,
+    LogSelector, RestoreReport, RestoreRequest, SigningCa, SubmitError, SwarmStatus, Unavailable, Watched,
 };
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, StreamExt as _};
@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::access::{Scope, check, visible};
+use swarm_core::health::Measurements;
 use swarm_core::model;
 use swarm_core::store::{Conflict, Txn, View};
 use swarm_core::{AccessId, NodeId, Sensitive, WallTime};
@@ -105,6 +106,18 @@ impl Cluster for Narrowed {
     }
 
     fn new_unlock_key(&self) -> Answer<'_, Sensitive<Vec<u8>>> {
+        denied()
+    }
+
+    fn measure(&self) -> Answer<'_, Measurements> {
+        self.whole.measure()
+    }
+
+    fn backup(&self) -> Answer<'_, Sensitive<Vec<u8>>> {
+        denied()
+    }
+
+    fn restore(&self, _: RestoreRequest) -> Answer<'_, RestoreReport> {
         denied()
     }
 

@@ -41,6 +41,7 @@ pub const ROUTES: &[(&str, &str, Does, Of)] = &[
     ("GET", "system/df", Looks, Cluster),
     // Without the join tokens in it.
     ("GET", "swarm", Looks, Cluster),
+    ("GET", "swarm/status", Looks, Cluster),
     ("GET", "swarm/rebalance", Looks, Cluster),
     ("POST", "swarm/rebalance", Acts, Cluster),
     ("GET", "services", Looks, Stacks),

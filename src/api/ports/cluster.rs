@@ -1,11 +1,12 @@
 //! The swarm this node is (or is not) part of.
 
-use super::{Answer, Dialled, LogOptions, LogRecords, LogSelector, not_implemented};
+use super::{Answer, Dialled, LogOptions, LogRecords, LogSelector, RestoreReport, RestoreRequest, not_implemented};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
+use swarm_core::health::Measurements;
 use swarm_core::model::{self, Availability, ClusterSpec};
 use swarm_core::store::{Conflict, Event, Txn, View};
 use swarm_core::{AccessId, ClusterId, NodeId, Sensitive, WallTime};
@@ -201,6 +202,22 @@ pub trait Cluster: Send + Sync + 'static {
     fn unlock(&self, key: Sensitive<String>) -> Answer<'_, ()> {
         drop(key);
         not_implemented("unlocking a manager")
+    }
+
+    /// What the cluster's health depends on besides the store.
+    fn measure(&self) -> Answer<'_, Measurements> {
+        not_implemented("the cluster's status")
+    }
+
+    /// The plaintext of a backup, taken at a linearizable view.
+    fn backup(&self) -> Answer<'_, Sensitive<Vec<u8>>> {
+        not_implemented("taking a backup")
+    }
+
+    /// Rebuilds a cluster from a backup, with this node as its only manager.
+    fn restore(&self, request: RestoreRequest) -> Answer<'_, RestoreReport> {
+        drop(request);
+        not_implemented("restoring a backup")
     }
 
     /// 128 bits from the system's secure source: ids and secrets.

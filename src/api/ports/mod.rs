@@ -4,6 +4,7 @@
 //! host keeps: [`Host`], [`Images`], [`Volumes`], [`Networks`], [`Containers`]. Both are object-safe, so that a
 //! server is not generic. Methods with a default body answer 501 until the daemon binds them.
 
+mod backup;
 mod carry;
 mod cluster;
 mod containers;
@@ -14,6 +15,7 @@ mod networks;
 mod volume_data;
 mod volumes;
 
+pub use backup::*;
 pub use carry::*;
 pub use cluster::*;
 pub use containers::*;

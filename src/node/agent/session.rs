@@ -232,6 +232,10 @@ async fn connect(endpoint: &Endpoint, managers: &Managers, wishes: &Wishes) -> R
     };
     let mut last = Failed::because("no manager is known");
     for (node, address) in managers.in_order() {
+        // A restored manager has replaced the list: waiting for each lost one would get this node declared down.
+        if managers.address(node).is_none() {
+            continue;
+        }
         match ask(node, address).await {
             Err(_) => last = Failed::because(format!("manager {address} did not answer")),
             Ok(Err(reason)) => last = reason,

@@ -8,6 +8,7 @@ mod locking;
 mod membership;
 mod probes;
 mod refusals;
+mod restore;
 mod store;
 mod tasks;
 

@@ -11,6 +11,7 @@ mod join;
 mod keys;
 mod leader;
 mod machine;
+mod measure;
 mod members;
 mod orchestrate;
 mod peers;
@@ -32,6 +33,7 @@ pub use raft::Member;
 pub use unlock::seal_unlock_key;
 pub use write::{WriteError, Writer};
 
+use crate::backup::recall;
 use crate::clock::{Clock, TermClock};
 use crate::raft::{LeaderState, RaftError, start as start_log};
 use crate::storage::DataKey;
@@ -64,6 +66,8 @@ const TERM_PAUSE: Duration = Duration::from_millis(500);
 pub struct ManagerParts<'a> {
     pub node: NodeId,
     pub log_path: &'a Path,
+    /// Lists the nodes that have not rejoined since a restore.
+    pub recall_path: std::path::PathBuf,
     pub data_key: &'a DataKey,
     pub sealing_key: Sensitive<[u8; 32]>,
     pub endpoint: Endpoint,
@@ -86,6 +90,7 @@ pub enum ManagerEnd {
 pub struct Manager {
     writer: Writer,
     issuer: Arc<Issuer>,
+    sealing_key: Sensitive<[u8; 32]>,
     stop: CancellationToken,
     ended: watch::Receiver<Option<ManagerEnd>>,
     _serving: [ServeGuard; 5],
@@ -104,6 +109,8 @@ impl Manager {
         let way =
             peers::Way { endpoint: parts.endpoint.clone(), addresses: parts.addresses.clone(), feed: feed.clone() };
         tokio::spawn(peers::send_all(way, to_send, log.clone(), stop.clone()));
+        let recall = recall::run(parts.recall_path, parts.endpoint.clone(), parts.addresses.clone(), feed.clone());
+        tokio::spawn(stop.clone().run_until_cancelled_owned(recall));
         let writer = Writer {
             raft: RaftHandle::new(log.clone()),
             feed,
@@ -126,7 +133,7 @@ impl Manager {
             writer: writer.clone(),
             addresses: parts.addresses.clone(),
             issuer: issuer.clone(),
-            sealing_key: parts.sealing_key,
+            sealing_key: parts.sealing_key.clone(),
             clock: parts.clock.clone(),
         };
         let term = CurrentTerm::default();
@@ -135,7 +142,7 @@ impl Manager {
         let leader_parts = LeaderParts { writer: writer.clone(), addresses: parts.addresses, clock };
         tokio::spawn(lead(leader_parts, term.clone(), stop.clone()));
         let serving = serve(&parts.endpoint, answering, term, log);
-        Ok(Self { writer, issuer, stop, ended: ended_seen, _serving: serving })
+        Ok(Self { writer, issuer, sealing_key: parts.sealing_key, stop, ended: ended_seen, _serving: serving })
     }
 
     /// Reads and writes of the store.
@@ -146,6 +153,11 @@ impl Manager {
     /// Makes certificates.
     pub fn issuer(&self) -> &Arc<Issuer> {
         &self.issuer
+    }
+
+    /// Opens the CA's key in the store; a backup needs it.
+    pub(crate) fn sealing_key(&self) -> &Sensitive<[u8; 32]> {
+        &self.sealing_key
     }
 
     /// How the manager ended; `None` while it runs.

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use swarm_core::feature;
 use swarm_core::store::{Change, Event, Object, Store, Txn, View};
 use wire::object_bytes;
 
@@ -13,7 +14,7 @@ const MIB: u64 = 1024 * 1024;
 /// Size of the store, as uncompressed protobuf, up to which users may add to it. A typical task takes 1 to 2 KiB.
 pub const QUOTA_BYTES: u64 = 256 * MIB;
 
-/// The quota while a manager of an older version may be present, applied to the estimated compressed size: such a
+/// The quota at feature level 1, where a manager of the first release may be present, applied to the estimated compressed size: such a
 /// manager cannot store or receive a snapshot over 64 MiB.
 const LEGACY_QUOTA_BYTES: u64 = 56 * MIB;
 
@@ -90,7 +91,7 @@ impl Quota {
     /// The usage now, under the quota that applies to the cluster of `view`.
     pub fn usage(&self, view: &View) -> Usage {
         let stored = self.stored.load(Relaxed);
-        if all_nodes_upgraded(view) {
+        if feature::active(view) {
             return Usage { used: stored, limit: QUOTA_BYTES, legacy: false };
         }
         Usage { used: stored.saturating_sub(self.saved.load(Relaxed)), limit: LEGACY_QUOTA_BYTES, legacy: true }
@@ -105,10 +106,6 @@ impl Quota {
         check(view, txn, bytes, Usage { used: usage.used + in_flight, ..usage })?;
         Ok(reservation)
     }
-}
-
-fn all_nodes_upgraded(_view: &View) -> bool {
-    true
 }
 
 fn check(view: &View, txn: &Txn, entry_bytes: u64, Usage { used, limit, legacy }: Usage) -> Result<(), StoreFull> {

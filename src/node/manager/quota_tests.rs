@@ -90,3 +90,17 @@ fn the_tracked_size_is_the_size_of_the_snapshot() {
         assert_eq!(quota.stored.load(Relaxed), wire::write_snapshot(&store, std::io::sink()).unwrap(), "{index}");
     }
 }
+
+#[test]
+fn below_feature_level_2_the_compressed_size_must_fit_an_older_manager() {
+    let quota = Quota::default();
+    quota.stored.store(100 * MIB, Relaxed);
+    quota.compressed(100 * MIB, 10 << 20);
+    let usage_at = |feature_level| {
+        let cluster = Cluster::new(swarm_core::ClusterId(1), ClusterSpec::default(), ClusterCa::default());
+        let usage =
+            quota.usage(&Store::restore(1, [Object::Cluster(Cluster { feature_level, ..cluster }.into())]).view());
+        (usage.used / MIB, usage.limit / MIB)
+    };
+    assert_eq!([usage_at(0), usage_at(2)], [(10, 56), (100, 256)]);
+}

@@ -102,6 +102,17 @@ impl Member {
         endpoint.set_identity(identity.clone())?;
         let vault = Vault::create(dir, identity, Some((keys, lock)))?;
         dir.save_state(&state)?;
+        Self::start_first_manager(options, dir, vault, state, endpoint).await
+    }
+
+    /// Starts the only manager of a cluster whose files were just written, and waits for its own session.
+    pub(super) async fn start_first_manager(
+        options: &NodeOptions,
+        dir: &DataDir,
+        vault: Vault,
+        state: MemberState,
+        endpoint: Endpoint,
+    ) -> Result<Self, MemberError> {
         let start = Start { options, dir, vault, state, endpoint: endpoint.clone(), resumes: false };
         let started = match Self::start(start).await {
             Ok(member) => match member.settle().await {

@@ -11,6 +11,7 @@ mod leaving;
 mod moving;
 mod removed;
 mod restart;
+mod restore;
 mod unlock;
 mod vault;
 
@@ -18,6 +19,7 @@ pub use duplicate::Duplicate;
 
 use crate::agent::engine::{Fabric, FabricMember};
 use crate::agent::{Agent, AgentParts, ClusterInfo, Introduction, RecordError, Records, SessionControl};
+use crate::backup::rejoin::Responder;
 use crate::clock::Clock;
 use crate::disk::{DataDir, DiskError, ManagerKeys, MemberState};
 use crate::gossip_view::GossipView;
@@ -75,6 +77,8 @@ pub enum MemberError {
     Log(#[from] RaftError),
     #[error(transparent)]
     Storage(#[from] StorageError),
+    #[error(transparent)]
+    Restore(#[from] crate::backup::RestoreError),
     #[error(transparent)]
     Gossip(#[from] crate::gossip::GossipError),
     #[error(transparent)]
@@ -186,6 +190,7 @@ pub struct Member {
     introduction: watch::Sender<Introduction>,
     _logs: ServeGuard,
     _carried: ServeGuard,
+    _rejoin: ServeGuard,
 }
 
 impl Member {
@@ -265,11 +270,12 @@ impl Member {
         let introduction =
             Introduction { description: described(description, vault.identity()), addr: Some(state.data_path) };
         let (introduce, introduction) = watch::channel(introduction);
+        let records = Records::open(&dir.agent())?;
         let parts = AgentParts {
             engine: options.engine.clone(),
             fabric: options.fabric.clone(),
             gossip: gossip.handle().clone(),
-            records: Records::open(&dir.agent())?,
+            records: records.clone(),
             endpoint: endpoint.clone(),
             managers: managers.clone(),
             introduction,
@@ -284,6 +290,8 @@ impl Member {
         let cluster = agent.cluster();
         let logs = crate::logs::serve(&endpoint, options.engine.clone());
         let carried = crate::carry::serve(&endpoint, options.carrier.clone());
+        let (hostname, connected) = (options.description.hostname.clone(), agent.connected());
+        let rejoin = Responder { hostname, connected, addresses: addresses.clone(), records }.serve(&endpoint);
         let mut member = Self {
             wanted_role: vault.peer().role,
             vault,
@@ -313,6 +321,7 @@ impl Member {
             introduction: introduce,
             _logs: logs,
             _carried: carried,
+            _rejoin: rejoin,
         };
         member.follow_removals();
         Ok(member)
@@ -365,6 +374,7 @@ impl Member {
             addresses: self.addresses.clone(),
             writer: manager.map(|manager| manager.writer().clone()),
             issuer: manager.map(|manager| manager.issuer().clone()),
+            sealing_key: manager.map(|manager| manager.sealing_key().clone()),
         }
     }
 
@@ -588,6 +598,7 @@ async fn start_manager(
     let parts = ManagerParts {
         node,
         log_path: &dir.log(),
+        recall_path: dir.recall(),
         data_key: &DataKey::new(*keys.data.expose()),
         sealing_key: keys.sealing.clone(),
         endpoint: endpoint.clone(),

@@ -40,8 +40,7 @@ const SMALL_BYTES_MAX: u32 = 64 * 1024;
 /// Parts of something long (an image layer, a snapshot, a log): large enough to be efficient,
 /// small enough that a slow reader holds little.
 const CHUNK_BYTES_MAX: u32 = 1024 * 1024;
-/// Raft messages: mostly small, but a snapshot is one message (`consensus::limits::MESSAGE_BYTES_MAX` and its
-/// envelope).
+/// Raft messages: mostly small, but older managers send and receive a snapshot of up to 64 MiB as one message.
 const RAFT_BYTES_MAX: u32 = 66 * 1024 * 1024;
 
 /// How long a connection without traffic is kept for the next call.
@@ -133,9 +132,19 @@ pub const IMAGES: Conversation = Conversation {
     keep_alive: None,
 };
 
+/// A manager that was restored from a backup calls the surviving nodes. They do not know it as a manager yet, so the
+/// handler checks its role.
+pub const REJOIN: Conversation = Conversation {
+    alpn: "swarm-rejoin/1",
+    dialler: Dialler::Node,
+    frame_bytes_max: MESSAGE_BYTES_MAX,
+    idle_timeout: IDLE,
+    keep_alive: None,
+};
+
 /// All conversations this version knows.
 pub const CONVERSATIONS: &[&Conversation] =
-    &[&JOIN, &TRUST, &RAFT, &SNAPSHOT, &DISPATCH, &CONTROL, &LOGS, &ENGINE, &IMAGES];
+    &[&JOIN, &TRUST, &RAFT, &SNAPSHOT, &DISPATCH, &CONTROL, &LOGS, &ENGINE, &REJOIN, &IMAGES];
 
 /// The conversation with this ALPN name.
 pub(super) fn by_alpn(alpn: &[u8]) -> Option<&'static Conversation> {

@@ -27,6 +27,21 @@ pub fn advertise(text: &str) -> Result<Option<IpAddr>, Failure> {
     Ok(Some(addr))
 }
 
+/// The listen, advertise and data path addresses of a node that has no manager to tell it its address.
+pub fn of_first_manager(
+    listen_addr: &str,
+    advertise_addr: &str,
+    data_path_addr: &str,
+) -> Result<(SocketAddr, IpAddr, IpAddr), Failure> {
+    let listen = listen(listen_addr, node::transport::QUIC_PORT)?;
+    let advertised = match advertise(advertise_addr)? {
+        Some(addr) => addr,
+        None if !listen.ip().is_unspecified() => listen.ip(),
+        None => only_own()?,
+    };
+    Ok((listen, advertised, advertise(data_path_addr)?.unwrap_or(advertised)))
+}
+
 /// A manager to join through: `host[:port]`.
 pub fn remote(text: &str, default_port: u16) -> Result<Vec<SocketAddr>, Failure> {
     if let Ok(addr) = text.parse::<SocketAddr>() {

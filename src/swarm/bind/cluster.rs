@@ -1,9 +1,10 @@
 //! The API's port to the swarm.
 
-use super::{addresses, carry, logs};
+use super::{addresses, backup, carry, logs};
 use api::ports::{
     Answer, Cluster, Dialled, Failure, InitRequest, IssuedClient, JoinRequest, JoinTokens, LogOptions, LogRecords,
-    LogSelector, ManagerPeer, SigningCa, SubmitError, SwarmState, SwarmStatus, Unavailable, Watched,
+    LogSelector, ManagerPeer, RestoreReport, RestoreRequest, SigningCa, SubmitError, SwarmState, SwarmStatus,
+    Unavailable, Watched,
 };
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt};
@@ -16,6 +17,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::control::Refusal;
+use swarm_core::health::Measurements;
 use swarm_core::model::{self, Availability};
 use swarm_core::store::{Conflict, Txn, View};
 use swarm_core::trust::{CaDigest, JoinToken};
@@ -72,7 +74,7 @@ impl BoundCluster {
     }
 }
 
-fn node_error(error: NodeError) -> Failure {
+pub(super) fn node_error(error: NodeError) -> Failure {
     let text = node::error::chain(&error);
     match error {
         NodeError::AlreadyMember | NodeError::NotMember | NodeError::Stopping => Failure::Unavailable(text),
@@ -185,16 +187,12 @@ impl Cluster for BoundCluster {
             if let Some(member) = self.node.status().member.filter(|_| request.force_new_cluster) {
                 return self.stand_alone(&member, &request).await;
             }
-            let listen = addresses::listen(&request.listen_addr, QUIC_PORT)?;
-            let advertise = match addresses::advertise(&request.advertise_addr)? {
-                Some(addr) => addr,
-                None if !listen.ip().is_unspecified() => listen.ip(),
-                None => addresses::only_own()?,
-            };
+            let (listen, advertise, data_path) =
+                addresses::of_first_manager(&request.listen_addr, &request.advertise_addr, &request.data_path_addr)?;
             let request = node::node::InitRequest {
                 listen,
                 advertise,
-                data_path: addresses::advertise(&request.data_path_addr)?.unwrap_or(advertise),
+                data_path,
                 availability: request.availability,
                 spec: request.spec,
             };
@@ -289,6 +287,21 @@ impl Cluster for BoundCluster {
             let key = key.expose().parse().map_err(|error: NotAnUnlockKey| Failure::Invalid(error.to_string()))?;
             self.node.unlock(key).await.map_err(node_error)
         })
+    }
+
+    fn measure(&self) -> Answer<'_, Measurements> {
+        Box::pin(async move {
+            let (member, writer) = self.writer()?;
+            Ok(writer.measure(&member.addresses).await)
+        })
+    }
+
+    fn backup(&self) -> Answer<'_, Sensitive<Vec<u8>>> {
+        Box::pin(async move { backup::take(&self.member()?, self.clock.wall()).await })
+    }
+
+    fn restore(&self, request: RestoreRequest) -> Answer<'_, RestoreReport> {
+        Box::pin(backup::restore(&self.node, request))
     }
 
     fn random(&self) -> u128 {

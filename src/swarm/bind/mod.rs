@@ -1,6 +1,7 @@
 //! Binds what the API needs ([`api::ports`]) to the node of this process.
 
 mod addresses;
+mod backup;
 mod carry;
 mod cluster;
 mod containers;

@@ -63,6 +63,13 @@ impl Client {
         Ok(Taken { headers: response.headers().clone(), body: self.chunks(response) })
     }
 
+    /// Posts a binary body and returns the whole response.
+    pub async fn post_bytes(&self, path: &str, query: Query<'_>, body: Vec<u8>) -> Result<Bytes> {
+        let headers = [("content-type", "application/octet-stream".to_owned())];
+        let response = self.send(Method::POST, path, query, &headers, full(body.into())).await?;
+        self.collect(response.into_body()).await
+    }
+
     /// Sends an archive.
     pub async fn put(&self, path: &str, query: Query<'_>, upload: Upload) -> Result<()> {
         let body = UnsyncBoxBody::new(StreamBody::new(upload.map(|chunk| chunk.map(Frame::data))));

@@ -1,7 +1,7 @@
 //! `swarm init`, `join`, `leave`, `join-token`.
 
 use super::settings::{self, ClusterSettings};
-use super::{ca, rebalance, unlock};
+use super::{backup, ca, rebalance, status, unlock};
 use crate::cli::Context;
 use crate::client::Client;
 use crate::error::{CliError, Result};
@@ -10,9 +10,12 @@ use crate::start;
 use crate::table::write_out;
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
 
 /// Port of managers (docker's).
 const PORT: u16 = 2377;
+/// Default prefix length of networks.
+const MASK_LENGTH: u8 = 24;
 
 #[derive(Debug, Subcommand)]
 pub enum SwarmCommand {
@@ -37,6 +40,11 @@ pub enum SwarmCommand {
     UnlockKey(unlock::UnlockKeyArgs),
     /// Even out what runs where, once
     Rebalance(rebalance::RebalanceArgs),
+    /// Show the health of the cluster; exit with 2 if something needs attention
+    Status(status::StatusArgs),
+    /// Back up the cluster's state, or verify a backup
+    #[command(subcommand)]
+    Backup(backup::BackupCommand),
 }
 
 pub async fn run(context: &Context, command: SwarmCommand) -> Result<()> {
@@ -50,6 +58,8 @@ pub async fn run(context: &Context, command: SwarmCommand) -> Result<()> {
         SwarmCommand::Unlock => unlock::unlock(context).await,
         SwarmCommand::UnlockKey(args) => unlock::key(context, args).await,
         SwarmCommand::Rebalance(args) => rebalance::run(context, args).await,
+        SwarmCommand::Status(args) => status::run(context, args).await,
+        SwarmCommand::Backup(command) => backup::run(context, command).await,
     }
 }
 
@@ -105,7 +115,7 @@ pub struct InitArgs {
     #[arg(long, value_name = "CIDR", value_delimiter = ',')]
     default_addr_pool: Vec<String>,
     /// Prefix length of the networks drawn from the pools
-    #[arg(long, value_name = "LENGTH", default_value_t = 24)]
+    #[arg(long, value_name = "LENGTH", default_value_t = MASK_LENGTH)]
     default_addr_pool_mask_length: u8,
     /// UDP port for the traffic of containers on every node (default: 4789)
     #[arg(long, value_name = "PORT")]
@@ -118,6 +128,14 @@ pub struct InitArgs {
     /// Go on with this manager alone, and all it knows, after the others were lost for good
     #[arg(long)]
     force_new_cluster: bool,
+    /// Rebuild a cluster, with its settings, from a file of "swarm backup create"
+    #[arg(long, value_name = "FILE")]
+    restore: Option<PathBuf>,
+    #[command(flatten)]
+    passphrase: backup::PassphraseArgs,
+    /// With --restore: go ahead although containers that are newer than the backup will be stopped
+    #[arg(long)]
+    discard_newer: bool,
 }
 
 #[derive(Debug, Args)]
@@ -167,6 +185,12 @@ pub struct JoinTokenArgs {
 }
 
 pub async fn init(context: &Context, args: InitArgs) -> Result<()> {
+    if let Some(file) = &args.restore {
+        return restore(context, file, &args).await;
+    }
+    if args.discard_newer || args.passphrase.passphrase_file.is_some() {
+        return Err(CliError::flag("--discard-newer and --passphrase-file require --restore"));
+    }
     let mut request = args.addresses.request();
     if !args.default_addr_pool.is_empty() {
         set(&mut request, "/DefaultAddrPool", args.default_addr_pool.clone());
@@ -187,6 +211,26 @@ pub async fn init(context: &Context, args: InitArgs) -> Result<()> {
         unlock::tell(&client).await?;
     }
     Ok(())
+}
+
+async fn restore(context: &Context, file: &Path, args: &InitArgs) -> Result<()> {
+    let has_pools = !args.default_addr_pool.is_empty() || args.default_addr_pool_mask_length != MASK_LENGTH;
+    let has_settings = args.settings.apply(&mut json!({}))? || args.data_path_port.is_some() || args.autolock;
+    if has_pools || has_settings || args.force_new_cluster {
+        return Err(CliError::flag(
+            "--restore takes the cluster's settings from the backup: pass only this node's addresses and availability",
+        ));
+    }
+    let addresses = &args.addresses;
+    let query = [
+        ("listenAddr", Some(addresses.listen_addr.as_str())),
+        ("advertiseAddr", addresses.advertise_addr.as_deref()),
+        ("dataPathAddr", addresses.data_path_addr.as_deref()),
+        ("availability", Some(addresses.availability.name())),
+        ("discardNewer", args.discard_newer.then_some("true")),
+    ];
+    let (client, is_locked) = backup::restore(context, file, &args.passphrase, &query).await.map_err(hint_address)?;
+    if is_locked { unlock::tell(&client).await } else { Ok(()) }
 }
 
 /// Docker's words for hosts with several addresses end with its flag; they say enough, others get a hint.

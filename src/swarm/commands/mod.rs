@@ -1,5 +1,6 @@
 //! One file per group of commands: arguments, requests, output.
 
+pub mod backup;
 mod ca;
 pub mod cluster;
 pub mod common;
@@ -24,6 +25,7 @@ pub mod rehearsal;
 pub mod service;
 pub mod settings;
 pub mod stack;
+mod status;
 pub mod system;
 pub mod task;
 pub mod tasks;

@@ -2,8 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
-const FILES: [&str; 7] =
-    ["objects.proto", "raft.proto", "trust.proto", "control.proto", "dispatch.proto", "logs.proto", "engine.proto"];
+const FILES: [&str; 8] = [
+    "objects.proto",
+    "raft.proto",
+    "trust.proto",
+    "control.proto",
+    "dispatch.proto",
+    "logs.proto",
+    "engine.proto",
+    "backup.proto",
+];
 
 fn generate(out: &Path) {
     let proto = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto");

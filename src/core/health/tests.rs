@@ -1,0 +1,76 @@
+use super::*;
+use crate::store::{Object, Store};
+use crate::{ServiceId, TaskId};
+
+const NOW: WallTime = WallTime(1_800_000_000_000);
+
+fn manager(id: u64, state: NodeState) -> Object {
+    let spec = NodeSpec { name: Some(format!("host{id}")), role: NodeRole::Manager, ..NodeSpec::default() };
+    let (status, raft) = (NodeStatus { state, ..NodeStatus::default() }, Some(RaftMember { raft_id: id, voter: true }));
+    let (meta, certificate_role) = (Meta::default(), NodeRole::Manager);
+    Node { id: NodeId(id.into()), meta, spec, description: None, status, raft, certificate_role }.into()
+}
+
+fn replicating(count: u128) -> Measurements {
+    Measurements { replicating: (1..=count).map(NodeId).collect(), quota_bytes: 100 << 20, ..Measurements::default() }
+}
+
+fn lines(health: &Health) -> Vec<String> {
+    health.problems.iter().map(|one| format!("{} {}: {}", one.kind.as_str(), one.name, one.message)).collect()
+}
+
+#[test]
+fn managers_that_may_fail_are_counted_by_raft_and_not_by_node_state() {
+    for (voters, reachable, may_fail) in [(1, 1, 0), (2, 2, 0), (3, 3, 1), (3, 2, 0), (4, 4, 1), (5, 5, 2), (5, 4, 1)] {
+        let view = Store::restore(1, (1..=voters).map(|id| manager(id, NodeState::Ready))).view();
+        let health = assess(&view, true, &replicating(reachable.into()), NOW);
+        assert_eq!(health.quorum.may_fail, may_fail, "{reachable} of {voters}");
+        assert_eq!(health.problems.len() as u64, voters - reachable, "{:?}", lines(&health));
+        let leaderless = assess(&view, false, &replicating(reachable.into()), NOW);
+        assert_eq!((leaderless.quorum.may_fail, leaderless.problems[0].kind), (0, Kind::Quorum));
+    }
+}
+
+#[test]
+fn a_service_below_its_replicas_gives_each_reason_once() {
+    let spec = ServiceSpec::new("web", ServiceMode::Replicated { replicas: 4 }, ContainerSpec::default());
+    let task = |slot: u64, node: Option<u128>, state, err: &str| {
+        let status = TaskStatus { state, err: err.to_owned(), ..TaskStatus::default() };
+        let task = Task::new(TaskId(slot.into()), ServiceId(1), slot, Arc::default());
+        Object::Task(Arc::new(Task { node: node.map(NodeId), status, ..task }))
+    };
+    let objects = [
+        manager(1, NodeState::Ready),
+        manager(2, NodeState::Down),
+        Object::Service(Service::new(ServiceId(1), spec).into()),
+        task(1, Some(1), TaskState::Running, ""),
+        task(2, Some(2), TaskState::Running, ""),
+        task(3, None, TaskState::Pending, "no suitable node"),
+        task(4, None, TaskState::Pending, "no suitable node"),
+    ];
+    let health = assess(&Store::restore(1, objects).view(), true, &replicating(2), NOW);
+    let expected = ["node host2: down", "service web: 1/4 replicas: its node host2 is down; no suitable node"];
+    assert_eq!(lines(&health), expected);
+    assert_eq!((health.nodes_ready, health.services, health.services_complete), (1, 1, 0));
+}
+
+#[test]
+fn certificates_and_the_store_are_reported_only_near_their_limits() {
+    let view = Store::restore(1, [manager(1, NodeState::Ready)]).view();
+    let problems = |node_age: u32, ca_left: u32, store_mib: u64| {
+        let now = NOW + DAY * node_age;
+        let certificates = vec![
+            Certificate { node: Some(NodeId(1)), validity: Validity::issued(NOW, DAY * 90) },
+            Certificate { node: None, validity: Validity::issued(now, DAY * ca_left) },
+        ];
+        lines(&assess(&view, true, &Measurements { certificates, store_bytes: store_mib << 20, ..replicating(1) }, now))
+    };
+    assert_eq!(problems(67, 90, 80), [""; 0]);
+    let expected = [
+        "certificate host1: its certificate expires in 22 days; see the daemon's log there",
+        "certificate cluster: the CA certificate expires in 89 days; run \"swarm ca --rotate\"",
+        "store cluster: 81 of 100 MiB used; remove services, configs or secrets",
+    ];
+    assert_eq!(problems(68, 89, 81), expected);
+    assert!(problems(91, 900, 0)[0].contains("has expired"));
+}

@@ -1,0 +1,102 @@
+//! Backups of the cluster's state: taking one, checking one, and the protocol by which a restored manager finds the
+//! surviving nodes. The restore itself is `Member::restore`.
+//!
+//! The daemon handles only plaintext. The client encrypts and decrypts with [`envelope`], so the passphrase never
+//! reaches a manager.
+
+pub mod envelope;
+pub(crate) mod recall;
+pub(crate) mod rejoin;
+
+pub use wire::Backup;
+
+use crate::manager::WriteError;
+use crate::node::MemberStatus;
+use crate::trust::{ClusterCa, SealingKey, TrustError};
+use std::sync::Arc;
+use swarm_core::WallTime;
+use swarm_core::model::Cluster;
+use swarm_core::restore::Displaced;
+use swarm_core::store::{Conflict, Store};
+
+/// Displaced tasks that an error lists.
+const LISTED_MAX: usize = 20;
+
+/// Why a backup cannot be restored. Nothing was changed, on this host or on any other.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    #[error("the backup cannot be decoded: {0}")]
+    Malformed(wire::WireError),
+    #[error("the backup is of a cluster at feature level {level}, which this version does not support; upgrade swarm")]
+    TooNew { level: u32 },
+    #[error("the backup contains no cluster")]
+    NoCluster,
+    #[error("the CA in the backup is not usable: {}", crate::error::chain(.0))]
+    Ca(TrustError),
+    #[error("the backup is inconsistent: {0}")]
+    Inconsistent(Conflict),
+    #[error(
+        "manager {name} of the backed-up cluster is still running, and its state is newer than the backup; run \"swarm init --force-new-cluster\" there, or stop it for good and restore again"
+    )]
+    ManagerRunning { name: String },
+    #[error(
+        "the backed-up cluster is still running: node {name} has a leader; to try out a backup, use a host that cannot reach the cluster"
+    )]
+    ClusterRunning { name: String },
+    #[error(
+        "restoring would stop running containers that are newer than the backup:\n{}use a newer backup, or pass --discard-newer to stop them (their volumes are kept)",
+        listed(displaced)
+    )]
+    NewerTasks { displaced: Vec<Displaced> },
+}
+
+fn listed(displaced: &[Displaced]) -> String {
+    // The names come from the nodes.
+    let line =
+        |one: &Displaced| format!("  {} on {}: {}\n", one.task.escape_debug(), one.hostname.escape_debug(), one.reason);
+    let more = (displaced.len() > LISTED_MAX).then(|| format!("  and {} more\n", displaced.len() - LISTED_MAX));
+    displaced.iter().take(LISTED_MAX).map(line).chain(more).collect()
+}
+
+/// What a restore did.
+#[derive(Clone, Debug, Default)]
+pub struct RestoreReport {
+    /// Names of the nodes that answered and are being told to rejoin.
+    pub survivors: Vec<String>,
+    /// Names of the nodes that did not answer.
+    pub unreachable: Vec<String>,
+    /// Names of running nodes that joined after the backup, and must join again.
+    pub unknown: Vec<String>,
+    /// Running tasks that are newer than the backup and keep running.
+    pub adopted: usize,
+    /// Running tasks that are newer than the backup and are stopped.
+    pub discarded: usize,
+}
+
+/// Takes a backup at a linearizable view. `None`: this node is not a manager.
+pub async fn take(member: &MemberStatus, now: WallTime) -> Option<Result<Backup, WriteError>> {
+    let (writer, sealing_key) = (member.writer.as_ref()?, member.sealing_key.clone()?);
+    Some(writer.read().await.map(|view| Backup {
+        created: now,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        sealing_key,
+        addresses: view.nodes().filter_map(|node| Some((node.id, member.addresses.of(&view, node.id)?))).collect(),
+        store: Store::from_view(view),
+    }))
+}
+
+/// Checks that the backup has a cluster whose CA can issue a certificate at `now`, and returns both.
+pub fn check(backup: &Backup, now: WallTime) -> Result<(Arc<Cluster>, ClusterCa), RestoreError> {
+    let cluster = backup.store.view().cluster().cloned().ok_or(RestoreError::NoCluster)?;
+    if cluster.feature_level > swarm_core::feature::LEVEL {
+        return Err(RestoreError::TooNew { level: cluster.feature_level });
+    }
+    let ca = open_ca(&cluster, &SealingKey::new(&backup.sealing_key)).map_err(RestoreError::Ca)?;
+    ca.try_out(cluster.id, cluster.spec.node_cert_expiry, now).map_err(RestoreError::Ca)?;
+    Ok((cluster, ca))
+}
+
+fn open_ca(cluster: &Cluster, sealing: &SealingKey) -> Result<ClusterCa, TrustError> {
+    let key = sealing.open("key of the cluster's certificate authority", cluster.ca.sealed_key.expose())?;
+    ClusterCa::load(&cluster.ca.certificate_der, &key)
+}

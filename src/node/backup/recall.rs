@@ -1,0 +1,74 @@
+//! After a restore, the new manager calls the backup's nodes until each has a leader again or has been removed.
+//!
+//! The list of nodes still to be called is a file beside the Raft database, so that a node which returns days later,
+//! after this daemon was restarted, is still found.
+
+use super::rejoin::{CALLS_MAX, call};
+use crate::manager::{Addresses, StoreFeed};
+use crate::transport::Endpoint;
+use crate::trust::write_private_file;
+use futures_util::{StreamExt as _, stream};
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use swarm_core::NodeId;
+
+/// Between rounds of calls: at first, and at most.
+const PAUSE_MIN: Duration = Duration::from_millis(500);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+type Pending = Vec<(NodeId, SocketAddr)>;
+
+/// Stores the nodes to be called; without any, removes the file.
+pub fn save(path: &Path, pending: &Pending) -> io::Result<()> {
+    if pending.is_empty() {
+        return std::fs::remove_file(path)
+            .or_else(|e| if e.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(e) });
+    }
+    write_private_file(path, &serde_json::to_vec(pending)?)
+}
+
+fn load(path: &Path) -> io::Result<Pending> {
+    match std::fs::read(path) {
+        Ok(bytes) => Ok(serde_json::from_slice(&bytes)?),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Runs on every manager, and returns at once on those that were not restored from a backup.
+pub async fn run(path: PathBuf, endpoint: Endpoint, addresses: Addresses, feed: StoreFeed) {
+    let mut pending = load(&path).unwrap_or_else(|error| {
+        tracing::warn!(path = %path.display(), %error, "cannot read the nodes to recall; they must join again");
+        Vec::new()
+    });
+    let mut pause = PAUSE_MIN;
+    while !pending.is_empty() {
+        let (view, before) = (feed.view(), pending.len());
+        pending.retain(|(node, _)| view.node(*node).is_some());
+        let calls = stream::iter(pending).map(|target| still_pending(&endpoint, &addresses, target));
+        pending = calls.buffer_unordered(CALLS_MAX).filter_map(std::future::ready).collect().await;
+        if pending.len() != before
+            && let Err(error) = save(&path, &pending)
+        {
+            tracing::warn!(path = %path.display(), %error, "cannot store the nodes to recall");
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(PAUSE_MAX);
+    }
+}
+
+async fn still_pending(
+    endpoint: &Endpoint,
+    addresses: &Addresses,
+    target: (NodeId, SocketAddr),
+) -> Option<(NodeId, SocketAddr)> {
+    let own = *addresses.own.1.borrow();
+    let is_back = match call(endpoint, target, Some(own)).await {
+        Ok((reply, _)) => reply.has_leader,
+        // An older version does not know this protocol, and learns of this manager by gossip.
+        Err(_) => addresses.gossip.borrow().members.get(&target.0).is_some_and(|member| member.alive),
+    };
+    (!is_back).then_some(target)
+}
