@@ -25,6 +25,13 @@ ONLY ?=
 FUZZ_TARGETS ?= compose template filters bodies
 FUZZ_SECONDS ?= 60
 
+# Tests append to a file here when they skip themselves (tests/prereq).
+SKIPS := $(CURDIR)/target/skipped
+# $(call nextest,NAME,ARGS): runs tests, recording the skipped ones in $(SKIPS)/NAME.
+nextest = mkdir -p $(SKIPS); : > $(SKIPS)/$(1); SWARM_SKIP_LOG=$(SKIPS)/$(1) $(CARGO) nextest run --locked --workspace $(2)
+# $(call skipped,NAME...): lists the tests that those runs skipped. A nested make leaves that to its caller.
+skipped = $(if $(filter 0,$(MAKELEVEL)),@sort -u $(1:%=$(SKIPS)/%) | awk '{ print } END { print NR " skipped for a missing prerequisite" }')
+
 .PHONY: help install demo demo-down test test-unit test-sim test-cluster test-vm soak fuzz check tidy deny bench bench-network build clean
 
 help: ## what can be made
@@ -54,11 +61,13 @@ test: ## set-up, build, every test (runs tests as root)
 	$(MAKE) test-unit
 	$(MAKE) test-sim
 	$(MAKE) test-cluster
+	$(call skipped,unit cluster)
 
 test-unit: ## the tests of every crate, without the three-host runs
 	$(CARGO) build --locked --workspace --bins --tests
-	$(CARGO) nextest run --locked --workspace --no-tests=pass
+	$(call nextest,unit)
 	$(CARGO) test --locked --workspace --doc --quiet
+	$(call skipped,unit)
 
 test-sim: ## 500 virtual clusters with faults, and that what is broken on purpose is noticed
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..500
@@ -83,7 +92,8 @@ fuzz: ## the fuzz targets, a minute each; FUZZ_SECONDS=n, FUZZ_TARGETS="compose 
 	done
 
 test-cluster: ## the real binary on three hosts made of network namespaces
-	$(CARGO) nextest run --locked --workspace --profile cluster
+	$(call nextest,cluster,--profile cluster)
+	$(call skipped,cluster)
 
 test-vm: ## the tests of runtime and overlay and one whole node on a cgroup v2 host, a virtual machine (minutes; not in `make test`)
 	scripts/setup.sh vm
@@ -96,14 +106,18 @@ check: ## formatting, lints, that the fuzz targets compile, licences and advisor
 	$(CARGO) check --locked --quiet --manifest-path fuzz/Cargo.toml --target-dir target
 	$(MAKE) deny
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --quiet
+# `make check test` leaves these to `test`, which includes both.
+ifeq ($(filter test,$(MAKECMDGOALS)),)
 	$(MAKE) tidy
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..50
+endif
 
 tidy: ## the rules of the tree: imports, file sizes, unsafe
 	$(CARGO) test --locked --quiet -p tidy
 
 # The advisory database comes from a git host, not from a package registry: where it cannot be had,
 # that is said, and the other checks count.
+deny: export PATH := $(CURDIR)/target/tools:$(PATH)
 deny:
 	$(CARGO) deny --log-level error check bans licenses sources
 	@if timeout 60 $(CARGO) deny --log-level error fetch db >/dev/null 2>&1; then \

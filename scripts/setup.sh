@@ -51,7 +51,7 @@ take_out() {
             break
         done
         rm -rf "$work"
-        [ -x "$tools/$command" ] || die "none of the packages $* can be fetched: install the program $command by hand"
+        [ -x "$tools/$command" ] || say "cannot fetch $command from the packages $*: tests that need it will be skipped"
     }
 }
 
@@ -60,22 +60,24 @@ take_docker_py() {
     local into=$top/target/tools/python
     PYTHONPATH=$into python3 -c 'import docker' 2>/dev/null && return
     say "installing docker-py into target/tools/python"
-    python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore --target "$into" docker==7.1.0 >&2
+    python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore --target "$into" docker==7.1.0 >&2 \
+        || say "cannot install docker-py: tests that need it will be skipped"
 }
 
-# take_conda NAME PACKAGE: a program that Debian has no package of, into target/tools, from where the tests take it.
-# Without it its own test fails.
+# take_conda NAME PACKAGE: a program that Debian does not package, from conda-forge into target/tools.
+# Fails if the program is not installed and micromamba is missing or cannot fetch it.
 take_conda() {
     local tools=$top/target/tools work found
     [ -x "$tools/$1" ] && return
     mkdir -p "$tools"
     if found=$(command -v "$1"); then ln -sf "$found" "$tools/$1"; return; fi
-    command -v micromamba >/dev/null || { say "no $1 here, nor micromamba to get it with: its test WILL FAIL; put the program into $tools"; return; }
+    command -v micromamba >/dev/null || return 1
     say "fetching the program $1 into target/tools"
     work=$(mktemp -d)
-    micromamba create --quiet --yes --root-prefix "$work/root" --prefix "$work/env" --override-channels --channel conda-forge "$2" >&2
-    install -m 755 "$work/env/bin/$1" "$tools/$1"
+    micromamba create --quiet --yes --root-prefix "$work/root" --prefix "$work/env" --override-channels --channel conda-forge "$2" >&2 \
+        && install -m 755 "$work/env/bin/$1" "$tools/$1"
     rm -rf "$work"
+    [ -x "$tools/$1" ]
 }
 
 # The peer that `make bench` measures beside: Docker's engine, unpacked into target/tools/peer and not installed,
@@ -104,12 +106,14 @@ for part in "$@"; do
         build) packages cc=gcc ;;
         demo) packages cc=gcc nft=nftables busybox=busybox-static redis-check-rdb=redis-tools ;;
         test) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static redis-check-rdb=redis-tools \
-                ethtool=ethtool sysctl=procps python3=python3 pip3=python3-pip
+                ethtool=ethtool sysctl=procps python3=python3 pip3=python3-pip runc=runc
             take_docker_py
             # The command line as a client, a registry to pull from. The former is in docker.io in older releases.
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
             take_out prometheus prometheus
-            take_conda traefik traefik=3; take_conda docker-compose docker-compose=5
+            for package in traefik=3 docker-compose=5; do
+                take_conda "${package%=*}" $package || say "cannot get ${package%=*} without micromamba: its test will be skipped"
+            done
             cargo_tool nextest cargo-nextest ;;
         bench) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
@@ -125,7 +129,7 @@ for part in "$@"; do
         # A machine to boot, what makes its disks, and what goes onto them.
         vm) packages cc=gcc qemu-system-x86_64=qemu-system-x86 mke2fs=e2fsprogs cpio=cpio depmod=kmod zstd=zstd strip=binutils \
             busybox=busybox-static ip=iproute2 nft=nftables ethtool=ethtool pgrep=procps ;;
-        check) packages cc=gcc; cargo_tool deny cargo-deny ;;
+        check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
         *) die "unknown part '$part'; known: build test check demo bench bench-network fuzz vm" ;;

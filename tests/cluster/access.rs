@@ -60,6 +60,7 @@ impl<'a> Remote<'a> {
 
 #[test]
 fn docker_has_over_tls_what_its_token_is_for_and_nothing_else() {
+    prereq::require!("docker");
     let cluster = Cluster::up_with("access", 3, &["-H", "tcp://0.0.0.0:2376"]);
     cluster.load_app(1);
     for stack in ["shop", "blog"] {
@@ -95,6 +96,9 @@ fn an_upgraded_connection_loses_nothing(admin: &Remote<'_>) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     let found = (text(&output.stdout), text(&output.stderr), output.status.code());
     assert_eq!(found, ("1000000".to_owned(), "wrong".to_owned(), Some(7)));
+    if !docker_py::is_installed() {
+        return;
+    }
     // docker-py reads the answer's head through a buffer, and the stream without it.
     let script = "import docker, sys\n\
                   container = docker.from_env().containers.get(sys.argv[1])\n\

@@ -17,6 +17,7 @@ fn container(cluster: &Cluster) -> String {
 
 #[test]
 fn docker_acts_on_the_containers_of_a_node() {
+    prereq::require!("docker");
     let cluster = Cluster::up("acts", 1);
     cluster.load_app(1);
     cluster.deploy(

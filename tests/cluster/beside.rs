@@ -26,6 +26,7 @@ const STACK: &str = r#"services:
 
 #[test]
 fn a_service_in_the_network_of_another_is_reached_there_and_follows_it() {
+    prereq::require!("docker");
     let cluster = Cluster::up("beside", 3);
     cluster.load_app(1);
     cluster.deploy(1, "shop", STACK);

@@ -31,6 +31,7 @@ fn with_a_container_on_host_3(scenario: &str) -> (Cluster, String, String) {
 
 #[test]
 fn a_container_of_another_host_is_used_as_if_it_were_here() {
+    prereq::require!("docker");
     let (cluster, name, host) = with_a_container_on_host_3("carry");
     let node = cluster.node_id(3);
     let at = |host: u8, args: &[&str]| cluster.docker(host, args).trim().to_owned();
@@ -120,6 +121,7 @@ fn a_terminal_has_the_size_of_its_window(mut command: Command, args: &[&str]) {
 
 #[test]
 fn a_host_that_is_cut_off_is_named_and_its_containers_stay_listed() {
+    prereq::require!("docker");
     let (cluster, name, host) = with_a_container_on_host_3("carrycut");
     let mut command = cluster.docker_command(1);
     command.args(["exec", "-it", &name, "sh"]);

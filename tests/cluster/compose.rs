@@ -44,6 +44,7 @@ secrets: {key: {file: ./key}}
 
 #[test]
 fn docker_compose_runs_a_project_changes_it_and_takes_it_down() {
+    prereq::require!("docker", "docker-compose");
     let cluster = Cluster::up("compose", 2).witnessed();
     cluster.load_app(1);
     cluster.load_app(2);

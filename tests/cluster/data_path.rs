@@ -37,6 +37,7 @@ fn answering(cluster: &Cluster) -> Option<usize> {
 
 #[test]
 fn the_cipher_is_changed_while_all_runs_and_info_and_inspect_tell_of_it() {
+    prereq::require!("docker");
     let cluster = shop("cipher");
     let info = cluster.swarm(2, &["info"]);
     assert!(info.contains("Sessions: 2 chacha20-poly1305") && info.contains("TSO on"), "{info}");

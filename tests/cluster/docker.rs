@@ -7,6 +7,7 @@ const EVERY_CLUSTERS_NETWORKS: usize = 4;
 
 #[test]
 fn docker_lists_nodes_and_services_as_our_own_commands_do() {
+    prereq::require!("docker");
     let cluster = Cluster::up("docker", 3);
     cluster.load_app(1);
     cluster.deploy(1, "shop", "services:\n  web: {image: 'app:1', ports: ['8080:8080'], deploy: {replicas: 3}}\n");
@@ -37,6 +38,7 @@ fn docker_lists_nodes_and_services_as_our_own_commands_do() {
 
 #[test]
 fn a_stack_is_deployed_removed_and_deployed_again_at_once_by_docker() {
+    prereq::require!("docker");
     let cluster = Cluster::up("dockerstack", 3);
     cluster.load_app(1);
     let file = cluster.dir.path().join("shop.yml");

@@ -88,6 +88,7 @@ const ARGUMENTS: [(&str, &[&str]); 1] = [("careful", &["-f", "-p", "8080", "-h",
 
 #[test]
 fn docker_drives_a_cluster_from_init_to_leave() {
+    prereq::require!("docker");
     let cluster = Cluster::apart("dockercli", 3).witnessed();
     cluster.load_app(1);
     cluster.load_app(2);

@@ -10,11 +10,24 @@ use crate::harness::{Cluster, assert_success};
 
 /// Where the set-up puts docker-py; where it is absent, Python's own packages are looked at.
 pub fn packages() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/tools/python")
+    prereq::tools_dir().join("python")
+}
+
+/// Whether docker-py can be imported. If not, the calling test is recorded as skipped.
+pub fn is_installed() -> bool {
+    let import = Command::new("python3").env("PYTHONPATH", packages()).args(["-c", "import docker.api"]).output();
+    let installed = import.is_ok_and(|output| output.status.success());
+    if !installed {
+        prereq::missing("the Python package docker is not installed");
+    }
+    installed
 }
 
 #[test]
 fn docker_py_drives_a_cluster_from_init_to_leave() {
+    if !is_installed() {
+        return;
+    }
     let cluster = Cluster::apart("dockerpy", 3);
     let archives = [1, 2].map(|version| cluster.make_app(version, &format!("app {version}\n")));
     let answers = cluster.dir.path().join("answers");

@@ -1,22 +1,14 @@
 //! Programs that look for Docker's socket get the API where there is no Docker, and keep it when the daemon is replaced.
 
-use std::path::PathBuf;
-
 use crate::harness::{Cluster, Probe as _, SOON, tool, wait_for, wait_until};
-
-/// It is one static program, which runs in any container.
-fn path_of_docker() -> PathBuf {
-    let found = tool("docker");
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let places = std::env::split_paths(&path).map(|dir| dir.join("docker"));
-    if found.is_absolute() { found } else { places.into_iter().find(|place| place.exists()).expect("docker is there") }
-}
 
 #[test]
 fn a_container_that_mounts_docker_s_socket_talks_to_the_api_also_after_a_restart_of_the_daemon() {
+    prereq::require!("docker");
     let cluster = Cluster::up("dockersock", 1);
     cluster.load_app(1);
-    let docker = path_of_docker();
+    // A static binary, which runs in any container.
+    let docker = tool("docker");
     let stack = format!(
         "services:\n  watch:\n    image: app:1\n    command: [sleep, '100000']\n    stop_grace_period: 1s\n    volumes:\n      - /var/run/docker.sock:/var/run/docker.sock:ro\n      - {}:/bin/docker:ro\n",
         docker.display()

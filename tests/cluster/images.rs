@@ -69,6 +69,7 @@ fn on(cluster: &Cluster, host: u8) -> String {
 
 #[test]
 fn an_image_is_pushed_with_a_password_and_a_service_pulls_it_on_another_host() {
+    prereq::require!("docker", "docker-registry");
     let cluster = Cluster::up("images", 2);
     let _registry = Registry::start(&cluster);
     let archive = cluster.make_app(1, "app 1\n");
@@ -103,6 +104,7 @@ fn an_image_is_pushed_with_a_password_and_a_service_pulls_it_on_another_host() {
 
 #[test]
 fn an_image_is_committed_saved_and_loaded_on_another_host() {
+    prereq::require!("docker");
     let cluster = Cluster::up("archives", 2);
     let archive = cluster.make_app(1, "app 1\n");
     cluster.docker(1, &["load", "-i", &archive.display().to_string()]);

@@ -32,6 +32,7 @@ fn tells(cluster: &Cluster, host: u8, key: &str) -> bool {
 
 #[test]
 fn a_locked_manager_waits_for_its_key_and_one_goes_on_without_the_others() {
+    prereq::require!("docker");
     let cluster = Cluster::up("locked", 3);
     cluster.load_app(1);
     cluster.deploy(1, "shop", STACK);

@@ -32,6 +32,7 @@ impl Host {
 
 #[test]
 fn containers_find_each_other_on_a_network_of_their_host_and_nobody_else_does() {
+    prereq::require!("docker");
     let host = Host::new("nets");
     let id = host.docker("network create --label team=a back");
     assert_eq!(
@@ -79,6 +80,7 @@ fn containers_find_each_other_on_a_network_of_their_host_and_nobody_else_does() 
 
 #[test]
 fn networks_outlive_the_daemon_and_a_reboot_with_the_containers_on_them() {
+    prereq::require!("docker");
     let host = Host::new("netskeep");
     host.docker("network create --subnet 10.77.0.0/24 --ip-range 10.77.0.128/25 --gateway 10.77.0.9 back");
     host.docker("run -d --name web --network back --ip 10.77.0.50 --restart always app:1");
@@ -101,6 +103,7 @@ fn networks_outlive_the_daemon_and_a_reboot_with_the_containers_on_them() {
 
 #[test]
 fn a_container_comes_to_further_networks_and_leaves_them_while_it_runs() {
+    prereq::require!("docker");
     let host = Host::new("netsjoin");
     for name in ["front", "back"] {
         host.docker(&format!("network create {name}"));

@@ -31,6 +31,7 @@ fn on(cluster: &Cluster, host: u8) -> String {
 
 #[test]
 fn a_policy_is_deployed_and_changed_and_ping_and_trace_say_where_a_connection_ends() {
+    prereq::require!("docker");
     let cluster = Cluster::up("policy", 2).witnessed();
     cluster.load_app(1);
     let (one, two) = (on(&cluster, 1), on(&cluster, 2));
@@ -71,6 +72,7 @@ networks: {{apart: , default: {{x-policy: {{allow: [{allow}]}}}}}}"
 
 #[test]
 fn networks_have_ipv6_beside_ipv4_or_alone_and_a_macvlan_is_on_the_wire() {
+    prereq::require!("docker");
     let cluster = Cluster::up("families", 2).witnessed();
     cluster.load_app(1);
     let (one, two, [a, b, c, _]) = (on(&cluster, 1), on(&cluster, 2), cluster.host(1).address.octets());

@@ -81,6 +81,7 @@ fn config(socket: &Path) -> String {
 
 #[test]
 fn prometheus_discovers_tasks_services_and_nodes_and_scrapes_what_it_found() {
+    prereq::require!("prometheus");
     let cluster = Cluster::up("prom", 3);
     cluster.load_app(1);
     cluster.load_app(2);

@@ -30,6 +30,7 @@ type Client = fn(&Cluster, u8) -> Command;
 
 #[test]
 fn a_container_runs_and_gives_back_its_output_and_exit_code() {
+    prereq::require!("docker");
     let cluster = host("run");
     for client in [Cluster::docker_command as Client, Cluster::swarm_command] {
         runs_and_gives_back(&cluster, client);
@@ -104,6 +105,7 @@ fn at_a_terminal(cluster: &Cluster, client: Client) {
 
 #[test]
 fn a_container_keeps_its_files_its_name_and_its_limits_until_it_is_removed() {
+    prereq::require!("docker");
     let cluster = host("runkeep");
     let docker = |args: &[&str]| cluster.docker(1, args).trim().to_owned();
     let refused = |args: &[&str]| all(&cluster.try_docker(1, args)).2;
@@ -154,6 +156,7 @@ fn a_container_keeps_its_files_its_name_and_its_limits_until_it_is_removed() {
 
 #[test]
 fn a_container_is_started_again_as_its_policy_says_and_tells_of_its_health() {
+    prereq::require!("docker");
     let cluster = host("runagain");
     let docker = |args: &[&str]| cluster.docker(1, args).trim().to_owned();
     let count = |name: &str| docker(&["inspect", "-f", "{{.RestartCount}} {{.State.Status}}", name]);
@@ -189,6 +192,7 @@ fn a_container_is_started_again_as_its_policy_says_and_tells_of_its_health() {
 
 #[test]
 fn a_container_reaches_the_outside_and_its_published_ports_lead_to_it() {
+    prereq::require!("docker");
     let cluster = host("runports");
     let docker = |args: &[&str]| cluster.docker(1, args).trim().to_owned();
     docker(&["run", "-d", "--name", "web", "-p", "8080:8080", "-p", "127.0.0.1::8080", "app:1"]);
@@ -222,6 +226,7 @@ fn a_container_reaches_the_outside_and_its_published_ports_lead_to_it() {
 
 #[test]
 fn a_container_on_a_network_of_the_cluster_and_services_on_other_hosts_find_each_other() {
+    prereq::require!("docker");
     let cluster = Cluster::up("runoverlay", 2);
     cluster.load_app(1);
     let docker = |host: u8, args: &[&str]| cluster.docker(host, args).trim().to_owned();
@@ -258,6 +263,7 @@ fn a_container_on_a_network_of_the_cluster_and_services_on_other_hosts_find_each
 
 #[test]
 fn a_container_on_a_network_is_found_by_its_new_name_and_starts_again_once_there_is_a_leader() {
+    prereq::require!("docker");
     let cluster = Cluster::up("runleader", 2);
     cluster.load_app(1);
     let docker = |host: u8, args: &[&str]| cluster.docker(host, args).trim().to_owned();
@@ -323,6 +329,7 @@ pub fn reboot(cluster: &Cluster) {
 
 #[test]
 fn after_a_reboot_containers_have_their_files_and_run_again_as_their_policies_say() {
+    prereq::require!("docker");
     let cluster = host("runreboot");
     let docker = |args: &[&str]| cluster.docker(1, args).trim().to_owned();
     let script = "echo run >> /runs; exec sleep 100000";

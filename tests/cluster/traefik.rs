@@ -53,6 +53,7 @@ networks: {proxy: {name: proxy, external: true}}
 
 #[test]
 fn traefik_routes_to_labelled_services_and_follows_what_changes() {
+    prereq::require!("docker", "traefik");
     let cluster = Cluster::up("traefik", 3).witnessed();
     cluster.load_app(1);
     cluster.load_app(2);

@@ -30,11 +30,7 @@ fn large() -> Option<PathBuf> {
         return Some(path);
     }
     assert!(!is_named, "SWARM_COMPOSE_CORPUS names no directory: {}", path.display());
-    eprintln!(
-        "NOT TESTED: the large collection of stack files is not at {}; set SWARM_COMPOSE_CORPUS to its directory. \
-         Only the files in tests/corpus/ours were read.",
-        path.display()
-    );
+    prereq::missing("the corpus of real stack files is absent (set SWARM_COMPOSE_CORPUS)");
     None
 }
 

@@ -201,21 +201,27 @@ fn success_faults(document: &Document, asked: u16, method: &str, path: &str, ans
     validation.faults.into_iter().filter(|fault| !excused(fault)).collect()
 }
 
-#[test]
-fn the_published_definitions_are_there_or_it_is_said() {
-    match document::folder() {
-        Some(_) => assert!(!document::published().is_empty(), "the folder of the definitions has none"),
-        None => eprintln!(
-            "THE PUBLISHED DEFINITIONS OF THE ENGINE API ARE ABSENT: answers were checked against the types of one \
-             version alone. Put them into shared/engine-api beside the checkout, or name their folder in SWARM_ENGINE_API."
-        ),
+/// The newest published definition. Without any, the calling test is recorded as skipped.
+#[cfg(test)]
+fn newest_published() -> Option<std::sync::Arc<Document>> {
+    if document::folder().is_none() {
+        prereq::missing("the Engine API definitions are absent (set SWARM_ENGINE_API); only one version is checked");
+        return None;
     }
+    let newest = document::published().last().copied().expect("the directory of API definitions is not empty");
+    Some(of_version(newest).expect("the definition is readable"))
+}
+
+/// Stands for every test that calls [`check`]: without the definitions they all check less.
+#[test]
+fn responses_are_checked_against_the_published_definitions() {
+    let Some(document) = newest_published() else { return };
+    assert!(document.path("/nodes").is_some(), "v1.{} does not define /nodes", document.minor);
 }
 
 #[test]
 fn the_validator_finds_what_is_wrong() {
-    let newest = document::published().last().copied();
-    let Some(document) = newest.and_then(of_version) else { return };
+    let Some(document) = newest_published() else { return };
     let schema = serde_json::json!({ "$ref": "#/definitions/Node" });
     let value = serde_json::json!({
         "ID": 7, "CreatedAt": "yesterday", "Odd": 1, "Spec": { "Role": "king", "Labels": { "a": "b", "c": 1 } },

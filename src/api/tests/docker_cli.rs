@@ -2,24 +2,19 @@
 
 use super::client::World;
 use serde_json::json;
-use std::path::Path;
 use tokio::process::Command;
 
-/// Where the CLI is looked for.
-const DOCKER: [&str; 2] = ["/usr/local/bin/docker", "/usr/bin/docker"];
-
 async fn docker(world: &World, args: &[&str]) -> String {
-    let binary = DOCKER.into_iter().find(|path| Path::new(path).exists()).expect("the docker CLI is installed");
     let host = format!("unix://{}", world.socket.display());
-    let output = Command::new(binary).arg("-H").arg(host).args(args).output().await.unwrap();
+    let output = Command::new(prereq::tool("docker")).arg("-H").arg(host).args(args).output().await.unwrap();
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "docker {args:?}\nstdout: {out}\nstderr: {err}");
     out.into_owned()
 }
 
 #[tokio::test]
-#[ignore = "needs the docker CLI"]
 async fn it_shows_the_swarm() {
+    prereq::require!("docker");
     let world = World::manager();
     assert!(docker(&world, &["version"]).await.contains("1.55"));
     let info = docker(&world, &["info"]).await;
@@ -33,8 +28,8 @@ async fn it_shows_the_swarm() {
 }
 
 #[tokio::test]
-#[ignore = "needs the docker CLI"]
 async fn it_makes_changes_and_removes_services() {
+    prereq::require!("docker");
     let world = World::manager();
     let create = ["service", "create", "-d", "--name", "web", "--replicas", "2", "-p", "8080:80", "--env", "A=1"];
     let more = [
@@ -63,8 +58,8 @@ async fn it_makes_changes_and_removes_services() {
 }
 
 #[tokio::test]
-#[ignore = "needs the docker CLI"]
 async fn it_deploys_and_removes_a_stack() {
+    prereq::require!("docker");
     let world = World::manager();
     let folder = std::env::temp_dir().join(format!("swarm-api-stack-{:032x}", super::fake::draw()));
     std::fs::create_dir_all(&folder).unwrap();
@@ -112,8 +107,8 @@ configs: { conf: { file: ./key.txt } }
 }
 
 #[tokio::test]
-#[ignore = "needs the docker CLI"]
 async fn it_pulls_lists_and_tags_images() {
+    prereq::require!("docker");
     let world = World::outside();
     // The CLI asks for docker.io/library/redis; the fake registry knows the short name.
     docker(&world, &["image", "ls"]).await;
@@ -131,8 +126,8 @@ async fn it_pulls_lists_and_tags_images() {
 }
 
 #[tokio::test]
-#[ignore = "needs the docker CLI"]
 async fn it_finds_an_object_of_any_kind_by_its_name() {
+    prereq::require!("docker");
     let world = World::manager();
     let content = |name: &str| json!({ "Name": name, "Data": "a2V5" });
     world.create("/secrets/create", content("key")).await;
@@ -152,8 +147,8 @@ async fn it_finds_an_object_of_any_kind_by_its_name() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the docker CLI"]
 async fn it_waits_until_a_service_has_come_up_and_been_updated() {
+    prereq::require!("docker");
     let world = World::manager();
     let cluster = world.cluster.clone();
     // A cluster that works in the background, as a real one does.

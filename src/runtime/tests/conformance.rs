@@ -277,10 +277,7 @@ async fn a_false_proc_behind_a_link_in_a_volume_gives_no_capability() {
 
 #[tokio::test]
 async fn it_is_as_runc_makes_it() {
-    if Command::new("runc").arg("--version").output().is_err() {
-        eprintln!("runc is not installed: the comparison is left out, the other probes are not");
-        return;
-    }
+    prereq::require!("runc");
     let host = Host::new().await;
     for (user, uid, gid, groups) in [("", 0, 0, vec![0]), ("web", 1000, 1001, vec![1001, 4])] {
         let mut spec = host.shell(PROBES);
@@ -318,7 +315,7 @@ fn runc(host: &Host, user: Value) -> [Facts; 2] {
     std::fs::create_dir_all(&bundle).expect("mkdir");
     let root = bundle.join("root");
     let run = |args: &[&str]| {
-        let output = Command::new("runc").arg("--root").arg(&root).args(args).output().expect("run runc");
+        let output = Command::new(prereq::tool("runc")).arg("--root").arg(&root).args(args).output().expect("run runc");
         assert!(output.status.success(), "runc {args:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
@@ -331,7 +328,7 @@ fn runc(host: &Host, user: Value) -> [Facts; 2] {
     let init = run(&["run", "--bundle", bundle_text, "probe-init"]);
     config(&["sleep", "1000"]);
     // Detached with streams of its own: it would keep ours open.
-    let status = Command::new("runc")
+    let status = Command::new(prereq::tool("runc"))
         .arg("--root")
         .arg(&root)
         .args(["run", "--detach", "--bundle", bundle_text, "probe-exec"])

@@ -309,7 +309,7 @@ async fn what_a_daemon_held_goes_on_under_the_next_one_and_what_a_user_paused_do
 #[tokio::test]
 async fn an_exec_joins_a_container_with_groups_of_its_own_where_its_first_process_is() {
     if !std::path::Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
-        eprintln!("this host is not one of cgroup v2: nothing to see here");
+        prereq::unsupported_kernel("cgroup v2");
         return;
     }
     let host = Host::new().await;

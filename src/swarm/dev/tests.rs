@@ -28,6 +28,7 @@ fn cgroup(data_dir: &Path) -> PathBuf {
 /// Started by the stand-in binary: answers pings for ever. Keeps what a daemon keeps: a mount, a
 /// network namespace, a container in its control group, and the group of a container that ended.
 #[test]
+#[ignore = "the child process of the tests below"]
 fn stand_in_daemon() {
     let (Some(socket), Some(data)) = (std::env::var_os("STAND_IN_SOCKET"), std::env::var_os("STAND_IN_DATA")) else {
         return;
@@ -78,7 +79,7 @@ impl Rig {
         let script = format!(
             "#!/bin/sh\ncase $1 in\n\
              daemon) shift; said=$*; case $said in *--wrong) exit 1 ;; esac; while [ $# -gt 0 ]; do case $1 in -H) socket=${{2#unix://}} ;; --data-dir) data=$2 ;; esac; shift; done\n\
-               echo \"$said\" > \"$data/said\"; rm -f \"$socket\"; STAND_IN_SOCKET=$socket STAND_IN_DATA=$data exec {exe} --exact dev::tests::stand_in_daemon ;;\n\
+               echo \"$said\" > \"$data/said\"; rm -f \"$socket\"; STAND_IN_SOCKET=$socket STAND_IN_DATA=$data exec {exe} --ignored --exact dev::tests::stand_in_daemon ;;\n\
              *) shift 2; echo \"$@\" >> {calls}; case $1 in join-token) echo SWMTKN-1-of-{name} ;; node) for i in $(seq $(grep -c 'init\\|join ' {calls})); do echo Ready Reachable; done ;; esac ;;\nesac\n",
             exe = std::env::current_exe().expect("a test has a binary").display(),
             calls = rig.calls().display(),

@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 use nix::sched::{CloneFlags, setns};
 use serde_json::Value;
 
+pub use prereq::tool;
 pub use probe::Probe;
 use witness::Witness;
 
@@ -256,12 +257,6 @@ impl Cluster {
         }
         found
     }
-}
-
-/// A program of another's: the one that scripts/setup.sh got, or the machine's own.
-pub fn tool(name: &str) -> PathBuf {
-    let ours = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/tools").join(name);
-    if ours.exists() { ours } else { name.into() }
 }
 
 /// Runs `f` on a thread of its own in a named network namespace.

@@ -59,20 +59,14 @@ fn swarm() -> PathBuf {
     env!("CARGO_BIN_EXE_swarm").into()
 }
 
-/// The docker command line of version 28: the one scripts/setup.sh fetched, or the machine's own. Without it nothing is
-/// compared: that is told, and where everything is to be tested it fails.
+/// The docker CLI whose output is the reference, version 28. Without it the calling test is recorded as skipped.
 fn docker() -> Option<PathBuf> {
-    let fetched = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../target/tools/docker");
-    let found = [fetched, "docker".into()].into_iter().find(|program| {
-        let said = Command::new(program).arg("--version").output();
-        said.is_ok_and(|said| String::from_utf8_lossy(&said.stdout).starts_with("Docker version 28."))
-    });
-    if found.is_none() {
-        let words = "NOT COMPARED WITH DOCKER: neither target/tools/docker nor a docker 28 in the path was found";
-        assert!(std::env::var_os("CI").is_none(), "{words}");
-        eprintln!("{words}");
+    let docker = prereq::program("docker")?;
+    if prereq::docker_major(&docker) != Some(28) {
+        prereq::missing("output is compared with docker 28 only; put that version into target/tools");
+        return None;
     }
-    found
+    Some(docker)
 }
 
 fn transcripts() -> Vec<PathBuf> {

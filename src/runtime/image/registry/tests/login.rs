@@ -7,6 +7,7 @@ use swarm_core::Sensitive;
 
 #[tokio::test]
 async fn a_registry_says_whether_it_takes_a_password() {
+    prereq::require!("docker-registry");
     let registry = RealRegistry::start(RealOptions { password: true, ..RealOptions::default() }).await;
     let (_dir, store) = quick_store(StoreOptions::default());
     let address = format!("http://{}/v2/", registry.host);

@@ -29,6 +29,7 @@ fn loaded(name: &str) -> (TempDir, ImageStore) {
 
 #[tokio::test]
 async fn a_loaded_image_is_pushed_and_runs_elsewhere_with_the_same_id() {
+    prereq::require!("docker-registry");
     let registry = RealRegistry::start(RealOptions::default()).await;
     let name = format!("{}/team/x:1", registry.host);
     let (_dir, store) = loaded(&name);
@@ -57,6 +58,7 @@ async fn a_loaded_image_is_pushed_and_runs_elsewhere_with_the_same_id() {
 
 #[tokio::test]
 async fn a_pulled_image_keeps_its_digest_where_the_registry_has_its_layers() {
+    prereq::require!("docker-registry");
     let registry = RealRegistry::start(RealOptions::default()).await;
     let digest = registry.push("team/x", "1", &image()).await;
     let (_dir, store) = quick_store(StoreOptions::default());
@@ -80,6 +82,7 @@ async fn a_pulled_image_keeps_its_digest_where_the_registry_has_its_layers() {
 
 #[tokio::test]
 async fn pushing_needs_the_right_password_and_an_image() {
+    prereq::require!("docker-registry");
     let registry = RealRegistry::start(RealOptions { password: true, ..RealOptions::default() }).await;
     let name = format!("{}/x:1", registry.host);
     let (_dir, store) = loaded(&name);

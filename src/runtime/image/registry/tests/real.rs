@@ -7,6 +7,7 @@ use std::fs;
 
 #[tokio::test]
 async fn an_image_is_pulled_by_tag_and_by_digest_and_again_without_a_download() {
+    prereq::require!("docker-registry");
     let registry = RealRegistry::start(RealOptions::default()).await;
     let digest = registry.push("team/x", "1", &image()).await;
     let (_dir, store) = quick_store(StoreOptions::default());
@@ -39,6 +40,7 @@ async fn an_image_is_pulled_by_tag_and_by_digest_and_again_without_a_download() 
 
 #[tokio::test]
 async fn a_password_is_needed_and_checked() {
+    prereq::require!("docker-registry");
     let registry = RealRegistry::start(RealOptions { password: true, ..RealOptions::default() }).await;
     registry.push("x", "1", &image()).await;
     let (_dir, store) = quick_store(StoreOptions::default());
@@ -60,6 +62,7 @@ async fn a_password_is_needed_and_checked() {
 
 #[tokio::test]
 async fn what_the_registry_does_not_have_is_said_to_be_missing() {
+    prereq::require!("docker-registry");
     let registry = RealRegistry::start(RealOptions::default()).await;
     let digest = registry.push("x", "1", &image()).await;
     let (_dir, store) = quick_store(StoreOptions::default());
@@ -74,6 +77,7 @@ async fn what_the_registry_does_not_have_is_said_to_be_missing() {
 
 #[tokio::test]
 async fn a_flipped_byte_in_the_registry_is_a_corrupt_layer_and_a_repaired_one_is_pulled() {
+    prereq::require!("docker-registry");
     let registry = RealRegistry::start(RealOptions::default()).await;
     registry.push("x", "1", &image()).await;
     let (_dir, store) = quick_store(StoreOptions::default());
@@ -95,6 +99,7 @@ async fn a_flipped_byte_in_the_registry_is_a_corrupt_layer_and_a_repaired_one_is
 
 #[tokio::test]
 async fn tls_is_used_where_it_is_spoken_and_its_certificate_is_checked() {
+    prereq::require!("docker-registry");
     let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).expect("certificate");
     let tls = Some((made.cert.pem(), made.signing_key.serialize_pem()));
     let registry = RealRegistry::start(RealOptions { tls, password: true }).await;
@@ -117,6 +122,7 @@ async fn tls_is_used_where_it_is_spoken_and_its_certificate_is_checked() {
 
 #[tokio::test]
 async fn many_waiters_for_one_image_share_one_download() {
+    prereq::require!("docker-registry");
     let registry = RealRegistry::start(RealOptions::default()).await;
     registry.push("x", "1", &image()).await;
     let (_dir, store) = quick_store(StoreOptions::default());
@@ -132,6 +138,7 @@ async fn many_waiters_for_one_image_share_one_download() {
 
 #[tokio::test]
 async fn a_name_is_resolved_to_its_digest_without_a_pull_and_found_here_after_one() {
+    prereq::require!("docker-registry");
     let registry = RealRegistry::start(RealOptions::default()).await;
     let digest = registry.push("x", "1", &image()).await;
     let (_dir, store) = quick_store(StoreOptions::default());
@@ -149,6 +156,7 @@ async fn a_name_is_resolved_to_its_digest_without_a_pull_and_found_here_after_on
 
 #[tokio::test]
 async fn all_tags_of_a_repository_are_listed() {
+    prereq::require!("docker-registry");
     let registry = RealRegistry::start(RealOptions::default()).await;
     for tag in ["b", "a", "c"] {
         registry.push("x", tag, &TestImage::new(vec![], "")).await;

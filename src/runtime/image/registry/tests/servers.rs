@@ -74,7 +74,7 @@ impl RealRegistry {
         }
         let config = file("config.yml", &config);
         let log = std::fs::File::create(dir.path().join("log")).expect("create");
-        let child = Command::new(program())
+        let child = Command::new(prereq::tool("docker-registry"))
             .arg("serve")
             .arg(config)
             .stdin(Stdio::null())
@@ -129,12 +129,6 @@ impl RealRegistry {
         let blobs = self.dir.path().join("data/docker/registry/v2/blobs/sha256");
         blobs.join(&hex[..2]).join(hex).join(Path::new("data"))
     }
-}
-
-/// The one fetched by scripts/setup.sh, or else the installed one.
-fn program() -> std::path::PathBuf {
-    let ours = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/tools/docker-registry");
-    if ours.exists() { ours } else { "docker-registry".into() }
 }
 
 impl Drop for RealRegistry {
