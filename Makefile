@@ -32,10 +32,10 @@ nextest = mkdir -p $(SKIPS); : > $(SKIPS)/$(1); SWARM_SKIP_LOG=$(SKIPS)/$(1) $(C
 # $(call skipped,NAME...): lists the tests that those runs skipped. A nested make leaves that to its caller.
 skipped = $(if $(filter 0,$(MAKELEVEL)),@sort -u $(1:%=$(SKIPS)/%) | awk '{ print } END { print NR " skipped for a missing prerequisite" }')
 
-.PHONY: help install demo demo-down test test-unit test-sim test-cluster test-vm soak fuzz check tidy deny bench bench-network build clean
+.PHONY: help install demo demo-down test test-unit test-sim test-cluster test-upgrade release-fixture test-vm soak fuzz check tidy deny bench bench-network build clean
 
 help: ## what can be made
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## the release binary, target/release/swarm
 	scripts/setup.sh build
@@ -94,6 +94,18 @@ fuzz: ## the fuzz targets, a minute each; FUZZ_SECONDS=n, FUZZ_TARGETS="compose 
 test-cluster: ## the real binary on three hosts made of network namespaces
 	$(call nextest,cluster,--profile cluster)
 	$(call skipped,cluster)
+
+# $(call with_release,TEST): runs an ignored cluster test that needs the binary of the last release.
+with_release = release=$${SWARM_RELEASE_BINARY:-$$(scripts/build-release.sh)}; SWARM_RELEASE_BINARY=$$(realpath "$$release") \
+  $(CARGO) nextest run --locked --workspace --profile cluster --run-ignored only --no-capture $(1)
+
+test-upgrade: ## upgrade three hosts from the last release, one at a time and under load (not in `make test`)
+	scripts/setup.sh test
+	$(call with_release,release::upgrade::)
+
+release-fixture: ## rewrite the data directory of the last release that `make test` opens
+	scripts/setup.sh test
+	$(call with_release,release::fixture::write_the_fixture)
 
 test-vm: ## the tests of runtime and overlay and one whole node on a cgroup v2 host, a virtual machine (minutes; not in `make test`)
 	scripts/setup.sh vm

@@ -1,5 +1,6 @@
 //! kill -9 of a daemon: its containers go on, are found again, and what ended meanwhile is told.
 
+use crate::harness::daemon::start_time;
 use crate::harness::http::get;
 use crate::harness::probe::Task;
 use crate::harness::{Cluster, Probe as _, SOON, wait_for, wait_until};
@@ -12,16 +13,6 @@ services:
     stop_grace_period: 1s
     deploy: {replicas: 6, restart_policy: {condition: any, delay: 0s}}
 ";
-
-/// A process by its start time: the same number later is another process.
-fn start_time(pid: u32) -> Option<String> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    if *fields.first()? == "Z" {
-        return None;
-    }
-    fields.get(19).map(|s| (*s).to_owned())
-}
 
 fn on_node(cluster: &Cluster, host: u8, node: &str) -> Vec<Task> {
     let mut tasks: Vec<Task> = cluster.running(host, "shop_web").into_iter().filter(|t| t.node == node).collect();

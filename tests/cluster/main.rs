@@ -32,6 +32,7 @@ mod partition;
 mod prometheus;
 mod ready;
 mod rejoin;
+mod release;
 mod run;
 mod settings;
 mod stack;

@@ -3,7 +3,6 @@
 use crate::harness::http::get;
 use crate::harness::terminal::Terminal;
 use crate::harness::{Cluster, Probe as _, SOON, wait_until};
-use nix::mount::{MntFlags, umount2};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::io::Write as _;
@@ -298,32 +297,8 @@ fn a_container_on_a_network_is_found_by_its_new_name_and_starts_again_once_there
     assert_eq!(addr(), given);
 }
 
-/// What a reboot takes: processes, mounts, and the folder that is in memory. The daemon's log stays, for people.
 pub fn reboot(cluster: &Cluster) {
-    cluster.dev(&["kill", "1"]);
-    let host = cluster.host(1);
-    let run_dir = host.socket.parent().expect("a folder").to_owned();
-    for container in std::fs::read_dir(run_dir.join("containers")).expect("containers").flatten() {
-        let shim = std::fs::read_to_string(container.path().join("shim.pid")).unwrap_or_default();
-        let Some(shim) = shim.split_whitespace().next().and_then(|pid| pid.parse::<i32>().ok()) else { continue };
-        let children = std::fs::read_to_string(format!("/proc/{shim}/task/{shim}/children")).unwrap_or_default();
-        let children = children.split_whitespace().filter_map(|pid| pid.parse().ok());
-        for pid in std::iter::once(shim).chain(children) {
-            let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
-            // Nobody may have collected it.
-            let dead = |stat: String| stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z'));
-            wait_until("it is dead", SOON, || std::fs::read_to_string(format!("/proc/{pid}/stat")).map_or(true, dead));
-        }
-    }
-    let mounts = std::fs::read_to_string("/proc/self/mountinfo").expect("proc is mounted");
-    let points = mounts.lines().filter_map(|line| line.split(' ').nth(4)).map(std::path::PathBuf::from);
-    let below = |point: &std::path::PathBuf| point.starts_with(&host.data) || point.starts_with(&run_dir);
-    for point in points.filter(below).collect::<Vec<_>>().into_iter().rev() {
-        umount2(&point, MntFlags::MNT_DETACH).expect("unmounted");
-    }
-    for entry in std::fs::read_dir(&run_dir).expect("the folder").flatten().filter(|entry| entry.path().is_dir()) {
-        std::fs::remove_dir_all(entry.path()).expect("removed");
-    }
+    cluster.power_off(1);
     cluster.dev(&["start", "1"]);
 }
 

@@ -16,7 +16,8 @@ fn scripts() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts")
 }
 
-fn script(name: &str, args: &[&str]) {
+/// Runs a script of `scripts/`, which must succeed.
+pub fn script(name: &str, args: &[&str]) {
     let output = Command::new(scripts().join(name)).args(args).output().unwrap_or_else(|e| panic!("{name}: {e}"));
     assert_success(name, &output);
 }

@@ -3,7 +3,9 @@
 //! Dropping a [`Cluster`] takes it down, also when the test panicked; then it first prints what the
 //! daemons wrote. A cluster that leaves something behind fails its test.
 
+pub mod background;
 pub mod capture;
+pub mod daemon;
 pub mod http;
 pub mod images;
 pub mod probe;
@@ -66,18 +68,22 @@ impl Cluster {
     /// The same, with more options of their daemons.
     pub fn up_with(scenario: &str, nodes: u8, daemon: &[&str]) -> Self {
         let options: Vec<&str> = ["--"].iter().chain(daemon).copied().collect();
-        Self::make(scenario, nodes, &options)
+        Self::make(Self::name_of(scenario), nodes, &options)
     }
 
     /// Hosts whose daemons run and are in no cluster.
     pub fn apart(scenario: &str, nodes: u8) -> Self {
-        Self::make(scenario, nodes, &["--no-join"])
+        Self::make(Self::name_of(scenario), nodes, &["--no-join"])
     }
 
-    fn make(scenario: &str, nodes: u8, options: &[&str]) -> Self {
+    /// The name of a scenario's cluster. The process id keeps concurrent runs apart.
+    pub fn name_of(scenario: &str) -> String {
+        format!("{scenario}-{}", std::process::id())
+    }
+
+    /// Brings up hosts with any options of `swarm dev up`.
+    pub fn make(name: String, nodes: u8, options: &[&str]) -> Self {
         assert!(nix::unistd::geteuid().is_root(), "these tests make network namespaces: run them as root");
-        // The process id keeps runs of several checkouts apart.
-        let name = format!("{scenario}-{}", std::process::id());
         let dir = tempfile::tempdir().expect("a temporary folder");
         let mut cluster = Self { name, hosts: Vec::new(), dir, witnesses: Vec::new() };
         let nodes_word = nodes.to_string();

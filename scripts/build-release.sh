@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# Builds the last release from git history, once, and prints the path of its binary.
+# usage: scripts/build-release.sh
+set -euo pipefail
+release=85e9bac
+top=$(cd "$(dirname "$0")/.." && pwd)
+cache=$top/target/releases/$release
+
+if [ ! -x "$cache/swarm" ]; then
+    git -C "$top" cat-file -e "$release^{commit}" 2>/dev/null || {
+        echo "build-release: commit $release is not in this clone; run: git fetch --unshallow" >&2
+        exit 1
+    }
+    echo "build-release: building $release into $cache (once, some minutes)" >&2
+    mkdir -p "$cache/source"
+    git -C "$top" archive "$release" | tar -x -C "$cache/source"
+    (cd "$cache/source" && cargo build --locked --quiet -p swarm --target-dir target)
+    mv "$cache/source/target/debug/swarm" "$cache/swarm"
+    rm -rf "$cache/source"
+fi
+echo "$cache/swarm"

@@ -1,0 +1,71 @@
+//! Stopping, signalling and powering off the hosts of a cluster.
+
+use nix::mount::{MntFlags, umount2};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use serde_json::Value;
+
+use super::{Cluster, SOON, wait_until};
+
+impl Cluster {
+    /// The process id of a host's daemon, from the record that `swarm dev` keeps.
+    pub fn daemon_pid(&self, index: u8) -> u32 {
+        let record = std::fs::read(format!("/run/swarm-dev/{}/state.json", self.name)).expect("the cluster is up");
+        let record: Value = serde_json::from_slice(&record).expect("the record is JSON");
+        let pid = record["hosts"][usize::from(index) - 1]["daemon"]["pid"].as_u64();
+        pid.and_then(|pid| pid.try_into().ok()).unwrap_or_else(|| panic!("host {index} has no daemon"))
+    }
+
+    pub fn signal_daemon(&self, index: u8, signal: Signal) {
+        let sent = kill(Pid::from_raw(self.daemon_pid(index).cast_signed()), signal);
+        sent.unwrap_or_else(|error| panic!("{signal} to the daemon of host {index}: {error}"));
+    }
+
+    /// Stops a daemon as a service manager does, and waits until it has exited.
+    pub fn stop_daemon(&self, index: u8) {
+        let pid = self.daemon_pid(index);
+        self.signal_daemon(index, Signal::SIGTERM);
+        wait_until(&format!("the daemon of host {index} exits"), SOON, || start_time(pid).is_none());
+    }
+
+    /// Removes what a host loses with its power: processes, mounts and the run directory. The daemon's log stays.
+    pub fn power_off(&self, index: u8) {
+        self.dev(&["kill", &index.to_string()]);
+        let host = self.host(index);
+        let run_dir = host.socket.parent().expect("a folder").to_owned();
+        for container in std::fs::read_dir(run_dir.join("containers")).into_iter().flatten().flatten() {
+            let shim = std::fs::read_to_string(container.path().join("shim.pid")).unwrap_or_default();
+            let Some(shim) = shim.split_whitespace().next().and_then(|pid| pid.parse::<i32>().ok()) else { continue };
+            let children = std::fs::read_to_string(format!("/proc/{shim}/task/{shim}/children")).unwrap_or_default();
+            let children = children.split_whitespace().filter_map(|pid| pid.parse().ok());
+            for pid in std::iter::once(shim).chain(children) {
+                let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+                // Nobody may have collected it.
+                let dead =
+                    |stat: String| stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z'));
+                wait_until("it is dead", SOON, || {
+                    std::fs::read_to_string(format!("/proc/{pid}/stat")).map_or(true, dead)
+                });
+            }
+        }
+        let mounts = std::fs::read_to_string("/proc/self/mountinfo").expect("proc is mounted");
+        let points = mounts.lines().filter_map(|line| line.split(' ').nth(4)).map(std::path::PathBuf::from);
+        let below = |point: &std::path::PathBuf| point.starts_with(&host.data) || point.starts_with(&run_dir);
+        for point in points.filter(below).collect::<Vec<_>>().into_iter().rev() {
+            umount2(&point, MntFlags::MNT_DETACH).expect("unmounted");
+        }
+        for entry in std::fs::read_dir(&run_dir).expect("the folder").flatten().filter(|entry| entry.path().is_dir()) {
+            std::fs::remove_dir_all(entry.path()).expect("removed");
+        }
+    }
+}
+
+/// When a live process started. A process id that is reused has another start time.
+pub fn start_time(pid: u32) -> Option<String> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
+    if *fields.first()? == "Z" {
+        return None;
+    }
+    fields.get(19).map(|s| (*s).to_owned())
+}

@@ -1,0 +1,120 @@
+//! One object of every kind, created with the released CLI, and the data that they hold.
+
+use std::os::unix::fs::symlink;
+
+use super::released_cli;
+use crate::harness::images::script;
+use crate::harness::{Cluster, Probe as _, SOON, wait_until};
+
+/// The image holds no program, which keeps the fixture small. Containers run the host's busybox.
+pub const PROGRAMS: &str = "/usr:/usr:ro";
+pub const PAGE: &str = "from the image\n";
+
+const STACK: &str = "
+x-common: &common
+  image: tiny:1
+  volumes: ['/usr:/usr:ro']
+  stop_grace_period: 1s
+services:
+  web:
+    <<: *common
+    ports: ['8080:8080']
+    networks: {front: {aliases: [www]}}
+    environment: {REVISION: '@REVISION@'}
+    configs: [{source: motd, target: /motd}]
+    secrets: [key]
+    healthcheck: {test: [CMD, busybox, 'true'], interval: 2s, timeout: 20s}
+    deploy:
+      replicas: 3
+      labels: {tier: front}
+      resources: {limits: {memory: 64M}}
+      update_config: {parallelism: 0, monitor: 0s}
+  db:
+    <<: *common
+    volumes: ['/usr:/usr:ro', 'data:/data']
+    networks: [front, back]
+    x-policy: {allow: [{from: [web], ports: [8080]}]}
+  agent:
+    <<: *common
+    networks: [back]
+    deploy: {mode: global}
+  migrate:
+    <<: *common
+    command: [busybox, 'true']
+    networks: [back]
+    deploy: {mode: replicated-job}
+networks: {front: {attachable: true}, back: {internal: true}}
+volumes: {data: {}}
+secrets: {key: {file: ./key}}
+configs: {motd: {file: ./motd}}
+";
+
+/// Fills a cluster, and returns once everything runs. Objects of a single host are on host 1.
+pub fn create(cluster: &Cluster) {
+    let cli = |line: &str| released_cli(cluster, 1, line);
+    let write = |name: &str, text: &str| std::fs::write(cluster.dir.path().join(name), text).expect("a writable file");
+    build_image(cluster);
+    for host in &cluster.hosts {
+        released_cli(cluster, host.index, "image load -i tiny.tar");
+    }
+    cli("update --task-history-limit 7");
+    cli(&format!("node update --label-add zone=a {}", cluster.node_id(1)));
+    cli("token create --read-only monitor");
+    cli("token create --stack shop ci");
+    cli("network create --ipv6 --label kept=yes dual");
+
+    write("motd", "hello");
+    for revision in ["1", "2"] {
+        write("key", &format!("sesame {revision}"));
+        write("shop.yml", &STACK.replace("@REVISION@", revision));
+        cli("stack deploy --resolve-image=never -c shop.yml shop");
+    }
+    wait_running(cluster);
+    cli("service exec shop_db busybox cp /www/index.html /data/row");
+
+    cli("image tag tiny:1 registry.example/tiny:stable");
+    cli("volume create --label kept=yes notes");
+    cli("network create -d bridge local");
+    let run = format!("run -v {PROGRAMS} --stop-timeout 1");
+    cli(&format!("{run} --name exited -v notes:/notes tiny:1 busybox cp -v /www/index.html /notes/note"));
+    cli(&format!("{run} --name changed tiny:1 busybox cp /www/index.html /copy"));
+    cli("commit changed tiny:committed");
+    cli(&format!("{run} -d --name bridged --restart always --network local -p 8090:8080 tiny:1"));
+    cli(&format!("{run} -d --name attached --network shop_front tiny:1"));
+}
+
+/// Waits until every service of the stack has converged.
+pub fn wait_running(cluster: &Cluster) {
+    for (service, count) in [("shop_web", 3), ("shop_db", 1), ("shop_agent", cluster.hosts.len())] {
+        cluster.wait_running(1, service, count, SOON);
+    }
+    wait_until("the job is complete", SOON, || {
+        cluster.tasks(1, "shop_migrate").is_some_and(|tasks| tasks.iter().any(|task| task.state == "complete"))
+    });
+}
+
+/// Reads what the API does not show: secrets, volumes, image layers, writable layers and logs.
+pub fn assert_contents(cluster: &Cluster) {
+    let cli = |line: &str| cluster.swarm(1, &line.split_whitespace().collect::<Vec<_>>());
+    assert_eq!(cli("service exec shop_web busybox cat /run/secrets/key /motd"), "sesame 2hello");
+    assert_eq!(cli("service exec shop_db busybox cat /data/row"), PAGE);
+    assert_eq!(cli("exec bridged busybox cat /www/index.html"), PAGE);
+    assert_eq!(cli(&format!("run --rm -v {PROGRAMS} -v notes:/notes tiny:1 busybox cat /notes/note")), PAGE);
+    assert_eq!(cli(&format!("run --rm -v {PROGRAMS} tiny:committed busybox cat /copy")), PAGE);
+    assert!(cli("logs exited").contains("/notes/note"));
+    assert!(cli("diff changed").lines().any(|line| line == "A /copy"));
+}
+
+fn build_image(cluster: &Cluster) {
+    let root = cluster.dir.path().join("tiny");
+    for dir in ["www", "usr"] {
+        std::fs::create_dir_all(root.join(dir)).expect("the directory is writable");
+    }
+    std::fs::write(root.join("www/index.html"), PAGE).expect("the directory is writable");
+    for dir in ["bin", "lib", "lib64"] {
+        symlink(format!("usr/{dir}"), root.join(dir)).expect("the directory is writable");
+    }
+    let (root, archive) = (root.display().to_string(), cluster.dir.path().join("tiny.tar").display().to_string());
+    let command = r#"["busybox","httpd","-f","-p","8080","-h","/www"]"#;
+    script("oci-image.sh", &[&root, "tiny:1", &archive, "--cmd", command]);
+}

@@ -1,0 +1,74 @@
+//! What the API shows of a host's stored state, and whether a later version still shows all of it.
+
+use serde_json::{Map, Value};
+
+use crate::harness::{Cluster, Probe as _};
+
+/// Paths, and the fields of their objects that do not change by themselves. An empty list means all fields.
+const STORED: &[(&str, &[&str])] = &[
+    ("/swarm", &["ID", "CreatedAt", "Spec", "JoinTokens", "TLSInfo", "DefaultAddrPool", "SubnetSize"]),
+    ("/nodes", &["ID", "CreatedAt", "Spec"]),
+    ("/services", &["ID", "CreatedAt", "Spec", "PreviousSpec", "Endpoint"]),
+    ("/services/shop_web/history", &[]),
+    ("/stacks/shop", &[]),
+    ("/secrets", &[]),
+    ("/configs", &[]),
+    ("/tokens", &[]),
+    ("/networks", &["Id", "Name", "Driver", "Scope", "IPAM", "Internal", "Attachable", "EnableIPv6", "Labels"]),
+    ("/images/json", &["Id", "RepoTags", "Created", "Size"]),
+    ("/images/tiny:committed/json", &["Id", "Config", "RootFS"]),
+    ("/volumes/notes", &["Name", "Driver", "CreatedAt", "Labels"]),
+    ("/containers/exited/json", &["Id", "Created", "Image", "Config", "HostConfig", "State"]),
+    ("/containers/bridged/json", &["Id", "Created", "Image", "Config", "HostConfig"]),
+    ("/containers/attached/json", &["Id", "Created", "Image", "Config", "HostConfig"]),
+];
+
+/// The stored state as host 1 shows it, by path.
+pub fn read(cluster: &Cluster) -> Value {
+    STORED.iter().map(|(path, fields)| (*path, select(cluster.api(1, path), fields))).collect()
+}
+
+/// Keeps `fields` of an object. A list of objects with ids becomes a map by id, as its order is not defined.
+fn select(value: Value, fields: &[&str]) -> Value {
+    let id = |item: &Value| Some(item.get("ID").or(item.get("Id"))?.as_str()?.to_owned());
+    match value {
+        Value::Array(items) if items.iter().all(|item| id(item).is_some()) => {
+            items.into_iter().filter_map(|item| Some((id(&item)?, select(item, fields)))).collect()
+        }
+        Value::Object(object) if !fields.is_empty() => {
+            object.into_iter().filter(|(key, _)| fields.contains(&key.as_str())).collect::<Map<_, _>>().into()
+        }
+        other => other,
+    }
+}
+
+/// Fails unless host 1 shows every value of `before`. It may show more fields and objects.
+#[track_caller]
+pub fn assert_intact(cluster: &Cluster, before: &Value) {
+    let lost = differences("", before, &read(cluster));
+    assert!(lost.is_empty(), "stored state has changed:\n{}", lost.join("\n"));
+}
+
+fn differences(path: &str, before: &Value, after: &Value) -> Vec<String> {
+    match (before, after) {
+        (Value::Object(fields), Value::Object(_)) => {
+            fields.iter().flat_map(|(key, value)| differences(&format!("{path}.{key}"), value, &after[key])).collect()
+        }
+        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
+            let pairs = old.iter().zip(new).enumerate();
+            pairs.flat_map(|(index, (old, new))| differences(&format!("{path}[{index}]"), old, new)).collect()
+        }
+        _ if before == after => Vec::new(),
+        _ => vec![format!("{path}: was {before}, is {after}")],
+    }
+}
+
+#[test]
+fn a_lost_or_changed_value_is_a_difference_and_a_new_field_is_not() {
+    let before = serde_json::json!({ "a": [{ "b": 1 }], "c": "x", "d": [1, 2] });
+    let after = serde_json::json!({ "a": [{ "b": 2, "new": 3 }], "d": [1] });
+    assert_eq!(
+        differences("", &before, &after),
+        [".a[0].b: was 1, is 2", ".c: was \"x\", is null", ".d: was [1,2], is [1]"]
+    );
+}
