@@ -46,10 +46,13 @@ pub async fn run(ports: Ports) {
         }
         // The local view of a new or deposed leader can be behind.
         let Ok(view) = ports.cluster.read().await else { continue };
-        let (ports, view) = (&ports, &view);
-        let requests = stream::iter(due(view, &sent)).map(|(node, expected)| async move {
+        let (ports, view, before) = (&ports, &view, &sent);
+        let requests = stream::iter(due(view, before)).map(|(node, expected)| async move {
             let result = timeout(REQUEST_TIMEOUT, update(ports, view, node, expected.clone())).await;
+            let previous = before.get(&node).and_then(|sent| sent.expected.as_ref());
             let delay = match result {
+                // A move that has just ended may begin one more pass before it notices.
+                Ok(Ok(())) if previous.is_some_and(|list| !list.incoming.is_empty()) => Some(RETRY_DELAY),
                 Ok(Ok(())) => expected.is_some().then_some(REFRESH_INTERVAL),
                 Ok(Err(_)) | Err(_) => {
                     tracing::debug!(%node, ?result, "failed to send a node its list of volumes");
