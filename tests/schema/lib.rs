@@ -101,7 +101,7 @@ const EXCUSED: &[(&str, &str)] = &[
 ];
 
 /// What may be asked of us beyond the API: path patterns, `*` is a segment.
-const OUR_PATHS: [&str; 14] = [
+const OUR_PATHS: [&str; 20] = [
     "/tokens",
     "/tokens/create",
     "/tokens/*",
@@ -116,6 +116,12 @@ const OUR_PATHS: [&str; 14] = [
     "/services/*/history",
     "/services/*/promote",
     "/swarm/rebalance",
+    "/cluster-volumes",
+    "/cluster-volumes/*",
+    "/cluster-volumes/*/move",
+    "/cluster-volumes/*/release",
+    "/volumes/*/archive",
+    "/volume-data",
 ];
 
 /// What an error may always say, whatever a definition lists.
