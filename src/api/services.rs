@@ -11,7 +11,7 @@ use crate::{images, list, logs, lookup, registry, rehearsals, version, versions}
 use axum::http::StatusCode;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use swarm_core::model::{Service, ServiceMode, TaskState};
+use swarm_core::model::{NodeState, Service, ServiceMode, TaskState};
 use swarm_core::store::{Conflict, Txn, View};
 use swarm_core::{Sensitive, ServiceId, WallTime, control};
 
@@ -103,7 +103,8 @@ fn service_status(service: &Service, view: &View) -> Fields {
         if iteration.is_some() && task.job_iteration != iteration {
             continue;
         }
-        running += u64::from(task.desired == TaskState::Running && state == TaskState::Running);
+        let is_lost = task.node.and_then(|id| view.node(id)).is_some_and(|node| node.status.state == NodeState::Down);
+        running += u64::from(task.desired == TaskState::Running && state == TaskState::Running && !is_lost);
         wanted += u64::from(task.is_wanted() && !(iteration.is_some() && state == TaskState::Complete));
         if state == TaskState::Complete {
             // One that was thought lost with its node may have completed beside the one that took over: one run.

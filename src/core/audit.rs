@@ -5,7 +5,7 @@ mod updates;
 
 use crate::model::*;
 use crate::store::View;
-use crate::{NetworkId, NodeId, ServiceId, TaskId, scheduler};
+use crate::{NetworkId, NodeId, ServiceId, TaskId, plan, scheduler, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
@@ -354,7 +354,8 @@ fn placed_where_allowed(view: &View, found: &mut Vec<String>) {
             serves(task) && (moving || slots.values().flatten().any(|other| follows(&other)))
         };
         // One in another's network goes when that one does, which is looked at in its turn: see `beside_their_lenders`.
-        if (!fits || lost) && task.network_of.is_none() && !waits_its_turn() {
+        let stays = || volume::anchor(view, task).is_some() || plan::stay(view, service, task).is_some();
+        if (!fits || lost) && task.network_of.is_none() && !waits_its_turn() && !stays() {
             found.push(format!("task {} on node {}", task.id, node.id));
         }
     }

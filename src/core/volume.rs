@@ -6,7 +6,7 @@
 //! the moment a task is assigned, also at feature level 1, where no record can be written. A task that never started
 //! binds nothing once it has ended.
 //!
-//! A running task is never restarted to satisfy a record: `plan::volumes` makes the record follow the task instead.
+//! `plan::volumes` writes the records, and `scheduler::volumes` places tasks by them.
 
 use crate::model::{Availability, NodeState, Service, ServiceMode, ServiceSpec, Task, TaskState, Volume};
 use crate::spec::{self, LocalVolume};
@@ -19,6 +19,8 @@ use std::sync::Arc;
 pub struct Claim {
     pub id: VolumeId,
     pub name: String,
+    /// Each slot of the service has a volume of its own.
+    pub per_slot: bool,
     /// The task's service owns the volume; otherwise it shares one that another service owns.
     pub is_owner: bool,
 }
@@ -33,10 +35,19 @@ pub fn is_singleton(spec: &ServiceSpec) -> bool {
 }
 
 /// The names, as in the spec, of the volumes that a service with this spec owns.
-pub fn owned_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
+fn owned_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
     let names_slot = |name: &str| template::task::is_template(name) && name.contains(".Task.Slot");
     let owns = move |name: &&str| !spec.mode.is_global() && (is_singleton(spec) || names_slot(name));
     spec::placed_sources(&spec.task.container).filter(owns)
+}
+
+/// A warning if the spec lets a new task start on a volume while the old one still uses it.
+pub fn start_first_warning(spec: &ServiceSpec) -> Option<String> {
+    let (place, name) = (spec::start_first(spec)?, owned_sources(spec).next()?);
+    Some(format!(
+        "{place}.Order is start-first, so two tasks will use volume {name} at the same time; that can corrupt a \
+         database: use stop-first"
+    ))
 }
 
 /// The volumes that bind the task, by its service's current settings.
@@ -53,9 +64,10 @@ fn claim(view: &View, service: &Service, task: &Task, volume: LocalVolume<'_>) -
     if containers.into_iter().find_map(|container| spec::is_opted_out(container, volume.source))? {
         return None;
     }
-    let is_owner = volume.per_slot || is_singleton(&service.spec);
+    // A service that is scaled to 0 before its volume is recorded must not lose it.
+    let is_owner = volume.per_slot || is_singleton(&service.spec) || service.wanted_replicas() == Some(0);
     let has_owner = is_owner || view.users(ObjectRef::Volume(volume.id)).any(|user| is_singleton(&user.spec));
-    has_owner.then_some(Claim { id: volume.id, name: volume.name, is_owner })
+    has_owner.then_some(Claim { id: volume.id, name: volume.name, per_slot: volume.per_slot, is_owner })
 }
 
 /// Whether the task's container is known to have started, or was lost with its node.
@@ -95,6 +107,13 @@ pub fn home(view: &View, task: &Task, claim: &Claim) -> Option<NodeId> {
 pub fn anchor(view: &View, task: &Task) -> Option<Claim> {
     let node = task.node.filter(|_| is_live(task))?;
     claims(view, task).into_iter().find(|claim| home(view, task, claim) == Some(node))
+}
+
+/// Whether the task is on another node than the record of a volume that its service owns. That happens when a service
+/// is scaled back to one replica.
+pub fn is_misplaced(view: &View, task: &Task) -> bool {
+    let is_elsewhere = |claim: &Claim| view.volume(claim.id).is_some() && home(view, task, claim) != task.node;
+    is_live(task) && claims(view, task).iter().any(|claim| claim.is_owner && is_elsewhere(claim))
 }
 
 /// The volume whose move is at its cutover and keeps the task from running.

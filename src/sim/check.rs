@@ -1,11 +1,13 @@
 //! The invariants that need more than one view: named, checked as things happen, and never a repetition of the
 //! decision they judge. Those of a single view are `core::audit`, run on each state as it is first reached.
 
+use crate::attempts::Attempts;
 use crate::check_nodes::OnNodes;
 use crate::net::HostId;
 use crate::places::may_have;
 use crate::settings::SECOND;
 use crate::table::{Entry, Source};
+use crate::volumes::Volumes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use swarm_core::audit::{Violation, audit, audit_resting, audit_settled};
@@ -22,6 +24,9 @@ pub const MONOTONE: &str = "a task's states only rise, and it stays what and whe
 pub const ONE_OWNER: &str = "each step of a task is made by its owner";
 pub const FENCED: &str = "what a leader decided is applied in its own term or not at all";
 pub const COUNTED: &str = "a replacement carries on the count of restarts";
+pub const ATTEMPTS: &str = "a slot is restarted no more often than its policy allows";
+pub const DATA_FOLLOWS: &str = "no task starts without the data that its slot last wrote";
+pub const ONE_WRITER: &str = "a volume is used on one host, and by one task of a slot unless its update starts first";
 pub const STARTS_ONCE: &str = "a task's container starts once, on the task's node, and when it is to run";
 pub const ONE_BY_ONE: &str = "a slot comes to have two tasks only where one starts before the other stops";
 pub const JOB_ONCE: &str = "what a job has completed is not run again";
@@ -70,6 +75,8 @@ pub struct Checks {
     /// What agents said of tasks.
     said: BTreeMap<TaskId, (HostId, BTreeSet<TaskState>)>,
     pub on_nodes: OnNodes,
+    pub volumes: Volumes,
+    pub attempts: Attempts,
     pub hosts: BTreeMap<NodeId, HostId>,
     /// When tasks were made for a slot, lately.
     made: BTreeMap<Slot, VecDeque<u64>>,
@@ -151,6 +158,7 @@ impl Checks {
             }
             self.changed(entry, before, events);
             self.contents_written(events);
+            self.volumes.applied(events, entry.source == Source::User);
             self.violations.extend(audit(after));
         }
         true
@@ -218,7 +226,12 @@ impl Checks {
     fn task_changed(&mut self, entry: &Entry, before: &View, old: &Task, new: &Task) {
         let fixed = |task: &Task| (task.service, task.slot, task.spec_version, task.origin);
         let moved = old.node.is_some() && old.node != new.node;
-        if new.status.state < old.status.state || new.desired < old.desired || moved || fixed(old) != fixed(new) {
+        let revived = old.revivable && !new.revivable && new.desired == TaskState::Running;
+        if new.status.state < old.status.state
+            || new.desired < old.desired && !revived
+            || moved
+            || fixed(old) != fixed(new)
+        {
             let states = |task: &Task| format!("{}/{}", task.status.state.as_str(), task.desired.as_str());
             self.fail(MONOTONE, format!("task {}: {} became {}", new.id, states(old), states(new)));
         }
@@ -253,6 +266,7 @@ impl Checks {
     fn counted(&mut self, view: &View, txns: &[Txn], txn: &Txn, new: &Task) {
         let dismissed = txn.changes.iter().filter_map(|change| match change {
             Change::TaskDesired { task, desired } if *desired > TaskState::Running => view.task(*task),
+            Change::TaskSuperseded { task } => view.task(*task),
             _other => None,
         });
         let same = |old: &Task| {
@@ -261,7 +275,11 @@ impl Checks {
         };
         let replaced = dismissed.filter(|old| old.is_wanted() && same(old));
         let stops = |id: TaskId| {
-            let told = |change: &Change| matches!(change, Change::TaskDesired { task, desired } if *task == id && *desired > TaskState::Running);
+            let told = |change: &Change| match change {
+                Change::TaskDesired { task, desired } => *task == id && *desired > TaskState::Running,
+                Change::TaskSuperseded { task } => *task == id,
+                _other => false,
+            };
             let over = |task: &Arc<Task>| !task.is_wanted() || task.status.state.is_terminal();
             view.task(id).is_none_or(over) || txns.iter().flat_map(|txn| &txn.changes).any(told)
         };
@@ -271,7 +289,11 @@ impl Checks {
             TaskState::Complete => true,
             state => state.is_terminal() && !old.network_of.is_some_and(stops),
         };
-        let least = replaced.map(|old| old.restarts.total + u64::from(ended(old))).min();
+        let replaced: Vec<&Arc<Task>> = replaced.collect();
+        if let [old] = replaced[..] {
+            self.attempted(view, (old, ended(old)), new, txn.wall);
+        }
+        let least = replaced.iter().map(|old| old.restarts.total + u64::from(ended(old))).min();
         if let Some(least) = least.filter(|least| new.restarts.total < *least) {
             let (name, slot, of) = (&new.service_name, new.slot, new.spec_version);
             let detail = format!("task {} {name}.{slot} v{of}: {} restarts, not {least}", new.id, new.restarts.total);
@@ -343,6 +365,11 @@ impl Checks {
                     let Some(task) = view.task(*task) else { continue };
                     let (was, is) = (runs(task), *desired == TaskState::Running && task.is_wanted());
                     more.entry(key(task)).or_default().0 += i64::from(is) - i64::from(was);
+                }
+                Change::TaskSuperseded { task } | Change::TaskRevived { task } => {
+                    let Some(task) = view.task(*task) else { continue };
+                    let is = matches!(change, Change::TaskRevived { .. });
+                    more.entry(key(task)).or_default().0 += i64::from(is) - i64::from(runs(task));
                 }
                 _other => {}
             }

@@ -119,6 +119,7 @@ impl Checks {
             }
         }
         self.has_its_units(host, task, resources);
+        self.starts_with_volume(host, task);
         let once = task.spec.at_most_one.map(|_| task.service);
         let twin = self.on_nodes.runs.iter().find(|(_, run)| run.runs && run.once.is_some() && run.once == once);
         if let Some((twin, run)) = twin {
@@ -190,6 +191,7 @@ impl Checks {
     }
 
     pub fn host_crashed(&mut self, host: HostId) {
+        self.volumes.host_crashed(host);
         for run in self.on_nodes.runs.values_mut().filter(|run| run.host == host) {
             (run.runs, run.lost_with_power) = (false, true);
         }

@@ -15,8 +15,8 @@ use swarm_core::audit::audit_settled;
 use swarm_core::dependency;
 use swarm_core::leader::{Scope, step};
 use swarm_core::model::*;
-use swarm_core::store::View;
-use swarm_core::{NodeId, TaskId};
+use swarm_core::store::{ObjectRef, View};
+use swarm_core::{NodeId, TaskId, volume};
 
 /// Between looks at a cluster that is not there yet.
 const LOOK_US: u64 = SECOND;
@@ -207,7 +207,14 @@ impl World {
         // A failing version may be tried for ever by a policy that says so, and one without a place waits.
         let up = wanted.iter().all(|task| task.is_up());
         let held = service.canaries().is_some();
-        if let Some(status) = going_on.filter(|_| !fails && up && !held) {
+        // The update leaves a task alone whose node is away, or could not take a replacement that needs its volume.
+        let is_blocked = wanted.iter().any(|task| {
+            let node = task.node.and_then(|id| view.node(id));
+            let next = Task { spec: Arc::new(service.spec.task.clone()), ..Task::clone(task) };
+            let has_volume = !task.spec.container.mounts.is_empty();
+            node.is_some_and(|node| node.status.state != NodeState::Ready || has_volume && !may_have(node, &next))
+        });
+        if let Some(status) = going_on.filter(|_| !fails && up && !held && !is_blocked) {
             found.push(format!("service {name} is {:?}", status.state));
         }
         for task in &wanted {
@@ -327,11 +334,29 @@ fn stays_up(view: &View, spec: &TaskSpec) -> bool {
     Fate::of(&spec.container.image).stays_up() && is_fillable(view, &spec.container)
 }
 
+/// The task bound to the node of its volume, if it has one with data.
+fn at_its_volume(view: &View, task: &Task) -> Task {
+    let home = volume::claims(view, task).iter().find_map(|claim| volume::home(view, task, claim));
+    Task { node: home.or(task.node), ..task.clone() }
+}
+
+/// Room on one node does not help: its volume is being moved, or what it needs is on several nodes, or the node has
+/// to suit other services too.
+fn waits_for_other_volume(view: &View, task: &Task) -> bool {
+    let claims = volume::claims(view, task);
+    let homes: BTreeSet<NodeId> = claims.iter().filter_map(|claim| volume::home(view, task, claim)).collect();
+    let is_shared = |claim: &volume::Claim| view.users(ObjectRef::Volume(claim.id)).count() > 1;
+    volume::in_cutover(view, task).is_some()
+        || homes.iter().chain(&task.node).collect::<BTreeSet<_>>().len() > 1
+        || homes.is_empty() && claims.iter().any(is_shared)
+}
+
 /// It runs, or says what it waits for; on a node that is down nobody can tell.
 fn is_running_or_told(view: &View, task: &Task) -> bool {
     let down = task.node.and_then(|id| view.node(id)).is_some_and(|node| node.status.state == NodeState::Down);
     // What it says has to be so.
-    let wrongly = task.status.state == TaskState::Pending && has_room(view, task);
+    let wrongly = task.status.state == TaskState::Pending && has_room(view, &at_its_volume(view, task));
+    let wrongly = wrongly && !waits_for_other_volume(view, task);
     let told = task.status.state < TaskState::Assigned && !task.status.err.is_empty() && !wrongly;
     // One that must be alone stays prepared while one of another version may start as soon as it has a place.
     let may_start = |other: &Arc<Task>| {

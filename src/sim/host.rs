@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use swarm_core::consensus::bootstrap;
+use swarm_core::feature;
 use swarm_core::model::*;
 use swarm_core::store::{Change, Object, Store, Txn};
 use swarm_core::{ClusterId, NetworkId, NodeId, Sensitive, control};
@@ -105,10 +106,13 @@ pub fn address(host: HostId) -> IpAddr {
     Ipv4Addr::new(192, 168, high, low).into()
 }
 
+/// The host that runs an older binary, in runs that have one.
+const OLD_HOST: HostId = 3;
+
 /// What a node says of itself.
 pub fn description(asks: Asks, host: HostId) -> NodeDescription {
     let (generic, named) = if asks.generic { generic(host) } else { Default::default() };
-    NodeDescription {
+    let description = NodeDescription {
         hostname: format!("host{host}"),
         platform: Platform {
             os: "linux".into(),
@@ -125,7 +129,8 @@ pub fn description(asks: Asks, host: HostId) -> NodeDescription {
         wireguard_key: [u8::try_from(host % 250).unwrap_or(0) + 1; 32],
         wireguard_port: 4789,
         authorities: Vec::new(),
-    }
+    };
+    if asks.old_node && host == OLD_HOST { description } else { feature::advertise(description) }
 }
 
 /// Counted and named resources: most nodes have some, one kind is not on all of them.
@@ -135,7 +140,7 @@ fn generic(host: HostId) -> (BTreeMap<String, i64>, BTreeMap<String, ResourceNam
     (BTreeMap::from([("disk".to_owned(), 2 + (host % 2) as i64)]), named.into_iter().collect())
 }
 
-fn cluster() -> Cluster {
+fn cluster(asks: Asks) -> Cluster {
     let secret = || JoinSecret { secret: Sensitive::new("secret".to_owned()), expires: None };
     Cluster {
         id: ClusterId(1),
@@ -148,7 +153,7 @@ fn cluster() -> Cluster {
         gossip_keys: vec![GossipKey { id: 1, key: Sensitive::new([1; 32]) }],
         access_tokens: Vec::new(),
         sealed_unlock_key: Sensitive::default(),
-        feature_level: 0,
+        feature_level: if asks.volumes { feature::LEVEL } else { 0 },
     }
 }
 
@@ -205,7 +210,7 @@ impl World {
     }
 
     fn first_state(&mut self) -> bytes::Bytes {
-        let mut changes = vec![Change::Create(Object::Cluster(Arc::new(cluster())))];
+        let mut changes = vec![Change::Create(Object::Cluster(Arc::new(cluster(self.settings.asks))))];
         let ids = [0; 3].map(|_| NetworkId::random(&mut self.rng));
         let networks = control::predefined_networks(ids);
         changes.extend(networks.into_iter().map(|network| Change::Create(Object::Network(Arc::new(network)))));

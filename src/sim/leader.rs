@@ -13,7 +13,7 @@ use rand::rngs::StdRng;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use swarm_core::leader::{Clock, Ledger, Scope, Step, step};
-use swarm_core::model::UpdateConfig;
+use swarm_core::model::{LABEL_PLACEMENT, Mount, MountSource, PLACEMENT_ANY, ServiceSpec, UpdateConfig};
 use swarm_core::store::{Change, Object, Store, Txn, View};
 use swarm_core::{TaskId, WallTime};
 
@@ -213,8 +213,8 @@ impl World {
         let rests = decided.txns.is_empty() && now > clock_set_at + CLOCK_NOTICED_US;
         let anew = rests.then(|| term.ledger.anew(view));
         self.rng = rng;
-        if self.settings.mutation == Some(Mutation::IgnoreParallelism) {
-            decided = step(&without_parallelism(view), wall, &Scope::All, &mut self.rng);
+        if let Some(seen) = self.settings.mutation.and_then(|mutation| distorted(view, mutation)) {
+            decided = step(&seen, wall, &Scope::All, &mut self.rng);
         } else if let Some(mut anew) = anew {
             // On its own generator: a look for the check must not change the run.
             let rng = &mut <StdRng as rand::SeedableRng>::seed_from_u64(1);
@@ -284,20 +284,35 @@ impl World {
     }
 }
 
-/// The view as it would be if no update had to spare anything.
-fn without_parallelism(view: &View) -> View {
+/// The view as a leader with this mutation sees it; `None` for mutations that leave the view alone.
+fn distorted(view: &View, mutation: Mutation) -> Option<View> {
     let wide =
         |config: &Option<UpdateConfig>| Some(UpdateConfig { parallelism: 0, ..config.clone().unwrap_or_default() });
+    let distort: &dyn Fn(&mut ServiceSpec) = match mutation {
+        Mutation::IgnoreParallelism => {
+            &|spec| (spec.update, spec.rollback) = (wide(&spec.update), wide(&spec.rollback))
+        }
+        Mutation::OneMoreAttempt => {
+            &|spec| spec.task.restart.max_attempts += u64::from(spec.task.restart.max_attempts > 0)
+        }
+        Mutation::IgnoreVolumes => &|spec| spec.task.container.mounts.iter_mut().for_each(opt_out),
+        _others => return None,
+    };
     let objects = Store::from_view(view.clone()).objects().into_iter().map(|object| match object {
         Object::Service(service) => {
             let mut service = (*service).clone();
-            let spec = Arc::make_mut(&mut service.spec);
-            (spec.update, spec.rollback) = (wide(&spec.update), wide(&spec.rollback));
+            distort(Arc::make_mut(&mut service.spec));
             Object::Service(Arc::new(service))
         }
         other => other,
     });
-    Store::restore(view.index(), objects).view()
+    Some(Store::restore(view.index(), objects).view())
+}
+
+fn opt_out(mount: &mut Mount) {
+    if let MountSource::Volume { labels, .. } = &mut mount.source {
+        labels.insert(LABEL_PLACEMENT.to_owned(), PLACEMENT_ANY.to_owned());
+    }
 }
 
 /// Every task gets the address of another one on its network, if there is another.

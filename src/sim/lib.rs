@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod agent;
+mod attempts;
 mod call;
 mod check;
 mod check_nodes;
@@ -46,6 +47,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod user;
+mod volumes;
 mod world;
 
 pub use log::Sink;

@@ -29,10 +29,14 @@ pub enum Mutation {
     ReadAlone,
     /// A shim does not look at the end of its lease.
     ForgetLease,
+    /// The leader decides as if every volume had opted out of placement.
+    IgnoreVolumes,
+    /// The leader sees restart policies as if they allowed one more attempt.
+    OneMoreAttempt,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 12] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -43,6 +47,8 @@ impl Mutation {
         Self::ForgetRecords,
         Self::ReadAlone,
         Self::ForgetLease,
+        Self::IgnoreVolumes,
+        Self::OneMoreAttempt,
     ];
 
     pub fn name(self) -> &'static str {
@@ -57,6 +63,8 @@ impl Mutation {
             Self::ForgetRecords => "forget-records",
             Self::ReadAlone => "read-alone",
             Self::ForgetLease => "forget-lease",
+            Self::IgnoreVolumes => "ignore-volumes",
+            Self::OneMoreAttempt => "one-more-attempt",
         }
     }
 
@@ -73,6 +81,8 @@ impl Mutation {
             Self::ForgetRecords => &[check::STARTS_ONCE],
             Self::ReadAlone => &[check::READS_CURRENT],
             Self::ForgetLease => &[check::ONCE, check::OVER],
+            Self::IgnoreVolumes => &[check::DATA_FOLLOWS],
+            Self::OneMoreAttempt => &[check::ATTEMPTS],
         }
     }
 

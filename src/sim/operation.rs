@@ -8,7 +8,7 @@ use crate::world::{Wake, World};
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::TaskId;
-use swarm_core::model::Task;
+use swarm_core::model::{PullResult, Task};
 use swarm_core::worker::{Command, Observation};
 
 /// What is done.
@@ -51,6 +51,13 @@ impl World {
             }
             Command::Stop { task, grace } => self.operate(host, task, Work::Stop { grace }),
             Command::Clean(id) => self.operate(host, id, Work::Clean),
+            Command::Pull { task, request } => {
+                let fate = Fate::of(&task.spec.container.image);
+                let error = self.pull_error(host, fate).unwrap_or_default().to_owned();
+                let after = self.draw(5 * MS, 200 * MS) + if fate == Fate::SlowPull { 4 * SECOND } else { 0 };
+                let what = Observation::Pulled(PullResult { request, error });
+                self.wake(host, after, Wake::Seen(Seen { task: task.id, what }));
+            }
             // Beside whatever operation is under way.
             Command::Renew { task, until } => {
                 let until = self.now + self.until(host, until);

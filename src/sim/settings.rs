@@ -75,6 +75,12 @@ pub struct Asks {
     pub autoscale: bool,
     /// Services in the network of others.
     pub guests: bool,
+    /// Services that keep data in volumes, and moves of these.
+    pub volumes: bool,
+    /// Services whose tasks stay for a while, or for good, on a node that is down.
+    pub replace_after: bool,
+    /// One node runs an older binary, which keeps the cluster at feature level 1 until it is removed.
+    pub old_node: bool,
 }
 
 /// Of a host's clock at most, in millionths: half of what leases allow one clock to go ahead of another.
@@ -89,7 +95,7 @@ impl Asks {
     fn draw(seed: u64) -> Self {
         let rng = &mut StdRng::seed_from_u64(seed ^ ASKS_STREAM);
         let mut some = || rng.random_bool(0.5);
-        Self {
+        let asks = Self {
             contents: some(),
             templates: some(),
             generic: some(),
@@ -97,7 +103,12 @@ impl Asks {
             once: some(),
             autoscale: some(),
             guests: some(),
-        }
+            volumes: some(),
+            replace_after: some(),
+            old_node: some() && some(),
+        };
+        // Without records a volume does not outlive its service.
+        Self { old_node: asks.old_node && !asks.volumes, ..asks }
     }
 }
 
@@ -154,6 +165,7 @@ impl Settings {
             skew_ms: 0,
             lag_us: MS,
             scenario: Some(scenario),
+            asks: Asks { old_node: false, ..Asks::draw(1) },
             ..Self::draw(1)
         }
     }
@@ -179,8 +191,12 @@ impl Settings {
                 faults_us: 120 * SECOND,
                 ..drawn
             },
+            Some(Mutation::IgnoreVolumes) => {
+                Self { asks: Asks { volumes: true, old_node: false, ..drawn.asks }, ..drawn }
+            }
             Some(
                 Mutation::SkipFsync
+                | Mutation::OneMoreAttempt
                 | Mutation::IgnoreParallelism
                 | Mutation::ReuseAddress
                 | Mutation::ForgetRestarts

@@ -3,6 +3,7 @@
 use crate::contents;
 use crate::engine::Fate;
 use crate::settings::Asks;
+use crate::volumes;
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
@@ -63,6 +64,9 @@ pub fn service(rng: &mut StdRng, asks: Asks, view: &View, hosts: usize) -> Servi
     let fate = if mode.is_job() && rng.random_bool(0.8) { Fate::Completes } else { fate(rng, asks) };
     let container = ContainerSpec { image: fate.image(rng.random_range(1..100)), ..ContainerSpec::default() };
     let mut spec = ServiceSpec::new(name, mode, container);
+    if asks.volumes {
+        volumes::add_volume(&mut spec);
+    }
     if spec.mode.is_job() {
         change(rng, asks, view, &mut spec, Part::Restart);
     }
@@ -89,8 +93,9 @@ pub fn update(rng: &mut StdRng, asks: Asks, view: &View, spec: &mut ServiceSpec,
 }
 
 pub fn scale(rng: &mut StdRng, spec: &mut ServiceSpec, hosts: usize) {
+    let most = if spec.task.at_most_one.is_some() || volumes::is_database(spec) { 1 } else { u64::MAX };
     if let ServiceMode::Replicated { replicas: count } = &mut spec.mode {
-        *count = replicas(rng, hosts).min(if spec.task.at_most_one.is_some() { 1 } else { u64::MAX });
+        *count = replicas(rng, hosts).min(most);
     }
 }
 
@@ -127,6 +132,7 @@ enum Part {
     Once,
     Autoscale,
     NetworkOf,
+    ReplaceAfter,
 }
 
 impl Part {
@@ -156,6 +162,7 @@ impl Part {
             (asks.once, Self::Once),
             (asks.autoscale, Self::Autoscale),
             (asks.guests, Self::NetworkOf),
+            (asks.replace_after, Self::ReplaceAfter),
         ];
         let more = more.into_iter().filter(|(asked, _)| *asked).map(|(_, part)| part);
         Self::USUAL.into_iter().chain(more).collect()
@@ -213,6 +220,10 @@ fn change(rng: &mut StdRng, asks: Asks, view: &View, spec: &mut ServiceSpec, par
             container.readiness = rng.random_bool(0.7).then(|| Probe { start_period: Duration::ZERO, ..probe(rng) });
             container.liveness = rng.random_bool(0.5).then(|| Probe { successes: 1, ..probe(rng) });
         }
+        Part::ReplaceAfter => {
+            let delays = [0, 3, 10].map(|seconds| ReplaceAfter::Delay(Duration::from_secs(seconds)));
+            spec.task.placement.replace_after = some(rng, &[&delays[..], &[ReplaceAfter::Never]].concat());
+        }
         Part::Once => once(rng, spec),
         Part::Autoscale => autoscale(rng, spec),
         Part::NetworkOf => {
@@ -267,6 +278,11 @@ fn autoscale(rng: &mut StdRng, spec: &mut ServiceSpec) {
 
 /// What excludes one another, as whoever reads the refusal would write it.
 fn reconcile(spec: &mut ServiceSpec) {
+    if volumes::is_database(spec)
+        && let ServiceMode::Replicated { replicas } = &mut spec.mode
+    {
+        (*replicas, spec.autoscale) = ((*replicas).min(1), None);
+    }
     if !spec.task.network_of.is_empty() {
         spec.task.networks.clear();
         spec.endpoint.ports.clear();
@@ -346,7 +362,8 @@ fn templates(rng: &mut StdRng, container: &mut ContainerSpec) {
         subpath: String::new(),
     };
     let mount = Mount { target: "/data".to_owned(), source, read_only: false };
-    container.mounts = if rng.random_bool(0.5) { vec![mount] } else { Vec::new() };
+    container.mounts.retain(|other| other.target != mount.target);
+    container.mounts.extend(rng.random_bool(0.5).then_some(mount));
 }
 
 fn update_config(rng: &mut StdRng) -> UpdateConfig {

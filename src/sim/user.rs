@@ -45,6 +45,10 @@ pub enum Action {
     ClusterSettings,
     ChangeSecret,
     ChangeConfig,
+    /// Move a volume, cancel its move or release it.
+    Volume,
+    /// The work of the leader's volume mover.
+    AdvanceMove,
     /// Not asked of a manager: those who use a service come and go.
     Load,
 }
@@ -78,6 +82,7 @@ fn actions(asks: Asks) -> Vec<(Action, u32)> {
     let contents = [(Action::ChangeSecret, 8), (Action::ChangeConfig, 8)];
     let more = contents.into_iter().filter(|_| asks.contents);
     let more = more.chain([(Action::Load, 10)].into_iter().filter(|_| asks.autoscale));
+    let more = more.chain([(Action::Volume, 14), (Action::AdvanceMove, 30)].into_iter().filter(|_| asks.volumes));
     ACTIONS.into_iter().chain(more).collect()
 }
 
@@ -220,6 +225,8 @@ impl World {
                 Some(control::promote_service(view, service.id, now))
             }
             Action::Load => None,
+            Action::Volume => self.word_volume(host, view),
+            Action::AdvanceMove => self.advance_move(host, view),
             Action::Remove => Some(control::remove_service(view, services().choose(rng)?.id, now)),
             Action::Availability | Action::Label | Action::Promote | Action::Demote => {
                 self.word_node(host, view, action)

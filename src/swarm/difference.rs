@@ -16,7 +16,7 @@ const IMPLIED: [&str; 6] = ["TaskTemplate", "ContainerSpec", "Mode", "Replicated
 /// What there is beyond the API: absent when nothing of it is given.
 const EXTENSION: &str = "Swarm";
 /// Fields in nanoseconds.
-const DURATIONS: [&str; 15] = [
+const DURATIONS: [&str; 17] = [
     "Delay",
     "Monitor",
     "Window",
@@ -27,6 +27,8 @@ const DURATIONS: [&str; 15] = [
     "StopGracePeriod",
     "PromoteAfter",
     "AtMostOne",
+    "ReplaceAfter",
+    "RestartGrace",
     "RestartBackoffMax",
     "ScaleDownDelay",
     "Period",

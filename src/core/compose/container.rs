@@ -7,7 +7,7 @@ use super::parse::brief;
 use super::service::{count, duration, flag, pairs, text, texts};
 use super::stack::Context;
 use super::value::Node;
-use super::{host, units, words};
+use super::{host, stateful, units, words};
 use crate::model::{
     ContainerSpec, DnsConfig, HOST_GATEWAY, HealthConfig, Mount, MountSource, Probe, ProbeAction, Ulimit,
 };
@@ -290,11 +290,13 @@ fn volume(
     }
     let declared = context.declared("volumes", source, item, at)?.clone();
     let external = flag(&declared, "external");
+    let mut labels = if external { Default::default() } else { context.labels(declared.get("labels")) };
+    labels.extend(stateful::placement_label(context, Some(&declared), &join("volumes", source)));
     Some(MountSource::Volume {
         name: context.full_name("volumes", source),
         driver: if external { String::new() } else { text(&declared, "driver") },
         driver_options: if external { Default::default() } else { pairs(declared.get("driver_opts")) },
-        labels: if external { Default::default() } else { context.labels(declared.get("labels")) },
+        labels,
         no_copy,
         subpath,
     })

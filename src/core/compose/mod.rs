@@ -40,6 +40,7 @@ mod service;
 mod shapes;
 mod shorthand;
 mod stack;
+mod stateful;
 #[cfg(test)]
 mod tests;
 mod units;

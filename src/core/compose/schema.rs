@@ -243,6 +243,8 @@ pub(crate) static SERVICE: &[Key] = &[
     refused("cpu_rt_runtime", "not honoured; remove it"),
     key("cpu_shares", Count),
     key("cpuset", Scalar),
+    refused("x-placement", "set it under deploy, or on the volume"),
+    refused("x-replace-after", "set it under deploy"),
     refused("develop", "not honoured; remove it"),
     key("device_cgroup_rules", Texts),
     merged("gpus", TextOrList(REQUEST), Merge::Replace),
@@ -309,6 +311,8 @@ static DEPLOY: &[Key] = &[
     key("x-autoscale", Object(AUTOSCALE)),
     key("x-priority", Int),
     key("x-balance", Text),
+    key("x-placement", Text),
+    key("x-replace-after", Scalar),
     refused("x-policy", "give it beside deploy, not below it"),
 ];
 

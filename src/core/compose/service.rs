@@ -6,7 +6,7 @@ use super::interpolate::join;
 use super::parse::brief;
 use super::stack::{Context, FileUse, StackService};
 use super::value::{Entry, Node};
-use super::{container, depends, gpus, networks, units};
+use super::{container, depends, gpus, networks, stateful, units};
 use crate::constraint::Constraint;
 use crate::lease::LEASE_DEFAULT;
 use crate::model::LABEL_IMAGE;
@@ -104,6 +104,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     let gpus = gpus::requests(context, node, &path);
     let mut container = container::container(context, node, &path);
     container.host.devices.extend(gpus.devices);
+    stateful::apply_placement(context, deploy, &at, &mut container.mounts);
     let mut resources = resources(context, node, &path);
     gpus::reserve(&mut resources.reservations.generic, gpus.count);
     let spec = ServiceSpec {
@@ -119,6 +120,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
                     deploy.and_then(|deploy| deploy.get("x-priority")),
                     &join(&at, "x-priority"),
                 ),
+                replace_after: stateful::replace_after(context, deploy, &at),
                 platforms: platform(context, node.get("platform"), &join(&path, "platform")).into_iter().collect(),
                 ..placement(context, deploy.and_then(|deploy| deploy.get("placement")), &join(&at, "placement"))
             },

@@ -29,8 +29,8 @@ pub struct Assignments {
 #[derive(Debug)]
 pub struct NodeWork {
     node: NodeId,
-    /// By desired state: the only part of a task that changes for its agent.
-    tasks: BTreeMap<TaskId, TaskState>,
+    /// By desired state and pull request: the only parts of a task that change for its agent.
+    tasks: BTreeMap<TaskId, (TaskState, Option<u64>)>,
     /// By version of the content, which never changes.
     secrets: BTreeSet<(SecretId, u64)>,
     configs: BTreeSet<(ConfigId, u64)>,
@@ -114,8 +114,15 @@ impl NodeWork {
             .collect();
         for (id, task) in &wanted {
             // Ended tasks are named too: the agent keeps their logs for as long as they are.
-            if self.tasks.insert(*id, task.desired) != Some(task.desired) {
-                out.tasks.push(task.clone());
+            // A revivable task runs on until the planner has decided about it.
+            let desired = if task.revivable { TaskState::Running } else { task.desired };
+            let sent = (desired, task.pull.as_ref().map(|pull| pull.request));
+            if self.tasks.insert(*id, sent) != Some(sent) {
+                out.tasks.push(if task.revivable {
+                    Arc::new(Task { desired, ..(**task).clone() })
+                } else {
+                    task.clone()
+                });
             }
         }
         out.removed_tasks = self.tasks.keys().filter(|id| !wanted.contains_key(id)).copied().collect();

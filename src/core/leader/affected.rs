@@ -6,7 +6,7 @@
 use crate::dependency::network;
 use crate::model::{Network, Node, Task};
 use crate::store::{Changed, Delta, ObjectRef, View};
-use crate::{NodeId, ServiceId, TaskId};
+use crate::{NodeId, ServiceId, TaskId, plan};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -20,6 +20,9 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
     services.extend(delta.services.iter().flat_map(Changed::both).map(|service| service.id));
     services.extend(delta.tasks.iter().flat_map(Changed::both).map(|task| task.service));
     services.extend(bereft(delta, view));
+    for volume in plan::touched_volumes(delta) {
+        services.extend(view.tasks_of_volume(volume).map(|task| task.service));
+    }
     let nodes: Vec<_> = delta.nodes.iter().filter(|node| matters(node)).collect();
     if !nodes.is_empty() {
         services.extend(view.global_services().map(|service| service.id));

@@ -2,9 +2,10 @@
 
 use super::oversize::Oversize;
 use super::{STEP_CHANGES_MAX, TXN_CHANGES_MAX};
-use crate::WallTime;
-use crate::model::{ResourceNames, Task, TaskAttachment, TaskOrigin, TaskStatus};
+use crate::model::{ResourceNames, Task, TaskAttachment, TaskOrigin, TaskState, TaskStatus};
 use crate::store::{Change, Object, ObjectRef, Precondition, Store, Txn, View};
+use crate::{WallTime, feature, volume};
+use std::sync::Arc;
 
 /// Estimated bytes of one transaction at most, unless a single group of changes is larger: a third of
 /// what fits into a log entry, so that the estimate may be wrong.
@@ -29,12 +30,26 @@ pub(super) struct Draft {
     before_last: View,
 }
 
-/// Objects that must be unchanged when `change` is applied: it does harm if a user has written one of them meanwhile.
-fn decided_on(change: &Change) -> Vec<ObjectRef> {
+/// Objects that must be unchanged when `change` is applied: it does harm if one of them was written meanwhile.
+fn decided_on(view: &View, change: &Change) -> Vec<ObjectRef> {
     match change {
         Change::Create(Object::Task(task)) if task.origin == TaskOrigin::Update => {
             vec![ObjectRef::Service(task.service)]
         }
+        // If it has completed meanwhile, its replacement would run the job again.
+        Change::TaskDesired { task, desired: TaskState::Shutdown } => {
+            let may_complete = |task: &&Arc<Task>| task.job_iteration.is_some() && volume::is_live(task);
+            view.task(*task).filter(may_complete).map(|task| ObjectRef::Task(task.id)).into_iter().collect()
+        }
+        // It must not start on the source of a move whose last pass has begun.
+        Change::TaskAssigned { task, node: Some(_), .. } if feature::active(view) => {
+            let claims = view.task(*task).map(|task| volume::claims(view, task)).unwrap_or_default();
+            claims.iter().map(|claim| ObjectRef::Volume(claim.id)).collect()
+        }
+        Change::Create(Object::Volume(volume)) | Change::Replace(Object::Volume(volume)) => {
+            vec![ObjectRef::Volume(volume.id)]
+        }
+        Change::Delete(record @ ObjectRef::Volume(_)) => vec![*record],
         _others => Vec::new(),
     }
 }
@@ -168,6 +183,7 @@ impl Draft {
             Some(meta) => (meta.version <= self.committed).then_some(Precondition::Version(object, meta.version)),
             None => Some(Precondition::Absent(object)),
         };
-        changes.iter().flat_map(decided_on).map(unchanged).collect()
+        let view = self.store.view();
+        changes.iter().flat_map(|change| decided_on(&view, change)).map(unchanged).collect()
     }
 }

@@ -249,6 +249,7 @@ impl Ledger {
         draft.take(contents.groups);
         draft.take(plan::reap_stacks(&draft.view, &mut self.stacks).groups);
         draft.take(plan::reap_attachments(&draft.view).groups);
+        draft.take(plan::reap_volumes(&draft.view).groups);
         for allocate in [
             allocator::allocate_networks,
             allocator::allocate_services,

@@ -6,6 +6,7 @@
 //! phase by phase, each on the result of the one before. It never chooses nodes or addresses, and it
 //! never writes the status of a task that a node has, unless that node is gone.
 
+mod absence;
 mod backoff;
 mod canary;
 mod contents;
@@ -15,6 +16,7 @@ mod global;
 mod job;
 mod moves;
 mod once;
+mod preflight;
 mod reap;
 mod rebalance;
 mod replicated;
@@ -25,8 +27,10 @@ mod start;
 mod task;
 mod update;
 mod version;
+mod volumes;
 mod waits;
 
+pub use absence::{Stay, stay};
 pub use canary::update_message;
 pub use contents::{reap_contents, released_contents};
 pub use evict::evict;
@@ -35,6 +39,7 @@ pub use rebalance::{BUDGET_TIME, Budget, ROUND_MOVES_MAX, Shift, even_out, rebal
 pub use slots::Memo;
 pub use stacks::{bereft_stacks, reap_stacks};
 pub use version::is_current;
+pub use volumes::{reap_volumes, touched_volumes};
 pub use waits::{service_reason, waiting_reason};
 
 use crate::model::{Service, ServiceMode};
@@ -93,6 +98,10 @@ impl Plan {
 pub enum Phase {
     /// Take the newest contents of secrets and configs.
     Contents,
+    /// Record where the data of volumes is.
+    Volumes,
+    /// Take back tasks whose node has returned in time.
+    Revive,
     /// Replace what ended or lost its node.
     Restart,
     /// As many slots as wanted.
@@ -108,8 +117,17 @@ pub enum Phase {
 }
 
 impl Phase {
-    pub const ALL: [Self; 7] =
-        [Self::Contents, Self::Restart, Self::Scale, Self::Update, Self::Move, Self::Start, Self::Reap];
+    pub const ALL: [Self; 9] = [
+        Self::Contents,
+        Self::Volumes,
+        Self::Revive,
+        Self::Restart,
+        Self::Scale,
+        Self::Update,
+        Self::Move,
+        Self::Start,
+        Self::Reap,
+    ];
 }
 
 /// What one phase does about one service. `rng` is only for ids; `memo` is for the phases of one service.
@@ -133,8 +151,10 @@ fn run<R: RngCore>(view: &View, service: ServiceId, phase: Phase, now: WallTime,
     };
     match (phase, !service.removing) {
         (Phase::Contents, _) => contents::raise(view, service, plan),
+        (Phase::Volumes, _) => volumes::record(view, service, plan),
         (Phase::Reap, _) => reap::reap_service(view, service, now, plan),
         (_, false) => {}
+        (Phase::Revive, true) => absence::revive(view, service, plan),
         (Phase::Restart, true) => {
             job::retire(view, service, plan);
             restart::restart(view, service, now, rng, plan);

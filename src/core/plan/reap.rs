@@ -95,6 +95,8 @@ fn reap_task(view: &View, task: &Task, now: WallTime, plan: &mut Plan) {
     } else if let Some(id) = task.node {
         match view.node(id) {
             None => plan.add(vec![end(task, TaskState::Orphaned, "orphaned", "its node was removed", now)]),
+            // One that is still wanted there is waiting for the node, however long that takes.
+            Some(_) if task.is_wanted() => {}
             Some(node) if node.status.state == NodeState::Down && task.status.state >= TaskState::Assigned => {
                 let orphaned_at = node.status.since + ORPHANED_AFTER;
                 if orphaned_at <= now {

@@ -14,7 +14,7 @@ use super::version::is_current;
 use crate::model::{Node, Placement, Service, Task, TaskOrigin};
 use crate::scheduler::{self, Board, NodeInfo};
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
-use crate::{NodeId, ServiceId, TaskId, WallTime};
+use crate::{NodeId, ServiceId, TaskId, WallTime, volume};
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};
 use std::cmp::Reverse;
@@ -221,6 +221,7 @@ impl<'a> Census<'a> {
                 && task.is_up()
                 && stays_until_moved(view, service, task)
                 && is_current(view, service, task)
+                && volume::claims(view, task).is_empty()
                 && !slot.tasks.iter().any(|task| was_vain(task, now))
             {
                 self.movable.entry(node).or_default().push(follower(service, task));

@@ -7,7 +7,9 @@ use super::task::{added, create, desire};
 use crate::model::{Service, TaskState};
 use crate::scheduler::{Candidate, rank_for_removal};
 use crate::store::View;
+use crate::volume;
 use rand::RngCore;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
@@ -28,9 +30,8 @@ pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, pla
         plan.add(vec![create(added(view, service, key, rng))]);
     }
     let excess = usize::try_from(count.saturating_sub(replicas)).unwrap_or(usize::MAX);
-    let removable = occupied.iter().filter(|_| excess > 0);
-    let candidates: Vec<Candidate> = removable.filter_map(|(key, slot)| candidate(*key, slot)).collect();
-    let going = rank_for_removal(&candidates).into_iter().take(excess).map(SlotKey::Number);
+    let going = if excess > 0 { removal_order(view, &occupied) } else { Vec::new() };
+    let going = going.into_iter().take(excess).map(SlotKey::Number);
     let going = going.filter_map(|key| occupied.get(&key)).chain(dead.values());
     for slot in going {
         if plan.is_full() {
@@ -38,6 +39,20 @@ pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, pla
         }
         plan.add(slot.tasks.iter().map(|task| desire(task, TaskState::Remove)).collect());
     }
+}
+
+/// Slot numbers, the first to go first.
+fn removal_order(view: &View, occupied: &BTreeMap<SlotKey, &Slot>) -> Vec<u64> {
+    let candidates: Vec<Candidate> = occupied.iter().filter_map(|(key, slot)| candidate(*key, slot)).collect();
+    let mut order = rank_for_removal(&candidates);
+    let wanted = |number: &u64| occupied.get(&SlotKey::Number(*number)).into_iter().flat_map(|slot| slot.wanted());
+    if order.iter().flat_map(wanted).any(|task| volume::claims(view, task).iter().any(|claim| claim.per_slot)) {
+        // Slots 1 to n keep their volumes, and scaling up again finds the others.
+        order.sort_by_key(|number| Reverse(*number));
+    } else {
+        order.sort_by_cached_key(|number| wanted(number).any(|task| volume::anchor(view, task).is_some()));
+    }
+    order
 }
 
 pub(super) fn candidate(key: SlotKey, slot: &Slot) -> Option<Candidate> {

@@ -1,6 +1,7 @@
 //! Tasks that ended or lost their node, and what takes their place.
 
 use super::Plan;
+use super::absence::{self, Stay};
 use super::backoff;
 use super::job;
 use super::moves;
@@ -12,7 +13,7 @@ use super::version::is_current;
 use crate::model::*;
 use crate::scheduler;
 use crate::store::View;
-use crate::{WallTime, dependency};
+use crate::{WallTime, dependency, volume};
 use rand::RngCore;
 use std::sync::Arc;
 
@@ -93,7 +94,11 @@ fn must_leave(view: &View, service: &Service, task: &Task, node: &Node) -> bool 
         true => &service.spec.task.placement,
         false => &task.spec.placement,
     };
-    node.spec.availability == Availability::Drain || !scheduler::fits(placement, node)
+    match node.spec.availability == Availability::Drain || !scheduler::fits(placement, node) {
+        // It could start nowhere else, so it runs until its volume is moved or released.
+        true => volume::anchor(view, task).is_none(),
+        false => volume::is_misplaced(view, task) && volume::anchor(view, task).is_none(),
+    }
 }
 
 /// Why a task is lost to its slot.
@@ -153,7 +158,10 @@ fn restart_slot<R: RngCore>(
         if *loss == Loss::Node(Ground::Gone) && !task.status.state.is_terminal() && !once::outlives_its_node(task) {
             changes.push(end(task, TaskState::Orphaned, "orphaned", "its node was removed", now));
         }
-        changes.push(desire(task, TaskState::Shutdown));
+        changes.push(match loss {
+            Loss::Node(Ground::Down) => absence::supersede(view, slot, task),
+            Loss::Ended | Loss::Node(_) => desire(task, TaskState::Shutdown),
+        });
         if *loss == Loss::Ended {
             failures.note(view, service, task, now, &mut changes);
         }
@@ -196,8 +204,13 @@ fn loss(view: &View, service: &Service, key: SlotKey, task: &Task) -> Option<Los
     if task.status.state.is_terminal() {
         return Some(if was_cut_off(view, task) { Loss::Node(Ground::Leaving) } else { Loss::Ended });
     }
+    if volume::is_live(task) && volume::in_cutover(view, task).is_some_and(|moved| Some(moved.node) == task.node) {
+        return Some(Loss::Node(Ground::Leaving));
+    }
+    let stays = || matches!(absence::stay(view, service, task), Some(Stay::Volume(_) | Stay::Never));
     match (ground(view, service, task), key) {
         (Ground::Firm, _) => None,
+        (Ground::Down, SlotKey::Number(_)) if stays() => None,
         (Ground::Leaving, SlotKey::Number(_)) if moves::stays_until_moved(view, service, task) => None,
         // The task of a global service belongs to its node: it goes on there when the node comes back.
         (Ground::Down, SlotKey::Node(id)) => {
@@ -214,8 +227,11 @@ fn was_cut_off(view: &View, task: &Task) -> bool {
 }
 
 /// A task that could not even be prepared while it waited for its restart delay is retried only when
-/// that delay is over: not in a tight loop.
+/// that delay is over: not in a tight loop. One on a node that is down waits for its `ReplaceAfter`.
 fn retry_due(view: &View, service: &Service, task: &Task, loss: Loss, now: WallTime) -> Option<WallTime> {
+    if let (Loss::Node(Ground::Down), Some(Stay::Until(due))) = (loss, absence::stay(view, service, task)) {
+        return (due > now).then_some(due);
+    }
     let waits = loss == Loss::Ended && task.desired == TaskState::Ready;
     let longest = backoff::longest(policy(view, service, task));
     // A delay longer than the policy's comes from a clock that was set back.

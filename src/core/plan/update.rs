@@ -7,6 +7,7 @@ use super::Plan;
 use super::canary;
 use super::given_up::{ended_for_good, left_behind};
 use super::moves;
+use super::preflight::{self, PULL_AHEAD, Pull};
 use super::restart::is_finished;
 use super::slots::{Slot, SlotKey};
 use super::task::{create, desire, fresh};
@@ -218,6 +219,16 @@ impl<'a> Progress<'a> {
         self.outdated.is_empty() && self.current.iter().any(|task| task.is_up())
     }
 
+    /// There is nothing to keep up while the new one starts unless the old one is up.
+    fn starts_first(&self, service: &Service, config: &UpdateConfig) -> bool {
+        let once =
+            service.spec.task.at_most_one.is_some() || self.outdated.iter().any(|t| t.spec.at_most_one.is_some());
+        config.order == UpdateOrder::StartFirst
+            && !once
+            && !self.is_leaving
+            && self.outdated.iter().any(|task| task.is_up())
+    }
+
     fn is_pair(&self) -> bool {
         !self.current.is_empty() && !self.outdated.is_empty()
     }
@@ -272,9 +283,11 @@ pub(super) fn update<R: RngCore>(view: &View, service: &Service, now: WallTime, 
         let mut begun = begin(status.as_ref(), service, dirty, now);
         let reach = canary::reach(service, &mut begun, (&progress, &away), |slot| is_lost(view, slot.key), now, plan);
         if status.as_ref() != Some(&begun) {
-            plan.add(vec![Change::ServiceUpdateStatus { service: service.id, status: begun }]);
+            plan.add(vec![Change::ServiceUpdateStatus { service: service.id, status: begun.clone() }]);
         }
-        advance(service, progress, reach, now, rng, plan);
+        if let Err(error) = advance(view, service, progress, reach, now, rng, plan) {
+            plan.add(vec![halt(view, service, begun, &error)]);
+        }
     } else if let Some(status) = status.filter(|status| is_going_on(status.state)) {
         let behind = left_behind(view, service, &slots);
         complete(service, status, &progress, behind, now, plan);
@@ -338,15 +351,32 @@ fn begin(status: Option<&UpdateStatus>, service: &Service, dirty: u64, now: Wall
     }
 }
 
-/// Replaces as many slots as may be under way at once, and at most `reach`.
+/// Ends an update whose image cannot be pulled. Going on would only stop tasks that work, so `continue` pauses too.
+fn halt(view: &View, service: &Service, status: UpdateStatus, error: &str) -> Change {
+    let can_go_back = service.previous_spec.as_ref().is_some_and(|previous| view.missing(&previous.task).is_none());
+    let (state, what) = match is_rollback(service) {
+        true => (UpdateState::RollbackPaused, "rollback"),
+        false if config(service).failure_action == FailureAction::Rollback && can_go_back => {
+            let (failed_version, message) = (service.spec_version, format!("update rolled back: {error}"));
+            return Change::ServiceRollback { service: service.id, failed_version, message };
+        }
+        false => (UpdateState::Paused, "update"),
+    };
+    let status = UpdateStatus { state, message: format!("{what} paused: {error}"), ..status };
+    Change::ServiceUpdateStatus { service: service.id, status }
+}
+
+/// Replaces as many slots as may be under way at once, and at most `reach`. Fails, before it stops any task, if a node
+/// could not pull the new image.
 fn advance<R: RngCore>(
+    view: &View,
     service: &Service,
     mut progress: Vec<Progress>,
     reach: u64,
     now: WallTime,
     rng: &mut R,
     plan: &mut Plan,
-) {
+) -> Result<(), String> {
     let config = config(service);
     let busy = progress.iter().filter(|slot| slot.is_busy(&config, now, plan)).count() as u64;
     let budget = match config.parallelism {
@@ -357,27 +387,36 @@ fn advance<R: RngCore>(
     let held = service.canaries().is_some();
     progress.retain(|slot| slot.is_waiting && !(slot.is_leaving && held));
     progress.sort_by_key(Progress::turn);
-    for slot in progress.into_iter().take(usize::try_from(budget).unwrap_or(usize::MAX)) {
-        if plan.is_full() {
-            return;
+    let budget = usize::try_from(budget).unwrap_or(usize::MAX);
+    let is_free = |slot: &&Progress| slot.outdated.iter().all(|old| preflight::blocker(view, service, old).is_none());
+    let mut next = Vec::new();
+    for slot in progress.iter().filter(is_free).take(budget.saturating_add(PULL_AHEAD)) {
+        let stops_first = !slot.is_leaving && !slot.starts_first(service, &config);
+        let old = slot.outdated.last().filter(|_| stops_first);
+        match old.map_or(Pull::NotNeeded, |old| preflight::pull(view, service, old, plan)) {
+            Pull::Failed(error) => return Err(error),
+            pull => next.push((slot, pull)),
         }
-        // There is nothing to keep up while the new one starts unless the old one is up.
-        let once =
-            service.spec.task.at_most_one.is_some() || slot.outdated.iter().any(|t| t.spec.at_most_one.is_some());
-        let start_first = config.order == UpdateOrder::StartFirst
-            && !once
-            && !slot.is_leaving
-            && slot.outdated.iter().any(|task| task.is_up());
+    }
+    for (slot, pull) in next.into_iter().take(budget).filter(|(_, pull)| *pull != Pull::Pending) {
+        if plan.is_full() {
+            break;
+        }
+        let start_first = slot.starts_first(service, &config);
         // Of an update that was overtaken two may be there: one is kept up.
         let keep = slot.outdated.iter().rev().find(|task| start_first && task.is_up()).map(|task| task.id);
         let stopped = slot.slot.wanted().filter(|task| Some(task.id) != keep);
         let mut changes: Vec<Change> = stopped.map(|task| desire(task, TaskState::Shutdown)).collect();
         if !slot.is_leaving {
             let desired = if start_first { TaskState::Running } else { TaskState::Ready };
-            changes.push(create(fresh(service, slot.key, TaskOrigin::Update, desired, rng)));
+            // With other placement settings the scheduler has to choose afresh.
+            let has_image = |old: &&&Arc<Task>| pull == Pull::Done && old.spec.placement == service.spec.task.placement;
+            let preferred_node = slot.outdated.last().filter(has_image).and_then(|old| old.node);
+            changes.push(create(Task { preferred_node, ..fresh(service, slot.key, TaskOrigin::Update, desired, rng) }));
         }
         plan.add(changes);
     }
+    Ok(())
 }
 
 /// The update is complete when everything it brought in has been watched for the monitor time. What stays `behind`, of

@@ -3,19 +3,28 @@
 //! What the managers or the agent found out stands in the task's status. The rest is read from the snapshot
 //! when somebody asks, so that it is never out of date and costs no write. It decides nothing.
 
+use super::absence::{Stay, stay};
 use super::given_up::{given_up, left_behind};
 use super::once;
+use super::preflight;
 use super::slots::{SlotKey, slots};
 use super::start::{Hold, hold};
-use crate::WallTime;
+use super::version::is_current;
 use crate::model::{Availability, Node, NodeState, Service, ServiceMode, Task, TaskState, UpdateState};
 use crate::scheduler;
 use crate::store::View;
+use crate::{WallTime, volume};
 use std::time::Duration;
 
 /// Why `task` is not up though it is wanted; `None` when it is up, or is not wanted to run.
 pub fn waiting_reason(view: &View, task: &Task, now: WallTime) -> Option<String> {
-    if !task.is_wanted() || task.is_up() {
+    if !task.is_wanted() {
+        return None;
+    }
+    if let Some(reason) = on_absent_node(view, task, now) {
+        return Some(reason);
+    }
+    if task.is_up() {
         return None;
     }
     let told = Some(task.status.err.clone()).filter(|err| !err.is_empty());
@@ -34,6 +43,17 @@ pub fn waiting_reason(view: &View, task: &Task, now: WallTime) -> Option<String>
             Some("ended; the managers have not come to it yet".to_owned())
         }
         TaskState::Remove | TaskState::Orphaned => None,
+    })
+}
+
+/// Why a task on a node that is down has not been replaced.
+fn on_absent_node(view: &View, task: &Task, now: WallTime) -> Option<String> {
+    let node = task.node?;
+    let down = || format!("node {} is down", view.node_name(node));
+    Some(match stay(view, view.service(task.service)?, task)? {
+        Stay::Volume(name) => volume::waiting_for(view, &name, node, "is down"),
+        Stay::Never => format!("{}, and replace-after is never; drain or remove the node to replace this task", down()),
+        Stay::Until(due) => format!("{}; this task is replaced in {}", down(), seconds(due.since(now))),
     })
 }
 
@@ -115,7 +135,13 @@ pub fn service_reason(view: &View, service: &Service) -> Option<String> {
         match status.state {
             UpdateState::Paused | UpdateState::RollbackPaused => return Some(status.message.clone()),
             UpdateState::Updating if service.canaries().is_some() => return Some(status.message.clone()),
-            UpdateState::Updating | UpdateState::RollbackStarted => {}
+            UpdateState::Updating | UpdateState::RollbackStarted => {
+                let outdated =
+                    view.tasks_of_service(service.id).filter(|t| t.is_wanted() && !is_current(view, service, t));
+                if let Some(reason) = outdated.into_iter().find_map(|old| preflight::waiting_for(view, service, old)) {
+                    return Some(reason);
+                }
+            }
             UpdateState::Completed | UpdateState::RollbackCompleted => {
                 if let Some(behind) = left_behind(view, service, &slots(view, service)) {
                     return Some(behind);

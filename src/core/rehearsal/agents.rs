@@ -31,6 +31,10 @@ fn next(view: &View, task: &Task) -> Option<TaskStatus> {
     if !task.is_wanted() {
         return become_(TaskState::Shutdown);
     }
+    let pulled = task.pull.as_ref().map(|pull| PullResult { request: pull.request, error: String::new() });
+    if pulled.as_ref().is_some_and(|new| task.status.pulled.as_ref().is_none_or(|old| old.request != new.request)) {
+        return Some(TaskStatus { pulled, ..task.status.clone() });
+    }
     let is_job = view.service(task.service).is_some_and(|service| service.spec.mode.is_job());
     // One state after the other, so that what stops has stopped before what takes its place is up.
     match state {

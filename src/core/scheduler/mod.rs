@@ -22,6 +22,7 @@ mod stuck;
 mod table;
 mod tally;
 mod trail;
+mod volumes;
 
 pub use board::Board;
 pub use demand::{Demand, fits, spread_path};

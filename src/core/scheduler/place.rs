@@ -9,9 +9,10 @@ use super::spread::{Found, Tree};
 use super::stuck::Stuck;
 use super::table::NodeTable;
 use super::tally::{NO_NODE, Tally};
+use super::volumes::{Binding, NewHomes, with_sharers_constraints};
 use crate::model::{Task, TaskOrigin, TaskStatus};
 use crate::store::{Change, View};
-use crate::{NodeId, WallTime};
+use crate::{NodeId, WallTime, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +42,23 @@ pub fn place(
     let mut changes = Vec::new();
     let mut waiting = waiting.values().peekable();
     let mut is_whole = true;
+    let mut homes = NewHomes::default();
     'all: while let Some(first) = waiting.next() {
+        let claims = volume::claims(view, first);
+        if changes.len() < limit && (!claims.is_empty() || first.preferred_node.is_some()) {
+            let change = match narrowed(view, nodes, &homes, first, &claims) {
+                Ok((task, context)) => {
+                    let run = Run::of(nodes, stuck, &task, binpack, now);
+                    Run { context, ..run }.place(nodes, stuck, &task, room.as_mut())
+                }
+                Err(reason) => explained(first, reason, now),
+            };
+            if let Some(Change::TaskAssigned { node: Some(node), .. }) = &change {
+                homes.note(&claims, *node);
+            }
+            changes.extend(change);
+            continue;
+        }
         let mut run = Run::of(nodes, stuck, first, binpack, now);
         let mut next = Some(first);
         while let Some(task) = next {
@@ -50,7 +67,7 @@ pub fn place(
                 break 'all;
             }
             changes.extend(run.place(nodes, stuck, task, room.as_mut()));
-            next = waiting.next_if(|other| is_alike(first, other));
+            next = waiting.next_if(|other| other.preferred_node.is_none() && is_alike(first, other));
         }
     }
     if is_whole {
@@ -58,6 +75,31 @@ pub fn place(
     }
     evictions.extend(room.into_iter().flat_map(|room| room.evictions));
     changes
+}
+
+/// The task as its volumes and its preferred node restrict it, with a prefix for the reason if it finds no node.
+/// Fails with the reason if it has to wait for a volume.
+fn narrowed(
+    view: &View,
+    nodes: &NodeTable,
+    homes: &NewHomes,
+    task: &Arc<Task>,
+    claims: &[volume::Claim],
+) -> Result<(Arc<Task>, String), String> {
+    let bound = |task: &Task, node: NodeId| Arc::new(Task { node: Some(node), ..task.clone() });
+    match homes.binding(view, task, claims) {
+        Binding::Wait(reason) => Err(reason),
+        Binding::To(node, name) => {
+            Ok((bound(task, node), format!("waiting for volume {name} on {}: ", view.node_name(node))))
+        }
+        Binding::Free => {
+            let task = with_sharers_constraints(view, task, claims);
+            let is_open =
+                |node: &NodeId| task.node.is_none() && nodes.get(*node).is_some_and(|info| takes(info, &task));
+            let preferred = task.preferred_node.filter(is_open).map(|node| bound(&task, node));
+            Ok((preferred.unwrap_or(task), String::new()))
+        }
+    }
 }
 
 /// Whether a node takes a task as things are.
@@ -87,6 +129,8 @@ struct Run<'a> {
     reason: Option<String>,
     /// No room can be made either.
     is_hopeless: bool,
+    /// Put before the reason of a task that waits.
+    context: String,
 }
 
 impl<'a> Run<'a> {
@@ -100,7 +144,16 @@ impl<'a> Run<'a> {
             true => BTreeSet::new(),
             false => nodes.avoided(first.service, now),
         };
-        Self { demand, now, avoided, tree: None, tried_avoided: false, reason, is_hopeless: false }
+        Self {
+            demand,
+            now,
+            avoided,
+            tree: None,
+            tried_avoided: false,
+            reason,
+            is_hopeless: false,
+            context: String::new(),
+        }
     }
 
     /// Places one more of them; `None` when the task says already why it has to wait.
@@ -128,7 +181,7 @@ impl<'a> Run<'a> {
             }
             Err(reason) => {
                 let reason = room.and_then(|room| self.make_room(nodes, task, room)).unwrap_or(reason);
-                explained(task, reason, self.now)
+                explained(task, format!("{}{reason}", self.context), self.now)
             }
         }
     }

@@ -54,7 +54,7 @@ pub const RULES: u32 = 4;
 const OBJECT_NAME_LEN_MAX: usize = 64;
 
 /// Where a service says that a new task starts before the old one stops, for those that cannot have two.
-fn start_first(spec: &ServiceSpec) -> Option<&'static str> {
+pub(crate) fn start_first(spec: &ServiceSpec) -> Option<&'static str> {
     let configs = [("UpdateConfig", &spec.update), ("RollbackConfig", &spec.rollback)];
     let is_first =
         |config: &Option<UpdateConfig>| config.as_ref().is_some_and(|config| config.order == UpdateOrder::StartFirst);

@@ -117,6 +117,11 @@ impl View {
         self.volumes.get(&id).filter(|volume| volume.is_released())
     }
 
+    /// All [`View::released_volume`] records, by id.
+    pub fn released_volumes(&self) -> impl Iterator<Item = &Arc<Volume>> {
+        self.volumes.values().filter(|volume| volume.is_released())
+    }
+
     /// Tasks that mount the local named volume, on any node, by id; ended ones included.
     pub fn tasks_of_volume(&self, volume: VolumeId) -> impl Iterator<Item = &Arc<Task>> {
         self.tasks_by_volume.get(&volume).into_iter().flatten().filter_map(|id| self.tasks.get(id))

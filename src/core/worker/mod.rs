@@ -8,9 +8,11 @@
 
 mod lease;
 pub mod probe;
+mod pull;
 mod verdict;
+mod volumes;
 
-use crate::model::{ContainerStatus, Health, PortConfig, Task, TaskState, TaskStatus};
+use crate::model::{ContainerStatus, Health, PortConfig, PullResult, Task, TaskState, TaskStatus};
 use crate::{Mono, TaskId, WallTime};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,6 +63,8 @@ pub enum Observation {
     Cleaned,
     /// A container of this task was found running after a restart of the daemon.
     FoundRunning { container_id: String, pid: u32, health_checked: bool },
+    /// The answer to [`Command::Pull`].
+    Pulled(PullResult),
 }
 
 /// What the engine shall do. Each command is answered by an observation.
@@ -79,6 +83,9 @@ pub enum Command {
     Stop { task: TaskId, grace: Duration },
     /// Remove whatever the task has on this node: answered by `Cleaned`.
     Clean(TaskId),
+    /// Pull the image of `task`, a copy of a running task with the image of its replacement, beside whatever else is
+    /// done for that task: answered by `Pulled`.
+    Pull { task: Arc<Task>, request: u64 },
 }
 
 /// I/O to do.
@@ -125,6 +132,8 @@ struct Managed {
     lease: Option<Mono>,
     /// Its lease has passed once: it is over.
     lapsed: bool,
+    /// The newest pull request that this process has started.
+    pull_request: Option<u64>,
 }
 
 impl Managed {
@@ -142,6 +151,7 @@ impl Managed {
             dropped: false,
             lease: None,
             lapsed: false,
+            pull_request: None,
         }
     }
 }
@@ -183,6 +193,7 @@ impl Worker {
             Input::Tick => {}
         }
         self.lapse(now, wall, out);
+        self.start_with_mounts(now, wall, out);
         self.drained(now, out);
     }
 
@@ -212,6 +223,7 @@ impl Worker {
             managed.dropped = false;
             managed.task = task;
             self.advance(now, wall, id, out);
+            self.begin_pull(id, out);
             return;
         }
         if task.status.state.is_terminal() {
@@ -308,6 +320,7 @@ impl Worker {
                 managed.status.container.get_or_insert_default().exit_code = exit_code;
                 self.end(wall, id, TaskState::Failed, "starting failed", reason, out);
             }
+            Observation::Pulled(result) => self.pulled(wall, id, result, out),
             Observation::Hooked { failed } => self.hooked(now, wall, id, failed, out),
             Observation::Health(health, words) => self.health(now, wall, id, health, &words, out),
             Observation::Readiness { ready, words } => self.readiness(wall, id, ready, &words, out),
@@ -383,9 +396,9 @@ impl Worker {
                 out.commands.push(Command::Clean(id));
             }
             Phase::Prepared if managed.task.desired == TaskState::Running && managed.may_start(now) => {
-                managed.phase = Phase::Starting;
-                self.report(wall, id, TaskState::Starting, "starting", String::new(), out);
-                out.commands.push(Command::Start(id));
+                if managed.task.spec.container.mounts.is_empty() {
+                    self.start(wall, id, out);
+                }
             }
             Phase::Preparing if stop => out.commands.push(Command::GiveUp(id)),
             Phase::Running if stop => managed.phase = Phase::Draining { until: now + drain_of(&managed.task) },
@@ -398,6 +411,12 @@ impl Worker {
             | Phase::Ended
             | Phase::Cleaning => {}
         }
+    }
+
+    fn start(&mut self, wall: WallTime, id: TaskId, out: &mut Effects) {
+        self.set_phase(id, Phase::Starting);
+        self.report(wall, id, TaskState::Starting, "starting", String::new(), out);
+        out.commands.push(Command::Start(id));
     }
 
     /// Signals the tasks whose drain is over, and says when the next one is.

@@ -535,3 +535,51 @@ fn a_task_found_running_after_a_restart_goes_on_under_its_old_lease_until_it_is_
     let out = bench.give(Input::Leased { sent: Mono(900) });
     assert!(matches!(out.commands[..], [Command::Renew { task: TaskId(1), until: Mono(30_900) }]));
 }
+
+fn with_volume(id: u128, desired: TaskState) -> Arc<Task> {
+    let source = MountSource::Volume {
+        name: "data".to_owned(),
+        driver: String::new(),
+        driver_options: Default::default(),
+        labels: Labels::new(),
+        no_copy: false,
+        subpath: String::new(),
+    };
+    let mounts = vec![Mount { target: "/data".to_owned(), source, read_only: false }];
+    let spec = TaskSpec { container: ContainerSpec { mounts, ..ContainerSpec::default() }, ..TaskSpec::default() };
+    Arc::new(Task { spec: Arc::new(spec), service: ServiceId(id), ..Task::clone(&task(id, desired)) })
+}
+
+#[test]
+fn a_task_starts_on_a_volume_only_after_the_stopping_one_has_exited() {
+    let starts = |out: &Effects| out.commands.iter().any(|command| matches!(command, Command::Start(TaskId(1))));
+    let mut bench = Bench::new();
+    bench.assign(&with_volume(2, TaskState::Running));
+    bench.see(2, prepared());
+    bench.see(2, Observation::Started { pid: 7, host_ports: vec![] });
+    bench.assign(&with_volume(1, TaskState::Ready));
+    bench.see(1, prepared());
+    let tasks = vec![with_volume(1, TaskState::Running), with_volume(2, TaskState::Remove)];
+    let out = bench.give(Input::Assigned { complete: true, tasks, removed: vec![] });
+    assert!(!starts(&out));
+    assert!(out.statuses[0].1.err.ends_with("to stop, which uses volume data"));
+    assert!(starts(&bench.see(2, exited(0))));
+}
+
+#[test]
+fn an_image_is_pulled_once_per_request_and_only_the_newest_result_is_reported() {
+    let asking = |request| {
+        let pull = ImagePull { request, image: "web:2".to_owned(), policy: PullPolicy::Missing, auth: None };
+        Arc::new(Task { pull: Some(Arc::new(pull)), ..Task::clone(&task(1, TaskState::Running)) })
+    };
+    let result = |request| PullResult { request, error: String::new() };
+    let mut bench = Bench::new();
+    bench.run(1);
+    let out = bench.assign(&asking(8));
+    assert!(matches!(&out.commands[..], [Command::Pull { task, request: 8 }] if task.spec.container.image == "web:2"));
+    assert!(bench.assign(&asking(8)).commands.is_empty());
+    bench.assign(&asking(9));
+    assert!(bench.see(1, Observation::Pulled(result(8))).statuses.is_empty());
+    let (_, status) = bench.see(1, Observation::Pulled(result(9))).statuses.remove(0);
+    assert_eq!((status.state, status.pulled), (TaskState::Running, Some(result(9))));
+}

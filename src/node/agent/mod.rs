@@ -410,6 +410,17 @@ impl Shell {
                 }
             }
             Command::Start(id) => self.start(id),
+            Command::Pull { task, request } => {
+                let (engine, observations) = (self.engine.clone(), self.observations.clone());
+                // The task's status is about its own container, so progress is not reported.
+                let progress = Progress { words: mpsc::channel(1).0, given_up: Default::default() };
+                tokio::spawn(async move {
+                    let id = task.id;
+                    let error = engine.fetch(task, progress).await.err().map(|error| error.0).unwrap_or_default();
+                    let pulled = Observation::Pulled(swarm_core::model::PullResult { request, error });
+                    let _ = observations.send(Seen::Worker(id, pulled)).await;
+                });
+            }
             Command::Renew { task, until } => {
                 let (engine, until, grace) = (self.engine.clone(), self.clock.boot_ms(until), self.grace(task));
                 tokio::spawn(async move {

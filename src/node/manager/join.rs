@@ -11,11 +11,11 @@ use std::time::Duration;
 use swarm_core::model::{
     self, AccessToken, Availability, Cluster, Meta, Node, NodeDescription, NodeRole, NodeSpec, NodeState, NodeStatus,
 };
-use swarm_core::store::{Change, Txn, View};
+use swarm_core::store::{Change, ObjectRef, Precondition, Txn, View};
 use swarm_core::trust::{
     IssueRequest, KnownNode, Requester, TokenSecret, Validity, admit, authorities, lasting_authority, may_issue,
 };
-use swarm_core::{NodeId, Sensitive, WallTime};
+use swarm_core::{NodeId, Sensitive, WallTime, feature};
 use tokio::time::timeout;
 use wire::pb::control::{FailureKind, reply::Reply};
 use wire::{Wire, pb};
@@ -202,6 +202,7 @@ impl Issuer {
         let view = answering.writer.read().await?;
         let cluster = view.cluster().ok_or_else(|| Refusal::invalid("the cluster is not made yet"))?;
         let role = admit(cluster, &secret, now).map_err(Refusal::denied)?;
+        feature::admit(&view, request.feature_level).map_err(Refusal::denied)?;
         let csr = SigningRequest::parse(&request.csr_der).map_err(Refusal::denied)?;
         let (identity, role) = self.issue(&view, Requester::Token { role }, &csr)?;
         let availability = Availability::from_wire(request.availability).map_err(Refusal::denied)?;
@@ -211,7 +212,10 @@ impl Issuer {
         };
         let node = new_node(csr.node(), role, availability, request.hostname, addr, now);
         let changes = vec![Change::Create(node.into())];
-        answering.writer.submit(&Txn { wall: now, changes, ..Txn::default() }).await?;
+        // The feature level must not rise above an older joiner's in between.
+        let unchanged = Precondition::Version(ObjectRef::Cluster, cluster.meta.version);
+        let preconditions = (request.feature_level < feature::LEVEL).then_some(unchanged).into_iter().collect();
+        answering.writer.submit(&Txn { wall: now, preconditions, changes, ..Txn::default() }).await?;
         let managers = view.nodes().filter(|node| node.raft.is_some());
         let managers = managers.filter_map(|node| {
             let addr = answering.addresses.of(&view, node.id)?;

@@ -10,6 +10,7 @@ use crate::json::container::nanos;
 use crate::json::fields::Fields;
 use crate::json::object::Object;
 use crate::json::policy::{read_policy, write_policy};
+use crate::json::replace_after::{read_replace_after, write_replace_after};
 use serde_json::{Value, json};
 use std::time::Duration;
 use swarm_core::model::*;
@@ -26,6 +27,7 @@ const CONDITIONS: [(&str, DependencyCondition); 3] = [
 /// Reads `Swarm` into the parts of `spec` it is about, all of which have their defaults.
 pub(super) fn read_extension(mut object: Object, spec: &mut ServiceSpec) -> Read<()> {
     spec.task.placement.priority = object.number("Priority", "a priority, -2147483648 to 2147483647")?;
+    spec.task.placement.replace_after = read_replace_after(&mut object)?;
     spec.task.at_most_one = object.duration("AtMostOne")?.filter(|lease| !lease.is_zero());
     spec.task.network_of = object.string("NetworkOf")?;
     spec.task.restart.backoff_max = object.duration("RestartBackoffMax")?.unwrap_or_default();
@@ -112,6 +114,7 @@ pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
     let canary = spec.update.as_ref().filter(|update| update.canary > 0 || update.canary_promote_after.is_some());
     let fields = Fields::new()
         .filled("Priority", spec.task.placement.priority)
+        .opt("ReplaceAfter", spec.task.placement.replace_after.map(write_replace_after))
         .opt("AtMostOne", spec.task.at_most_one.map(nanos))
         .filled("NetworkOf", spec.task.network_of.as_str())
         .filled("RestartBackoffMax", nanos(spec.task.restart.backoff_max))
@@ -179,6 +182,7 @@ fn write_autoscale(autoscale: &Autoscale) -> Value {
 /// of the update they were given with.
 pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.task.placement.priority = old.task.placement.priority;
+    new.task.placement.replace_after = old.task.placement.replace_after;
     new.task.at_most_one = old.task.at_most_one;
     new.task.network_of.clone_from(&old.task.network_of);
     new.task.restart.backoff_max = old.task.restart.backoff_max;

@@ -56,6 +56,7 @@ pub fn read_service_spec(mut object: Object, view: &View) -> Read<ServiceReading
         read_extension(extension, &mut spec)?;
     }
     object.finish()?;
+    warnings.extend(swarm_core::volume::start_first_warning(&spec));
     Ok(ServiceReading { spec, warnings, extended })
 }
 

@@ -40,6 +40,7 @@ pub(super) static VOLUME: &[Key] = &[
     key("driver_opts", Options),
     key("external", External),
     key("labels", Pairs { nulls: false }),
+    key("x-placement", Text),
     ignored("x-cluster-spec", Object(CLUSTER_SPEC), "ignored; cluster volumes are not supported"),
 ];
 

@@ -89,6 +89,38 @@ fn a_service_can_ask_to_run_once_at_most() {
 }
 
 #[test]
+fn a_service_says_when_its_tasks_are_replaced_on_a_node_that_is_down() {
+    let after = |value: &str| web(&format!("deploy: {{x-replace-after: {value}}}")).task.placement.replace_after;
+    let seconds = |seconds| Some(ReplaceAfter::Delay(Duration::from_secs(seconds)));
+    assert_eq!(
+        [after("10m"), after("0s"), after("0"), after("never")],
+        [seconds(600), seconds(0), seconds(0), Some(ReplaceAfter::Never)]
+    );
+    let said = errors(&service("deploy: {x-replace-after: soon}"));
+    assert!(said[0].contains("services.web.deploy.x-replace-after: must be never or a duration"), "{said:?}");
+}
+
+#[test]
+fn a_volume_or_a_service_opts_out_of_placement() {
+    let file = |deploy: &str, cache: &str| {
+        format!(
+            "services:\n  web: {{image: web, volumes: ['data:/data', 'cache:/cache'], deploy: {{{deploy}}}}}\n\
+             volumes: {{data: {{}}, cache: {{{cache}}}}}\n"
+        )
+    };
+    let placed = |deploy: &str, cache: &str| -> Vec<String> {
+        let stack = loaded(&[&file(deploy, cache)]).stack;
+        crate::spec::placed_sources(&stack.services[0].spec.task.container).map(str::to_owned).collect()
+    };
+    assert_eq!(placed("", "").len(), 2);
+    assert_eq!(placed("", "x-placement: any"), ["shop_data"]);
+    assert_eq!(placed("", "x-placement: any, external: true"), ["shop_data"]);
+    assert_eq!(placed("x-placement: any", ""), [""; 0]);
+    let said = errors(&file("", "x-placement: all"));
+    assert!(said[0].contains("volumes.cache.x-placement: must be one of pinned, any"), "{said:?}");
+}
+
+#[test]
 fn a_job_of_a_stack_is_run_again_on_failure_only() {
     let job = web("deploy: {mode: replicated-job, replicas: 3, restart_policy: {x-backoff-max: 1m}}");
     assert_eq!(job.mode, ServiceMode::ReplicatedJob { max_concurrent: 3, total_completions: 3 });

@@ -290,7 +290,7 @@ impl Run {
                 here.containers.remove(&id);
                 (id, Observation::Cleaned)
             }
-            Command::GiveUp(_) => return,
+            Command::GiveUp(_) | Command::Pull { .. } => return,
         };
         self.work(host, worker::Input::Observed { task, what });
     }

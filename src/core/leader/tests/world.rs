@@ -50,6 +50,8 @@ pub struct World {
     fates: BTreeMap<String, Fate>,
     /// Nodes whose agents do not answer.
     pub silent: BTreeSet<NodeId>,
+    /// Pulls ahead of an update do not end.
+    pub registry_hangs: bool,
     /// How long a container takes to stop.
     pub stop_time: Duration,
     told_to_stop: BTreeMap<TaskId, WallTime>,
@@ -113,6 +115,7 @@ impl World {
             wake_at: None,
             fates: BTreeMap::new(),
             silent: BTreeSet::new(),
+            registry_hangs: false,
             stop_time: Duration::ZERO,
             told_to_stop: BTreeMap::new(),
             watch: None,
@@ -124,6 +127,26 @@ impl World {
             world.change(vec![Change::Create(node(id).into())]);
         }
         world
+    }
+
+    /// As `new`, at the current feature level.
+    pub fn upgraded(nodes: u128) -> Self {
+        let mut world = Self::new(nodes);
+        (1..=nodes).for_each(|id| world.upgrade(id));
+        world.lead();
+        world
+    }
+
+    /// The node runs this binary from now on.
+    pub fn upgrade(&mut self, id: u128) {
+        self.edit_node(id, |node| node.description = node.description.take().map(crate::feature::advertise));
+    }
+
+    /// The one wanted task of the service.
+    pub fn only(&self, id: ServiceId) -> Arc<Task> {
+        let wanted: Vec<Arc<Task>> = self.tasks(id).into_iter().filter(|task| task.is_wanted()).collect();
+        assert_eq!(wanted.len(), 1, "{wanted:#?}");
+        Arc::clone(&wanted[0])
     }
 
     pub fn view(&self) -> View {
@@ -286,7 +309,10 @@ impl World {
             if !reachable || state < TaskState::Assigned || state.is_terminal() {
                 continue;
             }
-            if let Some((state, err)) = self.next(task) {
+            if let Some(pulled) = self.pull(task) {
+                let status = TaskStatus { pulled: Some(pulled), ..task.status.clone() };
+                changes.push(Change::TaskStatus { task: task.id, status });
+            } else if let Some((state, err)) = self.next(task) {
                 let ready = self.is_ready(task, state);
                 let err = if ready == Some(false) { "not ready: no answer".into() } else { err };
                 let status = TaskStatus {
@@ -305,6 +331,14 @@ impl World {
             self.change(changes);
         }
         moved
+    }
+
+    /// The answer to a pull that the task's node was asked for and has not answered.
+    fn pull(&self, task: &Task) -> Option<PullResult> {
+        let pull = task.pull.as_ref().filter(|_| task.is_wanted() && !self.registry_hangs)?;
+        let is_missing = self.fates.get(&pull.image) == Some(&Fate::Rejected);
+        let result = PullResult { request: pull.request, error: if is_missing { "no such image" } else { "" }.into() };
+        task.status.pulled.as_ref().is_none_or(|old| old.request != pull.request).then_some(result)
     }
 
     /// That of its image with its first secret's content (`web:1 key 2`), else of its image.
@@ -328,7 +362,7 @@ impl World {
         let fate = self.fate_of(task);
         let state = task.status.state;
         let fine = |state| Some((state, String::new()));
-        if task.desired >= TaskState::Shutdown {
+        if task.desired >= TaskState::Shutdown && !task.revivable {
             let told = *self.told_to_stop.entry(task.id).or_insert(self.now);
             let stopped = state < TaskState::Running || self.now.since(told) >= self.stop_time;
             return if stopped { fine(TaskState::Shutdown) } else { None };

@@ -3,6 +3,7 @@
 use super::canary;
 use super::list::{mode, replicas};
 use super::options::WaitOptions;
+use super::stall::{Stall, TimeoutOption};
 use crate::client::{Client, segment};
 use crate::commands::common::tell;
 use crate::commands::{node, tasks};
@@ -21,6 +22,8 @@ const LOOK_PERIOD: Duration = Duration::from_millis(200);
 const MONITOR_DEFAULT: Duration = Duration::from_secs(5);
 /// With more tasks than this only the sum is shown (docker's).
 const TASKS_SHOWN_MAX: usize = 20;
+/// How a service's `Waiting` begins while a node pulls the image of an update.
+const PULLING: &str = "pulling ";
 const BAR_WIDTH: usize = 50;
 /// States of a task on its way to running, in order (API `TaskState`).
 const STATES: [&str; 9] =
@@ -45,7 +48,8 @@ async fn watch(client: &Client, id: &str, options: WaitOptions, asked: bool) -> 
     }
     let board = (!options.quiet).then(|| RefCell::new(Board::new()));
     let view = View { board: board.as_ref(), name: None };
-    let result = Watch::new(client, id, view, asked).run().await;
+    let stall = Stall::new(options.timeout, Instant::now());
+    let result = Watch::new(client, id, view, asked, &stall).run().await;
     if let Some(board) = board {
         board.into_inner().finish();
     }
@@ -67,12 +71,13 @@ pub struct Waited {
 ///
 /// # Errors
 /// That of the last one that failed; those of the others are printed.
-pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool) -> Result<()> {
+pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout: TimeoutOption) -> Result<()> {
+    let stall = &Stall::new(timeout, Instant::now());
     let board = (!quiet).then(|| RefCell::new(Board::new()));
     let watches = services.iter().map(|Waited { id, name, asked, kept }| {
         let view = View { board: board.as_ref(), name: Some(name) };
         async move {
-            let watch = Watch::new(client, id, view, *asked || *kept);
+            let watch = Watch::new(client, id, view, *asked || *kept, stall);
             let result = Watch { rollback: *asked, ..watch }.run().await;
             result.map_err(|error| CliError::usage(format!("{name}: {error}")))
         }
@@ -135,6 +140,9 @@ struct Watch<'a> {
     rollback: bool,
     /// Why it did, when nobody asked for it.
     failed: Option<String>,
+    stall: &'a Stall,
+    /// The error of the task that failed last.
+    last_error: String,
 }
 
 /// How far a service is.
@@ -147,11 +155,13 @@ struct Progress {
     failed: Option<String>,
     /// A line for each place: its name, its state, its error.
     places: BTreeMap<String, (String, String)>,
+    /// Each slot's state and status message, to tell progress by.
+    facts: Vec<String>,
 }
 
 impl<'a> Watch<'a> {
-    fn new(client: &'a Client, id: &'a str, view: View<'a>, asked: bool) -> Self {
-        Self { client, id, view, asked, since: None, rollback: asked, failed: None }
+    fn new(client: &'a Client, id: &'a str, view: View<'a>, asked: bool, stall: &'a Stall) -> Self {
+        Self { client, id, view, asked, since: None, rollback: asked, failed: None, stall, last_error: String::new() }
     }
 
     async fn run(mut self) -> Result<()> {
@@ -207,8 +217,47 @@ impl<'a> Watch<'a> {
                 let left = monitor.saturating_sub(elapsed).as_secs_f64().ceil();
                 self.view.set("~verify", &format!("verify: Waiting {left} seconds to verify that tasks are stable..."));
             }
+            self.check_progress(&service, progress)?;
             tokio::time::sleep(LOOK_PERIOD).await;
         }
+    }
+
+    /// Fails with the reason once `--timeout` has passed without progress.
+    fn check_progress(&self, service: &Value, progress: Progress) -> Result<()> {
+        let (now, waiting) = (Instant::now(), text(service, "/Waiting"));
+        if text(service, "/UpdateStatus/State") == "updating" && !waiting.is_empty() {
+            self.view.set_words("~state", waiting);
+        }
+        let duration = |path: &str| Duration::from_nanos(int(service, path).unsigned_abs());
+        let section = if self.rollback { "RollbackConfig" } else { "UpdateConfig" };
+        let extra = duration(&format!("/Spec/{section}/Delay"))
+            + duration("/Spec/TaskTemplate/ContainerSpec/Healthcheck/StartPeriod")
+            + duration("/Spec/TaskTemplate/ContainerSpec/Healthcheck/Interval");
+        self.stall.observe(progress.facts.iter().map(|fact| format!("{} {fact}", self.id)), extra, now);
+        // A pull has timeouts of its own. A job that has failed before may be in a crash loop.
+        let job_runs = mode(service).ends_with("job") && progress.places.values().any(|(state, _)| state == "running");
+        if waiting.starts_with(PULLING) || job_runs && self.last_error.is_empty() {
+            self.stall.restart(now);
+        }
+        let is_busy = self.since.is_some() || job_runs;
+        let Some(limit) = self.stall.expired(now).filter(|_| !is_busy) else { return Ok(()) };
+        // An unplaced task says what is in the way now; one that is about to be restarted only says when.
+        let errors = |states: &'static [&str]| {
+            let places = progress.places.values().filter(move |(state, _)| states.contains(&state.as_str()));
+            places.map(|(_, error)| error.as_str())
+        };
+        let reasons = [waiting].into_iter().chain(errors(&["new", "pending", "running"]));
+        let reason = reasons.chain([self.last_error.as_str()]).chain(errors(&STATES)).find(|reason| !reason.is_empty());
+        let (running, wanted, name) = (progress.running, progress.wanted, text(service, "/Spec/Name"));
+        Err(CliError::hinted(
+            format!(
+                "no progress for {limit:?}, {running} of {wanted} tasks are running: {}",
+                reason.unwrap_or("the others are still starting")
+            ),
+            format!(
+                "the cluster keeps trying; see \"swarm service ps --no-trunc {name}\", or wait longer with --timeout"
+            ),
+        ))
     }
 
     fn monitor(&self, service: &Value) -> Duration {
@@ -243,13 +292,16 @@ impl<'a> Watch<'a> {
         Ok(())
     }
 
-    async fn look(&self, service: &Value) -> Result<Progress> {
+    async fn look(&mut self, service: &Value) -> Result<Progress> {
         let of_service = [("service", self.id), ("_up-to-date", "true")];
         // While canaries wait the others are as they are to be.
         let filters = if canary::waits_since(service).is_empty() { &of_service[..] } else { &of_service[..1] };
         let filters = filter::with(&[], filters)?;
         let all = self.client.list("/tasks", &[("filters", filters.as_deref())]).await?;
         let nodes = node::alive(self.client).await?;
+        let has_failed = |task: &&Value| matches!(text(task, "/Status/State"), "failed" | "rejected");
+        let newest = all.iter().filter(has_failed).max_by_key(|task| text(task, "/Status/Timestamp"));
+        self.last_error = newest.map(|task| text(task, "/Status/Err").to_owned()).unwrap_or_default();
         Ok(progress(service, &all, &nodes))
     }
 }
@@ -296,6 +348,7 @@ fn progress(service: &Value, all: &[Value], nodes: &BTreeSet<String>) -> Progres
         progress.running += usize::from(is_done(task));
         let name = if global { node.clone() } else { format!("{slot}/{wanted}") };
         let error = text(task, "/Status/Err").to_owned();
+        progress.facts.push(format!("{name} {} {}", text(task, "/Status/State"), text(task, "/Status/Message")));
         progress.places.insert(name, (text(task, "/Status/State").to_owned(), error));
     }
     if job && !given_up.is_empty() && progress.running + given_up.len() == progress.wanted {

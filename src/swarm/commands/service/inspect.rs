@@ -188,6 +188,11 @@ impl Page<'_> {
             0 => {}
             lease => self.line("At Most One:\t", &format!("lease {}", go_duration(lease))),
         }
+        match self.int("Swarm/ReplaceAfter") {
+            0 => {}
+            ..0 => self.line("Replace After:\t", "never"),
+            delay => self.line("Replace After:\t", &go_duration(delay)),
+        }
         match self.int("Swarm/RestartBackoffMax") {
             0 => {}
             most => self.line("Restart Delay:\t", &format!("doubles up to {}", go_duration(most))),

@@ -15,6 +15,7 @@ pub mod parse;
 pub mod pin;
 mod placing;
 mod probes;
+pub mod stall;
 pub mod update;
 
 use crate::cli::Context;

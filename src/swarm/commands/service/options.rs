@@ -112,6 +112,8 @@ pub struct WaitOptions {
     /// Show no progress
     #[arg(short, long)]
     pub quiet: bool,
+    #[command(flatten)]
+    pub timeout: super::stall::TimeoutOption,
 }
 
 #[derive(Debug, Args)]

@@ -49,6 +49,8 @@ pub struct UpdateArgs {
 #[derive(Debug, Args)]
 pub struct ScaleArgs {
     #[command(flatten)]
+    timeout: super::stall::TimeoutOption,
+    #[command(flatten)]
     dry_run: DryRunOptions,
     /// Do not wait until the services are as wanted
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = false)]
@@ -204,7 +206,9 @@ pub async fn scale(client: &Client, args: ScaleArgs) -> Result<()> {
         }
     }
     for id in &scaled {
-        if let Err(error) = converge::wait(client, id, WaitOptions { detach: args.detach, quiet: false }).await {
+        if let Err(error) =
+            converge::wait(client, id, WaitOptions { detach: args.detach, quiet: false, timeout: args.timeout }).await
+        {
             failures.push(error);
         }
     }

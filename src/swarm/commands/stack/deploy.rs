@@ -8,6 +8,7 @@ use super::{author, body, existing, path};
 use crate::cli::Context;
 use crate::client::Client;
 use crate::commands::service::converge::{self, Waited};
+use crate::commands::service::stall::TimeoutOption;
 use crate::error::{CliError, Result};
 use crate::json::{int, list, set, text, texts};
 use crate::registry;
@@ -29,6 +30,8 @@ pub struct DeployArgs {
     /// Show no progress
     #[arg(short, long)]
     quiet: bool,
+    #[command(flatten)]
+    timeout: TimeoutOption,
     /// Send the credentials for the registries of the images to the cluster
     #[arg(long)]
     with_registry_auth: bool,
@@ -68,7 +71,16 @@ pub(super) fn loaded(sources: &Sources, name: Option<&str>) -> Result<Loaded> {
 impl DeployArgs {
     /// Of a deployment that is planned and not made.
     pub(super) fn planned(files: FileArgs, prune: bool, images: ImageArgs, stack: Option<String>) -> Self {
-        Self { files, prune, detach: true, quiet: true, with_registry_auth: false, images, stack }
+        Self {
+            files,
+            prune,
+            detach: true,
+            quiet: true,
+            timeout: TimeoutOption::default(),
+            with_registry_auth: false,
+            images,
+            stack,
+        }
     }
 
     pub(super) fn load(&self) -> Result<Stack> {
@@ -92,7 +104,7 @@ pub async fn run(context: &Context, args: &DeployArgs) -> Result<()> {
     if args.detach {
         return Ok(());
     }
-    converge::wait_all(client, &waited(&told, false), args.quiet).await
+    converge::wait_all(client, &waited(&told, false), args.quiet, args.timeout).await
 }
 
 impl DeployArgs {

@@ -5,6 +5,7 @@ use super::{author, path};
 use crate::client::Client;
 use crate::commands::rehearsal::{DRY_RUN, DryRunOptions};
 use crate::commands::service::converge;
+use crate::commands::service::stall::TimeoutOption;
 use crate::error::Result;
 use crate::json::int;
 use crate::table::write_out;
@@ -22,6 +23,8 @@ pub struct RollbackArgs {
     /// Show no progress
     #[arg(short, long)]
     quiet: bool,
+    #[command(flatten)]
+    timeout: TimeoutOption,
     #[command(flatten)]
     dry_run: DryRunOptions,
     #[arg(value_name = "STACK")]
@@ -47,5 +50,5 @@ pub async fn run(client: &Client, args: RollbackArgs) -> Result<()> {
     if args.detach {
         return Ok(());
     }
-    converge::wait_all(client, &waited(&told, true), args.quiet).await
+    converge::wait_all(client, &waited(&told, true), args.quiet, args.timeout).await
 }

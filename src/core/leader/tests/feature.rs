@@ -1,0 +1,37 @@
+//! The cluster feature level during an upgrade.
+
+use super::world::*;
+use crate::model::*;
+use crate::store::Change;
+use crate::{ServiceId, control, feature};
+
+#[test]
+fn the_level_rises_with_the_last_node_and_until_then_requests_name_the_nodes_to_upgrade() {
+    let mut world = World::new(3);
+    let mut spec = replicated("web", "web:1", 1);
+    spec.task.placement.replace_after = Some(ReplaceAfter::Never);
+    let create = |world: &World| control::create_service(&world.view(), spec.clone(), ServiceId(9), world.now);
+    world.upgrade(2);
+    world.lead();
+    assert_eq!(
+        create(&world).unwrap_err().to_string(),
+        "Swarm.ReplaceAfter needs cluster feature level 2, and the level is 1; upgrade or remove these nodes: host1, host3"
+    );
+    assert_eq!(feature::admit(&world.view(), 0), Ok(()));
+    world.upgrade(1);
+    world.upgrade(3);
+    world.lead();
+    assert_eq!(feature::level(&world.view()), 2);
+    create(&world).unwrap();
+    assert!(feature::admit(&world.view(), 0).unwrap_err().to_string().contains("upgrade swarm on this host"));
+}
+
+#[test]
+fn a_raise_is_ignored_if_an_older_node_has_joined_since_it_was_decided() {
+    let mut world = World::new(1);
+    world.upgrade(1);
+    let raise = feature::raise(&world.view()).unwrap();
+    world.change(vec![Change::Create(node(2).into())]);
+    world.change(vec![raise]);
+    assert_eq!(feature::level(&world.view()), 1);
+}

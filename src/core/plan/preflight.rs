@@ -1,0 +1,82 @@
+//! Checks before an update stops a running task: its replacement must be able to start.
+//!
+//! The task's node pulls the new image first, and a task that is bound to a volume is stopped only while its node
+//! would take the replacement. Nothing here stops a task.
+
+use super::Plan;
+use crate::model::{ImagePull, NodeState, PullPolicy, Service, Task, TaskState};
+use crate::store::{Change, View};
+use crate::{feature, scheduler, spec, volume};
+use std::sync::Arc;
+
+/// Slots beyond the next batch whose nodes pull already. Enough to hide a pull behind the slots before it, and few
+/// enough that a large cluster does not ask the registry all at once.
+pub(super) const PULL_AHEAD: usize = 16;
+
+/// How far the node of an outdated task is with the new image.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Pull {
+    NotNeeded,
+    Pending,
+    Done,
+    Failed(String),
+}
+
+/// Why the update must leave `old` alone for now, though other slots may go on.
+pub(super) fn blocker(view: &View, service: &Service, old: &Task) -> Option<String> {
+    let node = view.node(old.node?).filter(|_| old.slot != 0 && volume::is_live(old))?;
+    let is_kept = |claim: &volume::Claim| {
+        let mounted = spec::local_volumes(old).into_iter().find(|mounted| mounted.id == claim.id);
+        mounted.is_some_and(|mounted| spec::is_opted_out(&service.spec.task.container, mounted.source).is_some())
+    };
+    if let Some(claim) = volume::anchor(view, old).filter(is_kept) {
+        let fits = scheduler::fits(&service.spec.task.placement, node);
+        let obstacle = volume::obstacle(view, node.id).or((!fits).then_some("does not meet the new constraints"))?;
+        return Some(volume::waiting_for(view, &claim.name, node.id, obstacle));
+    }
+    // The task could not be stopped, and would run beside its replacement.
+    match node.status.state {
+        NodeState::Down | NodeState::Disconnected => {
+            Some(format!("waiting for node {}, which {}", node.display_name(), volume::obstacle(view, node.id)?))
+        }
+        NodeState::Ready | NodeState::Unknown => None,
+    }
+}
+
+/// The state of the pull on the node of `old`; asks for it if nobody has yet.
+pub(super) fn pull(view: &View, service: &Service, old: &Task, plan: &mut Plan) -> Pull {
+    let new = &service.spec.task;
+    let may_be_missing =
+        new.container.image != old.spec.container.image || new.container.pull_policy == PullPolicy::Always;
+    let node = old.node.and_then(|id| view.node(id)).filter(|node| {
+        // A node that the replacement cannot run on may have no image for its platform.
+        feature::active(view) && feature::supported_by(node) >= 2 && scheduler::fits(&new.placement, node)
+    });
+    let Some(node) = node.filter(|_| may_be_missing && old.status.state == TaskState::Running) else {
+        return Pull::NotNeeded;
+    };
+    let request = service.spec_written.index;
+    match old.status.pulled.as_ref().filter(|result| result.request == request) {
+        Some(result) if result.error.is_empty() => return Pull::Done,
+        Some(result) => {
+            let (image, name) = (&new.container.image, node.display_name());
+            return Pull::Failed(format!("cannot pull {image} on node {name}: {}", result.error));
+        }
+        None => {}
+    }
+    if old.pull.as_ref().is_none_or(|asked| asked.request != request) && !plan.is_full() {
+        let (image, policy, auth) =
+            (new.container.image.clone(), new.container.pull_policy, new.container.pull_auth.clone());
+        plan.add(vec![Change::TaskPull { task: old.id, pull: Arc::new(ImagePull { request, image, policy, auth }) }]);
+    }
+    Pull::Pending
+}
+
+/// What an update under way is waiting for at `old`, if it is one of these checks.
+pub(super) fn waiting_for(view: &View, service: &Service, old: &Task) -> Option<String> {
+    blocker(view, service, old).or_else(|| {
+        let asked = old.pull.as_ref().filter(|asked| asked.request == service.spec_written.index)?;
+        let is_answered = old.status.pulled.as_ref().is_some_and(|result| result.request == asked.request);
+        (!is_answered).then_some(format!("pulling {} on node {}", asked.image, view.node_name(old.node?)))
+    })
+}

@@ -1,0 +1,95 @@
+//! Volume records: written once a task has started with a volume that its service owns, and dropped when they no
+//! longer say where the data is.
+//!
+//! This phase runs before `reap`, also for a service that is being removed, so a record is written before the last
+//! task that shows where the data is can be deleted.
+
+use super::Plan;
+use crate::model::{NodeState, Service, Task, Volume};
+use crate::store::{Change, Delta, ObjectRef, View};
+use crate::volume::{self, Claim};
+use crate::{NodeId, VolumeId, feature, spec};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) fn record(view: &View, service: &Service, plan: &mut Plan) {
+    if !feature::active(view) {
+        return;
+    }
+    let mut written = BTreeSet::new();
+    for task in plan.memo.tasks(view, service).iter().filter(|task| !task.spec.container.mounts.is_empty()) {
+        let unrecorded = |claim: &Claim| claim.is_owner && view.volume(claim.id).is_none();
+        for claim in volume::claims(view, task).into_iter().filter(unrecorded) {
+            let is_released = view.released_volume(claim.id).is_some_and(|old| old.released.contains(&task.id));
+            if may_have_data(view, task) && !is_released && written.insert(claim.id) {
+                plan.add(adopt(view, &claim).into_iter().collect());
+            }
+        }
+        for id in abandoned(view, service, task).filter(|id| written.insert(*id)) {
+            plan.add(vec![Change::Delete(ObjectRef::Volume(id))]);
+        }
+    }
+}
+
+/// It has started, or may have on a node that cannot tell.
+fn may_have_data(view: &View, task: &Task) -> bool {
+    let is_down = || task.node.and_then(|id| view.node(id)).is_some_and(|node| node.status.state == NodeState::Down);
+    volume::has_started(task) || volume::is_live(task) && is_down()
+}
+
+/// The first record of a volume. Owners that already run on different nodes each keep the copy they have.
+fn adopt(view: &View, claim: &Claim) -> Option<Change> {
+    let owners = volume::writers(view, claim.id).filter(|(_, is_owner)| *is_owner);
+    let mut writers: Vec<&Task> = owners.map(|(task, _)| &**task).collect();
+    // A finished job or a removed service says less about the current data than a service that still uses it.
+    let goes_on = |task: &Task| {
+        task.job_iteration.is_none()
+            && view.tasks_of_volume(claim.id).any(|t| t.service == task.service && t.is_wanted())
+    };
+    writers.sort_by_cached_key(|task| (goes_on(task), task.meta.created.index, task.id));
+    let home = writers.last()?.node?;
+    let newest = writers.iter().filter(|task| goes_on(task));
+    let mut forks: BTreeMap<String, NodeId> =
+        newest.filter_map(|task| Some((task.service_name.clone(), task.node?))).collect();
+    forks.retain(|_, node| *node != home);
+    let record = Volume { forks, ..Volume::new(&claim.name, home) }.into();
+    Some(match view.released_volume(claim.id) {
+        Some(_) => Change::Replace(record),
+        None => Change::Create(record),
+    })
+}
+
+/// Records that the task has outdated: its service opted out of placement and now writes to a copy on another node.
+/// If the service opts in again, that copy is adopted.
+fn abandoned<'a>(view: &'a View, service: &'a Service, task: &'a Task) -> impl Iterator<Item = VolumeId> + 'a {
+    let runs = task.is_wanted() && volume::is_live(task) && volume::has_started(task);
+    let volumes = if runs { spec::local_volumes(task) } else { Vec::new() };
+    volumes.into_iter().filter_map(move |mounted| {
+        let record = view.volume(mounted.id)?;
+        let is_outdated = spec::is_opted_out(&service.spec.task.container, mounted.source) == Some(true)
+            && (mounted.per_slot || volume::is_singleton(&service.spec))
+            && Some(record.node) != task.node;
+        let is_needed = record.moving.is_some()
+            || !record.forks.is_empty()
+            || view.users(ObjectRef::Volume(record.id)).next().is_some();
+        (is_outdated && !is_needed).then_some(record.id)
+    })
+}
+
+/// Volumes of which a task or the record differs in `delta`.
+pub fn touched_volumes(delta: &Delta) -> BTreeSet<VolumeId> {
+    let tasks = delta.tasks.iter().filter_map(|task| task.both().next());
+    let of_tasks = tasks.flat_map(|task| spec::local_volumes(task)).map(|mounted| mounted.id);
+    let services = delta.services.iter().flat_map(|service| service.both());
+    let of_services = services.flat_map(|service| spec::volume_ids(&service.spec.task.container));
+    let records = delta.volumes.iter().flat_map(|volume| volume.both().map(|volume| volume.id));
+    of_tasks.chain(of_services).chain(records).collect()
+}
+
+/// Deletes the records of released volumes whose former tasks are all gone.
+pub fn reap_volumes(view: &View) -> Plan {
+    let mut plan = Plan::default();
+    for volume in view.released_volumes().filter(|old| old.released.iter().all(|task| view.task(*task).is_none())) {
+        plan.add(vec![Change::Delete(ObjectRef::Volume(volume.id))]);
+    }
+    plan
+}

@@ -1,0 +1,191 @@
+//! Volumes: services that keep data, the data on each host's disk, and users who move and release it.
+//!
+//! The model does not use the product's placement rules. It numbers the writes to each volume, and a container that
+//! starts must find the newest one on its own host.
+
+use crate::check::{Checks, DATA_FOLLOWS, ONE_WRITER};
+use crate::net::HostId;
+use crate::world::World;
+use rand::Rng;
+use rand::seq::IteratorRandom;
+use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::TaskId;
+use swarm_core::control::{self, Refusal};
+use swarm_core::model::*;
+use swarm_core::store::{Event, Object, Txn, View};
+
+/// Where the services of this model mount their volume.
+const TARGET: &str = "/state";
+const SLOT: &str = "{{.Task.Slot}}";
+
+/// A mount of the named volume that this model watches.
+pub fn mount(name: &str) -> Mount {
+    let source = MountSource::Volume {
+        name: name.to_owned(),
+        driver: String::new(),
+        driver_options: BTreeMap::new(),
+        labels: Labels::new(),
+        no_copy: false,
+        subpath: String::new(),
+    };
+    Mount { target: TARGET.to_owned(), source, read_only: false }
+}
+
+/// Gives some of the service names a volume: one of their own, one that two share, or one for each slot.
+pub fn add_volume(spec: &mut ServiceSpec) {
+    let name = match spec.name.as_str() {
+        "s0" | "s1" => format!("{}-data", spec.name),
+        "s2" | "s3" => "shared".to_owned(),
+        "s4" | "s5" => format!("{}-{SLOT}", spec.name),
+        _stateless => return,
+    };
+    if matches!(spec.mode, ServiceMode::Replicated { .. }) {
+        spec.task.container.mounts.push(mount(&name));
+    }
+}
+
+fn source(container: &ContainerSpec) -> Option<&str> {
+    container.mounts.iter().find_map(|mount| match &mount.source {
+        MountSource::Volume { name, .. } if mount.target == TARGET => Some(name.as_str()),
+        MountSource::Volume { .. } | MountSource::Bind { .. } | MountSource::Tmpfs { .. } => None,
+    })
+}
+
+/// Whether all tasks of the service would mount the same watched volume, so that it must not be scaled up.
+pub fn is_database(spec: &ServiceSpec) -> bool {
+    source(&spec.task.container).is_some_and(|name| !name.contains(SLOT))
+}
+
+fn volume_of(task: &Task) -> Option<String> {
+    Some(source(&task.spec.container)?.replace(SLOT, &task.slot.to_string()))
+}
+
+/// What is known of one volume.
+#[derive(Debug, Default)]
+struct Data {
+    /// The number of the newest write, and of the newest one that each host has. 0: none.
+    newest: u64,
+    on_disk: BTreeMap<HostId, u64>,
+    /// The store has shown a task that started with it.
+    is_known: bool,
+    /// Tasks that were given a node.
+    assigned: BTreeSet<TaskId>,
+    /// Containers that were started with it: their host and slot.
+    started: BTreeMap<TaskId, (HostId, String, u64)>,
+}
+
+impl Data {
+    fn write(&mut self, host: HostId) {
+        self.newest += 1;
+        self.on_disk.insert(host, self.newest);
+    }
+}
+
+/// All watched volumes.
+#[derive(Debug, Default)]
+pub struct Volumes {
+    data: BTreeMap<String, Data>,
+    /// Tasks from before a release. What they still write has been given up.
+    given_up: BTreeSet<TaskId>,
+    /// Names of the services whose user has asked for start-first at any time.
+    start_first: BTreeSet<String>,
+}
+
+impl Volumes {
+    /// Follows a committed entry. `by_user`: a user wrote it.
+    pub fn applied(&mut self, events: &[Event], by_user: bool) {
+        for event in events {
+            match (event, event.object()) {
+                (_, Object::Service(service)) => {
+                    let configs = [&service.spec.update, &service.spec.rollback];
+                    if configs.into_iter().flatten().any(|config| config.order == UpdateOrder::StartFirst) {
+                        self.start_first.insert(service.spec.name.clone());
+                    }
+                }
+                (_, Object::Task(task)) if task.status.state >= TaskState::Assigned => {
+                    let Some(name) = volume_of(task).filter(|_| !self.given_up.contains(&task.id)) else { continue };
+                    let data = self.data.entry(name).or_default();
+                    data.assigned.insert(task.id);
+                    data.is_known |= matches!(task.status.state, TaskState::Starting | TaskState::Running);
+                }
+                (Event::Removed(_), Object::Volume(volume)) if by_user => self.release(&volume.name),
+                (_, Object::Volume(volume)) if by_user && volume.is_released() => self.release(&volume.name),
+                _other => {}
+            }
+        }
+    }
+
+    fn release(&mut self, name: &str) {
+        self.given_up.extend(self.data.remove(name).into_iter().flat_map(|data| data.assigned));
+    }
+
+    /// The first writes to a volume are not protected if the host fails before it has reported the start.
+    pub fn host_crashed(&mut self, host: HostId) {
+        for data in self.data.values_mut().filter(|data| !data.is_known && data.on_disk.contains_key(&host)) {
+            (data.newest, data.on_disk) = (0, BTreeMap::new());
+        }
+    }
+}
+
+impl Checks {
+    /// A container starts on `host` and writes to its volume.
+    pub fn starts_with_volume(&mut self, host: HostId, task: &Task) {
+        let Some(name) = volume_of(task).filter(|_| !self.volumes.given_up.contains(&task.id)) else { return };
+        let mut data = self.volumes.data.remove(&name).unwrap_or_default();
+        let found = data.on_disk.get(&host).copied().unwrap_or(0);
+        if data.newest != 0 && found != data.newest {
+            let detail = format!("task {} on h{host} finds write {found} of {} in {name}", task.id, data.newest);
+            self.fail(DATA_FOLLOWS, detail);
+        }
+        let slot = (host, task.service_name.clone(), task.slot);
+        let may_overlap = self.volumes.start_first.contains(&task.service_name);
+        let conflicts = |other: &(HostId, String, u64)| other.0 != host || *other == slot && !may_overlap;
+        if let Some((other, _)) = data.started.iter().find(|(id, other)| self.runs(**id) && conflicts(other)) {
+            self.fail(ONE_WRITER, format!("task {} starts on h{host} while {other} uses {name}", task.id));
+        }
+        data.started.insert(task.id, slot);
+        data.write(host);
+        self.volumes.data.insert(name, data);
+    }
+
+    /// Copies a volume. A container that still runs on the source writes again, which outdates the copy.
+    fn copy_volume(&mut self, name: &str, from: HostId, to: HostId) {
+        let Some(mut data) = self.volumes.data.remove(name) else { return };
+        data.on_disk.insert(to, data.on_disk.get(&from).copied().unwrap_or(0));
+        if data.started.iter().any(|(task, (host, ..))| *host == from && self.runs(*task)) {
+            data.write(from);
+        }
+        self.volumes.data.insert(name.to_owned(), data);
+    }
+}
+
+impl World {
+    /// A user begins to move a volume, or now and then cancels a move or releases a volume.
+    pub fn word_volume(&mut self, host: HostId, view: &View) -> Option<Result<Txn, Refusal>> {
+        let (now, rng) = (self.wall(host), &mut self.rng);
+        let name = &view.volumes().choose(rng)?.name;
+        Some(match rng.random_range(0..10) {
+            0 => control::volume::release(view, name, now),
+            1 => control::volume::cancel_move(view, name, "cancelled", now),
+            _ => control::volume::start_move(view, name, view.nodes().choose(rng)?.id, now),
+        })
+    }
+
+    /// The next step of a move: a copy pass, then the transaction that follows it.
+    pub fn advance_move(&mut self, host: HostId, view: &View) -> Option<Result<Txn, Refusal>> {
+        let now = self.wall(host);
+        let volume = view.volumes().filter(|volume| volume.moving.is_some()).choose(&mut self.rng)?;
+        let moving = volume.moving.as_ref()?;
+        let (from, to) = (*self.nodes.get(&volume.node)?, *self.nodes.get(&moving.to)?);
+        // The nodes reject a pass of a move that is over.
+        let is_current = self.check.newest().volume(volume.id) == Some(volume);
+        if !is_current || self.hosts[from].daemon.is_none() || self.hosts[to].daemon.is_none() {
+            return None;
+        }
+        self.check.copy_volume(&volume.name, from, to);
+        Some(match moving.phase {
+            MovePhase::Copy => control::volume::begin_cutover(view, &volume.name, now),
+            MovePhase::Cutover => control::volume::finish_move(view, &volume.name, now),
+        })
+    }
+}
