@@ -22,7 +22,7 @@ SEEDS ?=
 # Parts of what `make bench` measures beside Docker Swarm; all when none is given.
 ONLY ?=
 # What reads text from outside, each with a fuzz target; and the seconds that each of them gets.
-FUZZ_TARGETS ?= compose template filters bodies volume
+FUZZ_TARGETS ?= compose template filters bodies volume backup
 FUZZ_SECONDS ?= 60
 
 # Tests append to a file here when they skip themselves (tests/prereq).

@@ -28,7 +28,7 @@ fn a_backup_restores_at_a_new_address_and_the_worker_keeps_its_containers() {
     let token = join_token(1);
     cluster.swarm(2, &["join", "--token", &token, &address(1)]);
     cluster.deploy(1, "shop", STACK);
-    let reader = cluster.swarm(1, &["token", "create", "-q", "--read-only", "reader"]).trim().to_owned();
+    let reader = cluster.swarm(1, &["token", "create", "--read-only", "reader"]).trim().to_owned();
     let as_reader = |host, args: &[&str]| {
         cluster.swarm_command(host).env("SWARM_TOKEN", &reader).args(args).output().expect("the binary runs")
     };
