@@ -95,8 +95,7 @@ impl Gather {
         let mut missing = if tasks_wanted { self.tasks() } else { BTreeMap::new() };
         let mut asked = Vec::new();
         for node in missing.keys() {
-            // One that is down is known not to answer.
-            if self.view.node(*node).is_some_and(|node| node.status.state != NodeState::Down) {
+            if self.view.node(*node).is_some_and(|node| absence(node.status.state).is_none()) {
                 asked.push(Elsewhere::list(*node, self.view.node_name(*node)));
             }
         }
@@ -139,8 +138,7 @@ impl Gather {
     }
 
     fn stored_rows(&self, node: NodeId, tasks: &[Arc<Task>], wanted: &Wanted, now: WallTime) -> Vec<Value> {
-        let down = self.view.node(node).is_some_and(|node| node.status.state == NodeState::Down);
-        let why = if down { "is down" } else { "did not answer" };
+        let why = self.view.node(node).and_then(|node| absence(node.status.state)).unwrap_or("did not answer");
         let why = format!("node {} {why}", self.view.node_name(node));
         let records = tasks.iter().map(|task| record(&self.view, node, task));
         let wanted = records.filter(|record| wanted.matches(record));
@@ -294,5 +292,14 @@ fn state(state: TaskState) -> ContainerState {
         | TaskState::Rejected
         | TaskState::Remove
         | TaskState::Orphaned => ContainerState::Exited,
+    }
+}
+
+/// Why a node in this state is known not to answer, so that asking it would only cost the timeout.
+pub(crate) fn absence(state: NodeState) -> Option<&'static str> {
+    match state {
+        NodeState::Down => Some("is down"),
+        NodeState::Disconnected => Some("is disconnected"),
+        NodeState::Unknown | NodeState::Ready => None,
     }
 }

@@ -22,7 +22,6 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::NodeId;
-use swarm_core::model::NodeState;
 use tokio::sync::{Notify, broadcast, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
@@ -132,7 +131,7 @@ impl Others {
     /// The other nodes, but for those that are known not to answer.
     fn nodes(&self) -> Vec<Elsewhere> {
         let Some((own, view)) = self.cluster.status().node.zip(self.cluster.known()) else { return Vec::new() };
-        let others = view.nodes().filter(|node| node.id != own && node.status.state != NodeState::Down);
+        let others = view.nodes().filter(|node| node.id != own && crate::gather::absence(node.status.state).is_none());
         others.map(|node| Elsewhere::events(node.id, view.node_name(node.id))).collect()
     }
 }

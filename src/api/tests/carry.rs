@@ -361,11 +361,13 @@ async fn containers_of_a_node_that_does_not_answer_stay_in_the_list_as_the_store
     assert!(status.starts_with("Up ") && status.ends_with(" (node host3 did not answer)"), "{status}");
     assert_eq!(two.names(&filters(&json!({ "status": ["exited"] }))).await, Vec::<String>::new());
 
-    // One that is known to be down is not even asked.
+    // One that is known to be away is not even asked.
     let mut connections = two.listen("1.53");
-    two.manager.cluster.set_node_state(two.node, NodeState::Down);
-    let status = two.manager.get("/containers/json").await.json()[0]["Status"].as_str().unwrap().to_owned();
-    assert!(status.ends_with(" (node host3 is down)"), "{status}");
+    for (state, word) in [(NodeState::Disconnected, "disconnected"), (NodeState::Down, "down")] {
+        two.manager.cluster.set_node_state(two.node, state);
+        let status = two.manager.get("/containers/json").await.json()[0]["Status"].as_str().unwrap().to_owned();
+        assert!(status.ends_with(&format!(" (node host3 is {word})")), "{status}");
+    }
     assert!(connections.try_recv().is_err());
 }
 
