@@ -155,7 +155,8 @@ fn node_problems(node: &Node) -> Vec<String> {
         "" => state.to_owned(),
         message => format!("{state}: {message}"),
     };
-    state.map(explained).into_iter().collect()
+    let conditions = node.description.iter().flat_map(crate::dispatch::conditions::of);
+    state.map(explained).into_iter().chain(conditions.map(|(kind, message)| format!("{kind}: {message}"))).collect()
 }
 
 /// Tasks that are up, and how many should be. The last status of a task whose node is down does not count.

@@ -32,6 +32,16 @@ fn managers_that_may_fail_are_counted_by_raft_and_not_by_node_state() {
 }
 
 #[test]
+fn a_condition_of_a_ready_node_is_a_problem() {
+    let Object::Node(node) = manager(1, NodeState::Ready) else { unreachable!("a node") };
+    let mut description = NodeDescription::default();
+    crate::dispatch::conditions::set(&mut description, &[("ClockSkew".to_owned(), "ahead".to_owned())].into());
+    let node = Node { description: Some(description), ..(*node).clone() };
+    let health = assess(&Store::restore(1, [node.into()]).view(), true, &replicating(1), NOW);
+    assert_eq!(lines(&health), ["node host1: ClockSkew: ahead"]);
+}
+
+#[test]
 fn a_service_below_its_replicas_gives_each_reason_once() {
     let spec = ServiceSpec::new("web", ServiceMode::Replicated { replicas: 4 }, ContainerSpec::default());
     let task = |slot: u64, node: Option<u128>, state, err: &str| {
