@@ -31,7 +31,7 @@ async fn each_manager_in_turn_stops_cleanly_and_keeps_its_tasks() {
 async fn a_locked_manager_is_disconnected_until_it_is_unlocked() {
     // The long period covers the time between the kill and the restart on a busy machine.
     let spec = ClusterSpec { autolock: true, heartbeat_period: Duration::from_secs(20), ..ClusterSpec::default() };
-    let mut hosts = vec![Host::start(71, 1).await, Host::start(71, 2).await, Host::start(71, 3).await];
+    let mut hosts = [Host::start(71, 1).await, Host::start(71, 2).await, Host::start(71, 3).await];
     hosts[0].init_with(spec).await;
     for host in &hosts[1..] {
         host.join(&hosts[0].token(NodeRole::Manager).await, &[hosts[0].listen()]).await.unwrap();
