@@ -243,7 +243,8 @@ impl Checks {
             self.fail(OVER, format!("task {} is {}", new.id, state.as_str()));
         }
         // Of a node that is lost nobody says so.
-        let lease_passed = is_once && state == TaskState::Orphaned && unreachable;
+        let disconnected = node.is_some_and(|node| node.status.state == NodeState::Disconnected);
+        let lease_passed = is_once && state == TaskState::Orphaned && (unreachable || disconnected);
         let right = match entry.source {
             Source::Decision => {
                 state == was || was < TaskState::Assigned || state == TaskState::Orphaned && unreachable
