@@ -25,6 +25,10 @@ ONLY ?=
 FUZZ_TARGETS ?= compose template filters bodies volume backup
 FUZZ_SECONDS ?= 60
 
+# The seed of `make chaos` (a random one unless given), and for how many seconds it injects faults.
+SEED ?= $$RANDOM$$RANDOM
+DURATION ?= 600
+
 # Tests append to a file here when they skip themselves (tests/prereq).
 SKIPS := $(CURDIR)/target/skipped
 # $(call nextest,NAME,ARGS): runs tests, recording the skipped ones in $(SKIPS)/NAME.
@@ -32,7 +36,7 @@ nextest = mkdir -p $(SKIPS); : > $(SKIPS)/$(1); SWARM_SKIP_LOG=$(SKIPS)/$(1) $(C
 # $(call skipped,NAME...): lists the tests that those runs skipped. A nested make leaves that to its caller.
 skipped = $(if $(filter 0,$(MAKELEVEL)),@sort -u $(1:%=$(SKIPS)/%) | awk '{ print } END { print NR " skipped for a missing prerequisite" }')
 
-.PHONY: help install demo demo-down test test-unit test-sim test-cluster test-upgrade release-fixture test-vm soak fuzz check tidy deny bench bench-network build clean
+.PHONY: help install demo demo-down test test-unit test-sim test-cluster test-upgrade release-fixture chaos test-vm soak fuzz check tidy deny bench bench-network build clean
 
 help: ## what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -106,6 +110,12 @@ test-upgrade: ## upgrade three hosts from the last release, one at a time and un
 release-fixture: ## rewrite the data directory of the last release that `make test` opens
 	scripts/setup.sh test
 	$(call with_release,release::fixture::write_the_fixture)
+
+# CI=true: without PostgreSQL this fails instead of being skipped.
+chaos: ## PostgreSQL on five hosts under random faults; SEED=n, DURATION=seconds
+	scripts/setup.sh test
+	CI=true SWARM_CHAOS_SEED=$(SEED) SWARM_CHAOS_SECONDS=$(DURATION) \
+	  $(CARGO) nextest run --locked --workspace --profile chaos --no-capture
 
 test-vm: ## the tests of runtime and overlay and one whole node on a cgroup v2 host, a virtual machine (minutes; not in `make test`)
 	scripts/setup.sh vm

@@ -3,6 +3,7 @@
 # public images, and loads them into hosts, so that the demo needs no image registry.
 # usage: scripts/demo-images.sh make DIR            write the archives into DIR
 #        scripts/demo-images.sh load DIR SWARM SOCKET...   load them through each daemon's socket
+#        scripts/demo-images.sh postgres SERVER OUT.tar    postgres:test, from the server binary of Debian's package
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 PATH=$PATH:/usr/sbin:/sbin
@@ -46,6 +47,35 @@ make_images() {
     rm -rf "$root"
 }
 
+# Like the public image, it creates a new database when its volume is empty. It trusts every client.
+postgres_image() {
+    local bin home version root
+    bin=$(dirname "$(readlink -f "$1")"); home=${bin%/bin}; version=${home##*/}
+    root=$(mktemp -d)
+    base "$root"
+    with_libs "$root" "$bin/postgres" "/usr/lib/postgresql/$version/bin/postgres"
+    with_libs "$root" "$bin/initdb" "/usr/lib/postgresql/$version/bin/initdb"
+    install -D -t "$root/usr/lib/postgresql/$version/lib" "$home"/lib/{plpgsql,dict_snowball}.so
+    mkdir -p "$root/usr/share/postgresql" "$root/usr/share/zoneinfo"
+    cp -r "$home/../../../share/postgresql/$version" "$root/usr/share/postgresql/"
+    cat > "$root/start" <<'SCRIPT'
+set -e
+bin=$(echo /usr/lib/postgresql/*/bin)
+as_nobody='start-stop-daemon --start --chuid nobody --pidfile /none --exec'
+chown nobody /data
+if [ ! -d /data/db ]; then
+    rm -rf /data/new
+    $as_nobody "$bin/initdb" -- --pgdata /data/new --username postgres --auth trust --no-locale --wal-segsize 1
+    echo 'host all all all trust' >> /data/new/pg_hba.conf
+    mv /data/new /data/db
+fi
+exec $as_nobody "$bin/postgres" -- -D /data/db -h '*' -k /tmp -c max_wal_size=32MB -c "cluster_name=$CLUSTER_NAME"
+SCRIPT
+    chmod -R a+rX "$root"
+    "$here/oci-image.sh" "$root" postgres:test "$2" --cmd '["sh","/start"]'
+    rm -rf "$root"
+}
+
 load_images() {
     local dir=$1 swarm=$2 socket archive; shift 2
     for socket in "$@"; do
@@ -58,6 +88,7 @@ load_images() {
 case ${1-} in
     make) make_images "${2:?folder}" ;;
     load) shift; load_images "$@" ;;
+    postgres) postgres_image "${2:?server binary}" "${3:?archive}" ;;
     base) base "${2:?folder}" ;;
-    *) sed -n '4,5p' "$0" >&2; exit 2 ;;
+    *) sed -n '4,6p' "$0" >&2; exit 2 ;;
 esac

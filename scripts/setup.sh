@@ -14,6 +14,10 @@ as_root() {
     fi
 }
 
+apt_install() {
+    as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 install "$@" >/dev/null
+}
+
 # The package of each command, so that a machine which has the command by other means is left alone.
 packages() {
     local missing=() pair
@@ -26,7 +30,7 @@ packages() {
     command -v apt-get >/dev/null || die "no apt-get here; install by hand what gives these packages on Debian: ${missing[*]}"
     say "installing ${missing[*]}"
     as_root apt-get -qq update >&2
-    as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 install "${missing[@]}" >/dev/null
+    apt_install "${missing[@]}"
 }
 
 # cargo_tool COMMAND CRATE: built from source, once; nothing prebuilt is downloaded.
@@ -80,6 +84,27 @@ take_conda() {
     [ -x "$tools/$1" ]
 }
 
+# PostgreSQL's server as target/tools/postgres: the installed one, or else Debian's package, unpacked and not
+# installed, so that no service is started. Only its libraries are installed.
+take_postgres() {
+    local tools=$top/target/tools server package work
+    [ -x "$tools/postgres" ] && return
+    mkdir -p "$tools"
+    for server in /usr/lib/postgresql/*/bin/postgres; do
+        [ ! -x "$server" ] || { ln -sf "$server" "$tools/postgres"; return; }
+    done
+    say "fetching PostgreSQL (not its service) into target/tools"
+    as_root apt-get -qq update >&2 || return
+    package=$(apt-cache depends postgresql | awk '/Depends: postgresql-[0-9]/ { print $2; exit }')
+    # LLVM is for just-in-time compilation, which the tests do not use.
+    apt_install $(apt-cache depends "$package" | awk '$1 == "Depends:" && $2 ~ /^lib/ && $2 !~ /llvm/ { print $2 }') || return
+    work=$(mktemp -d)
+    (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download "$package") && dpkg-deb -x "$work"/*.deb "$tools/postgresql" \
+        && ln -sf "postgresql/usr/lib/postgresql/${package#*-}/bin/postgres" "$tools/postgres"
+    rm -rf "$work"
+    [ -x "$tools/postgres" ]
+}
+
 # The peer that `make bench` measures beside: Docker's engine, unpacked into target/tools/peer and not installed,
 # so that no service is started. Where it cannot be had the bench says so and goes on.
 take_peer() {
@@ -111,6 +136,7 @@ for part in "$@"; do
             # The command line as a client, a registry to pull from. The former is in docker.io in older releases.
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
             take_out prometheus prometheus
+            take_postgres || say "cannot get PostgreSQL: the chaos test will be skipped"
             for package in traefik=3 docker-compose=5; do
                 take_conda "${package%=*}" $package || say "cannot get ${package%=*} without micromamba: its test will be skipped"
             done

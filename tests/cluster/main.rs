@@ -9,6 +9,7 @@ mod backup;
 mod beside;
 mod canary;
 mod carry;
+mod chaos;
 mod compose;
 mod contents;
 mod daemon_kill;

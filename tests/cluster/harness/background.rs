@@ -27,6 +27,11 @@ impl<T: Default + Send + 'static> Background<T> {
         Self { stop, thread: Some(thread) }
     }
 
+    /// Whether a step has panicked.
+    pub fn has_failed(&self) -> bool {
+        self.thread.as_ref().is_some_and(JoinHandle::is_finished)
+    }
+
     /// Stops and returns the state. A panic of a step is passed on.
     pub fn finish(mut self) -> T {
         self.stop.store(true, Ordering::Relaxed);
