@@ -36,7 +36,8 @@ fn hosts_upgrade_one_at_a_time_without_a_failed_request_or_a_restarted_container
     install(&installed);
     // A follower, the leader, the other follower: leaders of either version meet followers of the other.
     let leader = wait_for("a leader", SOON, || cluster.leader(1));
-    for host in [leader % 3 + 1, leader, (leader + 1) % 3 + 1] {
+    let order = [leader % 3 + 1, leader, (leader + 1) % 3 + 1];
+    for (step, host) in order.into_iter().enumerate() {
         println!("upgrading host {host}; host {:?} leads", cluster.leader(1));
         assert_eq!(daemon_binary(&cluster, host), binary());
         cluster.stop_daemon(host);
@@ -44,6 +45,7 @@ fn hosts_upgrade_one_at_a_time_without_a_failed_request_or_a_restarted_container
         assert_eq!(daemon_binary(&cluster, host), std::fs::canonicalize(SWARM).expect("this build exists"));
         cluster.hosts.iter().for_each(|host| cluster.wait_all_ready(host.index));
         every_manager_takes_writes(&cluster, host);
+        new_features_wait_for(&cluster, host, &order[step + 1..]);
         state::assert_intact(&cluster, &stored);
         let now = container_processes(&cluster);
         assert_eq!(now, processes, "containers after the upgrade of host {host}");
@@ -55,12 +57,36 @@ fn hosts_upgrade_one_at_a_time_without_a_failed_request_or_a_restarted_container
         assert!(failed.is_empty() && succeeded > 0, "requests to host {}: {failed:?}", host.index);
     }
     objects::assert_contents(&cluster);
+    the_existing_volume_is_adopted_and_moves(&cluster);
     // The new daemons control the containers that the release started, and can use the history that it wrote.
     cluster.swarm(2, &["stack", "rollback", "shop"]);
     assert_eq!(cluster.swarm(2, &["service", "exec", "shop_web", "busybox", "cat", "/run/secrets/key"]), "sesame 1");
     cluster.swarm(1, &["rm", "--force", "bridged", "attached"]);
     cluster.swarm(3, &["stack", "rm", "shop"]);
     wait_until("all containers exit", SOON, || processes.values().all(|(pid, _)| start_time(*pid).is_none()));
+}
+
+/// While `outdated` hosts remain, a request that needs the new feature level is rejected and names exactly those.
+fn new_features_wait_for(cluster: &Cluster, upgraded: u8, outdated: &[u8]) {
+    if outdated.is_empty() {
+        return;
+    }
+    let mut names: Vec<String> = outdated.iter().map(|host| format!("{}-{host}", cluster.name)).collect();
+    names.sort();
+    let output = cluster.try_swarm(upgraded, &["volume", "move", "shop_data"]);
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains(&format!("these nodes: {}\n", names.join(", "))), "{error}");
+}
+
+fn the_existing_volume_is_adopted_and_moves(cluster: &Cluster) {
+    let node = || cluster.wait_running(1, "shop_db", 1, SOON).remove(0).node;
+    let before = node();
+    wait_until("the volume is recorded where its task runs", SOON, || {
+        cluster.api(1, "/cluster-volumes")["Volumes"][0]["NodeID"] == before
+    });
+    cluster.swarm(1, &["volume", "move", "shop_data"]);
+    assert_ne!(node(), before);
+    assert_eq!(cluster.swarm(1, &["service", "exec", "shop_db", "busybox", "cat", "/data/row"]), PAGE);
 }
 
 fn daemon_binary(cluster: &Cluster, host: u8) -> PathBuf {
