@@ -55,6 +55,7 @@ pub use access::Caller;
 pub use axum::serve::Listener;
 pub use error::ApiError;
 pub use version::ApiVersion;
+pub use volumes::mover::run as run_volume_mover;
 
 use ports::{Cluster, Connections, Local};
 use std::sync::Arc;
@@ -91,7 +92,6 @@ where
     let sessions = access::Sessions::start(&ports, shutdown.clone());
     let server = Server { ports, events, execs, sessions, shutdown: shutdown.clone() };
     tokio::spawn(carry::serve(carried, server.clone()));
-    tokio::spawn(shutdown.clone().run_until_cancelled_owned(volumes::mover::run(server.ports.clone())));
     let mut clients = JoinSet::new();
     let silent = Arc::new(Semaphore::new(connection::SILENT_MAX));
     loop {

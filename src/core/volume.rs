@@ -66,7 +66,9 @@ fn claim(view: &View, service: &Service, task: &Task, volume: LocalVolume<'_>) -
     }
     // A service that is scaled to 0 before its volume is recorded must not lose it.
     let is_owner = volume.per_slot || is_singleton(&service.spec) || service.wanted_replicas() == Some(0);
-    let has_owner = is_owner || view.users(ObjectRef::Volume(volume.id)).any(|user| is_singleton(&user.spec));
+    let has_owner = is_owner
+        || view.volume(volume.id).is_some_and(|record| record.owner != service.spec.name)
+        || view.users(ObjectRef::Volume(volume.id)).any(|user| is_singleton(&user.spec));
     has_owner.then_some(Claim { id: volume.id, name: volume.name, per_slot: volume.per_slot, is_owner })
 }
 
@@ -92,13 +94,27 @@ pub fn writers(view: &View, id: VolumeId) -> impl Iterator<Item = (&Arc<Task>, b
         .filter_map(move |task| Some((task, claims(view, task).iter().find(|claim| claim.id == id)?.is_owner)))
 }
 
+/// Orders the writers of a volume by how likely they have its current data. Older releases may have left a task's
+/// predecessors, or a failed replacement, on other nodes.
+pub fn recency(view: &View, task: &Task) -> impl Ord + use<> {
+    let is_reachable = task.node.and_then(|id| view.node(id)).is_some_and(|node| node.status.state != NodeState::Down);
+    let last_use = match (has_started(task), is_live(task)) {
+        (false, _) => 0,
+        (true, false) => task.ended_index.max(task.meta.created.index),
+        (true, true) if task.is_wanted() || is_reachable => u64::MAX,
+        // It was replaced while its node was down.
+        (true, true) => task.meta.created.index,
+    };
+    (last_use, task.is_wanted(), task.up_since.is_some(), task.meta.created.index, task.id)
+}
+
 /// The node on which the task finds the volume's data; `None` while the volume has none anywhere.
 pub fn home(view: &View, task: &Task, claim: &Claim) -> Option<NodeId> {
     if let Some(volume) = view.volume(claim.id) {
         return Some(volume.forks.get(&task.service_name).copied().unwrap_or(volume.node));
     }
     let rank = |(writer, is_owner): &(&Arc<Task>, bool)| {
-        (*is_owner && writer.service == task.service, *is_owner, writer.meta.created.index, writer.id)
+        (*is_owner && writer.service == task.service, *is_owner, recency(view, writer))
     };
     writers(view, claim.id).max_by_key(rank).and_then(|(writer, _)| writer.node)
 }

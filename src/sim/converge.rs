@@ -213,6 +213,7 @@ impl World {
             let next = Task { spec: Arc::new(service.spec.task.clone()), ..Task::clone(task) };
             let has_volume = !task.spec.container.mounts.is_empty();
             node.is_some_and(|node| node.status.state != NodeState::Ready || has_volume && !may_have(node, &next))
+                || has_volume && next.spec.container.mounts.len() > 1
         });
         if let Some(status) = going_on.filter(|_| !fails && up && !held && !is_blocked) {
             found.push(format!("service {name} is {:?}", status.state));

@@ -217,6 +217,7 @@ async fn serve(args: DaemonArgs, sockets: Vec<OwnedFd>) -> Result<(), String> {
     let mut doors = open_doors(&addresses, sockets, group, &settings).await?;
     doors.add_socket(inner_door);
     tracing::info!(at = args.hosts.join(", "), version = crate::VERSION, "the API is served");
+    tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_volume_mover(ports.clone())));
     let api = tokio::spawn(api::serve(doors, connections(carried), ports, stop.clone()));
     wait_for_end().await?;
     tracing::info!("stopping; containers go on");

@@ -290,7 +290,7 @@ message!(Attachment => pb::Attachment { id, node, name, networks, addresses, pen
 
 enumeration!(MovePhase => pb::MovePhase { Copy, Cutover });
 message!(VolumeMove => pb::VolumeMove { to, phase, started });
-message!(Volume => pb::Volume { id, name, node, stale, forks, moving, error, released; meta });
+message!(Volume => pb::Volume { id, name, node, owner, stale, forks, moving, error, released; meta });
 
 /// A mode must be there; as `required`, for callers that hold the generated message.
 pub(crate) fn task_status(pb: Option<pb::TaskStatus>, name: &'static str) -> Result<TaskStatus, WireError> {

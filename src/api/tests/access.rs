@@ -284,5 +284,5 @@ async fn only_full_access_reaches_the_content_of_volumes() {
         }
     }
     let full = guarded.token("admin", false, &[]).await;
-    assert_eq!(guarded.get(&full, "/volume-data").await.1["message"], "page not found", "it is for managers only");
+    assert_eq!(guarded.get(&full, "/volume-data").await.1, "page not found", "it is for managers only");
 }

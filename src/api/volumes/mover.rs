@@ -164,6 +164,11 @@ impl Mover {
                 .extend(self.pass(name, &self.plan.arrival(view, name), true).await?.map(|pass| (name, pass.ticket)));
         }
         let (view, _) = self.read().await?;
+        // A target that is only restarting is retried; one that was drained meanwhile would leave the tasks waiting.
+        if view.node(self.plan.to).is_some_and(|node| node.spec.availability != swarm_core::model::Availability::Active)
+        {
+            return Err(Setback::GiveUp(format!("{} no longer takes tasks", self.name(self.plan.to))));
+        }
         let target = self.node(self.plan.to)?;
         for (name, ticket) in tickets {
             target.install(name, &self.plan.arrival(&view, name), &ticket).await.map_err(self.on(self.plan.to))?;

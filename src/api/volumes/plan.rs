@@ -163,6 +163,8 @@ pub fn expected(view: &View) -> BTreeMap<NodeId, Expected> {
     for volume in view.volumes() {
         let target = volume.moving.as_ref().map(|moving| moving.to);
         let is_needed = target.is_some()
+            // The spec may name it by a template, for a slot that has been scaled away.
+            || view.service_by_name(&volume.owner).is_some()
             || view.tasks_of_volume(volume.id).next().is_some()
             || view.users(ObjectRef::Volume(volume.id)).next().is_some();
         for node in volume.forks.values().copied().chain([volume.node]).chain(target).filter(|_| is_needed) {

@@ -143,6 +143,14 @@ pub fn release(view: &View, name: &str, now: WallTime) -> Result<Txn, Refusal> {
     if old.moving.is_some() {
         return not_now(format!("cannot release volume {name}: it is being moved; cancel the move first"));
     }
+    // The record also keeps those services on their own copies, whose nodes may be fine.
+    if let Some(service) = old.forks.keys().next().filter(|_| view.tasks_of_volume(old.id).any(|task| task.is_wanted()))
+    {
+        return not_now(format!(
+            "cannot release volume {name}: service {service} has a separate copy, and all copies would be given up; \
+             mount a volume of another name in the service that is to start afresh"
+        ));
+    }
     // On a node that is drained the task leaves, and on one that is down it is replaced.
     let stays = |node: &Node| node.status.state != NodeState::Down && node.spec.availability != Availability::Drain;
     let tasks = || view.tasks_of_volume(VolumeId::of(name)).filter(|task| task.status.state >= TaskState::Assigned);

@@ -21,6 +21,7 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
     services.extend(delta.tasks.iter().flat_map(Changed::both).map(|task| task.service));
     services.extend(bereft(delta, view));
     for volume in plan::touched_volumes(delta) {
+        services.extend(view.users(ObjectRef::Volume(volume)).map(|service| service.id));
         services.extend(view.tasks_of_volume(volume).map(|task| task.service));
     }
     let nodes: Vec<_> = delta.nodes.iter().filter(|node| matters(node)).collect();

@@ -37,6 +37,9 @@ pub struct Volume {
     pub name: String,
     /// The node that holds the current data.
     pub node: NodeId,
+    /// The service that the volume was recorded for; empty for an imported one. This service alone may be scaled to
+    /// several replicas with a copy each: all others that mount the volume go to its node.
+    pub owner: String,
     /// Nodes with a copy that a move left behind. Only these may be overwritten by another move.
     pub stale: Vec<NodeId>,
     /// Services, by name, that were found running on a separate copy. Each stays with its own copy.
@@ -57,6 +60,7 @@ impl Volume {
             meta: Meta::default(),
             name: name.to_owned(),
             node,
+            owner: String::new(),
             stale: Vec::new(),
             forks: BTreeMap::new(),
             moving: None,

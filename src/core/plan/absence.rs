@@ -8,6 +8,7 @@ use super::Plan;
 use super::restart::ground;
 use super::slots::{Ground, Slot};
 use super::task::desire;
+use super::version::is_current;
 use crate::model::*;
 use crate::store::{Change, View};
 use crate::{WallTime, feature, volume};
@@ -91,7 +92,9 @@ pub(super) fn revive(view: &View, service: &Service, plan: &mut Plan) {
 }
 
 fn resolve(view: &View, service: &Service, task: &Task, newer: &[Arc<Task>]) -> Vec<Change> {
-    let took_over = |other: &Arc<Task>| other.up_since.is_some() || other.spec_version != task.spec_version;
+    let took_over = |other: &Arc<Task>| {
+        other.up_since.is_some() || other.spec_version != task.spec_version && !is_current(view, service, task)
+    };
     let is_needed = task.status.state == TaskState::Running && !newer.iter().any(took_over);
     match ground(view, service, task) {
         Ground::Down if is_needed => Vec::new(),

@@ -4,7 +4,7 @@
 //! would take the replacement. Nothing here stops a task.
 
 use super::Plan;
-use crate::model::{ImagePull, NodeState, PullPolicy, Service, Task, TaskState};
+use crate::model::{ImagePull, Node, NodeState, PullPolicy, Service, Task, TaskState};
 use crate::store::{Change, View};
 use crate::{feature, scheduler, spec, volume};
 use std::sync::Arc;
@@ -30,8 +30,7 @@ pub(super) fn blocker(view: &View, service: &Service, old: &Task) -> Option<Stri
         mounted.is_some_and(|mounted| spec::is_opted_out(&service.spec.task.container, mounted.source).is_some())
     };
     if let Some(claim) = volume::anchor(view, old).filter(is_kept) {
-        let fits = scheduler::fits(&service.spec.task.placement, node);
-        let obstacle = volume::obstacle(view, node.id).or((!fits).then_some("does not meet the new constraints"))?;
+        let obstacle = volume::obstacle(view, node.id).or_else(|| misfit(view, service, old, node))?;
         return Some(volume::waiting_for(view, &claim.name, node.id, obstacle));
     }
     // The task could not be stopped, and would run beside its replacement.
@@ -40,6 +39,21 @@ pub(super) fn blocker(view: &View, service: &Service, old: &Task) -> Option<Stri
             Some(format!("waiting for node {}, which {}", node.display_name(), volume::obstacle(view, node.id)?))
         }
         NodeState::Ready | NodeState::Unknown => None,
+    }
+}
+
+/// Why the replacement of `old` could never run on `node`, whatever else stops there.
+fn misfit(view: &View, service: &Service, old: &Task, node: &Node) -> Option<&'static str> {
+    let new = Task { spec: Arc::new(service.spec.task.clone()), ..old.clone() };
+    let (wants, has) = (&new.spec.resources.reservations, &node.description.as_ref()?.resources);
+    let is_elsewhere =
+        |claim: &volume::Claim| view.volume(claim.id).is_some() && volume::home(view, &new, claim) != old.node;
+    if !scheduler::fits(&new.spec.placement, node) {
+        Some("does not meet the new constraints")
+    } else if wants.nano_cpus > has.nano_cpus || wants.memory_bytes > has.memory_bytes {
+        Some("is too small for the new reservations")
+    } else {
+        volume::claims(view, &new).iter().any(is_elsewhere).then_some("does not have the service's other volume")
     }
 }
 

@@ -8,7 +8,7 @@ use super::task::{desire, end};
 use crate::model::{ClusterSpec, NodeState, Service, Task, TaskOrigin, TaskState};
 use crate::scheduler;
 use crate::store::{Change, ObjectRef, View};
-use crate::{NetworkId, NodeId, ServiceId, TaskId, WallTime};
+use crate::{NetworkId, NodeId, ServiceId, TaskId, WallTime, volume};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -157,7 +157,12 @@ fn trim_histories(view: &View, service: &Service, now: WallTime, plan: &mut Plan
         let complete = slot.tasks.iter().rfind(|task| job::is_complete(task));
         let newest = complete.or(slot.newest()).map(|task| task.id);
         let over = slot.tasks.iter().filter(|task| !task.is_wanted() && task.status.state.is_terminal());
-        let over: Vec<&Arc<Task>> = over.filter(|task| Some(task.id) != newest).collect();
+        // Until a volume has a record, the last task that started with it is all that tells where its data is.
+        let has_no_record =
+            |task: &Task| volume::claims(view, task).iter().any(|claim| view.volume(claim.id).is_none());
+        let started = slot.tasks.iter().rfind(|task| excess > 0 && volume::has_started(task));
+        let witness = started.filter(|task| has_no_record(task)).map(|task| task.id);
+        let over: Vec<&Arc<Task>> = over.filter(|task| ![newest, witness].contains(&Some(task.id))).collect();
         // A slot with nothing more to do needs none.
         let useful = if slot.has_wanted() { useful(&over, now) } else { Vec::new() };
         let excess = &over[..excess.min(over.len())];

@@ -4,13 +4,14 @@ use super::Plan;
 use super::restart::is_finished;
 use super::slots::{Slot, SlotKey};
 use super::task::{added, create, desire};
-use crate::model::{Service, TaskState};
+use crate::model::{Service, Task, TaskState};
 use crate::scheduler::{Candidate, rank_for_removal};
 use crate::store::View;
 use crate::volume;
 use rand::RngCore;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
     let Some(replicas) = service.wanted_replicas() else { return };
@@ -50,7 +51,12 @@ fn removal_order(view: &View, occupied: &BTreeMap<SlotKey, &Slot>) -> Vec<u64> {
         // Slots 1 to n keep their volumes, and scaling up again finds the others.
         order.sort_by_key(|number| Reverse(*number));
     } else {
-        order.sort_by_cached_key(|number| wanted(number).any(|task| volume::anchor(view, task).is_some()));
+        // All slots mount the same volumes, so one task tells where they are.
+        let home =
+            |task: &Arc<Task>| volume::claims(view, task).iter().find_map(|claim| volume::home(view, task, claim));
+        if let Some(home) = order.iter().flat_map(wanted).next().and_then(home) {
+            order.sort_by_key(|number| wanted(number).any(|task| task.node == Some(home)));
+        }
     }
     order
 }

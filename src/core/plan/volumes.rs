@@ -45,13 +45,13 @@ fn adopt(view: &View, claim: &Claim) -> Option<Change> {
         task.job_iteration.is_none()
             && view.tasks_of_volume(claim.id).any(|t| t.service == task.service && t.is_wanted())
     };
-    writers.sort_by_cached_key(|task| (goes_on(task), task.meta.created.index, task.id));
-    let home = writers.last()?.node?;
+    writers.sort_by_cached_key(|task| (goes_on(task), volume::recency(view, task)));
+    let (home, owner) = (writers.last()?.node?, writers.last()?.service_name.clone());
     let newest = writers.iter().filter(|task| goes_on(task));
     let mut forks: BTreeMap<String, NodeId> =
         newest.filter_map(|task| Some((task.service_name.clone(), task.node?))).collect();
     forks.retain(|_, node| *node != home);
-    let record = Volume { forks, ..Volume::new(&claim.name, home) }.into();
+    let record = Volume { owner, forks, ..Volume::new(&claim.name, home) }.into();
     Some(match view.released_volume(claim.id) {
         Some(_) => Change::Replace(record),
         None => Change::Create(record),

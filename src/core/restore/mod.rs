@@ -116,15 +116,19 @@ fn is_running(task: &Task) -> bool {
     task.is_wanted() && matches!(task.status.state, TaskState::Starting | TaskState::Running)
 }
 
-/// The running tasks that were created or placed after the backup, newest first.
-fn newer_tasks<'a>(backup: &View, survivors: &'a [Survivor]) -> Vec<(&'a Survivor, &'a Task)> {
-    let is_newer = |task: &Task| match backup.task(task.id) {
+/// Whether the task was created or placed after the backup.
+fn is_newer(backup: &View, task: &Task) -> bool {
+    match backup.task(task.id) {
         Some(known) => known.status.state < TaskState::Assigned,
         // An older one was given up before the backup, while its node was cut off.
         None => task.meta.created.index > backup.index(),
-    };
+    }
+}
+
+/// The running tasks that were created or placed after the backup, newest first.
+fn newer_tasks<'a>(backup: &View, survivors: &'a [Survivor]) -> Vec<(&'a Survivor, &'a Task)> {
     let all = survivors.iter().flat_map(|survivor| survivor.tasks.iter().map(move |task| (survivor, &**task)));
-    let mut newer: Vec<_> = all.filter(|(_, task)| is_running(task) && is_newer(task)).collect();
+    let mut newer: Vec<_> = all.filter(|(_, task)| is_running(task) && is_newer(backup, task)).collect();
     newer.sort_by_key(|(_, task)| std::cmp::Reverse(task.meta.created.index));
     newer
 }

@@ -141,6 +141,9 @@ fn a_volume_that_moved_after_the_backup_stays_where_it_was_last_written() {
         subpath: String::new(),
     };
     spec.task.container.mounts = vec![Mount { target: "/data".to_owned(), source, read_only: false }];
+    let mut updated = spec.task.clone();
+    updated.force_update += 1;
+    let writer = |slot| Arc::new(Task { spec: updated.clone().into(), ..task(201, slot, WORKER, 20) });
     let moving = Some(VolumeMove { to: WORKER, phase: MovePhase::Cutover, started: NOW });
     let volume = Volume { moving, stale: vec![WORKER], ..Volume::new("data", LOST) };
     let changed = [Object::Service(Service::new(WEB, spec).into()), Object::Volume(volume.into())];
@@ -152,7 +155,16 @@ fn a_volume_that_moved_after_the_backup_stays_where_it_was_last_written() {
         let volume = restored.store.view().volumes().next().cloned().unwrap();
         (volume.node, volume.moving.is_some(), volume.stale.clone(), restored.displaced.len())
     };
-    assert_eq!(record(Vec::new()), (LOST, false, vec![WORKER], 0));
+    assert_eq!(record(Vec::new()), (LOST, false, Vec::new(), 0));
+    // Neither a task that did not mount the volume nor a replica that was added later has its data.
+    assert_eq!(record(vec![task(201, 1, WORKER, 20).into()]).0, LOST);
+    assert_eq!(record(vec![writer(7)]).0, LOST);
     // Of another spec, so it is replaced: on the worker's data.
-    assert_eq!(record(vec![task(201, 1, WORKER, 20).into()]), (WORKER, false, Vec::new(), 1));
+    assert_eq!(record(vec![writer(1)]), (WORKER, false, Vec::new(), 1));
+
+    // The backup knows neither the service nor its volume.
+    let tasks = vec![Arc::new(Task { service: ServiceId(77), ..Task::clone(&writer(1)) })];
+    let survivors = [Survivor { node: WORKER, hostname: String::new(), tasks }];
+    let restored = restore(&self::backup(), node(NEW, NodeRole::Manager), &survivors, Sensitive::new([2; 32]), NOW);
+    assert_eq!(restored.unwrap().store.view().volume_by_name("data").map(|volume| volume.node), Some(WORKER));
 }

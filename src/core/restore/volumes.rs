@@ -1,11 +1,13 @@
 //! Brings a backup's volume records up to date, so that no service restarts on a copy that a later move left behind.
 
-use super::Survivor;
+use super::{Survivor, is_newer};
 use crate::model::{Task, Volume};
 use crate::store::{Change, Object, View};
 use crate::volume::{claims, has_started};
-use crate::{VolumeId, feature};
+use crate::{NodeId, VolumeId, feature, spec};
 use std::collections::BTreeMap;
+
+type Records = BTreeMap<VolumeId, Volume>;
 
 /// Cancels the moves that were under way, and points each record at the node where a task last used the volume after
 /// the backup, whether or not that task can be adopted.
@@ -13,31 +15,59 @@ pub(super) fn update_records(backup: &View, survivors: &[Survivor]) -> Vec<Chang
     if !feature::active(backup) {
         return Vec::new();
     }
-    let mut records: BTreeMap<VolumeId, Volume> = BTreeMap::new();
-    for volume in backup.volumes() {
-        // It may have been completed since. Resuming it would copy the old data over the new.
-        let Some(moving) = &volume.moving else { continue };
-        let error = format!("the move to {} was cancelled by a restore", backup.node_name(moving.to));
-        records.insert(volume.id, Volume { moving: None, error, ..(**volume).clone() });
+    let mut records = Records::new();
+    // A move may have been completed since, also one back to an old copy: no copy may be overwritten on old knowledge.
+    for volume in backup.volumes().filter(|volume| volume.moving.is_some() || !volume.stale.is_empty()) {
+        let to = volume.moving.as_ref().map(|moving| backup.node_name(moving.to));
+        let error = to.map(|to| format!("the move to {to} was cancelled by a restore")).unwrap_or_default();
+        records.insert(volume.id, Volume { moving: None, stale: Vec::new(), error, ..(**volume).clone() });
     }
     let known = survivors.iter().filter(|survivor| backup.node(survivor.node).is_some());
     let mut writers: Vec<_> = known.flat_map(|one| one.tasks.iter().map(move |task| (one.node, &**task))).collect();
-    writers.retain(|(_, task)| task.meta.created.index > backup.index() && has_started(task));
+    writers.retain(|(_, task)| is_newer(backup, task) && has_started(task));
     writers.sort_by_key(|(_, task)| task.meta.created.index);
-    for (node, reported) in writers {
-        let Some(service) = backup.service(reported.service) else { continue };
-        let task = Task { spec: service.spec.task.clone().into(), ..reported.clone() };
-        for claim in claims(backup, &task).into_iter().filter(|claim| claim.is_owner) {
-            let stored =
-                || backup.volume(claim.id).map_or_else(|| Volume::new(&claim.name, node), |old| (**old).clone());
-            let record = records.entry(claim.id).or_insert_with(stored);
-            *record.forks.get_mut(&service.spec.name).unwrap_or(&mut record.node) = node;
-            record.stale.retain(|holder| *holder != node);
-        }
+    for (node, task) in &writers {
+        follow(backup, *node, task, &mut records);
     }
+    record_new_volumes(backup, &writers, &mut records);
     let write = |record: Volume| match backup.volume(record.id).or(backup.released_volume(record.id)) {
         Some(_) => Change::Replace(Object::Volume(record.into())),
         None => Change::Create(Object::Volume(record.into())),
     };
     records.into_values().map(write).collect()
+}
+
+/// Points the records of the volumes that the backup's service owns, and that `reported` really mounted, at `node`.
+fn follow(backup: &View, node: NodeId, reported: &Task, records: &mut Records) {
+    let Some(service) = backup.service(reported.service) else { return };
+    let task = Task { spec: service.spec.task.clone().into(), ..reported.clone() };
+    let mounted = spec::local_volumes(reported);
+    // A replica that was added later had a copy of its own.
+    let slot = backup.tasks_of_service(service.id).find(|task| task.is_wanted()).map_or(1, |task| task.slot);
+    for claim in claims(backup, &task) {
+        if claim.is_owner && (claim.per_slot || reported.slot == slot) && mounted.iter().any(|one| one.id == claim.id) {
+            let new = || Volume { owner: service.spec.name.clone(), ..Volume::new(&claim.name, node) };
+            let record = records
+                .entry(claim.id)
+                .or_insert_with(|| backup.volume(claim.id).map_or_else(new, |old| (**old).clone()));
+            *record.forks.get_mut(&service.spec.name).unwrap_or(&mut record.node) = node;
+        }
+    }
+}
+
+/// Records the volumes that the backup does not know and that were used on one node only, so that their service finds
+/// them when it is deployed again.
+fn record_new_volumes(backup: &View, writers: &[(NodeId, &Task)], records: &mut Records) {
+    let mut found: BTreeMap<VolumeId, Option<Volume>> = BTreeMap::new();
+    for (node, task) in writers.iter().filter(|(_, task)| task.slot != 0) {
+        let is_placed =
+            |one: &spec::LocalVolume<'_>| spec::is_opted_out(&task.spec.container, one.source) == Some(false);
+        for mounted in spec::local_volumes(task).into_iter().filter(is_placed) {
+            let new = Volume { owner: task.service_name.clone(), ..Volume::new(&mounted.name, *node) };
+            found.entry(mounted.id).or_insert(Some(new)).take_if(|first| first.node != *node);
+        }
+    }
+    for record in found.into_values().flatten().filter(|record| backup.volume(record.id).is_none()) {
+        records.entry(record.id).or_insert(record);
+    }
 }

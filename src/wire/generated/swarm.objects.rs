@@ -1288,6 +1288,9 @@ pub struct Volume {
     /// Task ids.
     #[prost(bytes = "vec", repeated, tag = "9")]
     pub released: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// A service name.
+    #[prost(string, tag = "10")]
+    pub owner: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -338,6 +338,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
         }))),
         Change::Delete(ObjectRef::Attachment(TaskId(4))),
         Change::Create(Object::from(Volume {
+            owner: text.into(),
             stale: vec![NodeId(2)],
             forks: [(text.to_owned(), NodeId(3))].into(),
             moving: Some(VolumeMove { to: NodeId(4), phase: MovePhase::Cutover, started: WallTime(5) }),

@@ -71,6 +71,8 @@ fn a_node_that_returns_keeps_its_task_unless_the_replacement_is_up() {
         let app = world.create(replicated("app", "app:1", 1));
         world.pass(20 * SECOND);
         let first = world.only(app);
+        // Gives the service a new version that needs no new container.
+        world.update(app, |spec| spec.task.restart.delay = SECOND);
         world.node_state(first.node.unwrap().0, NodeState::Down);
         world.settle();
         assert_ne!(world.only(app).node, first.node, "the replacement starts at once");

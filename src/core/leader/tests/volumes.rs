@@ -227,6 +227,8 @@ fn services_found_on_separate_copies_keep_them() {
     world.pass(MINUTE);
     assert_eq!((runs_on(&world, a), runs_on(&world, b)), (1, 2));
     assert_eq!(world.view().volume_by_name("data").unwrap().forks.len(), 1);
+    [1, 2].into_iter().for_each(|node| world.node_state(node, NodeState::Down));
+    assert!(control::release(&world.view(), "data", world.now).unwrap_err().to_string().contains("a separate copy"));
 }
 
 #[test]
@@ -281,4 +283,66 @@ fn a_placement_that_was_decided_before_the_cutover_is_rejected() {
     world.apply(&control::begin_cutover(&world.view(), "data", world.now).unwrap());
     let index = world.view().index() + 1;
     assert!(world.store.apply(index, 1, &step.txns[0]).is_err());
+}
+
+#[test]
+fn a_failed_replacement_that_an_older_leader_left_on_another_node_is_not_taken_for_the_data() {
+    let (mut world, db) = database(World::new(3));
+    let first = world.only(db);
+    let status = TaskStatus { state: TaskState::Failed, ..first.status.clone() };
+    let failed = Task {
+        id: crate::TaskId(7),
+        node: Some(NodeId(2)),
+        desired: TaskState::Shutdown,
+        status,
+        ..Task::clone(&first)
+    };
+    world.change(vec![Change::Create(crate::store::Object::Task(failed.into()))]);
+    (1..=3).for_each(|node| world.upgrade(node));
+    world.pass(MINUTE);
+    assert_eq!((world.only(db).id, recorded(&world)), (first.id, Some(1)));
+}
+
+#[test]
+fn without_a_record_a_long_run_of_rejected_tasks_does_not_erase_where_the_data_is() {
+    let (mut world, db) = database(World::new(3));
+    world.fate("db:typo", Fate::Rejected);
+    world.update(db, |spec| spec.task.container.image = "db:typo".into());
+    world.pass(10 * MINUTE);
+    world.rollback(db);
+    world.pass(MINUTE);
+    assert_eq!(runs_on(&world, db), 1);
+}
+
+#[test]
+fn another_service_goes_to_a_recorded_volume_while_its_owner_is_away() {
+    let (mut world, db) = database(World::upgraded(3));
+    world.remove(db);
+    world.settle();
+    let web = world.create(with_volume("web", 2, "data"));
+    world.settle();
+    assert_eq!(world.spread(web), [(1, 2)].into());
+}
+
+#[test]
+fn an_update_that_could_never_be_placed_stops_nothing() {
+    let (mut world, db) = database(World::upgraded(3));
+    let first = world.only(db).id;
+    world.apply(&control::register(&world.view(), "elsewhere", NodeId(2), world.now).unwrap());
+    let edits: [fn(&mut TaskSpec); 3] = [
+        |task| task.resources.reservations.memory_bytes = 1 << 40,
+        |task| task.container.mounts.push(mount("elsewhere")),
+        |task| task.placement.constraints = vec!["node.hostname==host2".into()],
+    ];
+    for edit in edits {
+        world.update(db, |spec| {
+            *spec = with_volume("db", 1, "data");
+            edit(&mut spec.task);
+        });
+        world.pass(MINUTE);
+        assert_eq!(world.only(db).id, first);
+        assert!(
+            service_reason(&world.view(), &world.service(db)).unwrap().starts_with("waiting for volume data on host1")
+        );
+    }
 }

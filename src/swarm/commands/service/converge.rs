@@ -230,16 +230,21 @@ impl<'a> Watch<'a> {
         }
         let duration = |path: &str| Duration::from_nanos(int(service, path).unsigned_abs());
         let section = if self.rollback { "RollbackConfig" } else { "UpdateConfig" };
-        let extra = duration(&format!("/Spec/{section}/Delay"))
-            + duration("/Spec/TaskTemplate/ContainerSpec/Healthcheck/StartPeriod")
-            + duration("/Spec/TaskTemplate/ContainerSpec/Healthcheck/Interval");
+        let extra = match text(service, "/UpdateStatus/State") {
+            "updating" | "rollback_started" => {
+                duration(&format!("/Spec/{section}/Delay"))
+                    + duration("/Spec/TaskTemplate/ContainerSpec/StopGracePeriod")
+            }
+            _ => Duration::ZERO,
+        };
         self.stall.observe(progress.facts.iter().map(|fact| format!("{} {fact}", self.id)), extra, now);
-        // A pull has timeouts of its own. A job that has failed before may be in a crash loop.
-        let job_runs = mode(service).ends_with("job") && progress.places.values().any(|(state, _)| state == "running");
-        if waiting.starts_with(PULLING) || job_runs && self.last_error.is_empty() {
+        // A pull and a health check have time limits of their own. After a failure, a task may be in a crash loop.
+        let is_any = |wanted: &str| progress.places.values().any(|(state, _)| state == wanted);
+        let is_working = is_any("starting") || mode(service).ends_with("job") && is_any("running");
+        if waiting.starts_with(PULLING) || is_working && self.last_error.is_empty() {
             self.stall.restart(now);
         }
-        let is_busy = self.since.is_some() || job_runs;
+        let is_busy = self.since.is_some() || is_working;
         let Some(limit) = self.stall.expired(now).filter(|_| !is_busy) else { return Ok(()) };
         // An unplaced task says what is in the way now; one that is about to be restarted only says when.
         let errors = |states: &'static [&str]| {
