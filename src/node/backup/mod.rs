@@ -10,7 +10,7 @@ pub(crate) mod rejoin;
 
 pub use wire::Backup;
 
-use crate::manager::WriteError;
+use crate::manager::{WriteError, open_ca};
 use crate::node::MemberStatus;
 use crate::trust::{ClusterCa, SealingKey, TrustError};
 use std::sync::Arc;
@@ -96,7 +96,21 @@ pub fn check(backup: &Backup, now: WallTime) -> Result<(Arc<Cluster>, ClusterCa)
     Ok((cluster, ca))
 }
 
-fn open_ca(cluster: &Cluster, sealing: &SealingKey) -> Result<ClusterCa, TrustError> {
-    let key = sealing.open("key of the cluster's certificate authority", cluster.ca.sealed_key.expose())?;
-    ClusterCa::load(&cluster.ca.certificate_der, &key)
+#[cfg(test)]
+mod tests {
+    use super::envelope::{FileKey, salt_of};
+    use super::*;
+
+    #[test]
+    fn a_file_of_format_version_1_can_be_restored() {
+        let file = include_bytes!("../../../fuzz/seeds/backup/file");
+        let key = FileKey::derive(b"passphrase of the seed", salt_of(file).unwrap()).unwrap();
+        let backup = Backup::decode(&key.open(file.to_vec()).unwrap()).unwrap();
+        check(&backup, backup.created).unwrap();
+        let view = backup.store.view();
+        assert_eq!(view.secret_by_name("pw").unwrap().spec.data.expose(), b"s\n");
+        assert_eq!((view.services().count(), view.nodes().count(), backup.addresses.len()), (2, 4, 4));
+        let other_key = Backup { sealing_key: swarm_core::Sensitive::new([0; 32]), ..backup.clone() };
+        assert!(matches!(check(&other_key, backup.created), Err(RestoreError::Ca(_))));
+    }
 }

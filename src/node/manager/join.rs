@@ -92,10 +92,7 @@ impl Issuer {
     }
 
     fn ca(&self, cluster: &Cluster) -> Result<ClusterCa, Refusal> {
-        let broken = |error: String| Refusal { kind: FailureKind::Denied, message: error };
-        let key = self.sealing.open(CA_KEY_CONTEXT, cluster.ca.sealed_key.expose());
-        let key = key.map_err(|error| broken(error.to_string()))?;
-        ClusterCa::load(&cluster.ca.certificate_der, &key).map_err(|error| broken(crate::error::chain(&error)))
+        open_ca(cluster, &self.sealing).map_err(|error| Refusal::denied(crate::error::chain(&error)))
     }
 
     /// A certificate for the bearer of an access token, in PEM, and that of the authority.
@@ -230,6 +227,11 @@ impl Issuer {
             authorities: authorities(cluster),
         })
     }
+}
+
+/// The cluster's issuing CA, with its key unsealed.
+pub fn open_ca(cluster: &Cluster, sealing: &SealingKey) -> Result<ClusterCa, TrustError> {
+    ClusterCa::load(&cluster.ca.certificate_der, &sealing.open(CA_KEY_CONTEXT, cluster.ca.sealed_key.expose())?)
 }
 
 /// Seals the key of an authority for the store.

@@ -26,7 +26,7 @@ mod write;
 
 pub use addresses::Addresses;
 pub use alone::stand_alone;
-pub use join::{IssuedClient, Issuer, new_node, seal_ca};
+pub use join::{IssuedClient, Issuer, new_node, open_ca, seal_ca};
 pub use machine::{News, StoreFeed, StoreMachine};
 pub use quota::{StoreFull, Usage};
 pub use raft::Member;
