@@ -37,5 +37,7 @@ mod release;
 mod run;
 mod settings;
 mod stack;
+mod stateful;
 mod traefik;
 mod update;
+mod volume_move;

@@ -59,10 +59,6 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
             board.set("", &format!("node {name} is no longer drained"));
             return Ok(());
         }
-        if text(&node, "/Status/State") == "down" {
-            board.set("", &format!("node {name} is down: its tasks run elsewhere or wait"));
-            return Ok(());
-        }
         let tasks = client.list("/tasks", &[]).await?;
         let left = left(id, &tasks);
         let volumes = match cluster::held_by(client, id).await {
@@ -72,6 +68,11 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
         };
         let (moving, held): (Vec<&Value>, Vec<&Value>) =
             volumes.iter().partition(|volume| object(volume, "/Move").is_some());
+        let stuck = || tasks.iter().filter_map(|task| Some((names.task(task), volume_of(task, &held)?))).collect();
+        if text(&node, "/Status/State") == "down" {
+            board.set("", &format!("node {name} is down: its tasks run elsewhere or wait"));
+            return check_none_stuck(name, &stuck());
+        }
         board.set("", &headline(name, left.len()));
         let line = |task: &Value| match (volume_of(task, &held), volume_of(task, &moving)) {
             (Some(volume), _) => format!("stays with volume {volume}"),
@@ -87,8 +88,7 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
             board.set(gone, &format!("{gone}: gone"));
         }
         if left.iter().all(|task| volume_of(task, &held).is_some()) {
-            let stuck = tasks.iter().filter_map(|task| Some((names.task(task), volume_of(task, &held)?)));
-            return check_none_stuck(name, &stuck.collect());
+            return check_none_stuck(name, &stuck());
         }
         if lines != shown || left.len() != left_before || !moving.is_empty() {
             (left_before, changed) = (left.len(), Instant::now());
