@@ -154,7 +154,7 @@ bench: ## time the leader's decisions; measure start rate, failover and memory b
 
 .PHONY: test-wan
 test-wan: ## four hosts for ten minutes at 250 ms round trip with 2% loss: no node may be declared down (not in `make test`)
-	scripts/setup.sh build
+	scripts/setup.sh wan
 	$(CARGO) build --locked --workspace --bin swarm
 	$(AS_ROOT) scripts/test-wan.sh target/debug/swarm
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs what building, testing and the demo need and the machine lacks. Debian 12, Ubuntu 24.04.
-# usage: scripts/setup.sh build|test|check|demo|bench|bench-network|fuzz|vm ...
+# usage: scripts/setup.sh build|test|check|demo|bench|bench-network|fuzz|vm|wan ...
 # Prints nothing when nothing is missing. Run as root, or as a user who may use sudo.
 set -euo pipefail
 
@@ -122,7 +122,7 @@ take_peer() {
 
 top=$(cd "$(dirname "$0")/.." && pwd)
 command -v cargo >/dev/null || die "no cargo in PATH; install Rust first: https://rustup.rs"
-[ $# -gt 0 ] || die "usage: scripts/setup.sh build|test|check|demo|bench|bench-network|fuzz|vm ..."
+[ $# -gt 0 ] || die "usage: scripts/setup.sh build|test|check|demo|bench|bench-network|fuzz|vm|wan ..."
 # A C linker for Rust; nft, which the daemon drives; ip and iptables, with which tests make hosts and
 # their firewalls; busybox and redis, of which the images of the demo and of the tests are made
 # (redis-tools holds the server too and starts no service).
@@ -155,9 +155,10 @@ for part in "$@"; do
         # A machine to boot, what makes its disks, and what goes onto them.
         vm) packages cc=gcc qemu-system-x86_64=qemu-system-x86 mke2fs=e2fsprogs cpio=cpio depmod=kmod zstd=zstd strip=binutils \
             busybox=busybox-static ip=iproute2 nft=nftables ethtool=ethtool pgrep=procps ;;
+        wan) packages cc=gcc nft=nftables ip=iproute2 ping=iputils-ping vde_switch=vde-switch wirefilter=vde-wirefilter ;;
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build test check demo bench bench-network fuzz vm" ;;
+        *) die "unknown part '$part'; known: build test check demo bench bench-network fuzz vm wan" ;;
     esac
 done
