@@ -466,8 +466,9 @@ class Suite:
         for thing in (self.secret, self.config, self.net):
             wait_for("it goes", lambda: self.removed(thing))
         equal((self.first.secrets.list(), self.first.configs.list()), ([], []))
+        # Not `containers.list`: it inspects each container it listed, and raises if one was removed in between.
         for client in self.clients:
-            wait_for("no container is left", lambda: not client.containers.list(all=True))
+            wait_for("no container is left", lambda: not client.api.containers(all=True))
         self.first.volumes.get("kept").remove()
 
     @staticmethod
