@@ -324,7 +324,7 @@ impl World {
         let (number, data) = self.tables.encode(entry, self.settings.padding);
         self.note(&format!("h{host} proposes {number} {source:?}"));
         self.wait(host, id, waiter, PROPOSE_US);
-        self.input(host, Input::Propose(vec![Proposal { id, data, term: fence }]));
+        self.input(host, Input::Propose(vec![Proposal { id, data, term: fence, is_removal: false }]));
     }
 
     /// Gives consensus an input and does what follows.

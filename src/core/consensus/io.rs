@@ -17,6 +17,8 @@ pub struct Proposal {
     pub data: Bytes,
     /// Only in this term of this node's leadership; `None`: in any.
     pub term: Option<u64>,
+    /// It only deletes, so it is admitted even while the log is too long for other writes.
+    pub is_removal: bool,
 }
 
 /// A change of who takes part.

@@ -57,6 +57,9 @@ pub const KEEP_BYTES: u64 = 4 * 1024 * 1024;
 /// Bytes of log at which proposals are refused: snapshots fail, and the memory of the node must stay bounded.
 pub const LOG_BYTES_MAX: u64 = 128 * 1024 * 1024;
 
+/// The same for removals. A removal repeats its object, so this leaves room to remove all of the largest store.
+pub const LOG_BYTES_MAX_FOR_REMOVALS: u64 = LOG_BYTES_MAX + 384 * 1024 * 1024;
+
 /// Ticks a snapshot stays in memory after the last follower needed it.
 pub const SNAPSHOT_CACHE_TICKS: u64 = 100;
 

@@ -11,8 +11,8 @@ use super::io::{
 use super::leave::Leaving;
 use super::limits::{
     APPEND_BYTES_MAX, COMMITTED_BYTES_PER_READY_MAX, DISK_STALL_TICKS, ELECTION_TICKS_MAX, ELECTION_TICKS_MIN,
-    HEARTBEAT_TICKS, INFLIGHT_MESSAGES_MAX, LOG_BYTES_MAX, PENDING_PROPOSALS_MAX, PROPOSAL_BYTES_MAX, REACHABLE_TICKS,
-    TICK_MS, UNCOMMITTED_BYTES_MAX,
+    HEARTBEAT_TICKS, INFLIGHT_MESSAGES_MAX, LOG_BYTES_MAX, LOG_BYTES_MAX_FOR_REMOVALS, PENDING_PROPOSALS_MAX,
+    PROPOSAL_BYTES_MAX, REACHABLE_TICKS, TICK_MS, UNCOMMITTED_BYTES_MAX,
 };
 use super::log::LogCache;
 use super::logger::logger;
@@ -346,7 +346,8 @@ impl Consensus {
             return Err(Dropped::TooLarge { bytes: proposal.data.len(), max: PROPOSAL_BYTES_MAX });
         }
         let full = self.pending.len() + batched >= PENDING_PROPOSALS_MAX;
-        if full || self.raw.store().bytes() > LOG_BYTES_MAX {
+        let log_bytes_max = if proposal.is_removal { LOG_BYTES_MAX_FOR_REMOVALS } else { LOG_BYTES_MAX };
+        if full || self.raw.store().bytes() > log_bytes_max {
             return Err(Dropped::Overloaded);
         }
         Ok(())

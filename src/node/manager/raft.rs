@@ -69,13 +69,9 @@ impl RaftHandle {
     }
 
     /// Commits an entry at this manager; its index, and what the store made of it. Both are in the view then.
-    pub async fn propose(&self, entry: Vec<u8>) -> Result<Applied, ProposeError> {
-        self.log.propose(entry.into()).await.map_err(ProposeError::from)
-    }
-
-    /// The same, in this term only.
-    pub async fn propose_in_term(&self, term: u64, entry: Vec<u8>) -> Result<Applied, ProposeError> {
-        self.log.propose_in_term(term, entry.into()).await.map_err(ProposeError::from)
+    /// With a `term`, only in that term.
+    pub async fn propose(&self, entry: Vec<u8>, term: Option<u64>, is_removal: bool) -> Result<Applied, ProposeError> {
+        self.log.propose_with(entry.into(), term, is_removal).await.map_err(ProposeError::from)
     }
 
     /// Resolves when everything committed before the call is applied here.

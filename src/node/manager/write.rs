@@ -86,7 +86,7 @@ impl Writer {
         let deadline = Instant::now() + LEADER_WAIT;
         loop {
             let attempt = match self.raft.leader() {
-                Some((_, true)) => self.propose_here(entry.clone()).await,
+                Some((_, true)) => self.propose_here(txn, entry.clone()).await,
                 Some((leader, false)) => self.propose_there(leader, txn).await,
                 None => Attempt::Again(None),
             };
@@ -118,17 +118,13 @@ impl Writer {
             return Err(WriteError::TooLarge { bytes: entry.len(), limit: PROPOSAL_BYTES_MAX });
         }
         let _reserved = self.feed.quota.admit(&self.feed.view(), txn, entry.len())?;
-        let proposed = match txn.term {
-            Some(term) => self.raft.propose_in_term(term, entry).await,
-            None => self.raft.propose(entry).await,
-        };
-        let (index, result) = proposed?;
+        let (index, result) = self.raft.propose(entry, txn.term, is_removal(txn)).await?;
         Ok(result.map(|()| index)?)
     }
 
     /// Commits for another manager: the index is where it finds the outcome.
     pub async fn propose_for_other(&self, txn: &Txn) -> Result<u64, ProposeError> {
-        self.raft.propose(encode_entry(txn)).await.map(|(index, _)| index)
+        self.raft.propose(encode_entry(txn), None, is_removal(txn)).await.map(|(index, _)| index)
     }
 
     /// A view that has every write acknowledged anywhere before the call.
@@ -153,8 +149,8 @@ impl Writer {
         }
     }
 
-    async fn propose_here(&self, entry: Vec<u8>) -> Attempt {
-        match self.raft.propose(entry).await {
+    async fn propose_here(&self, txn: &Txn, entry: Vec<u8>) -> Attempt {
+        match self.raft.propose(entry, None, is_removal(txn)).await {
             Ok(applied) => Attempt::Applied(applied),
             Err(ProposeError::NotDone) => Attempt::Again(None),
             Err(ProposeError::Overloaded) => Attempt::Overloaded,

@@ -97,7 +97,7 @@ pub struct RaftStatus {
 pub(super) type Answer<T> = oneshot::Sender<Result<T, ProposeError>>;
 
 pub(super) enum Command<R> {
-    Propose { data: Bytes, term: Option<u64>, answer: Answer<R> },
+    Propose { data: Bytes, term: Option<u64>, is_removal: bool, answer: Answer<R> },
     Read { deadline: Instant, answer: oneshot::Sender<Result<u64, ReadError>> },
     Change { change: Change, deadline: Instant, answer: Answer<u64> },
     TransferLeader { to: Option<u64> },
@@ -132,18 +132,19 @@ impl<R> Clone for Handle<R> {
 impl<R: Send + 'static> Handle<R> {
     /// Has `data` replicated and applied; the result is the state machine's. Only the leader takes it.
     pub async fn propose(&self, data: Bytes) -> Result<R, ProposeError> {
-        self.propose_any(data, None).await
+        self.propose_with(data, None, false).await
     }
 
     /// The same, only in this term of this node's leadership: what a leader decided must not be written by its
     /// successor's rules.
     pub async fn propose_in_term(&self, term: u64, data: Bytes) -> Result<R, ProposeError> {
-        self.propose_any(data, Some(term)).await
+        self.propose_with(data, Some(term), false).await
     }
 
-    async fn propose_any(&self, data: Bytes, term: Option<u64>) -> Result<R, ProposeError> {
+    /// Either of the two. A removal is admitted even while the log is too long for other writes.
+    pub async fn propose_with(&self, data: Bytes, term: Option<u64>, is_removal: bool) -> Result<R, ProposeError> {
         let (answer, result) = oneshot::channel();
-        self.ask(Command::Propose { data, term, answer }, result, PROPOSE_TIMEOUT).await
+        self.ask(Command::Propose { data, term, is_removal, answer }, result, PROPOSE_TIMEOUT).await
     }
 
     /// Sends a command and waits for its answer, `patience` in all.

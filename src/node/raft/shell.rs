@@ -203,10 +203,10 @@ impl<S: StateMachine> Shell<S> {
         let mut flow = Flow::Continue;
         for command in commands.drain(..) {
             match command {
-                Command::Propose { data, term, answer } => {
+                Command::Propose { data, term, is_removal, answer } => {
                     let id = self.request();
                     self.writes.insert(id, answer);
-                    self.gathered.push(Proposal { id, data, term });
+                    self.gathered.push(Proposal { id, data, term, is_removal });
                 }
                 Command::Read { deadline, answer } => {
                     let id = self.request();

@@ -87,6 +87,8 @@ pub struct Cluster {
     pub outcomes: BTreeMap<RequestId, Outcome>,
     pub reads: BTreeMap<RequestId, ReadOutcome>,
     pub snapshots_taken: usize,
+    /// Snapshots are begun and never finished.
+    pub snapshots_stall: bool,
 }
 
 pub fn node(raft_id: u64) -> NodeId {
@@ -179,7 +181,7 @@ impl Cluster {
     pub fn propose(&mut self, at: u64, text: &str) -> RequestId {
         let id = self.request();
         let data = Bytes::copy_from_slice(text.as_bytes());
-        self.input(at, Input::Propose(vec![Proposal { id, data, term: None }]));
+        self.input(at, Input::Propose(vec![Proposal { id, data, term: None, is_removal: false }]));
         id
     }
 
@@ -239,7 +241,7 @@ impl Cluster {
             member.consensus = None;
             member.role = Role::default();
         }
-        if let Some(request) = out.snapshot {
+        if let Some(request) = out.snapshot.filter(|_| !self.snapshots_stall) {
             let (index, state) = (request.index, encode(&member.state));
             member.disk.write_snapshot(request, state.clone());
             self.snapshots_taken += 1;

@@ -1,7 +1,7 @@
 //! Replication, replies, reads.
 
 use super::harness::{Cluster, node};
-use crate::consensus::limits::{PROPOSAL_BYTES_MAX, SNAPSHOT_EVERY_ENTRIES};
+use crate::consensus::limits::{LOG_BYTES_MAX, PROPOSAL_BYTES_MAX, SNAPSHOT_EVERY_ENTRIES};
 use crate::consensus::*;
 use bytes::Bytes;
 
@@ -50,7 +50,7 @@ fn a_write_meant_for_an_earlier_term_is_dropped() {
     let mut cluster = Cluster::of(1, 5);
     let id = cluster.request();
     let current = cluster.status(1).role.term;
-    let proposal = Proposal { id, data: Bytes::from_static(b"late"), term: Some(current - 1) };
+    let proposal = Proposal { id, data: Bytes::from_static(b"late"), term: Some(current - 1), is_removal: false };
     cluster.input(1, Input::Propose(vec![proposal]));
     assert_eq!(cluster.outcomes[&id], Outcome::Dropped(Dropped::StaleTerm { current }));
 }
@@ -60,8 +60,8 @@ fn a_write_over_the_limit_is_dropped_and_the_others_of_its_batch_are_not() {
     let mut cluster = Cluster::new(6);
     let (large, small) = (cluster.request(), cluster.request());
     let proposals = vec![
-        Proposal { id: large, data: vec![0; PROPOSAL_BYTES_MAX + 1].into(), term: None },
-        Proposal { id: small, data: Bytes::from_static(b"small"), term: None },
+        Proposal { id: large, data: vec![0; PROPOSAL_BYTES_MAX + 1].into(), term: None, is_removal: false },
+        Proposal { id: small, data: Bytes::from_static(b"small"), term: None, is_removal: false },
     ];
     cluster.input(1, Input::Propose(proposals));
     assert!(matches!(cluster.outcomes[&large], Outcome::Dropped(Dropped::TooLarge { .. })));
@@ -118,7 +118,8 @@ fn the_log_is_cut_behind_a_snapshot_and_a_lagging_follower_gets_it() {
     for batch in 0..=SNAPSHOT_EVERY_ENTRIES / 500 {
         let ids: Vec<RequestId> = (0..500).map(|_| cluster.request()).collect();
         let last = ids[499];
-        let proposals = ids.iter().map(|id| Proposal { id: *id, data: format!("{batch}").into(), term: None });
+        let proposals =
+            ids.iter().map(|id| Proposal { id: *id, data: format!("{batch}").into(), term: None, is_removal: false });
         let leader = cluster.leader().expect("a leader");
         cluster.input(leader, Input::Propose(proposals.collect()));
         cluster.run_until("the batch is committed", 3_000, |c| c.committed.contains_key(&last));
@@ -135,4 +136,20 @@ fn the_log_is_cut_behind_a_snapshot_and_a_lagging_follower_gets_it() {
     cluster.kill(3);
     cluster.restart(3);
     cluster.run_until("it starts from the snapshot it was sent", 3_000, Cluster::settled);
+}
+
+#[test]
+fn a_log_that_has_outgrown_its_snapshots_admits_only_removals() {
+    let mut cluster = Cluster::new(12);
+    cluster.snapshots_stall = true;
+    let large = "x".repeat(PROPOSAL_BYTES_MAX);
+    for _ in 0..LOG_BYTES_MAX / PROPOSAL_BYTES_MAX as u64 {
+        cluster.write(&large);
+    }
+    let write = cluster.propose(1, "create");
+    assert_eq!(cluster.outcomes[&write], Outcome::Dropped(Dropped::Overloaded));
+
+    let id = cluster.request();
+    cluster.input(1, Input::Propose(vec![Proposal { id, data: large.into(), term: None, is_removal: true }]));
+    cluster.run_until("the removal is committed", 1_000, |c| c.committed.contains_key(&id));
 }
