@@ -145,3 +145,38 @@ fn an_image_is_committed_saved_and_loaded_on_another_host() {
         cluster.docker(2, &["images", "-q"]).is_empty()
     });
 }
+
+#[test]
+fn a_volume_moves_only_to_a_node_that_can_pull_the_image() {
+    prereq::require!("docker", "docker-registry");
+    let cluster = Cluster::up("movepull", 2);
+    let _registry = Registry::start(&cluster);
+    let archive = cluster.make_app(1, "app 1\n");
+    cluster.docker(1, &["load", "-i", &archive.display().to_string()]);
+    let name = format!("{REGISTRY}/team/app:1");
+    cluster.docker(1, &["tag", "app:1", &name]);
+    let docker = |args: &[&str], input: &str| {
+        let (done, output) = docker(&cluster, 1, args, input);
+        assert!(done, "{args:?}: {output}");
+    };
+    docker(&["login", "-u", USER, "--password-stdin", REGISTRY], PASSWORD);
+
+    let target = cluster.node_id(2);
+    cluster.swarm(1, &["node", "update", "--availability", "pause", &target]);
+    let options = ["--with-registry-auth", "--no-resolve-image", "--stop-grace-period", "1s"];
+    let create = ["service", "create", "-d", "--name", "db", "--mount", "src=data,dst=/data"];
+    docker(&[&create[..], &options, &[&name]].concat(), "");
+    let before = cluster.wait_running(1, "db", 1, SOON);
+    cluster.swarm(1, &["service", "exec", "db", "sh", "-c", "echo rows > /data/db"]);
+    cluster.swarm(1, &["node", "update", "--availability", "active", &target]);
+
+    let failed = cluster.try_swarm(1, &["volume", "move", "data", &target]);
+    let message = String::from_utf8_lossy(&failed.stderr);
+    assert!(!failed.status.success() && message.contains(&format!("image {name} is unavailable")), "{message}");
+    assert_eq!(cluster.running(1, "db"), before, "the task was disturbed");
+
+    docker(&["push", &name], "");
+    cluster.swarm(1, &["volume", "move", "data", &target]);
+    assert_eq!(cluster.wait_running(1, "db", 1, SOON)[0].node, target);
+    assert_eq!(cluster.swarm(1, &["service", "exec", "db", "cat", "/data/db"]), "rows\n");
+}

@@ -76,3 +76,16 @@ fn a_missing_image_pauses_an_update_and_ends_the_wait_for_a_new_service() {
     ]);
     assert!(said.contains("no progress for 3s, 0 of 1 tasks are running") && said.contains("/none"), "{said}");
 }
+
+#[test]
+fn a_drain_that_makes_no_progress_fails_with_the_task_it_waits_for() {
+    let cluster = Cluster::up("slowdrain", 2);
+    cluster.load_app(1);
+    // As process 1, `sleep` ignores SIGTERM.
+    cluster.deploy(1, "shop", "services: {slow: {image: 'app:1', entrypoint: [sleep, '600'], stop_grace_period: 10m}}");
+    let node = cluster.wait_running(1, "shop_slow", 1, SOON).remove(0).node;
+    let drain = cluster.try_swarm(1, &["node", "update", "--availability", "drain", "--timeout", "2s", &node]);
+    let message = String::from_utf8_lossy(&drain.stderr);
+    assert_eq!(drain.status.code(), Some(1), "{message}");
+    assert!(message.contains("no progress in draining") && message.contains("for 2s: shop_slow.1"), "{message}");
+}

@@ -2,7 +2,7 @@
 
 mod push;
 
-use super::{BoundLocal, blocking};
+use super::{BoundLocal, blocking, on_own_thread};
 use api::ports::{
     Answer, Archive, DistributionInfo, Failure, ImageContent, ImageManifest, ImageRecord, ImageRemoval, Images,
     ImportRequest, Progress, ProgressStream, PullRequest, PushRequest, Upload,
@@ -307,7 +307,8 @@ impl Images for BoundLocal {
             let (images, events) = (self.engine.images.clone(), self.engine.events.clone());
             Ok(in_background(move |lines| async move {
                 let reader = reader(archive);
-                let loaded = blocking(move || images.load_for(reader, platform.as_ref()).map_err(failure)).await?;
+                let load = move || images.load_for(reader, platform.as_ref()).map_err(failure);
+                let loaded = on_own_thread("image-load", load).await?;
                 for image in loaded {
                     events.tell("image", "load", image.image.id.as_str(), BTreeMap::new());
                     let names = match image.names.is_empty() {
@@ -352,7 +353,8 @@ impl Images for BoundLocal {
             Ok(in_background(move |lines| async move {
                 let reader = reader(archive);
                 let options = ImportOptions { changes, message, platform };
-                let image = blocking(move || images.import(reader, name.as_ref(), &options).map_err(failure)).await?;
+                let import = move || images.import(reader, name.as_ref(), &options).map_err(failure);
+                let image = on_own_thread("image-import", import).await?;
                 let status = image.id.as_str().to_owned();
                 events.tell("image", "import", &status, named(&reference));
                 let _ = lines.send(Ok(Progress { status, ..Progress::default() })).await;

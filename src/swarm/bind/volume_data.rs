@@ -1,7 +1,7 @@
 //! Binds the API's port for the content of volumes to this host's transfers.
 
 use super::images::reader;
-use super::{internal, usage};
+use super::{internal, on_own_thread, usage};
 use api::ports::{
     Answer, Archive, Arrival, Expected, Failure, Inventory, NeededImage, Pass, Upload, VolumeCopy, VolumeData,
 };
@@ -30,18 +30,12 @@ impl BoundVolumeData {
         Self { transfers: Arc::new(Transfers::new(engine.volumes.clone(), Box::new(in_use))), engine }
     }
 
-    /// Runs `work` on a thread that is not the runtime's: the daemon's exit must not wait for a volume to be read.
     fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Arc<Transfers>) -> Result<T, TransferError> + Send + 'static,
     ) -> Answer<'static, T> {
         let transfers = Arc::clone(&self.transfers);
-        Box::pin(async move {
-            let (done, result) = tokio::sync::oneshot::channel();
-            let thread = std::thread::Builder::new().name("volume-transfer".to_owned());
-            thread.spawn(move || done.send(work(&transfers)).is_ok()).map_err(|error| internal(&error))?;
-            result.await.map_err(|error| internal(&error))?.map_err(failure)
-        })
+        Box::pin(on_own_thread("volume-transfer", move || work(&transfers).map_err(failure)))
     }
 
     async fn copy(&self, volume: runtime::Volume, sizes: bool) -> Result<VolumeCopy, Failure> {

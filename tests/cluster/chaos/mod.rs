@@ -6,10 +6,8 @@ mod checks;
 mod postgres;
 mod round;
 
-use std::path::Path;
 use std::time::{Duration, Instant};
 
-use nix::mount::{MsFlags, mount};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
@@ -83,11 +81,8 @@ fn postgresql_keeps_every_acknowledged_row() {
 }
 
 fn start_cluster() -> Cluster {
-    // `swarm dev down` unmounts these.
     for host in 1..=HOSTS {
-        let data = Path::new("/var/lib/swarm-dev").join(Cluster::name_of("chaos")).join(host.to_string());
-        std::fs::create_dir_all(&data).expect("this test runs as root");
-        mount(Some("tmpfs"), &data, Some("tmpfs"), MsFlags::empty(), Some(DISK)).expect("root may mount");
+        Cluster::limit_disk("chaos", host, DISK);
     }
     let cluster = Cluster::apart("chaos", HOSTS);
     let first = cluster.host(1).address.to_string();

@@ -1,6 +1,6 @@
 //! Stopping, signalling and powering off the hosts of a cluster.
 
-use nix::mount::{MntFlags, umount2};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -8,6 +8,13 @@ use serde_json::Value;
 use super::{Cluster, SOON, wait_until};
 
 impl Cluster {
+    /// Puts the data directory of a host that is not up yet on a tmpfs, which `swarm dev down` unmounts.
+    pub fn limit_disk(scenario: &str, index: u8, options: &str) {
+        let data = std::path::Path::new("/var/lib/swarm-dev").join(Self::name_of(scenario)).join(index.to_string());
+        std::fs::create_dir_all(&data).expect("this test runs as root");
+        mount(Some("tmpfs"), &data, Some("tmpfs"), MsFlags::empty(), Some(options)).expect("root may mount");
+    }
+
     /// The process id of a host's daemon, from the record that `swarm dev` keeps.
     pub fn daemon_pid(&self, index: u8) -> u32 {
         let record = std::fs::read(format!("/run/swarm-dev/{}/state.json", self.name)).expect("the cluster is up");
