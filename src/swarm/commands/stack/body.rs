@@ -22,12 +22,13 @@ pub fn of(stack: &Stack) -> Result<Value> {
         .configs
         .iter()
         .map(|config| content(&config.name, &config.labels, STANDARD.encode(&config.data), config.templated));
-    Ok(json!({
-        "Networks": stack.networks.iter().map(network).collect::<Vec<_>>(),
-        "Secrets": secrets.collect::<Vec<_>>(),
-        "Configs": configs.collect::<Vec<_>>(),
-        "Services": services,
-    }))
+    // Not `json!`: it copies each value, which would double the memory of a large stack.
+    Ok(Value::from_iter([
+        ("Networks", stack.networks.iter().map(network).collect()),
+        ("Secrets", secrets.collect()),
+        ("Configs", configs.collect()),
+        ("Services", services),
+    ]))
 }
 
 /// A secret or config as it is made and changed.
