@@ -97,7 +97,7 @@ pub fn writers(view: &View, id: VolumeId) -> impl Iterator<Item = (&Arc<Task>, b
 /// Orders the writers of a volume by how likely they have its current data. Older releases may have left a task's
 /// predecessors, or a failed replacement, on other nodes.
 pub fn recency(view: &View, task: &Task) -> impl Ord + use<> {
-    let is_reachable = task.node.and_then(|id| view.node(id)).is_some_and(|node| node.status.state != NodeState::Down);
+    let is_reachable = task.node.is_some_and(|id| !view.is_node_lost(id));
     let last_use = match (has_started(task), is_live(task)) {
         (false, _) => 0,
         (true, false) => task.ended_index.max(task.meta.created.index),

@@ -20,14 +20,7 @@ const SLOT: &str = "{{.Task.Slot}}";
 
 /// A mount of the named volume that this model watches.
 pub fn mount(name: &str) -> Mount {
-    let source = MountSource::Volume {
-        name: name.to_owned(),
-        driver: String::new(),
-        driver_options: BTreeMap::new(),
-        labels: Labels::new(),
-        no_copy: false,
-        subpath: String::new(),
-    };
+    let source = MountSource::volume(name);
     Mount { target: TARGET.to_owned(), source, read_only: false }
 }
 

@@ -3,7 +3,6 @@ use crate::control;
 use crate::model::*;
 use crate::store::{Change, ObjectRef, Store, Txn, View};
 use crate::{ClusterId, ConfigId, NetworkId, SecretId, Sensitive, ServiceId, WallTime};
-use std::collections::BTreeMap;
 
 const NOW: WallTime = WallTime(1_000);
 
@@ -244,14 +243,7 @@ fn a_volume_is_of_the_stack_with_the_longest_name_that_fits() {
     let mut world = World::new();
     let fits = |world: &World, name: &str| {
         let mut spec = service("new", "shop");
-        let source = MountSource::Volume {
-            name: name.to_owned(),
-            driver: String::new(),
-            driver_options: BTreeMap::new(),
-            labels: Labels::new(),
-            no_copy: false,
-            subpath: String::new(),
-        };
+        let source = MountSource::volume(name);
         spec.task.container.mounts = vec![Mount { target: "/a".to_owned(), source, read_only: false }];
         check_new(world, &scope(&["shop"]), spec).is_ok()
     };

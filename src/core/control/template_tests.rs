@@ -31,14 +31,7 @@ fn a_wrong_template_is_refused_with_the_path_of_its_field() {
     assert_eq!(refused(&view("x"), &env), "TaskTemplate.ContainerSpec.Env[2]: unclosed action");
     let mounted = |target: &str, name: &str| {
         service(|spec| {
-            let source = MountSource::Volume {
-                name: name.into(),
-                driver: String::new(),
-                driver_options: Default::default(),
-                labels: Labels::new(),
-                no_copy: false,
-                subpath: String::new(),
-            };
+            let source = MountSource::volume(name);
             spec.mounts = vec![Mount { target: target.into(), source, read_only: false }];
         })
     };

@@ -1,7 +1,7 @@
 //! Tasks in the network of another service, `network_mode: service:`: each in that of one of its tasks, where no other of
 //! its own service is, on the same node, for as long as that one is wanted.
 
-use crate::model::{LABEL_NAMESPACE, NodeState, Service, Task, TaskState};
+use crate::model::{LABEL_NAMESPACE, Service, Task, TaskState};
 use crate::store::View;
 use crate::{NodeId, ServiceId, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -101,7 +101,7 @@ impl<'a> Free<'a> {
 
 /// Of a node that is lost nobody knows, and nothing new goes there.
 fn runs(view: &View, task: &Task) -> bool {
-    let is_lost = |id| view.node(id).is_none_or(|node| node.status.state == NodeState::Down);
+    let is_lost = |id| view.is_node_lost(id);
     task.status.state == TaskState::Running && !task.node.is_none_or(is_lost)
 }
 

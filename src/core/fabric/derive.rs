@@ -113,7 +113,7 @@ pub(super) fn visible_endpoint(
         return None;
     }
     // On a node that is down it is nowhere: connections to it, begun or open, are forgotten and find another task.
-    if node != me && is_down(view, node) {
+    if node != me && view.is_node_down(node) {
         return None;
     }
     // On the network of published ports other nodes reach what publishes; the rest is there for its way out.
@@ -144,7 +144,7 @@ pub(super) fn visible_container(
     on: &impl Fn(NetworkId) -> bool,
 ) -> Option<FabricEndpoint> {
     let attachments: Vec<_> = attachment.addresses.iter().filter(|place| on(place.network)).cloned().collect();
-    let is_there = attachment.node == me || !is_down(view, attachment.node);
+    let is_there = attachment.node == me || !view.is_node_down(attachment.node);
     (is_there && !attachments.is_empty()).then(|| FabricEndpoint {
         service: ServiceId(0),
         node: attachment.node,
@@ -157,12 +157,8 @@ pub(super) fn visible_container(
 
 /// New connections go to what is up, is meant to run, and is not on a node that is down.
 pub(super) fn receives(view: &View, task: &Task) -> bool {
-    let there = task.node.is_some_and(|node| view.node(node).is_some() && !is_down(view, node));
+    let there = task.node.is_some_and(|node| !view.is_node_lost(node));
     task.is_up() && task.desired == TaskState::Running && there
-}
-
-fn is_down(view: &View, node: NodeId) -> bool {
-    view.node(node).is_some_and(|node| node.status.state == NodeState::Down)
 }
 
 #[cfg(test)]

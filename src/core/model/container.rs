@@ -55,6 +55,20 @@ pub enum MountSource {
     Tmpfs { size_bytes: u64, mode: u32, options: Vec<String> },
 }
 
+impl MountSource {
+    /// A named volume with the default driver and no options.
+    pub fn volume(name: &str) -> Self {
+        Self::Volume {
+            name: name.to_owned(),
+            driver: String::new(),
+            driver_options: BTreeMap::new(),
+            labels: Labels::new(),
+            no_copy: false,
+            subpath: String::new(),
+        }
+    }
+}
+
 /// API `Mount`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mount {

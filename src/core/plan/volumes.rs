@@ -5,7 +5,7 @@
 //! task that shows where the data is can be deleted.
 
 use super::Plan;
-use crate::model::{NodeState, Service, Task, Volume};
+use crate::model::{Service, Task, Volume};
 use crate::store::{Change, Delta, ObjectRef, View};
 use crate::volume::{self, Claim};
 use crate::{NodeId, VolumeId, feature, spec};
@@ -32,8 +32,7 @@ pub(super) fn record(view: &View, service: &Service, plan: &mut Plan) {
 
 /// It has started, or may have on a node that cannot tell.
 fn may_have_data(view: &View, task: &Task) -> bool {
-    let is_down = || task.node.and_then(|id| view.node(id)).is_some_and(|node| node.status.state == NodeState::Down);
-    volume::has_started(task) || volume::is_live(task) && is_down()
+    volume::has_started(task) || volume::is_live(task) && task.node.is_some_and(|id| view.is_node_down(id))
 }
 
 /// The first record of a volume. Owners that already run on different nodes each keep the copy they have.

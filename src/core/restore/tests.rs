@@ -132,14 +132,7 @@ fn a_task_that_was_given_up_before_the_backup_does_not_come_back() {
 fn a_volume_that_moved_after_the_backup_stays_where_it_was_last_written() {
     let mut spec = (*web().spec).clone();
     spec.mode = ServiceMode::Replicated { replicas: 1 };
-    let source = MountSource::Volume {
-        name: "data".to_owned(),
-        driver: String::new(),
-        driver_options: BTreeMap::new(),
-        labels: Labels::new(),
-        no_copy: false,
-        subpath: String::new(),
-    };
+    let source = MountSource::volume("data");
     spec.task.container.mounts = vec![Mount { target: "/data".to_owned(), source, read_only: false }];
     let mut updated = spec.task.clone();
     updated.force_update += 1;

@@ -127,6 +127,16 @@ impl View {
         self.tasks_by_volume.get(&volume).into_iter().flatten().filter_map(|id| self.tasks.get(id))
     }
 
+    /// Whether the node is Down. A removed node is not.
+    pub fn is_node_down(&self, id: NodeId) -> bool {
+        self.node(id).is_some_and(|node| node.status.state == NodeState::Down)
+    }
+
+    /// Whether the node is Down or was removed.
+    pub fn is_node_lost(&self, id: NodeId) -> bool {
+        self.node(id).is_none_or(|node| node.status.state == NodeState::Down)
+    }
+
     /// The name people know a node by; its id if it is gone.
     pub fn node_name(&self, id: NodeId) -> String {
         self.node(id).map_or_else(|| id.to_string(), |node| node.display_name())

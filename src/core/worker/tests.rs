@@ -537,14 +537,7 @@ fn a_task_found_running_after_a_restart_goes_on_under_its_old_lease_until_it_is_
 }
 
 fn with_volume(id: u128, desired: TaskState) -> Arc<Task> {
-    let source = MountSource::Volume {
-        name: "data".to_owned(),
-        driver: String::new(),
-        driver_options: Default::default(),
-        labels: Labels::new(),
-        no_copy: false,
-        subpath: String::new(),
-    };
+    let source = MountSource::volume("data");
     let mounts = vec![Mount { target: "/data".to_owned(), source, read_only: false }];
     let spec = TaskSpec { container: ContainerSpec { mounts, ..ContainerSpec::default() }, ..TaskSpec::default() };
     Arc::new(Task { spec: Arc::new(spec), service: ServiceId(id), ..Task::clone(&task(id, desired)) })

@@ -6,20 +6,12 @@ use crate::model::*;
 use crate::plan::{service_reason, waiting_reason};
 use crate::store::{Change, ObjectRef};
 use crate::{NodeId, ServiceId, VolumeId, leader, volume};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
 pub(super) fn mount(name: &str) -> Mount {
-    let source = MountSource::Volume {
-        name: name.into(),
-        driver: String::new(),
-        driver_options: BTreeMap::new(),
-        labels: Labels::new(),
-        no_copy: false,
-        subpath: String::new(),
-    };
+    let source = MountSource::volume(name);
     Mount { target: format!("/mnt/{}", name.len()), source, read_only: false }
 }
 
