@@ -382,7 +382,11 @@ impl Checks {
             // One that waited for its time beside the other was of the two before.
             let there =
                 view.tasks_of_service(id).filter(|task| task.is_wanted() && key(task) == (id, slot, node)).count();
-            if had + change > (there as i64).max(1) && !moves && !starts_first(service) {
+            if had + change > (there as i64).max(1)
+                && !moves
+                && !starts_first(service)
+                && !rolls_back_start_first(service, txns)
+            {
                 self.fail(
                     ONE_BY_ONE,
                     format!("service {} slot {slot}: {had} tasks and {change} more", service.spec.name),
@@ -424,6 +428,14 @@ fn starts_first(service: &Service) -> bool {
     });
     let configs = [service.spec.update.as_ref(), service.spec.rollback.as_ref().filter(|_| goes_back)];
     configs.into_iter().flatten().any(|config| config.order == UpdateOrder::StartFirst)
+}
+
+/// `txns` begin a rollback that starts first. Its settings are those of the spec that it returns to.
+fn rolls_back_start_first(service: &Service, txns: &[Txn]) -> bool {
+    let begins = |change: &Change| matches!(change, Change::ServiceRollback { service: id, .. } if *id == service.id);
+    let config = service.previous_spec.as_ref().and_then(|previous| previous.rollback.as_ref());
+    config.is_some_and(|config| config.order == UpdateOrder::StartFirst)
+        && txns.iter().flat_map(|txn| &txn.changes).any(begins)
 }
 
 fn summary(object: &Object) -> String {

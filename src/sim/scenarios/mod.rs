@@ -43,6 +43,7 @@ pub const ALL: &[Scenario] = &[
     managers::PROMOTED_AGAIN,
     updates::PAIR_OUTLIVES_SETTINGS,
     updates::STALE_DECISION,
+    updates::ROLLBACK_STARTS_FIRST,
 ];
 
 #[cfg(test)]

@@ -116,6 +116,37 @@ pub const STALE_DECISION: Scenario = Scenario {
     },
 };
 
+pub const ROLLBACK_STARTS_FIRST: Scenario = Scenario {
+    name: "a-stop-first-update-is-rolled-back-start-first",
+    story: "A task of a stop-first update failed. In one decision the leader rolled the service back and began to \
+            replace an updated slot start-first, as the rollback's settings ask. The check was wrong: it judged that \
+            decision by the settings from before the rollback.",
+    managers: 1,
+    workers: 0,
+    script: || {
+        let first = ServiceSpec {
+            update: Some(UpdateConfig {
+                failure_action: FailureAction::Rollback,
+                monitor: std::time::Duration::from_secs(600),
+                ..UpdateConfig::default()
+            }),
+            rollback: Some(UpdateConfig { order: UpdateOrder::StartFirst, parallelism: 0, ..UpdateConfig::default() }),
+            ..web(ServiceMode::Replicated { replicas: 3 }, "runs:1")
+        };
+        let rolled_back = |view: &View| {
+            let status = the_service(view).and_then(|service| service.update_status.as_ref());
+            status.is_some_and(|status| status.state == UpdateState::RollbackCompleted)
+        };
+        vec![
+            create(first),
+            all_run(&[("runs:1", 3)]),
+            update("an image that crashes", |spec| spec.task.container.image = "crashes:2".to_owned()),
+            until("it is rolled back", rolled_back),
+            all_run(&[("runs:1", 3)]),
+        ]
+    },
+};
+
 /// A worker that has a task and takes others.
 fn used(view: &View) -> Option<NodeId> {
     let takes = |id: &NodeId| view.node(*id).is_some_and(|node| node.spec.availability == Availability::Active);
