@@ -15,7 +15,7 @@ use std::sync::Arc;
 use swarm_core::autoscale::{
     Autoscaler, Effects, Input, LOOK_EVERY, Loads, SAMPLE_EVERY, Sampling, ServiceLoad, TaskLoad,
 };
-use swarm_core::model::{Service, TaskState};
+use swarm_core::model::{Service, Task, TaskState};
 use swarm_core::store::{Txn, View};
 use swarm_core::{Mono, ServiceId, TaskId};
 
@@ -215,6 +215,9 @@ impl World {
             let load = u128::from(load) + share / 50;
             load <= borne(fewer, share, 100) && load < borne(replicas, share, 100 - TOLERANCE_PERCENT)
         });
+        // A task that waits for its volume on a lost node reports no load, and without that nothing is scaled down.
+        let is_silent = |task: &Arc<Task>| task.is_wanted() && task.node.is_some_and(|id| view.is_node_down(id));
+        let many = many && !view.tasks_of_service(service.id).any(is_silent);
         if few && replicas < autoscale.max || many && replicas > autoscale.min {
             found.push(format!("service {} has {replicas} replicas under {demand:?}", service.spec.name));
         }
