@@ -148,7 +148,7 @@ deny:
 
 bench: ## time the leader's decisions; measure start rate, failover and memory beside Docker Swarm; WRITE=1 puts those into BENCHMARKS.md, ONLY="lists creates" is a part of them
 	scripts/setup.sh bench
-	$(if $(ONLY),,$(CARGO) bench --locked -p core --bench speed --bench memory)
+	$(if $(ONLY),,$(CARGO) bench --locked -p swarm-core --bench speed --bench memory)
 	$(CARGO) bench --locked -p swarm --bench figures -- $(ONLY:%=--only %) $(if $(WRITE),--write $(CURDIR)/BENCHMARKS.md)
 	$(if $(ONLY),,$(MAKE) bench-network)
 

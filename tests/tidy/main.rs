@@ -114,7 +114,8 @@ fn a_crate_depends_only_on_what_the_import_table_allows() {
         let m = read_manifest(rule.name);
         assert!(!m.normal.is_empty(), "src/{}/Cargo.toml: no dependencies read, is the reader broken?", rule.name);
         for dep in &m.normal {
-            let dep = dep.as_str();
+            // The package in `src/core` is `swarm-core`.
+            let dep = dep.strip_prefix("swarm-").unwrap_or(dep);
             let allowed = if ours.contains(dep) {
                 rule.ours.contains(&dep)
             } else {

@@ -263,7 +263,7 @@ fn a_hundred_members_meet_and_notice_a_death_within_three_seconds() {
 }
 
 #[test]
-#[ignore = "minutes long in a debug build: cargo test --release -p core -- --ignored hundreds"]
+#[ignore = "minutes long in a debug build: cargo test --release -p swarm-core -- --ignored hundreds"]
 fn hundreds_of_members_meet_and_notice_a_death_in_time() {
     large_cluster(300, Duration::from_millis(3_200));
     large_cluster(1000, Duration::from_secs(4));
