@@ -4,9 +4,9 @@
 //! and so on beside it, for `extends`, `include` and `env_file`.
 #![no_main]
 
+use compose::{Files, SourceFile};
 use libfuzzer_sys::fuzz_target;
 use std::collections::BTreeMap;
-use swarm_core::compose::{self, Files, SourceFile};
 
 const CUT: &str = "---8<---\n";
 

@@ -9,7 +9,6 @@ pub mod access;
 pub mod allocator;
 pub mod audit;
 pub mod autoscale;
-pub mod compose;
 pub mod consensus;
 pub mod constraint;
 pub mod control;

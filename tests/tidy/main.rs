@@ -13,7 +13,7 @@ const FILE_LINES_MAX: usize = 1000;
 const FILE_LINES_TARGET: usize = 500;
 
 /// The crates of the workspace, by the name of their folder in `src/`.
-const CRATES: [&str; 8] = ["core", "wire", "overlay", "runtime", "node", "api", "sim", "swarm"];
+const CRATES: [&str; 9] = ["core", "compose", "wire", "overlay", "runtime", "node", "api", "sim", "swarm"];
 
 fn read_sources() -> Vec<Source> {
     sources(&root()).expect("the source tree is readable")
@@ -38,12 +38,12 @@ struct Imports {
 }
 
 /// The import table of the design.
-const IMPORTS: [Imports; 8] = [
+const IMPORTS: [Imports; 9] = [
     Imports {
         name: "core",
         ours: &[],
         never: &["tokio", "bollard", "bollard-stubs", "nix", "libc"],
-        // Pure decisions: data, errors, the two protocol cores, persistent maps, a YAML reader and codecs.
+        // Pure decisions: data, errors, the two protocol cores, persistent maps and codecs.
         only: Some(&[
             "serde",
             "serde_json",
@@ -59,14 +59,13 @@ const IMPORTS: [Imports; 8] = [
             "rand",
             "rand_core",
             "bincode",
-            "saphyr",
-            "saphyr-parser",
             "sha2",
             "base64",
             "hex",
             "time",
         ]),
     },
+    Imports { name: "compose", ours: &["core"], never: &[], only: Some(&["thiserror", "saphyr-parser"]) },
     Imports {
         name: "wire",
         ours: &["core"],
@@ -100,7 +99,7 @@ const IMPORTS: [Imports; 8] = [
     Imports { name: "sim", ours: &["core"], never: &["tokio"], only: Some(&["bytes", "rand", "serde_json"]) },
     Imports {
         name: "swarm",
-        ours: &["core", "wire", "overlay", "runtime", "node", "api"],
+        ours: &["core", "compose", "wire", "overlay", "runtime", "node", "api"],
         never: &["raft", "redb", "quinn", "prost", "libcontainer"],
         only: None,
     },
@@ -144,7 +143,7 @@ fn every_crate_of_src_is_in_the_import_table() {
 }
 
 /// Which modules of core a decision module may name, beside the ones below it (ids, time, model, spec, store).
-const DECISIONS: [(&str, &[&str]); 12] = [
+const DECISIONS: [(&str, &[&str]); 11] = [
     ("access", &[]),
     ("plan", &["scheduler"]),
     ("scheduler", &["constraint"]),
@@ -153,7 +152,6 @@ const DECISIONS: [(&str, &[&str]); 12] = [
     ("membership", &[]),
     ("dispatch", &[]),
     ("worker", &["template"]),
-    ("compose", &["constraint", "template"]),
     ("trust", &[]),
     ("dns", &[]),
     ("template", &[]),
@@ -230,7 +228,7 @@ fn no_source_file_is_longer_than_the_limit() {
 #[test]
 fn unsafe_code_is_forbidden_where_nothing_needs_it() {
     let mut found = Vec::new();
-    for name in ["core", "wire", "sim", "api"] {
+    for name in ["core", "compose", "wire", "sim", "api"] {
         let path = root().join("src").join(name).join("lib.rs");
         let text = std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
         if !text.lines().any(|l| l.trim() == "#![forbid(unsafe_code)]") {

@@ -4,9 +4,9 @@ use crate::error::{CliError, Result};
 use crate::json::{drop_empty, list_mut, object_mut, set, set_some, text};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use compose::{Lookup, Stack, StackService};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use swarm_core::compose::{Lookup, Stack, StackService};
 use swarm_core::model::{Labels, NetworkDriver, NetworkSpec};
 use swarm_core::{ConfigId, NetworkId, SecretId};
 

@@ -14,8 +14,8 @@ use crate::json::{int, list, set, text, texts};
 use crate::registry;
 use crate::table::write_out;
 use clap::Args;
+use compose::{Canonical, Loaded, Stack};
 use serde_json::{Map, Value};
-use swarm_core::compose::{self, Canonical, Loaded, Stack};
 
 #[derive(Debug, Args)]
 pub struct DeployArgs {

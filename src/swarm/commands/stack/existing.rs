@@ -7,9 +7,9 @@ use crate::difference::differences;
 use crate::error::Result;
 use crate::filter;
 use crate::json::{list, object, object_mut, set, text};
+use compose::Stack;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use swarm_core::compose::Stack;
 use swarm_core::model::{LABEL_NAMESPACE, MountSource, NetworkSpec};
 
 /// Options the cluster gives a network itself begin so.

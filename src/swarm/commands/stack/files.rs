@@ -2,10 +2,10 @@
 
 use crate::error::{CliError, Result};
 use clap::Args;
+use compose::{ComposeError, Files, SourceFile, Warning, variables};
 use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
-use swarm_core::compose::{ComposeError, Files, SourceFile, Warning, variables};
 
 /// Largest compose file or file it refers to, in bytes: secrets and configs are far smaller.
 const FILE_BYTES_MAX: u64 = 16 << 20;

@@ -15,9 +15,9 @@ use crate::cli::Context;
 use crate::client::segment;
 use crate::error::Result;
 use clap::Subcommand;
+use compose::{Canonical, Loaded};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use swarm_core::compose::{Canonical, Loaded};
 use swarm_core::model::LABEL_NAMESPACE;
 
 #[derive(Debug, Subcommand)]

@@ -6,7 +6,7 @@ use super::service::word;
 use super::stack::Context;
 use super::units;
 use super::value::Node;
-use crate::model::{LABEL_PLACEMENT, Labels, Mount, MountSource, PLACEMENT_ANY, ReplaceAfter};
+use swarm_core::model::{LABEL_PLACEMENT, Labels, Mount, MountSource, PLACEMENT_ANY, ReplaceAfter};
 
 const PLACEMENT: &str = "x-placement";
 

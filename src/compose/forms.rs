@@ -7,8 +7,8 @@ use super::normal::Normal;
 use super::parse::brief;
 use super::schema;
 use super::value::{Map, Node, Pos, Value};
-use crate::model::Protocol;
 use std::net::IpAddr;
+use swarm_core::model::Protocol;
 
 /// Most ports one service may publish: what ranges expand to.
 const PORTS_MAX: usize = 10_000;

@@ -11,8 +11,8 @@ use super::service::text;
 use super::stack::Context;
 use super::value::{Entry, Map, Mark, Node, Pos, Value};
 use super::{merge, networks};
-use crate::model::{Dependency, DependencyCondition};
-use crate::spec;
+use swarm_core::model::{Dependency, DependencyCondition};
+use swarm_core::spec;
 
 const CONDITIONS: [(&str, DependencyCondition); 3] = [
     ("service_started", DependencyCondition::Started),

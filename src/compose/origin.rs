@@ -4,8 +4,8 @@
 
 use super::interpolate::Environment;
 use super::value::Pos;
-use crate::model::clean_path;
 use std::sync::Arc;
+use swarm_core::model::clean_path;
 
 /// What is around the files that are read together.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use super::parse::brief;
 use super::service::{text, texts};
 use super::stack::Context;
 use super::value::Node;
-use crate::model::{Device, GPU_RESOURCE, is_gpu_capability};
+use swarm_core::model::{Device, GPU_RESOURCE, is_gpu_capability};
 
 /// The only vendor whose name the specification does not ask for.
 const NVIDIA: &str = "nvidia.com/gpu";

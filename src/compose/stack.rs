@@ -8,14 +8,14 @@ use super::interpolate::join;
 use super::origin::Origins;
 use super::report::{Report, closest};
 use super::value::{Entry, Node, Pos};
-use super::{Files, depends, networks, rehearse, service, unserved, unused};
-use crate::model::{
+use super::{Files, depends, dry_run, networks, service, unsupported, unused};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use swarm_core::model::{
     CONFIG_BYTES_MAX, ConfigReference, ConfigSpec, FileTarget, IpamSubnet, LABEL_NAMESPACE, Labels, NetworkDriver,
     NetworkSpec, NetworkTarget, SECRET_BYTES_MAX, SecretReference, SecretSpec, ServiceSpec,
 };
-use crate::{ConfigId, NetworkId, SecretId, Sensitive, spec};
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, spec};
 
 /// What the files describe. Names are final.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -210,7 +210,7 @@ pub(crate) fn build(
     let mut services: Vec<StackService> = declared.iter().map(|entry| service::service(&mut context, entry)).collect();
     networks::link(&mut context, &mut services);
     depends::refuse_cycles(root, context.report);
-    for found in unserved::find(root) {
+    for found in unsupported::find(root) {
         context.report.error(found.pos, &found.path, format!("not honoured: {}", found.instead));
     }
     services.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
@@ -229,7 +229,7 @@ pub(crate) fn build(
     contents(&mut context, &mut stack, origins, files);
     // A closer look is only worth it, and only possible, when each part is right by itself.
     if !context.report.failed() {
-        rehearse::rehearse(&mut context, &stack);
+        dry_run::rehearse(&mut context, &stack);
     }
     Some(stack)
 }

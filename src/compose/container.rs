@@ -8,12 +8,12 @@ use super::service::{count, duration, flag, pairs, text, texts};
 use super::stack::Context;
 use super::value::Node;
 use super::{host, stateful, units, words};
-use crate::model::{
-    ContainerSpec, DnsConfig, HOST_GATEWAY, HealthConfig, Mount, MountSource, Probe, ProbeAction, Ulimit,
-};
-use crate::spec::is_tmpfs_option;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use swarm_core::model::{
+    ContainerSpec, DnsConfig, HOST_GATEWAY, HealthConfig, Mount, MountSource, Probe, ProbeAction, Ulimit,
+};
+use swarm_core::spec::is_tmpfs_option;
 
 pub(crate) fn container(context: &mut Context<'_>, node: &Node, path: &str) -> ContainerSpec {
     let mut mounts = mounts(context, node, path);

@@ -7,17 +7,17 @@ use super::parse::brief;
 use super::stack::{Context, FileUse, StackService};
 use super::value::{Entry, Node};
 use super::{container, depends, gpus, networks, stateful, units};
-use crate::constraint::Constraint;
-use crate::lease::LEASE_DEFAULT;
-use crate::model::LABEL_IMAGE;
-use crate::model::{
+use std::str::FromStr;
+use std::time::Duration;
+use swarm_core::constraint::Constraint;
+use swarm_core::lease::LEASE_DEFAULT;
+use swarm_core::model::LABEL_IMAGE;
+use swarm_core::model::{
     AUTOSCALE_DELAY_DEFAULT, AUTOSCALE_WINDOW_DEFAULT, Autoscale, Balance, EndpointMode, EndpointSpec, FailureAction,
     FileTarget, Labels, LogDriver, Placement, Platform, PortConfig, Protocol, PublishMode, ResourceRequirements,
     Resources, RestartCondition, RestartPolicy, ServiceMode, ServiceSpec, TaskSpec, UpdateConfig, UpdateOrder,
 };
-use crate::spec::unheeded_log_options;
-use std::str::FromStr;
-use std::time::Duration;
+use swarm_core::spec::unheeded_log_options;
 
 /// Mode of a secret's or config's file when nothing is said (docker: 0444).
 const FILE_MODE_DEFAULT: u32 = 0o444;

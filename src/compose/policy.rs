@@ -3,8 +3,8 @@
 use super::interpolate::join;
 use super::stack::Context;
 use super::value::Node;
-use crate::model::{Party, Policy, PolicyRule};
 use std::str::FromStr;
+use swarm_core::model::{Party, Policy, PolicyRule};
 
 /// That of `owner`, which is at `path`.
 pub(crate) fn policy(context: &mut Context<'_>, owner: &Node, path: &str) -> Option<Policy> {

@@ -45,7 +45,7 @@ fn written(file: &SourceFile, env: &Environment) -> Option<String> {
 mod tests {
     use super::super::{config, load};
     use super::*;
-    use crate::compose::tests::{environment, memory, service, sources};
+    use crate::tests::{environment, memory, service, sources};
 
     const FILE: &str = "hostname: h-$COMPOSE_PROJECT_NAME";
 

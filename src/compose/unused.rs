@@ -7,8 +7,8 @@ use super::interpolate::join;
 use super::service::{pairs, text};
 use super::stack::{Context, driver_trouble};
 use super::value::{Entry, Node};
-use crate::model::{Labels, MTU_OPTION, PARENT_OPTION};
-use crate::spec::volume_options;
+use swarm_core::model::{Labels, MTU_OPTION, PARENT_OPTION};
+use swarm_core::spec::volume_options;
 
 const NOT_USED: &str = "no service uses it, so it is not made";
 

@@ -91,7 +91,7 @@ pub(super) fn service(lines: &str) -> String {
 #[allow(clippy::disallowed_methods, reason = "a golden file is written anew on demand")]
 pub(super) fn golden(file: &str, told: &str, expected: &str) {
     if std::env::var_os("REGENERATE").is_some() {
-        let path = format!("{}/compose/tests/testdata/{file}", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/tests/testdata/{file}", env!("CARGO_MANIFEST_DIR"));
         std::fs::write(path, told).expect("the golden file is written");
     }
     assert_eq!(told, expected, "\nrun with REGENERATE=1 when this is meant");

@@ -7,12 +7,14 @@
 //! The way of a file, in `read`: `parse` (YAML with places) -> `marks` (what later files take away) -> `interpolate`
 //! (variables) -> `normal` (checked, long form) -> `resolve` (environment files, paths) -> `merge` (with the other files).
 //! `extends` and `include` bring in more files, `profiles` leaves services out. Then `emit` (canonical text) or `stack`
-//! (specifications) and `rehearse` (would an empty cluster take them).
+//! (specifications) and `dry_run` (would an empty cluster take them).
+#![forbid(unsafe_code)]
 
 mod budget;
 mod container;
 mod depends;
 mod dotenv;
+mod dry_run;
 mod emit;
 mod extends;
 mod forms;
@@ -32,7 +34,6 @@ mod policy;
 mod profiles;
 mod project;
 mod read;
-mod rehearse;
 mod report;
 mod resolve;
 mod schema;
@@ -44,7 +45,7 @@ mod stateful;
 #[cfg(test)]
 mod tests;
 mod units;
-mod unserved;
+mod unsupported;
 mod unused;
 mod value;
 mod words;
@@ -151,7 +152,7 @@ fn canonical(
         document(files, &project::with_name(None, files, env), reader, expand, &mut report).map(|(root, _)| root);
     if let Some(root) = &root {
         depends::refuse_cycles(root, &mut report);
-        for found in unserved::find(root) {
+        for found in unsupported::find(root) {
             report.warn(found.pos, &found.path, format!("not honoured, and not deployed: {}", found.instead));
         }
     }

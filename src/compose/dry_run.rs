@@ -7,12 +7,12 @@
 use super::interpolate::join;
 use super::stack::{Context, Lookup, Stack};
 use super::value::{Node, Pos};
-use crate::control::{Refusal, create_config, create_network, create_secret, create_service, predefined_networks};
-use crate::model::{ConfigSpec, NetworkDriver, NetworkSpec, SecretSpec};
-use crate::store::{Change, Object, Store, Txn, View};
-use crate::{ConfigId, NetworkId, SecretId, Sensitive, ServiceId, WallTime};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use swarm_core::control::{Refusal, create_config, create_network, create_secret, create_service, predefined_networks};
+use swarm_core::model::{ConfigSpec, NetworkDriver, NetworkSpec, SecretSpec};
+use swarm_core::store::{Change, Object, Store, Txn, View};
+use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, ServiceId, WallTime};
 
 const NOW: WallTime = WallTime(0);
 
@@ -231,7 +231,7 @@ impl Rehearsal<'_, '_> {
                 Ok(mut spec) => {
                     let id = ServiceId(self.id());
                     let view = self.store.view();
-                    let alone = crate::spec::service(&spec);
+                    let alone = swarm_core::spec::service(&spec);
                     // What subnet a network has that exists already is for the cluster to know.
                     for (to, on) in spec.task.networks.iter_mut().zip(&service.networks) {
                         let is_overlay =

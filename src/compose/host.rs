@@ -8,7 +8,7 @@ use super::parse::brief;
 use super::service::{flag, text, texts, word};
 use super::stack::Context;
 use super::value::Node;
-use crate::model::{Device, Hook, HostAccess, IpcMode, Namespace, PullPolicy, Seccomp};
+use swarm_core::model::{Device, Hook, HostAccess, IpcMode, Namespace, PullPolicy, Seccomp};
 
 /// What `security_opt` says.
 #[derive(Default)]

@@ -4,11 +4,11 @@
 #![allow(clippy::disallowed_methods, reason = "an example is a shell: it reads the files that core is handed")]
 #![allow(clippy::disallowed_types, reason = "an example is a shell: it reads the files that core is handed")]
 
+use compose::{Files, SourceFile};
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
-use swarm_core::compose::{self, Files, SourceFile};
 
 struct Disk {
     directory: String,
