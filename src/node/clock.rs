@@ -1,11 +1,19 @@
 //! The clocks of this process, for the shells to hand into core.
 
-use runtime::clock::boot_ms;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use swarm_core::leader;
 use swarm_core::store::View;
 use swarm_core::{Mono, WallTime};
+
+/// `CLOCK_BOOTTIME` in milliseconds. Shims compare lease deadlines with `runtime::clock::boot_ms`, so the two must read
+/// the same clock.
+fn boot_ms() -> u64 {
+    let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: writes one timespec, which outlives the call. It cannot fail: Linux has this clock since 2.6.39.
+    unsafe { libc::clock_gettime(libc::CLOCK_BOOTTIME, &raw mut now) };
+    u64::try_from(now.tv_sec).unwrap_or(0) * 1_000 + u64::try_from(now.tv_nsec).unwrap_or(0) / 1_000_000
+}
 
 /// A monotonic clock that began with the process and goes on while the host sleeps, and the wall clock.
 #[derive(Clone, Debug)]

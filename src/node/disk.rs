@@ -106,7 +106,7 @@ pub struct MemberState {
 }
 
 fn data_path_port_default() -> u16 {
-    overlay::PORT_DEFAULT
+    swarm_core::fabric::PORT_DEFAULT
 }
 
 /// Keys of a manager.

@@ -8,8 +8,7 @@ use swarm_core::fabric::{FabricNetwork, Offloads};
 use swarm_core::model::{DnsConfig, Family, PortConfig, Subnet, TaskAttachment};
 use swarm_core::{NetworkId, NodeId, Sensitive};
 
-/// Default UDP port of the overlay.
-pub const PORT_DEFAULT: u16 = 4789;
+pub use swarm_core::fabric::PORT_DEFAULT;
 
 /// How a node's fabric is set up.
 #[derive(Clone, Debug)]

@@ -31,6 +31,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
+/// Default UDP port of the overlay.
+pub const PORT_DEFAULT: u16 = 4789;
+
 /// A host of the overlay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FabricPeer {

@@ -160,7 +160,7 @@ impl Member {
             advertise,
             data_path: request.data_path.unwrap_or(advertise),
             data_path_port: match joined.data_path_port {
-                0 => overlay::PORT_DEFAULT,
+                0 => swarm_core::fabric::PORT_DEFAULT,
                 port => Wire::from_wire(port)?,
             },
             managers: managers.collect::<Result<_, WireError>>()?,
