@@ -1,15 +1,16 @@
 //! `swarm daemon`: the node of this host and the API on its socket.
 
-use crate::bind::{BoundCluster, BoundLocal, connections};
+use crate::bind::{BoundCluster, connections};
 use crate::host;
 use crate::listener::{self, Address, Doors, Given, Group, Reception, Settings, certificate};
 use crate::tls;
 use clap::Args;
+use engine::backend::BoundLocal;
+use engine::standalone::{Standalone, StandaloneOptions};
+use engine::tasks::{Events, LocalEngine, Net, NetSettings, OwnApi, SecretFiles};
 use node::clock::Clock;
 use node::disk::{DataDir, DirLock};
-use node::engine::{Events, LocalEngine, Net, NetSettings, OwnApi, SecretFiles};
 use node::node::{Node, NodeOptions};
-use node::standalone::{Standalone, StandaloneOptions};
 use runtime::image::{ImageStore, StoreOptions};
 use runtime::renewed::Renewed;
 use runtime::volumes::Volumes;

@@ -13,7 +13,7 @@ const FILE_LINES_MAX: usize = 1000;
 const FILE_LINES_TARGET: usize = 500;
 
 /// The crates of the workspace, by the name of their folder in `src/`.
-const CRATES: [&str; 9] = ["core", "compose", "wire", "overlay", "runtime", "node", "api", "sim", "swarm"];
+const CRATES: [&str; 10] = ["core", "compose", "wire", "overlay", "runtime", "node", "api", "engine", "sim", "swarm"];
 
 fn read_sources() -> Vec<Source> {
     sources(&root()).expect("the source tree is readable")
@@ -38,7 +38,7 @@ struct Imports {
 }
 
 /// The import table of the design.
-const IMPORTS: [Imports; 9] = [
+const IMPORTS: [Imports; 10] = [
     Imports {
         name: "core",
         ours: &[],
@@ -84,22 +84,23 @@ const IMPORTS: [Imports; 9] = [
         never: &["bollard", "bollard-stubs", "axum", "quinn", "redb"],
         only: None,
     },
-    Imports {
-        name: "node",
-        ours: &["core", "wire", "overlay", "runtime"],
-        never: &["axum", "bollard", "bollard-stubs", "clap"],
-        only: None,
-    },
+    Imports { name: "node", ours: &["core", "wire"], never: &["axum", "bollard", "bollard-stubs", "clap"], only: None },
     Imports {
         name: "api",
         ours: &["core"],
         never: &["bollard", "quinn", "raft", "redb", "prost", "rtnetlink", "libcontainer", "clap"],
         only: None,
     },
+    Imports {
+        name: "engine",
+        ours: &["core", "wire", "overlay", "runtime", "node", "api"],
+        never: &["axum", "clap", "raft", "redb", "quinn", "libcontainer"],
+        only: None,
+    },
     Imports { name: "sim", ours: &["core"], never: &["tokio"], only: Some(&["bytes", "rand", "serde_json"]) },
     Imports {
         name: "swarm",
-        ours: &["core", "compose", "wire", "overlay", "runtime", "node", "api"],
+        ours: &["core", "compose", "wire", "overlay", "runtime", "node", "api", "engine"],
         never: &["raft", "redb", "quinn", "prost", "libcontainer"],
         only: None,
     },

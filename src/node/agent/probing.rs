@@ -46,9 +46,15 @@ pub fn merge(task: Option<&HealthConfig>, image: Option<HealthConfig>) -> Option
 
 /// The turns of all probes of a node; clones are the same.
 #[derive(Clone)]
-pub(crate) struct Turns {
+pub struct Turns {
     programs: Arc<Semaphore>,
     connections: Arc<Semaphore>,
+}
+
+impl Default for Turns {
+    fn default() -> Self {
+        Self::new()
+    }
 }
 
 impl Turns {
@@ -59,7 +65,7 @@ impl Turns {
 }
 
 /// Makes the health checks of a container that no worker watches, which started `age` ago, until this is dropped.
-pub(crate) async fn watch_health(
+pub async fn watch_health(
     engine: Arc<dyn Engine>,
     clock: Clock,
     turns: Turns,

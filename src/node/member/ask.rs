@@ -35,11 +35,7 @@ pub(super) async fn ask_manager(
 }
 
 /// The leader, wherever it is said to be, or becomes. What is asked of it may be asked again.
-pub(crate) async fn ask_leader(
-    endpoint: &Endpoint,
-    managers: &Managers,
-    request: Request,
-) -> Result<Reply, MemberError> {
+pub async fn ask_leader(endpoint: &Endpoint, managers: &Managers, request: Request) -> Result<Reply, MemberError> {
     if endpoint.identity().is_none() {
         // Nobody would listen, and trying would keep the socket from whoever wants it next.
         return Err(MemberError::Locked);
@@ -104,7 +100,7 @@ async fn ask(endpoint: &Endpoint, node: NodeId, address: SocketAddr, request: Re
 }
 
 /// The error for an answer to something else.
-pub(crate) fn unexpected(reply: Reply) -> MemberError {
+pub fn unexpected(reply: Reply) -> MemberError {
     match reply {
         Reply::Failure(failure) => MemberError::Refused(failure.message),
         Reply::Submitted(_)

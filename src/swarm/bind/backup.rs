@@ -1,8 +1,9 @@
 //! Binds the API's backup and restore to the node.
 
+use super::addresses;
 use super::cluster::node_error;
-use super::{addresses, blocking};
 use api::ports::{Failure, RestoreReport, RestoreRequest};
+use engine::backend::blocking;
 use node::backup::{Backup, RestoreError};
 use node::node::{MemberStatus, Node};
 use swarm_core::{Sensitive, WallTime};

@@ -1,44 +1,11 @@
-//! Binds what the API needs ([`api::ports`]) to the node of this process.
+//! Implements the API's [`Cluster`](api::ports::Cluster) backend on the node of this process.
 
 mod addresses;
 mod backup;
 mod carry;
 mod cluster;
-mod containers;
-mod images;
-mod local;
 mod logs;
-mod networks;
-mod usage;
-mod volume_data;
-mod volumes;
 
 pub use carry::connections;
 pub use cluster::BoundCluster;
-pub use local::BoundLocal;
-
-use api::ports::Failure;
-
-/// A failed operation of our side, with its causes.
-fn internal(error: &dyn std::error::Error) -> Failure {
-    Failure::Internal(node::error::chain(error))
-}
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Failure> + Send + 'static) -> Result<T, Failure> {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(result) => result,
-        Err(error) => Err(internal(&error)),
-    }
-}
-
-/// Runs `work` on a thread of its own, for work that waits for a client or takes long. Tokio's blocking pool is
-/// bounded, so stalled clients could use it up, and the daemon's exit waits for it.
-async fn on_own_thread<T: Send + 'static>(
-    name: &str,
-    work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
-) -> Result<T, Failure> {
-    let (done, result) = tokio::sync::oneshot::channel();
-    let thread = std::thread::Builder::new().name(name.to_owned());
-    thread.spawn(move || done.send(work()).is_ok()).map_err(|error| internal(&error))?;
-    result.await.map_err(|error| internal(&error))?
-}
+pub use engine::backend::BoundLocal;

@@ -4,11 +4,11 @@
 //! knows one of the tasks. Others wait for the past of this log, so what takes long is told and counts as present.
 
 use api::ports::{Failure, LogRecord, LogSource, LogStream};
+use engine::tasks::now_ns;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::unfold;
 use node::agent::engine::LogQuery;
-use node::engine::now_ns;
 use node::logs::merge::{Followed, Source};
 use node::logs::{TaskLine, TaskLines};
 use std::collections::{BTreeMap, VecDeque};

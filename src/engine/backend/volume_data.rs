@@ -1,0 +1,165 @@
+//! Binds the API's port for the content of volumes to this host's transfers.
+
+use super::images::reader;
+use super::{internal, on_own_thread, usage};
+use crate::tasks::{LocalEngine, name_of, task_of};
+use api::ports::{
+    Answer, Archive, Arrival, Expected, Failure, Inventory, NeededImage, Pass, Upload, VolumeCopy, VolumeData,
+};
+use runtime::Containers;
+use runtime::container::{Error, Status};
+use runtime::image::{ImageError, Reference, RegistryAuth};
+use runtime::volumes::VolumeError;
+use runtime::volumes::transfer::{TransferError, Transfers};
+use std::path::Path;
+use std::sync::Arc;
+use tokio::runtime::Handle;
+
+/// The content of this host's volumes.
+pub struct BoundVolumeData {
+    engine: LocalEngine,
+    pub(super) transfers: Arc<Transfers>,
+}
+
+impl BoundVolumeData {
+    /// Must be called inside the daemon's runtime.
+    pub fn new(engine: LocalEngine) -> Self {
+        let (containers, runtime) = (engine.containers.clone(), Handle::current());
+        let in_use =
+            move |path: &Path| !runtime.block_on(live_users(&containers, path)).is_ok_and(|ids| ids.is_empty());
+        Self { transfers: Arc::new(Transfers::new(engine.volumes.clone(), Box::new(in_use))), engine }
+    }
+
+    fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Arc<Transfers>) -> Result<T, TransferError> + Send + 'static,
+    ) -> Answer<'static, T> {
+        let transfers = Arc::clone(&self.transfers);
+        Box::pin(on_own_thread("volume-transfer", move || work(&transfers).map_err(failure)))
+    }
+
+    async fn copy(&self, volume: runtime::Volume, sizes: bool) -> Result<VolumeCopy, Failure> {
+        let containers = &self.engine.containers;
+        let users = live_users(containers, &volume.mountpoint).await.map_err(|error| internal(&error))?;
+        let standalone = |id: &String| containers.spec(id).ok().filter(|spec| task_of(id, spec).is_none());
+        let plain = volume.options.is_empty();
+        let size = match sizes && plain {
+            true => self.run(move |_| Ok(usage::bytes(&volume.mountpoint))).await?,
+            false => 0,
+        };
+        Ok(VolumeCopy {
+            plain,
+            size_bytes: size.unsigned_abs(),
+            in_use: !users.is_empty(),
+            standalone_users: users.iter().filter_map(standalone).map(|spec| name_of(&spec)).collect(),
+        })
+    }
+}
+
+/// The containers that mount something at or below `path` and are not known to have ended.
+async fn live_users(containers: &Containers, path: &Path) -> Result<Vec<String>, Error> {
+    let mut users = Vec::new();
+    for id in containers.binding(path)? {
+        if !matches!(containers.status(&id).await, Ok(Status::Exited(_)) | Err(Error::NotFound(_))) {
+            users.push(id);
+        }
+    }
+    Ok(users)
+}
+
+fn failure(error: TransferError) -> Failure {
+    let message = node::error::chain(&error);
+    match error {
+        TransferError::Volume(VolumeError::NotFound(_)) => Failure::NotFound(message),
+        TransferError::Volume(VolumeError::Name(_)) | TransferError::Archive { .. } => Failure::Invalid(message),
+        TransferError::Mounted { .. }
+        | TransferError::InUse { .. }
+        | TransferError::Exists { .. }
+        | TransferError::NotEmpty { .. } => Failure::Conflict(message),
+        TransferError::Superseded | TransferError::Interrupted(_) => Failure::Unavailable(message),
+        TransferError::Volume(_)
+        | TransferError::Malformed { .. }
+        | TransferError::Source { .. }
+        | TransferError::File { .. } => Failure::Internal(message),
+    }
+}
+
+impl VolumeData for BoundVolumeData {
+    fn inventory<'a>(&'a self, only: Option<&'a str>, sizes: bool) -> Answer<'a, Inventory> {
+        Box::pin(async move {
+            let (staged, free_bytes) = self.run(|transfers| Ok((transfers.staged(), transfers.free_bytes()?))).await?;
+            let mut inventory = Inventory { staged, free_bytes, ..Inventory::default() };
+            for volume in self.engine.volumes.list().await.map_err(|error| internal(&error))? {
+                if volume.owner.is_none() && only.is_none_or(|name| name == volume.name) {
+                    inventory.copies.insert(volume.name.clone(), self.copy(volume, sizes).await?);
+                }
+            }
+            Ok(inventory)
+        })
+    }
+
+    fn expect(&self, expected: Expected) -> Answer<'_, ()> {
+        self.run(move |transfers| {
+            // Discarding comes first: it may free the space that the list needs.
+            transfers.discard_staged_except(&expected.incoming);
+            transfers.reserve(expected.reserved)
+        })
+    }
+
+    fn fetch_image(&self, image: NeededImage) -> Answer<'_, ()> {
+        Box::pin(async move {
+            let (images, name) = (&self.engine.images, &image.name);
+            let failed =
+                |error: ImageError| Failure::Invalid(format!("image {name} is unavailable: {}", error.one_line()));
+            let found = images.inspect(name);
+            if found.is_ok() || !image.pull {
+                return found.map(drop).map_err(failed);
+            }
+            let auth = image.auth.as_ref().map(|auth| RegistryAuth::from_auth_config(auth.expose()));
+            let auth = auth.transpose().map_err(failed)?.flatten();
+            let reference = Reference::parse(name).map_err(failed)?;
+            images.ensure(&reference, None, auth.as_ref(), drop).await.map(drop).map_err(failed)
+        })
+    }
+
+    fn export<'a>(&'a self, name: &'a str) -> Answer<'a, Archive> {
+        let name = name.to_owned();
+        self.run(move |transfers| transfers.export(&name))
+    }
+
+    fn import<'a>(&'a self, name: &'a str, archive: Upload) -> Answer<'a, ()> {
+        Box::pin(async move {
+            let (owned, archive) = (name.to_owned(), reader(archive));
+            if self.run(move |transfers| transfers.import(&owned, archive)).await? {
+                self.engine.events.tell("volume", "create", name, super::volumes::driver());
+            }
+            Ok(())
+        })
+    }
+
+    fn begin_pass<'a>(&'a self, name: &'a str, arrival: &'a Arrival) -> Answer<'a, Option<Archive>> {
+        let (name, arrival) = (name.to_owned(), arrival.clone());
+        self.run(move |transfers| transfers.begin_pass(&name, &arrival.move_id, arrival.replace))
+    }
+
+    fn send<'a>(&'a self, name: &'a str, index: Upload, last: bool) -> Answer<'a, Archive> {
+        let (name, index) = (name.to_owned(), reader(index));
+        self.run(move |transfers| transfers.send(&name, index, last))
+    }
+
+    fn receive<'a>(&'a self, name: &'a str, stream: Upload) -> Answer<'a, Pass> {
+        let (name, stream) = (name.to_owned(), reader(stream));
+        self.run(move |transfers| {
+            let received = transfers.receive(&name, stream)?;
+            let ticket = received.ticket.map(|ticket| ticket.to_string()).unwrap_or_default();
+            Ok(Pass { data_bytes: received.data_bytes, changes: received.changes, ticket })
+        })
+    }
+
+    fn install<'a>(&'a self, name: &'a str, arrival: &'a Arrival, ticket: &'a str) -> Answer<'a, ()> {
+        let (name, arrival, ticket) = (name.to_owned(), arrival.clone(), ticket.parse());
+        self.run(move |transfers| {
+            transfers.install(&name, &arrival.move_id, ticket.map_err(|_| TransferError::Superseded)?, arrival.replace)
+        })
+    }
+}

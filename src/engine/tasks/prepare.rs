@@ -1,0 +1,228 @@
+//! Making a task ready, and removing what it had.
+
+use super::netns::Wired;
+use super::pull_progress::{Pulling, telling_silence};
+use super::{LocalEngine, Notes, blocking, container_id, container_line, contents, host, host_ports, line, spec};
+use node::agent::engine::{Contents, EngineError, Prepared, Progress};
+use node::agent::probing;
+use overlay::AttachSpec;
+use runtime::image::{Image, PullProgress, PullState, Reference, RegistryAuth};
+use runtime::spec::{Mount, MountKind, Propagation};
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+use swarm_core::TaskId;
+use swarm_core::model::{PullPolicy, Task, clean_path};
+
+impl LocalEngine {
+    pub(super) async fn prepare_task(&self, task: &Task, given: &Contents) -> Result<Prepared, EngineError> {
+        let id = container_id(task.id);
+        // A crash may have left a part of it.
+        self.clean_task(task.id).await;
+        let task = &contents::fill(task, given)?;
+        let name = &task.spec.container.image;
+        let image = self.images.inspect(name).map_err(|error| EngineError(error.one_line()))?;
+        let image_health = image.config.healthcheck.clone();
+        let mut attach = attachment(task, given);
+        let wired = self.wire(task, &mut attach).await?;
+        let notes = Notes::new(task, &image, &attach);
+        let mut spec = self.specify(&id, &image, task, given, wired).await?;
+        notes.put(&mut spec)?;
+        self.containers.create(&id, &spec).await.map_err(container_line)?;
+        self.tell("create", &id, &[]);
+        let health = probing::merge(task.spec.container.health_check.as_ref(), image_health);
+        if let Some(kind) = health.as_ref().and_then(probing::unknown_kind) {
+            tracing::warn!(task = %task.id, kind, "the image's health check is of an unknown kind, and is not run");
+        }
+        Ok(Prepared { container_id: id, health })
+    }
+
+    /// Has the image here: as it is, or else pulled.
+    pub(super) async fn fetch_image(&self, task: &Task, progress: &Progress) -> Result<(), EngineError> {
+        let name = task.spec.container.image.clone();
+        if self.image_by_id(&name).is_some() {
+            return Ok(());
+        }
+        let reference = Reference::parse(&name).map_err(|error| EngineError(error.one_line()))?;
+        let auth = match &task.spec.container.pull_auth {
+            Some(auth) => RegistryAuth::from_auth_config(auth.expose()).map_err(|e| EngineError(e.one_line()))?,
+            None => None,
+        };
+        let (telling, pulling) = (progress.words.clone(), Arc::new(Mutex::new(Pulling::new(&name))));
+        let steps = pulling.clone();
+        let events = self.events.clone();
+        let tell = move |step: PullProgress| {
+            if matches!(step.state, PullState::Downloaded { .. }) {
+                events.tell("image", "pull", &name, [("name".to_owned(), name.clone())].into());
+            }
+            // Held for this moment only; words that do not fit are dropped, the next ones say more.
+            let words = pulling.lock().unwrap_or_else(PoisonError::into_inner).step(&step, Instant::now());
+            if let Some(words) = words {
+                let _ = telling.try_send(words);
+            }
+        };
+        let ensured = async {
+            match task.spec.container.pull_policy {
+                // What a digest names does not change.
+                PullPolicy::Always if reference.digest().is_none() => {
+                    self.images.pull(&reference, None, auth.as_ref(), tell).await
+                }
+                PullPolicy::Missing | PullPolicy::Always => {
+                    self.images.ensure(&reference, None, auth.as_ref(), tell).await
+                }
+                PullPolicy::Never => self.images.inspect(&task.spec.container.image),
+            }
+        };
+        let ensured = telling_silence(ensured, steps, reference.registry(), &progress.words);
+        // Dropping a pull ends it; a registry that does not answer would hold it for minutes.
+        match progress.given_up.run_until_cancelled(ensured).await {
+            Some(image) => image.map(drop).map_err(|error| EngineError(error.one_line())),
+            None => Err(EngineError(format!("the pull of {} was given up", task.spec.container.image))),
+        }
+    }
+
+    /// No registry knows an id: the image is here or nowhere.
+    fn image_by_id(&self, name: &str) -> Option<Image> {
+        if is_image_id(name) { self.images.inspect(name).ok() } else { None }
+    }
+
+    /// Root file system, volumes, contents and files of the network, and the specification over them.
+    async fn specify(
+        &self,
+        id: &str,
+        image: &Image,
+        task: &Task,
+        given: &Contents,
+        wired: Wired,
+    ) -> Result<runtime::spec::ContainerSpec, EngineError> {
+        let (engine, id, prepared) = (self.clone(), id.to_owned(), image.clone());
+        let container = task.spec.container.clone();
+        let hostname = wired.lender.as_ref().map_or_else(|| spec::hostname(task), |lender| lender.hostname.clone());
+        let given = contents::files(task, given)?;
+        let (hosts, resolv_conf) = (wired.hosts.clone(), wired.resolv_conf.clone());
+        let (rootfs, mut mounts) = blocking(move || {
+            let rootfs = engine.images.prepare(&id, &prepared).map_err(|error| EngineError(error.one_line()))?;
+            let files = engine.files(&id);
+            contents::folder(&files).map_err(|error| line(&error))?;
+            let failed = |error| EngineError(format!("there is no memory for secrets: {error}"));
+            let memory = given.iter().any(|file| file.is_secret).then(|| engine.secrets.folder(&id));
+            let memory = memory.transpose().map_err(failed)?;
+            let mut mounts = contents::put(&given, &files, memory.as_deref())?;
+            let own =
+                container.mounts.iter().map(|mount| clean_path(&mount.target)).chain(contents::places(&container));
+            let own: BTreeSet<String> = own.collect();
+            for (name, text) in [("hosts", hosts), ("resolv.conf", resolv_conf), ("hostname", hostname + "\n")] {
+                if !own.contains(&format!("/etc/{name}")) {
+                    mounts.push(file(&files, name, &text)?);
+                }
+            }
+            Ok((rootfs, mounts))
+        })
+        .await?;
+        let (volumes, containers, own_api) = (&self.volumes, &self.containers, &self.own_api);
+        let holder = &task.id.to_string();
+        let place = spec::Place { task, volumes, containers, own_api, rootfs: &rootfs.path, holder };
+        mounts.extend(spec::mounts(&place, image).await?);
+        let mut spec = spec::container(task, image, &rootfs.path)?;
+        wired.put(&mut spec);
+        spec.mounts = mounts;
+        spec.stop_signal = spec::stop_signal(task, image)?;
+        host::give_described(task, &mut spec)?;
+        Ok(spec)
+    }
+
+    pub(super) async fn release_network(&self, task: TaskId) {
+        let detached = match self.net.fabric() {
+            Ok(fabric) => fabric.detach(task).await.map_err(|error| line(&error)),
+            Err(_) => Ok(()),
+        };
+        if let Err(error) = detached {
+            tracing::warn!(%task, %error, "the network of a task was not removed");
+        }
+    }
+
+    pub(super) async fn clean_task(&self, task: TaskId) {
+        let id = container_id(task);
+        let known = self.attributes(&id);
+        if self.containers.exists(&id) {
+            if let Err(error) = self.containers.kill(&id).await {
+                tracing::debug!(%task, error = %node::error::chain(&error), "nothing to kill");
+            }
+            if let Err(error) = self.containers.delete(&id).await {
+                tracing::warn!(%task, error = %node::error::chain(&error), "a container was not removed");
+            }
+        }
+        self.events.forget(task);
+        self.release_network(task).await;
+        if let Err(error) = self.volumes.let_go(&task.to_string()).await {
+            tracing::warn!(%task, error = %node::error::chain(&error), "a volume of a task stays mounted");
+        }
+        // After the container, which would count as their user.
+        let in_use = |path: &Path| self.containers.binding(path).map_or(true, |users| !users.is_empty());
+        if let Err(error) = self.volumes.remove_owned(&task.to_string(), in_use).await {
+            tracing::warn!(%task, error = %node::error::chain(&error), "a volume of a task was not removed");
+        }
+        let (images, files, secrets, name) = (self.images.clone(), self.files(&id), self.secrets.clone(), id.clone());
+        let removed = blocking(move || {
+            let of_files = match std::fs::remove_dir_all(&files) {
+                Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(line(&error)),
+                Ok(()) | Err(_) => Ok(()),
+            };
+            let of_image = images.release(&name).map_err(|error| EngineError(error.one_line()));
+            let of_secrets = secrets.remove(&name).map_err(|error| EngineError(format!("its secrets: {error}")));
+            of_files.and(of_image).and(of_secrets)
+        });
+        if let Err(error) = removed.await {
+            tracing::warn!(%task, %error, "files of a task were not removed");
+        }
+        if let Some(attributes) = known {
+            self.events.tell("container", "destroy", &id, attributes);
+        }
+    }
+}
+
+impl LocalEngine {
+    /// What all tasks had together.
+    pub(super) async fn give_back(&self) {
+        match self.containers.remove_parent_cgroup().await {
+            Ok(true) => {}
+            Ok(false) => tracing::warn!("something of this node still runs, and its control group stays"),
+            Err(error) => {
+                tracing::warn!(error = %node::error::chain(&error), "the control group of this node was not removed");
+            }
+        }
+        let secrets = self.secrets.clone();
+        if let Err(error) = blocking(move || secrets.close().map_err(|error| line(&error))).await {
+            tracing::warn!(%error, "the memory for secrets was not given back");
+        }
+    }
+}
+
+/// The id of an image in full, which no name can be.
+fn is_image_id(name: &str) -> bool {
+    let digits = name.strip_prefix("sha256:").unwrap_or(name);
+    digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// What the task needs of the network.
+fn attachment(task: &Task, given: &Contents) -> AttachSpec {
+    AttachSpec {
+        attachments: task.attachments.clone(),
+        networks: given.networks.clone(),
+        hostname: spec::hostname(task),
+        domainname: task.spec.container.domainname.clone(),
+        host_ports: host_ports(task),
+        dns: task.spec.container.dns.clone(),
+        extra_hosts: task.spec.container.hosts.clone(),
+        // Its names are in the node's state.
+        ..AttachSpec::default()
+    }
+}
+
+fn file(dir: &Path, name: &str, text: &str) -> Result<Mount, EngineError> {
+    let source = dir.join(name);
+    std::fs::write(&source, text).map_err(|error| EngineError(format!("cannot write {name}: {error}")))?;
+    let kind = MountKind::Bind { source, propagation: Propagation::Rprivate };
+    Ok(Mount { target: Path::new("/etc").join(name), kind, read_only: false })
+}
