@@ -6,7 +6,6 @@ mod escape;
 
 mod archive;
 mod attached;
-pub mod bind;
 mod cli;
 mod client;
 mod commands;
@@ -20,9 +19,7 @@ mod difference;
 mod endpoint;
 mod error;
 mod filter;
-mod host;
 mod json;
-mod listener;
 mod logs;
 mod names;
 mod progress;
@@ -40,6 +37,7 @@ mod units;
 
 pub use cli::run;
 pub use commands::stack::{config_of as stack_config, load_of as stack_load};
+pub use daemon::backend as bind;
 
 /// Version of this binary.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

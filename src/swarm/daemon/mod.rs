@@ -1,13 +1,16 @@
 //! `swarm daemon`: the node of this host and the API on its socket.
 
-use crate::bind::{BoundCluster, connections};
-use crate::host;
-use crate::listener::{self, Address, Doors, Given, Group, Reception, Settings, certificate};
+pub mod backend;
+mod host;
+mod listener;
+
 use crate::tls;
+use backend::{BoundCluster, connections};
 use clap::Args;
 use engine::backend::BoundLocal;
 use engine::standalone::{Standalone, StandaloneOptions};
 use engine::tasks::{Events, LocalEngine, Net, NetSettings, OwnApi, SecretFiles};
+use listener::{Address, Doors, Given, Group, Reception, Settings, certificate};
 use node::clock::Clock;
 use node::disk::{DataDir, DirLock};
 use node::node::{Node, NodeOptions};

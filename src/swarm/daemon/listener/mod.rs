@@ -5,16 +5,15 @@
 //! token. What it may do is the API's to say.
 
 mod address;
-mod careful;
+mod auth;
 pub mod certificate;
-mod door;
-mod greeting;
+mod tcp;
+mod unix;
 
 pub use address::{Address, Given, Group, adopt, count_given, listen, listen_tcp};
 
 use api::{Caller, Listener};
 use bytes::Bytes;
-use careful::Careful;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -25,6 +24,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::server::TlsStream;
+use unix::Careful;
 
 /// Clients between a door and the server, which takes them in no time.
 const ARRIVED: usize = 64;
@@ -69,7 +69,7 @@ impl Doors {
     }
 
     pub fn add_tls(&mut self, listener: TcpListener, settings: Settings) {
-        self.open.spawn(door::serve(listener, settings, self.arriving.clone()));
+        self.open.spawn(tcp::serve(listener, settings, self.arriving.clone()));
     }
 }
 

@@ -1,6 +1,6 @@
 //! The API's port to the swarm.
 
-use super::{addresses, backup, carry, logs};
+use super::{addresses, backup, logs, proxy};
 use api::ports::{
     Answer, Cluster, Dialled, Failure, InitRequest, IssuedClient, JoinRequest, JoinTokens, LogOptions, LogRecords,
     LogSelector, ManagerPeer, RestoreReport, RestoreRequest, SigningCa, SubmitError, SwarmState, SwarmStatus,
@@ -159,7 +159,7 @@ impl Cluster for BoundCluster {
     fn dial(&self, node: NodeId, within: Duration) -> Answer<'_, Dialled> {
         Box::pin(async move {
             let (member, writer) = self.writer()?;
-            carry::dial(&member, &writer, node, within).await
+            proxy::dial(&member, &writer, node, within).await
         })
     }
 

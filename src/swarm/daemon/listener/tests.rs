@@ -153,7 +153,7 @@ async fn a_client_without_tls_is_told_so() {
 async fn a_flood_of_silent_clients_keeps_nobody_out() {
     let mut world = World::new(false).await;
     let mut silent = Vec::new();
-    for _ in 0..2 * door::STRANGERS_MAX {
+    for _ in 0..2 * tcp::STRANGERS_MAX {
         silent.push(TcpStream::connect(world.address).await.unwrap());
     }
     let socket = world.dir.path().join("sock");

@@ -2,10 +2,10 @@
 
 mod addresses;
 mod backup;
-mod carry;
 mod cluster;
 mod logs;
+mod proxy;
 
-pub use carry::connections;
 pub use cluster::BoundCluster;
 pub use engine::backend::BoundLocal;
+pub use proxy::connections;

@@ -3,7 +3,7 @@
 //! Whoever has not shown who it is, is a stranger, and strangers are bounded in number and in time: a flood of them costs
 //! neither memory nor the places of those who mean well.
 
-use super::{Connection, Settings, greeting};
+use super::{Connection, Settings, auth};
 use api::{Caller, Listener};
 use std::collections::VecDeque;
 use std::io;
@@ -31,7 +31,7 @@ pub async fn serve(mut listener: TcpListener, settings: Settings, arriving: mpsc
         let (stream, address) = Listener::accept(&mut listener).await;
         let (settings, arriving, places) = (settings.clone(), arriving.clone(), places.clone());
         strangers.receive(async move {
-            match timeout(GREETING, greeting::greet(stream, &settings, &places)).await {
+            match timeout(GREETING, auth::greet(stream, &settings, &places)).await {
                 Ok(Ok(client)) => drop(arriving.send(client).await),
                 Ok(Err(reason)) => told(address, &reason),
                 Err(_) => told(address, &io::Error::from(io::ErrorKind::TimedOut)),
