@@ -1,6 +1,6 @@
 //! The swarm this node is (or is not) part of.
 
-use super::{Answer, Dialled, LogOptions, LogRecords, LogSelector, RestoreReport, RestoreRequest, not_implemented};
+use super::{Answer, Dialled, LogOptions, LogRecords, LogSelector, RestoreReport, RestoreRequest};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use std::collections::BTreeSet;
@@ -129,30 +129,19 @@ pub trait Cluster: Send + Sync + 'static {
     fn status(&self) -> SwarmStatus;
 
     /// The managers that answer when they are asked now.
-    fn answering(&self) -> BoxFuture<'_, BTreeSet<NodeId>> {
-        let reachable = self.status().managers.into_iter().filter(|manager| manager.reachable);
-        let reachable = reachable.map(|manager| manager.node).collect();
-        Box::pin(async move { reachable })
-    }
+    fn answering(&self) -> BoxFuture<'_, BTreeSet<NodeId>>;
 
     /// The managers whose Raft log keeps up with the leader's.
-    fn replicating(&self) -> BoxFuture<'_, BTreeSet<NodeId>> {
-        self.answering()
-    }
+    fn replicating(&self) -> BoxFuture<'_, BTreeSet<NodeId>>;
 
     /// A linearizable snapshot: everything acknowledged before the call is in it.
     fn read(&self) -> BoxFuture<'_, Result<View, Unavailable>>;
 
     /// The store as this manager has it now: it may be behind. `None` on nodes that have none.
-    fn known(&self) -> Option<View> {
-        None
-    }
+    fn known(&self) -> Option<View>;
 
     /// A connection to another node's API, `within` a time. `Unavailable` when it is not reached, with the reason.
-    fn dial(&self, node: NodeId, within: Duration) -> Answer<'_, Dialled> {
-        let _ = (node, within);
-        not_implemented("reaching another node")
-    }
+    fn dial(&self, node: NodeId, within: Duration) -> Answer<'_, Dialled>;
 
     /// Commits a transaction; forwarded to the leader. `Ok` once it is applied here.
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<(), SubmitError>>;
@@ -177,48 +166,28 @@ pub trait Cluster: Send + Sync + 'static {
     fn logs(&self, selector: LogSelector, options: LogOptions) -> Answer<'_, LogRecords>;
 
     /// A certificate that shows an access token, for the key that a PKCS#10 request (DER) proves.
-    fn issue_client(&self, token: AccessId, request: Vec<u8>) -> Answer<'_, IssuedClient> {
-        let _ = (token, request);
-        not_implemented("certificates for clients")
-    }
+    fn issue_client(&self, token: AccessId, request: Vec<u8>) -> Answer<'_, IssuedClient>;
 
     /// The key that unlocks managers; empty text when autolock is off.
-    fn unlock_key(&self) -> Answer<'_, Sensitive<String>> {
-        not_implemented("the unlock key")
-    }
+    fn unlock_key(&self) -> Answer<'_, Sensitive<String>>;
 
     /// A new one, sealed as `model::Cluster::sealed_unlock_key` is: it counts once it is written there.
-    fn new_unlock_key(&self) -> Answer<'_, Sensitive<Vec<u8>>> {
-        not_implemented("locking managers")
-    }
+    fn new_unlock_key(&self) -> Answer<'_, Sensitive<Vec<u8>>>;
 
     /// Another certificate authority, `given` or new, as `model::Cluster::ca` is: it counts once it is written.
-    fn next_authority(&self, given: Option<SigningCa>) -> Answer<'_, model::ClusterCa> {
-        drop(given);
-        not_implemented("changing the certificate authority")
-    }
+    fn next_authority(&self, given: Option<SigningCa>) -> Answer<'_, model::ClusterCa>;
 
     /// Opens a locked manager. `Unauthorized` with another key.
-    fn unlock(&self, key: Sensitive<String>) -> Answer<'_, ()> {
-        drop(key);
-        not_implemented("unlocking a manager")
-    }
+    fn unlock(&self, key: Sensitive<String>) -> Answer<'_, ()>;
 
     /// What the cluster's health depends on besides the store.
-    fn measure(&self) -> Answer<'_, Measurements> {
-        not_implemented("the cluster's status")
-    }
+    fn measure(&self) -> Answer<'_, Measurements>;
 
     /// The plaintext of a backup, taken at a linearizable view.
-    fn backup(&self) -> Answer<'_, Sensitive<Vec<u8>>> {
-        not_implemented("taking a backup")
-    }
+    fn backup(&self) -> Answer<'_, Sensitive<Vec<u8>>>;
 
     /// Rebuilds a cluster from a backup, with this node as its only manager.
-    fn restore(&self, request: RestoreRequest) -> Answer<'_, RestoreReport> {
-        drop(request);
-        not_implemented("restoring a backup")
-    }
+    fn restore(&self, request: RestoreRequest) -> Answer<'_, RestoreReport>;
 
     /// 128 bits from the system's secure source: ids and secrets.
     fn random(&self) -> u128;

@@ -1,6 +1,6 @@
 //! Containers of this host.
 
-use super::{Answer, Failure, LogOptions, LogRecords, LogStream, Upload, not_implemented};
+use super::{Answer, Failure, LogOptions, LogRecords, LogStream, Upload};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
@@ -418,34 +418,19 @@ pub trait Containers: Send + Sync + 'static {
     fn containers(&self) -> Answer<'_, Vec<ContainerRecord>>;
 
     /// The log of a container of this host.
-    fn container_logs<'a>(&'a self, id: &'a str, options: LogOptions) -> Answer<'a, LogRecords> {
-        let _ = (id, options);
-        not_implemented("the log of a container")
-    }
+    fn container_logs<'a>(&'a self, id: &'a str, options: LogOptions) -> Answer<'a, LogRecords>;
 
     /// Makes a container that belongs to no task, and gives back its id. An empty name is made up.
-    fn create_container(&self, name: String, spec: StandaloneSpec) -> Answer<'_, String> {
-        let _ = (name, spec);
-        not_implemented("making a container")
-    }
+    fn create_container(&self, name: String, spec: StandaloneSpec) -> Answer<'_, String>;
 
     /// Starts such a container; returns when its program runs.
-    fn start<'a>(&'a self, id: &'a str) -> Answer<'a, ()> {
-        let _ = id;
-        not_implemented("starting a container")
-    }
+    fn start<'a>(&'a self, id: &'a str) -> Answer<'a, ()>;
 
     /// Stops such a container as [`Self::stop`] does if it runs, and starts it.
-    fn restart<'a>(&'a self, id: &'a str, signal: &'a str, timeout_s: Option<i64>) -> Answer<'a, ()> {
-        let _ = (id, signal, timeout_s);
-        not_implemented("restarting a container")
-    }
+    fn restart<'a>(&'a self, id: &'a str, signal: &'a str, timeout_s: Option<i64>) -> Answer<'a, ()>;
 
     /// Gives such a container another name.
-    fn rename<'a>(&'a self, id: &'a str, name: String) -> Answer<'a, ()> {
-        let _ = (id, name);
-        not_implemented("renaming a container")
-    }
+    fn rename<'a>(&'a self, id: &'a str, name: String) -> Answer<'a, ()>;
 
     /// Gives such a container other limits and another policy; `None` leaves what there is.
     fn update<'a>(
@@ -453,123 +438,64 @@ pub trait Containers: Send + Sync + 'static {
         id: &'a str,
         limits: Option<ContainerLimits>,
         restart: Option<ContainerRestart>,
-    ) -> Answer<'a, ()> {
-        let _ = (id, limits, restart);
-        not_implemented("updating a container")
-    }
+    ) -> Answer<'a, ()>;
 
     /// Signals a container; the signal by name or number, empty is SIGKILL.
-    fn kill<'a>(&'a self, id: &'a str, signal: &'a str) -> Answer<'a, ()> {
-        let _ = (id, signal);
-        not_implemented("signalling a container")
-    }
+    fn kill<'a>(&'a self, id: &'a str, signal: &'a str) -> Answer<'a, ()>;
 
     /// Stops a container: `signal` by name or number (empty: its own), then SIGKILL after `timeout_s` (`None`: its
     /// own; negative: never).
-    fn stop<'a>(&'a self, id: &'a str, signal: &'a str, timeout_s: Option<i64>) -> Answer<'a, ()> {
-        let _ = (id, signal, timeout_s);
-        not_implemented("stopping a container")
-    }
+    fn stop<'a>(&'a self, id: &'a str, signal: &'a str, timeout_s: Option<i64>) -> Answer<'a, ()>;
 
     /// Runs a further process in a running container.
-    fn exec<'a>(&'a self, id: &'a str, request: ExecRequest) -> Answer<'a, ExecSession> {
-        let _ = (id, request);
-        not_implemented("exec")
-    }
+    fn exec<'a>(&'a self, id: &'a str, request: ExecRequest) -> Answer<'a, ExecSession>;
 
     /// Sets the size of the program's terminal.
-    fn resize<'a>(&'a self, id: &'a str, rows: u16, columns: u16) -> Answer<'a, ()> {
-        let _ = (id, rows, columns);
-        not_implemented("resizing a terminal")
-    }
+    fn resize<'a>(&'a self, id: &'a str, rows: u16, columns: u16) -> Answer<'a, ()>;
 
     /// Stops every process where it stands.
-    fn pause<'a>(&'a self, id: &'a str) -> Answer<'a, ()> {
-        let _ = id;
-        not_implemented("pausing a container")
-    }
+    fn pause<'a>(&'a self, id: &'a str) -> Answer<'a, ()>;
 
     /// Lets them go on.
-    fn unpause<'a>(&'a self, id: &'a str) -> Answer<'a, ()> {
-        let _ = id;
-        not_implemented("pausing a container")
-    }
+    fn unpause<'a>(&'a self, id: &'a str) -> Answer<'a, ()>;
 
     /// Waits, for as long as it takes. What is waited for counts from the call, not from the first poll of the answer.
-    fn wait(&self, id: String, until: WaitFor) -> BoxFuture<'static, Result<ContainerEnd, Failure>> {
-        let _ = (id, until);
-        not_implemented("waiting for a container")
-    }
+    fn wait(&self, id: String, until: WaitFor) -> BoxFuture<'static, Result<ContainerEnd, Failure>>;
 
     /// Its processes.
-    fn processes<'a>(&'a self, id: &'a str) -> Answer<'a, Vec<ProcessRecord>> {
-        let _ = id;
-        not_implemented("listing processes")
-    }
+    fn processes<'a>(&'a self, id: &'a str) -> Answer<'a, Vec<ProcessRecord>>;
 
     /// What it uses now.
-    fn stats<'a>(&'a self, id: &'a str) -> Answer<'a, ContainerStats> {
-        let _ = id;
-        not_implemented("the figures of a container")
-    }
+    fn stats<'a>(&'a self, id: &'a str) -> Answer<'a, ContainerStats>;
 
     /// The streams of its program from now on.
-    fn attach<'a>(&'a self, id: &'a str, request: AttachRequest) -> Answer<'a, AttachSession> {
-        let _ = (id, request);
-        not_implemented("attaching to a container")
-    }
+    fn attach<'a>(&'a self, id: &'a str, request: AttachRequest) -> Answer<'a, AttachSession>;
 
     /// What is at a path; a link is not followed unless the path ends with a slash.
-    fn path_stat<'a>(&'a self, id: &'a str, path: &'a str) -> Answer<'a, PathStat> {
-        let _ = (id, path);
-        not_implemented("copying from a container")
-    }
+    fn path_stat<'a>(&'a self, id: &'a str, path: &'a str) -> Answer<'a, PathStat>;
 
     /// What is at a path, and below, under the last part of the path.
-    fn read_archive<'a>(&'a self, id: &'a str, path: &'a str) -> Answer<'a, (PathStat, Archive)> {
-        let _ = (id, path);
-        not_implemented("copying from a container")
-    }
+    fn read_archive<'a>(&'a self, id: &'a str, path: &'a str) -> Answer<'a, (PathStat, Archive)>;
 
     /// Unpacks an archive, plain or compressed.
-    fn write_archive<'a>(&'a self, id: &'a str, target: ArchiveTarget, archive: Upload) -> Answer<'a, ()> {
-        let _ = (id, target, archive);
-        not_implemented("copying to a container")
-    }
+    fn write_archive<'a>(&'a self, id: &'a str, target: ArchiveTarget, archive: Upload) -> Answer<'a, ()>;
 
     /// The whole root file system, without volumes.
-    fn export<'a>(&'a self, id: &'a str) -> Answer<'a, Archive> {
-        let _ = id;
-        not_implemented("exporting a container")
-    }
+    fn export<'a>(&'a self, id: &'a str) -> Answer<'a, Archive>;
 
     /// What differs from its image.
-    fn changes<'a>(&'a self, id: &'a str) -> Answer<'a, Vec<FileChange>> {
-        let _ = id;
-        not_implemented("listing the changes of a container")
-    }
+    fn changes<'a>(&'a self, id: &'a str) -> Answer<'a, Vec<FileChange>>;
 
     /// Makes an image of it on this host; the id of the image.
-    fn commit<'a>(&'a self, id: &'a str, request: CommitRequest) -> Answer<'a, String> {
-        let _ = (id, request);
-        not_implemented("making an image of a container")
-    }
+    fn commit<'a>(&'a self, id: &'a str, request: CommitRequest) -> Answer<'a, String>;
 
     /// Counts its files, which takes a while.
-    fn sizes<'a>(&'a self, id: &'a str) -> Answer<'a, ContainerSizes> {
-        let _ = id;
-        not_implemented("the size of a container")
-    }
+    fn sizes<'a>(&'a self, id: &'a str) -> Answer<'a, ContainerSizes>;
 
     /// Kills it when it runs, and removes all of it; `volumes`: those without a name, too. Those of a task always go, and
     /// its place is taken by a new task, as its service asks.
-    fn remove<'a>(&'a self, id: &'a str, volumes: bool) -> Answer<'a, ()> {
-        let _ = (id, volumes);
-        not_implemented("removing a container")
-    }
+    fn remove<'a>(&'a self, id: &'a str, volumes: bool) -> Answer<'a, ()>;
 
     /// Tells those who follow events of something done to a container.
-    fn tell(&self, id: &str, action: &str, attributes: &[(&str, String)]) {
-        let _ = (id, action, attributes);
-    }
+    fn tell(&self, id: &str, action: &str, attributes: &[(&str, String)]);
 }

@@ -1,7 +1,6 @@
 //! This host as a whole.
 
-use super::{Answer, not_implemented};
-use futures_util::StreamExt as _;
+use super::Answer;
 use futures_util::stream::BoxStream;
 use std::collections::BTreeMap;
 
@@ -68,12 +67,8 @@ pub trait Host: Send + Sync + 'static {
     fn info(&self) -> Answer<'_, HostInfo>;
 
     /// What takes how much space.
-    fn disk_usage(&self) -> Answer<'_, DiskUsage> {
-        not_implemented("disk usage")
-    }
+    fn disk_usage(&self) -> Answer<'_, DiskUsage>;
 
     /// Events of images, volumes and containers from now on.
-    fn events(&self) -> BoxStream<'static, LocalEvent> {
-        futures_util::stream::empty().boxed()
-    }
+    fn events(&self) -> BoxStream<'static, LocalEvent>;
 }

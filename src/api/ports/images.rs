@@ -1,6 +1,6 @@
 //! Images of this host, and what registries say of them.
 
-use super::{Answer, Archive, Failure, not_implemented};
+use super::{Answer, Archive, Failure};
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use std::collections::{BTreeMap, BTreeSet};
@@ -172,8 +172,5 @@ pub trait Images: Send + Sync + 'static {
     fn prune_images(&self, all: bool, ids: BTreeSet<String>) -> Answer<'_, (Vec<ImageRemoval>, u64)>;
 
     /// Asks the registry what a reference names.
-    fn distribution<'a>(&'a self, reference: &'a str, auth: Option<RegistryAuth>) -> Answer<'a, DistributionInfo> {
-        let _ = (reference, auth);
-        not_implemented("asking a registry about an image")
-    }
+    fn distribution<'a>(&'a self, reference: &'a str, auth: Option<RegistryAuth>) -> Answer<'a, DistributionInfo>;
 }

@@ -2,7 +2,7 @@
 //!
 //! Two ports: [`Cluster`], the swarm this node is (or is not) part of, and [`Local`], what this one
 //! host keeps: [`Host`], [`Images`], [`Volumes`], [`Networks`], [`Containers`]. Both are object-safe, so that a
-//! server is not generic. Methods with a default body answer 501 until the daemon binds them.
+//! server is not generic. No method has a default body, so a forgotten one fails to compile.
 
 mod backup;
 mod carry;
@@ -64,7 +64,3 @@ pub type Answer<'a, T> = BoxFuture<'a, Result<T, Failure>>;
 pub trait Local: Host + Images + Volumes + Networks + Containers {}
 
 impl<T: Host + Images + Volumes + Networks + Containers> Local for T {}
-
-fn not_implemented<T: Send + 'static>(what: &'static str) -> Answer<'static, T> {
-    Box::pin(async move { Err(Failure::NotImplemented(what)) })
-}

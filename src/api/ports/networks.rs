@@ -1,6 +1,6 @@
 //! Networks of this host, beside those of the cluster, and the places of its containers on both.
 
-use super::{Answer, not_implemented};
+use super::Answer;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,46 +16,26 @@ pub trait Networks: Send + Sync + 'static {
     fn networks(&self) -> Answer<'_, Vec<Arc<Network>>>;
 
     /// What the overlay between the hosts counts here; `None` outside a cluster, and while it is too busy to say.
-    fn data_path(&self) -> Answer<'_, Option<FabricStatus>> {
-        Box::pin(async { Ok(None) })
-    }
+    fn data_path(&self) -> Answer<'_, Option<FabricStatus>>;
 
     /// What the policies of a network of the cluster have refused here.
-    fn denials(&self, _network: NetworkId) -> Answer<'_, Denials> {
-        not_implemented("listing denied flows")
-    }
+    fn denials(&self, network: NetworkId) -> Answer<'_, Denials>;
 
     /// The addresses that a container on networks of the cluster finds for a name.
-    fn resolve(&self, _from: TaskId, _name: String) -> Answer<'_, Vec<IpAddr>> {
-        not_implemented("looking a name up")
-    }
+    fn resolve(&self, from: TaskId, name: String) -> Answer<'_, Vec<IpAddr>>;
 
     /// How long such a container, or without one the host, takes to connect to a TCP port, or without one to ping.
-    fn probe(&self, _from: Option<TaskId>, _addr: IpAddr, _port: Option<u16>) -> Answer<'_, io::Result<Duration>> {
-        not_implemented("probing")
-    }
+    fn probe(&self, from: Option<TaskId>, addr: IpAddr, port: Option<u16>) -> Answer<'_, io::Result<Duration>>;
 
     /// Makes one with addresses that are free here and not `taken`.
-    fn create_network(&self, spec: NetworkSpec, taken: Taken) -> Answer<'_, NetworkId> {
-        let _ = (spec, taken);
-        not_implemented("making a network of this host")
-    }
+    fn create_network(&self, spec: NetworkSpec, taken: Taken) -> Answer<'_, NetworkId>;
 
     /// `Forbidden` while a container that runs is on it.
-    fn remove_network(&self, id: NetworkId) -> Answer<'_, ()> {
-        let _ = id;
-        not_implemented("removing a network of this host")
-    }
+    fn remove_network(&self, id: NetworkId) -> Answer<'_, ()>;
 
     /// Puts a container that belongs to no task on a network, of this host or of the cluster.
-    fn connect<'a>(&'a self, container: &'a str, wish: NetworkWish) -> Answer<'a, ()> {
-        let _ = (container, wish);
-        not_implemented("connecting a container")
-    }
+    fn connect<'a>(&'a self, container: &'a str, wish: NetworkWish) -> Answer<'a, ()>;
 
     /// Takes it off one, by name or id.
-    fn disconnect<'a>(&'a self, container: &'a str, network: &'a str) -> Answer<'a, ()> {
-        let _ = (container, network);
-        not_implemented("disconnecting a container")
-    }
+    fn disconnect<'a>(&'a self, container: &'a str, network: &'a str) -> Answer<'a, ()>;
 }

@@ -30,12 +30,8 @@ pub trait Volumes: Send + Sync + 'static {
     fn remove_volume<'a>(&'a self, name: &'a str, force: bool) -> Answer<'a, ()>;
 
     /// The content of the volumes.
-    fn volume_data(&self) -> Result<Arc<dyn VolumeData>, Failure> {
-        Err(Failure::NotImplemented("copying volumes"))
-    }
+    fn volume_data(&self) -> Result<Arc<dyn VolumeData>, Failure>;
 
     /// Whether the leader last said that this volume must not be pruned.
-    fn is_volume_reserved(&self, _name: &str) -> bool {
-        false
-    }
+    fn is_volume_reserved(&self, name: &str) -> bool;
 }

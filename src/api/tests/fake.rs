@@ -5,24 +5,30 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use rand::SeedableRng as _;
-use std::collections::BTreeMap;
 use std::collections::hash_map::RandomState;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, Hasher as _};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use swarm_core::health::Measurements;
 use swarm_core::model::{
     self, ClusterCa, ClusterSpec, ContainerStatus, JoinSecret, Meta, Node, NodeDescription, NodeRole, NodeSpec,
     NodeState, NodeStatus, Platform, RaftMember, Resources, Task, TaskState, TaskStatus,
 };
 use swarm_core::store::{Change, Object, Store, Txn, View};
-use swarm_core::{ClusterId, NetworkId, NodeId, Sensitive, ServiceId, TaskId, WallTime};
+use swarm_core::{AccessId, ClusterId, NetworkId, NodeId, Sensitive, ServiceId, TaskId, WallTime};
 use swarm_core::{control, leader};
 use tokio::sync::{broadcast, mpsc};
 
 const ADDR: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 const PORT: u16 = 2377;
+
+/// The result of a method that no test of the API needs.
+pub fn not_implemented<T: Send + 'static>(what: &'static str) -> Answer<'static, T> {
+    Box::pin(async move { Err(Failure::NotImplemented(what)) })
+}
 
 /// 128 bits that differ from draw to draw.
 pub fn draw() -> u128 {
@@ -364,6 +370,36 @@ impl crate::ports::Cluster for FakeCluster {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
         WallTime(since.as_millis() as i64)
     }
+
+    fn answering(&self) -> BoxFuture<'_, BTreeSet<NodeId>> {
+        let reachable = self.status().managers.into_iter().filter(|manager| manager.reachable);
+        let reachable = reachable.map(|manager| manager.node).collect();
+        Box::pin(async move { reachable })
+    }
+
+    fn replicating(&self) -> BoxFuture<'_, BTreeSet<NodeId>> {
+        self.answering()
+    }
+
+    fn issue_client(&self, _: AccessId, _: Vec<u8>) -> Answer<'_, IssuedClient> {
+        not_implemented("certificates for clients")
+    }
+
+    fn next_authority(&self, _: Option<SigningCa>) -> Answer<'_, model::ClusterCa> {
+        not_implemented("changing the certificate authority")
+    }
+
+    fn measure(&self) -> Answer<'_, Measurements> {
+        not_implemented("the cluster's status")
+    }
+
+    fn backup(&self) -> Answer<'_, Sensitive<Vec<u8>>> {
+        not_implemented("taking a backup")
+    }
+
+    fn restore(&self, _: RestoreRequest) -> Answer<'_, RestoreReport> {
+        not_implemented("restoring a backup")
+    }
 }
 
 /// A host with images and volumes in memory; its registry knows one image, `redis:7`.
@@ -477,5 +513,13 @@ impl Volumes for FakeLocal {
         let found = volumes.len() < before;
         let absent = move || Failure::NotFound(format!("get {name}: no such volume"));
         Box::pin(async move { found.then_some(()).ok_or_else(absent) })
+    }
+
+    fn volume_data(&self) -> Result<Arc<dyn VolumeData>, Failure> {
+        Err(Failure::NotImplemented("copying volumes"))
+    }
+
+    fn is_volume_reserved(&self, _: &str) -> bool {
+        false
     }
 }

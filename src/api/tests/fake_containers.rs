@@ -1,6 +1,6 @@
 //! Containers kept in memory: what is done to them is noted, what is asked of them made up.
 
-use super::fake::FakeLocal;
+use super::fake::{FakeLocal, not_implemented};
 use crate::ports::*;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -176,6 +176,10 @@ impl Containers for FakeLocal {
 
     fn tell(&self, _: &str, action: &str, _: &[(&str, String)]) {
         self.done.lock().unwrap().push(format!("told {action}"));
+    }
+
+    fn commit<'a>(&'a self, _: &'a str, _: CommitRequest) -> Answer<'a, String> {
+        not_implemented("making an image of a container")
     }
 }
 

@@ -1,11 +1,15 @@
 //! Networks of a host, kept in memory; who comes to one is noted.
 
-use super::fake::FakeLocal;
+use super::fake::{FakeLocal, not_implemented};
 use crate::ports::*;
+use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
+use swarm_core::fabric::{Denials, FabricStatus};
 use swarm_core::model::{Network, NetworkSpec, NetworkWish};
 use swarm_core::standalone::networks::{BRIDGE, Networks as Own, Taken, create, predefined};
-use swarm_core::{NetworkId, WallTime};
+use swarm_core::{NetworkId, TaskId, WallTime};
 
 impl FakeLocal {
     fn own(&self) -> Own {
@@ -42,5 +46,21 @@ impl Networks for FakeLocal {
 
     fn disconnect<'a>(&'a self, container: &'a str, network: &'a str) -> Answer<'a, ()> {
         self.note(&format!("disconnect {container:.2} {network}"))
+    }
+
+    fn data_path(&self) -> Answer<'_, Option<FabricStatus>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    fn denials(&self, _: NetworkId) -> Answer<'_, Denials> {
+        not_implemented("listing denied flows")
+    }
+
+    fn resolve(&self, _: TaskId, _: String) -> Answer<'_, Vec<IpAddr>> {
+        not_implemented("looking a name up")
+    }
+
+    fn probe(&self, _: Option<TaskId>, _: IpAddr, _: Option<u16>) -> Answer<'_, io::Result<Duration>> {
+        not_implemented("probing")
     }
 }
