@@ -24,6 +24,7 @@ pub mod lease;
 pub mod membership;
 pub mod model;
 pub mod plan;
+pub mod platform;
 pub mod rehearsal;
 pub mod restore;
 pub mod scheduler;

@@ -3,6 +3,7 @@
 use super::error::{ImageError, Result};
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use swarm_core::platform::{ImagePlatform, InvalidPlatform};
 
 /// Names as in Go's GOOS and GOARCH, which the OCI image-spec uses. An empty variant is any.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -30,42 +31,14 @@ impl Platform {
 
     /// Parses `os/architecture[/variant]` or an architecture alone, with the aliases people use.
     pub fn parse(text: &str) -> Result<Self> {
-        let parts: Vec<&str> = text.split('/').collect();
-        let (os, architecture, variant) = match parts.as_slice() {
-            [architecture] => ("linux", *architecture, ""),
-            [os, architecture] => (*os, *architecture, ""),
-            [os, architecture, variant] => (*os, *architecture, *variant),
-            _ => ("", "", ""),
-        };
-        let word = |w: &str| w.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'-' | b'.'));
-        if os.is_empty() || architecture.is_empty() || !parts.iter().all(|p| word(p)) {
-            return Err(ImageError::BadReference {
-                text: text.chars().take(100).collect(),
-                reason: "a platform is written os/architecture or os/architecture/variant",
-            });
-        }
-        Ok(Self { os: os.into(), architecture: architecture.into(), variant: variant.into() }.normalised())
+        let parsed = ImagePlatform::parse(text).map(Self::from);
+        parsed.map_err(|InvalidPlatform { text }| ImageError::BadReference { text, reason: InvalidPlatform::REASON })
     }
 
     /// One spelling for each machine: `x86_64` is `amd64`, `arm64/v8` is `arm64`.
-    pub(crate) fn normalised(mut self) -> Self {
-        self.os.make_ascii_lowercase();
-        self.architecture.make_ascii_lowercase();
-        self.variant.make_ascii_lowercase();
-        match self.architecture.as_str() {
-            "x86_64" | "x86-64" => self.architecture = "amd64".into(),
-            "aarch64" => self.architecture = "arm64".into(),
-            "i386" | "i686" => self.architecture = "386".into(),
-            "armhf" => (self.architecture, self.variant) = ("arm".into(), "v7".into()),
-            "armel" => (self.architecture, self.variant) = ("arm".into(), "v6".into()),
-            _ => {}
-        }
-        match (self.architecture.as_str(), self.variant.as_str()) {
-            ("arm64", "8" | "v8") | ("amd64", "v1") => self.variant.clear(),
-            ("arm", "5" | "6" | "7" | "8") => self.variant.insert(0, 'v'),
-            _ => {}
-        }
-        self
+    pub(crate) fn normalised(self) -> Self {
+        let Self { os, architecture, variant } = self;
+        ImagePlatform { os, architecture, variant }.normalised().into()
     }
 
     /// How well a machine that wants `self` runs what is built for `offered`: lower is better, `None` not at all.
@@ -85,6 +58,12 @@ impl Platform {
         }
         // Without a wish any baseline build will do; a build for a newer variant will not.
         if offered.variant.is_empty() { Some(1) } else { None }
+    }
+}
+
+impl From<ImagePlatform> for Platform {
+    fn from(ImagePlatform { os, architecture, variant }: ImagePlatform) -> Self {
+        Self { os, architecture, variant }
     }
 }
 
