@@ -1,18 +1,19 @@
 //! Every command there is: ours under the names of docker's, at the top and in docker's groups.
 
-use crate::cli::Context;
-use crate::commands::cluster::{self, SwarmCommand};
-use crate::commands::containers::{self, ContainerCommand, TopContainerCommand};
-use crate::commands::contexts::{self, ContextCommand};
-use crate::commands::image::{self, ImageCommand, TopImageCommand};
-use crate::commands::system::{self, SystemCommand};
-use crate::commands::unserved::Unserved;
-use crate::commands::{
-    content, events, info, inspect, login, man, network, node, service, stack, task, token, version, volume,
-};
-use crate::error::Result;
+use crate::man;
 use crate::{completion, daemon, dev};
 use clap::Subcommand;
+use cli::Context;
+use cli::commands::cluster::{self, SwarmCommand};
+use cli::commands::containers::{self, ContainerCommand, TopContainerCommand};
+use cli::commands::contexts::{self, ContextCommand};
+use cli::commands::image::{self, ImageCommand, TopImageCommand};
+use cli::commands::system::{self, SystemCommand};
+use cli::commands::unsupported::Unserved;
+use cli::commands::{
+    content, events, info, inspect, login, network, node, service, stack, task, token, version, volume,
+};
+use cli::error::Result;
 
 #[derive(Debug, Subcommand)]
 pub enum Command {

@@ -13,7 +13,8 @@ const FILE_LINES_MAX: usize = 1000;
 const FILE_LINES_TARGET: usize = 500;
 
 /// The crates of the workspace, by the name of their folder in `src/`.
-const CRATES: [&str; 10] = ["core", "compose", "wire", "overlay", "runtime", "node", "api", "engine", "sim", "swarm"];
+const CRATES: [&str; 11] =
+    ["core", "compose", "wire", "overlay", "runtime", "node", "api", "engine", "cli", "sim", "swarm"];
 
 fn read_sources() -> Vec<Source> {
     sources(&root()).expect("the source tree is readable")
@@ -38,7 +39,7 @@ struct Imports {
 }
 
 /// The import table of the design.
-const IMPORTS: [Imports; 10] = [
+const IMPORTS: [Imports; 11] = [
     Imports {
         name: "core",
         ours: &[],
@@ -97,10 +98,17 @@ const IMPORTS: [Imports; 10] = [
         never: &["axum", "clap", "raft", "redb", "quinn", "libcontainer"],
         only: None,
     },
+    // It takes key files and the backup format from node, and JSON writers from api.
+    Imports {
+        name: "cli",
+        ours: &["core", "compose", "node", "api"],
+        never: &["axum", "raft", "redb", "quinn", "prost", "rtnetlink", "libcontainer"],
+        only: None,
+    },
     Imports { name: "sim", ours: &["core"], never: &["tokio"], only: Some(&["bytes", "rand", "serde_json"]) },
     Imports {
         name: "swarm",
-        ours: &["core", "compose", "wire", "overlay", "runtime", "node", "api", "engine"],
+        ours: &["core", "compose", "wire", "overlay", "runtime", "node", "api", "engine", "cli"],
         never: &["raft", "redb", "quinn", "prost", "libcontainer"],
         only: None,
     },

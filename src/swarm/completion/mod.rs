@@ -4,13 +4,14 @@
 mod names;
 mod place;
 
-use crate::cli::{self, Context};
-use crate::commands::service::options::split_words;
-use crate::contexts;
-use crate::endpoint::EndpointArgs;
-use crate::table::write_out;
+use crate::command_line;
 use clap::Args;
 use clap_complete::Shell;
+use cli::Context;
+use cli::client::contexts;
+use cli::client::endpoint::EndpointArgs;
+use cli::commands::service::options::split_words;
+use cli::output::table::write_out;
 use place::{Expected, Place};
 use std::time::Duration;
 
@@ -37,7 +38,7 @@ pub fn script(shell: Shell) -> String {
         other => {
             // Through memory: the generator takes a reader that goes away for a fault of its own.
             let mut script = Vec::new();
-            clap_complete::generate(other, &mut cli::command(), "swarm", &mut script);
+            clap_complete::generate(other, &mut command_line::command(), "swarm", &mut script);
             String::from_utf8_lossy(&script).into_owned()
         }
     }
@@ -49,7 +50,7 @@ pub async fn run(context: &Context, args: CompleteArgs) {
     let words =
         if args.shell == Shell::Bash { of_line(args.words.first().map_or("", String::as_str)) } else { args.words };
     let Some((current, before)) = words.split_last() else { return };
-    let mut root = cli::command();
+    let mut root = command_line::command();
     root.build();
     let place = Place::find(&root, before, current);
     let mut candidates = Vec::new();

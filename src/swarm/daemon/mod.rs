@@ -4,9 +4,9 @@ pub mod backend;
 mod host;
 mod listener;
 
-use crate::tls;
 use backend::{BoundCluster, connections};
 use clap::Args;
+use cli::tls;
 use engine::backend::BoundLocal;
 use engine::standalone::{Standalone, StandaloneOptions};
 use engine::tasks::{Events, LocalEngine, Net, NetSettings, OwnApi, SecretFiles};
@@ -153,7 +153,7 @@ fn start_log(args: &DaemonArgs) -> Result<(), String> {
         .map_err(|error| format!("log level \"{}\" is not understood: {error}", args.log_level))?;
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(|| crate::escape::LogLines(std::io::stderr()))
+        .with_writer(|| cli::output::escape::LogLines(std::io::stderr()))
         .with_ansi(false);
     match args.log_format.as_str() {
         "json" => log.json().init(),

@@ -5,7 +5,7 @@
 //! before its clients. And who holds a token is known to managers alone.
 
 use super::{Reception, Settings};
-use crate::tls::ALPN;
+use cli::tls::ALPN;
 use nix::ifaddrs::getifaddrs;
 use node::node::{MemberStatus, Node, NodeStatus};
 use node::trust::client::{SERVING_LIFETIME, ServerNames};

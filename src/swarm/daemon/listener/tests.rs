@@ -1,7 +1,7 @@
 use super::*;
-use crate::endpoint::{Endpoint, Host, Io};
-use crate::tls::{self, Pair};
 use api::Caller;
+use cli::client::endpoint::{Endpoint, Host, Io};
+use cli::tls::{self, Pair};
 use node::trust::client::{ServerNames, server_config};
 use node::trust::{ClientRequest, ClientSpec, ClusterCa, NodeKey, SigningRequest, pem};
 use rcgen::{

@@ -1,0 +1,187 @@
+//! `swarm backup create`, `swarm backup verify` and `swarm init --restore`. Encryption happens here, in the client.
+
+mod passphrase;
+
+pub use passphrase::{PASSPHRASE_VARIABLE, PassphraseArgs};
+
+use crate::Context;
+use crate::client::autostart;
+use crate::client::{Client, Query};
+use crate::error::{CliError, Result};
+use crate::json::{int, text, texts};
+use crate::output::escape;
+use crate::output::table::write_out;
+use crate::units::local_rfc3339;
+use clap::{Args, Subcommand};
+use node::backup::envelope::{EnvelopeError, FILE_BYTES_MAX, FileKey, salt_of};
+use node::backup::{Backup, RestoreError};
+use node::clock::Clock;
+use serde_json::Value;
+use std::fs::File;
+use std::io::{Read as _, Write as _};
+use std::path::{Path, PathBuf};
+
+const NOT_INCLUDED: &str = "Volumes and images are not included: back them up separately.\n";
+/// Enough of a file to recognise a backup by.
+const HEAD_BYTES: u64 = 64;
+
+#[derive(Debug, Subcommand)]
+pub enum BackupCommand {
+    /// Write the cluster's state to an encrypted file (volumes and images are not included)
+    ///
+    /// The file has all services, stacks, networks, secrets, configs, nodes and tokens, and the CA. With its
+    /// passphrase, it is all that "swarm init --restore" needs.
+    Create(BackupArgs),
+    /// Check that a backup is complete and can be restored; needs no daemon
+    Verify(BackupArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct BackupArgs {
+    #[command(flatten)]
+    passphrase: PassphraseArgs,
+    /// The backup file
+    file: PathBuf,
+}
+
+pub async fn run(context: &Context, command: BackupCommand) -> Result<()> {
+    let backup = match command {
+        BackupCommand::Create(args) => create(context, &args).await?,
+        BackupCommand::Verify(args) => checked(&args.file, &decrypt(&args.file, &args.passphrase)?)?,
+    };
+    write_out(&summary(&backup));
+    Ok(())
+}
+
+async fn create(context: &Context, BackupArgs { passphrase, file: path }: &BackupArgs) -> Result<Backup> {
+    let failed = |error: std::io::Error| CliError::file("write", path, &error);
+    // A symbolic link stays, and its target is replaced.
+    let target = path.canonicalize().unwrap_or_else(|_| path.clone());
+    check_replaceable(&target)?;
+    let directory = target.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    check_private(context)?;
+    let client = context.client().await?;
+    let key = FileKey::derive(passphrase.chosen()?.expose(), rand::random()).map_err(|error| unusable(path, error))?;
+    let state = client.post_bytes("/swarm/backup", &[], Vec::new()).await.map_err(hint_upgrade)?;
+    let backup = checked(path, &state)?;
+    let sealed = key.seal(state.into()).map_err(|error| unusable(path, error))?;
+    // An earlier backup is replaced only by a complete one that is on disk.
+    let mut draft = tempfile::NamedTempFile::new_in(directory).map_err(failed)?;
+    draft.write_all(&sealed).and_then(|()| draft.as_file().sync_all()).map_err(failed)?;
+    draft.persist(&target).map_err(|error| failed(error.error))?;
+    File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed)?;
+    Ok(backup)
+}
+
+/// The plaintext of a backup travels between daemon and client.
+fn check_private(context: &Context) -> Result<()> {
+    let endpoint = &context.endpoint;
+    if endpoint.tls.is_none() && endpoint.host.is_open() {
+        let message = format!("the connection to {} is not encrypted, and a backup has every secret", endpoint.host);
+        return Err(CliError::hinted(message, "use TLS or ssh://, or run the command on the host"));
+    }
+    Ok(())
+}
+
+/// A mistyped name must not destroy another file, least of all the passphrase's.
+fn check_replaceable(path: &Path) -> Result<()> {
+    let Ok(found) = std::fs::metadata(path) else { return Ok(()) };
+    if found.is_file() && (found.len() == 0 || salt_of(&read(path, HEAD_BYTES)?) != Err(EnvelopeError::NotABackup)) {
+        return Ok(());
+    }
+    Err(CliError::hinted(format!("{} exists and is not a backup", path.display()), "choose another file name"))
+}
+
+fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(bytes_max).read_to_end(&mut bytes));
+    read.map(|_| bytes).map_err(|error| CliError::file("read", path, &error))
+}
+
+fn unusable(path: &Path, reason: impl std::fmt::Display) -> CliError {
+    CliError::usage(format!("backup {}: {reason}", path.display()))
+}
+
+fn decrypt(path: &Path, passphrase: &PassphraseArgs) -> Result<Vec<u8>> {
+    if std::fs::metadata(path).is_ok_and(|found| found.len() > FILE_BYTES_MAX as u64) {
+        return Err(unusable(path, EnvelopeError::TooLarge));
+    }
+    let file = read(path, FILE_BYTES_MAX as u64 + 1)?;
+    let salt = salt_of(&file).map_err(|error| unusable(path, error))?;
+    let key = FileKey::derive(passphrase.existing()?.expose(), salt);
+    key.and_then(|key| key.open(file)).map_err(|error| unusable(path, error))
+}
+
+/// Decodes every object, and has the CA issue a certificate.
+fn checked(path: &Path, state: &[u8]) -> Result<Backup> {
+    let backup = Backup::decode(state).map_err(|error| unusable(path, RestoreError::Malformed(error)))?;
+    node::backup::check(&backup, Clock::new().wall()).map_err(|error| unusable(path, error))?;
+    Ok(backup)
+}
+
+fn summary(backup: &Backup) -> String {
+    let view = backup.store.view();
+    let (cluster, tokens) = view.cluster().map(|one| (one.id.to_string(), one.access_tokens.len())).unwrap_or_default();
+    let counts = [
+        (view.nodes().count(), "node"),
+        (view.services().count(), "service"),
+        (view.stacks().count(), "stack"),
+        (view.networks().count(), "network"),
+        (view.secrets().count(), "secret"),
+        (view.configs().count(), "config"),
+        (tokens, "access token"),
+    ];
+    let counts = counts.map(|(count, kind)| format!("{count} {kind}{}", if count == 1 { "" } else { "s" }));
+    format!(
+        "Cluster:   {cluster}\nTaken:     {} at Raft index {} by swarm {}\nContents:  {}\n{NOT_INCLUDED}",
+        local_rfc3339(backup.created.0 / 1000),
+        view.index(),
+        escape::line(&backup.version),
+        counts.join(", "),
+    )
+}
+
+/// Restores the backup at `path`, starting the daemon if need be. Returns its client, and whether managers are locked.
+pub async fn restore(
+    context: &Context,
+    path: &Path,
+    passphrase: &PassphraseArgs,
+    query: Query<'_>,
+) -> Result<(Client, bool)> {
+    check_private(context)?;
+    let state = decrypt(path, passphrase)?;
+    let backup = checked(path, &state)?;
+    let client = autostart::connect_or_start(context.endpoint.clone()).await?;
+    let answer = client.post_bytes("/swarm/restore", query, state).await.map_err(hint_upgrade)?;
+    let answer: Value = serde_json::from_slice(&answer)
+        .map_err(|error| CliError::usage(format!("the cluster was restored, but the report is not JSON: {error}")))?;
+    write_out(&format!("{}\n{}\n", summary(&backup), report(&answer)));
+    Ok((client, backup.store.view().cluster().is_some_and(|cluster| cluster.spec.autolock)))
+}
+
+fn report(answer: &Value) -> String {
+    let mut out = format!("Swarm restored: current node ({}) is now its only manager.\n", text(answer, "/NodeID"));
+    for (field, label) in [
+        ("/Survivors", "Rejoining"),
+        ("/Unreachable", "Not answering (they rejoin when they return; remove lost ones with \"swarm node rm\")"),
+        ("/Unknown", "Not in the backup (run \"swarm leave --force\" there and join again)"),
+    ] {
+        let names = texts(answer, field);
+        if !names.is_empty() {
+            out += &format!("{label}: {}\n", escape::line(&names.join(", ")));
+        }
+    }
+    let (kept, stopped) = (int(answer, "/AdoptedTasks"), int(answer, "/DiscardedTasks"));
+    if kept + stopped > 0 {
+        out += &format!("Containers newer than the backup: {kept} kept, {stopped} stopped\n");
+    }
+    out
+}
+
+/// A daemon of an older version answers 404 to a route that it does not have.
+pub fn hint_upgrade(error: CliError) -> CliError {
+    match error.is_not_found() {
+        true => CliError::hinted("this daemon does not support the command", "upgrade it, or ask an upgraded manager"),
+        false => error,
+    }
+}

@@ -1,0 +1,216 @@
+//! `swarm exec`, `service exec` and `task exec`: a further process in a container, on whatever node it is.
+
+use crate::client::filter;
+use crate::client::stdio::{self, Ended, How};
+use crate::client::{Client, segment};
+use crate::commands::service::{self, parse};
+use crate::commands::tasks::Names;
+use crate::error::{CliError, Result};
+use crate::json::{int, set, text};
+use crate::output::terminal::{self, Size};
+use crate::units::short_id;
+use clap::Args;
+use serde_json::{Value, json};
+use std::path::PathBuf;
+
+#[derive(Debug, Args)]
+pub struct ExecOptions {
+    /// Run it in the background
+    #[arg(short, long)]
+    detach: bool,
+    /// Keys that leave it running and end this command [default: ctrl-p,ctrl-q]
+    #[arg(long, value_name = "KEYS")]
+    detach_keys: Option<String>,
+    /// Environment variable, KEY=VALUE, or KEY with the value it has here (may be repeated)
+    #[arg(short, long, value_name = "VARIABLE")]
+    env: Vec<String>,
+    /// File of environment variables (may be repeated)
+    #[arg(long, value_name = "FILE")]
+    env_file: Vec<PathBuf>,
+    /// Let it read what is typed or piped in here
+    #[arg(short, long)]
+    interactive: bool,
+    /// Give it all capabilities
+    #[arg(long)]
+    privileged: bool,
+    /// Give it a terminal
+    #[arg(short, long)]
+    tty: bool,
+    /// User it runs as, NAME|UID[:GROUP|GID]
+    #[arg(short, long, value_name = "USER")]
+    user: Option<String>,
+    /// Its working directory in the container
+    #[arg(short, long, value_name = "DIR")]
+    workdir: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct ExecArgs {
+    #[command(flatten)]
+    options: ExecOptions,
+    /// The container, then the program and its arguments
+    #[arg(required = true, num_args = 2.., trailing_var_arg = true, value_names = ["CONTAINER", "COMMAND"])]
+    words: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct ServiceExecArgs {
+    #[command(flatten)]
+    options: ExecOptions,
+    /// The service, or one of its tasks by slot (web.2) or by node; then the program and its arguments
+    #[arg(required = true, num_args = 2.., trailing_var_arg = true, value_names = ["SERVICE[.SLOT]", "COMMAND"])]
+    words: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct TaskExecArgs {
+    #[command(flatten)]
+    options: ExecOptions,
+    /// The task, then the program and its arguments
+    #[arg(required = true, num_args = 2.., trailing_var_arg = true, value_names = ["TASK", "COMMAND"])]
+    words: Vec<String>,
+}
+
+pub async fn run(client: &Client, args: ExecArgs) -> Result<()> {
+    let (container, command) = parted(&args.words)?;
+    args.options.run(client, container, command).await
+}
+
+/// In a running task of a service. Which one is told on standard error: the next call may find another.
+pub async fn in_service(client: &Client, args: ServiceExecArgs) -> Result<()> {
+    let (name, command) = parted(&args.words)?;
+    let (service, slot) = match service::find(client, name).await {
+        Ok(service) => (service, None),
+        Err(error) => match name.rsplit_once('.') {
+            Some((service, slot)) => (service::find(client, service).await.map_err(|_| error)?, Some(slot)),
+            None => return Err(error),
+        },
+    };
+    let names = Names::fetch(client).await?;
+    let filters = filter::with(&[], &[("service", text(&service, "/ID")), ("desired-state", "running")])?;
+    let tasks = client.list("/tasks", &[("filters", filters.as_deref())]).await?;
+    let task = choose(&tasks, &names, slot).ok_or_else(|| {
+        let name = text(&service, "/Spec/Name");
+        CliError::hinted(
+            format!("no task of {} runs", slot.map_or_else(|| name.to_owned(), |slot| format!("{name}.{slot}"))),
+            format!("\"swarm service ps {name}\" says why"),
+        )
+    })?;
+    let (container, node) = (container_of(task)?, names.node(text(task, "/NodeID")));
+    eprintln!("{} on {node}, container {}", names.task(task), short_id(container));
+    args.options.run(client, container, command).await
+}
+
+pub async fn in_task(client: &Client, args: TaskExecArgs) -> Result<()> {
+    let (name, command) = parted(&args.words)?;
+    let task = client.get(&format!("/tasks/{}", segment(name))).await?;
+    args.options.run(client, container_of(&task)?, command).await
+}
+
+fn parted(words: &[String]) -> Result<(&str, &[String])> {
+    match words {
+        [name, command @ ..] if !command.is_empty() => Ok((name, command)),
+        [..] => Err(CliError::usage("there is no command to run")),
+    }
+}
+
+/// The first running task in the order of names, of the slot or on the node that is asked for.
+fn choose<'a>(tasks: &'a [Value], names: &Names, slot: Option<&str>) -> Option<&'a Value> {
+    let is_meant = |task: &&Value| {
+        let node = text(task, "/NodeID");
+        let own = names.task(task);
+        slot.is_none_or(|slot| {
+            own.rsplit_once('.').is_some_and(|(_, own)| own == slot) || node == slot || names.node(node) == slot
+        })
+    };
+    let running = tasks.iter().filter(|task| text(task, "/Status/State") == "running");
+    running.filter(is_meant).min_by(|a, b| crate::commands::common::natural(&names.task(a), &names.task(b)))
+}
+
+fn container_of(task: &Value) -> Result<&str> {
+    match text(task, "/Status/ContainerStatus/ContainerID") {
+        "" => Err(CliError::usage(format!(
+            "task {} has no container: it is {}",
+            text(task, "/ID"),
+            text(task, "/Status/State")
+        ))),
+        id => Ok(id),
+    }
+}
+
+impl ExecOptions {
+    /// Runs it to its end; its exit code becomes ours.
+    async fn run(&self, client: &Client, container: &str, command: &[String]) -> Result<()> {
+        let (keys_text, keys) = stdio::keys(self.detach_keys.as_deref())?;
+        let path = format!("/containers/{}", segment(container));
+        let request = self.request(command, &keys_text)?;
+        // That the container is not there is told before what is wrong with our input.
+        client.get(&format!("{path}/json")).await?;
+        if !self.detach {
+            terminal::check_input(self.interactive, self.tty)?;
+        }
+        let made = client.post(&format!("{path}/exec"), &[], Some(&request)).await?;
+        let exec = format!("/exec/{}", segment(text(&made, "/Id")));
+        let mut start = json!({ "Detach": self.detach, "Tty": self.tty });
+        if self.tty {
+            set(&mut start, "/ConsoleSize", console_size());
+        }
+        if self.detach {
+            return client.post(&format!("{exec}/start"), &[], Some(&start)).await.map(drop);
+        }
+        let streams = client.streams(&format!("{exec}/start"), &[], Some(&start)).await?;
+        let how = How { stdin: self.interactive, tty: self.tty, keys, is_proxied: false };
+        match stdio::join_sized(client, &exec, streams, how).await? {
+            Ended::Detached => return Err(stdio::detached()),
+            Ended::Output => {}
+        }
+        match int(&client.get(&format!("{exec}/json")).await?, "/ExitCode") {
+            0 => Ok(()),
+            code => Err(CliError::exit(code)),
+        }
+    }
+
+    /// API `ExecConfig`.
+    fn request(&self, command: &[String], keys: &str) -> Result<Value> {
+        let mut request = json!({
+            "Cmd": command,
+            "AttachStdin": self.interactive && !self.detach,
+            "AttachStdout": !self.detach,
+            "AttachStderr": !self.detach,
+            "Detach": self.detach,
+            "Tty": self.tty,
+            "Privileged": self.privileged,
+            "User": self.user.as_deref().unwrap_or(""),
+            "WorkingDir": self.workdir.as_deref().unwrap_or(""),
+            "DetachKeys": keys,
+            "Env": parse::environment(&self.env_file, &self.env)?,
+        });
+        if self.tty {
+            set(&mut request, "/ConsoleSize", console_size());
+        }
+        Ok(request)
+    }
+}
+
+/// Rows and columns; zeros when they are not known.
+fn console_size() -> Value {
+    let Size { rows, columns } = terminal::size().unwrap_or(Size { rows: 0, columns: 0 });
+    json!([rows, columns])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_running_task_is_chosen_by_its_slot_its_node_or_as_the_first() {
+        let task = |slot: i64, node: &str, state: &str| json!({ "ID": format!("t{slot}"), "ServiceID": "web", "Slot": slot, "NodeID": node, "Status": { "State": state } });
+        let tasks = [task(10, "n1", "running"), task(1, "n1", "starting"), task(2, "n2", "running")];
+        let names = Names::default();
+        let chosen = |slot| choose(&tasks, &names, slot).map(|task| text(task, "/ID"));
+        assert_eq!(chosen(None), Some("t2"), "the first that runs");
+        assert_eq!(chosen(Some("10")), Some("t10"));
+        assert_eq!(chosen(Some("n1")), Some("t10"));
+        assert_eq!(chosen(Some("1")), None, "it does not run yet");
+    }
+}

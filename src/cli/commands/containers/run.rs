@@ -1,0 +1,127 @@
+//! `swarm run`: make a container, join its streams, start it, and end as it does.
+
+use super::attach::{self, Waiting, Wanted};
+use super::create::CreateOptions;
+use crate::client::signals;
+use crate::client::stdio::{self, Ended, How};
+use crate::client::{Client, segment};
+use crate::error::{CliError, EXIT_USAGE, Result};
+use crate::output::table::write_out;
+use crate::output::terminal;
+use clap::Args;
+use serde_json::json;
+
+/// Exit codes for a program that may not be run, and for one that is not there, as shells have them.
+const EXIT_NOT_RUN: u8 = 126;
+const EXIT_NOT_FOUND: u8 = 127;
+
+#[derive(Debug, Args)]
+pub struct RunArgs {
+    /// Start it in the background and print its id
+    #[arg(short, long)]
+    detach: bool,
+    /// Keys that leave the container running and end this command [default: ctrl-p,ctrl-q]
+    #[arg(long, value_name = "KEYS")]
+    detach_keys: Option<String>,
+    /// Pass signals on to it instead of ending
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = true, action = clap::ArgAction::Set)]
+    sig_proxy: bool,
+    #[command(flatten)]
+    options: CreateOptions,
+    /// The image, then the program and its arguments
+    #[arg(required = true, num_args = 1.., trailing_var_arg = true, value_names = ["IMAGE", "COMMAND"])]
+    words: Vec<String>,
+}
+
+pub async fn run(client: &Client, args: RunArgs) -> Result<()> {
+    let mut wanted = args.options.wanted(client, &args.words)?;
+    let tty = wanted.has("/Tty");
+    if args.detach {
+        if args.options.names_streams() {
+            return Err(CliError::usage("conflicting options: cannot specify both --attach and --detach"));
+        }
+        for field in ["AttachStdin", "AttachStdout", "AttachStderr", "StdinOnce"] {
+            wanted.body[field] = json!(false);
+        }
+    } else {
+        terminal::check_input(wanted.has("/AttachStdin"), tty)?;
+    }
+    let streams = Wanted {
+        stdin: wanted.has("/AttachStdin"),
+        stdout: wanted.has("/AttachStdout"),
+        stderr: wanted.has("/AttachStderr"),
+    };
+    let (keys_text, keys) = stdio::keys(args.detach_keys.as_deref())?;
+    let id = args.options.create(client, &wanted).await.map_err(coded)?;
+    let path = format!("/containers/{}", segment(&id));
+    let is_removed = args.options.is_removed();
+    let run = async {
+        let is_joined = streams != Wanted { stdin: false, stdout: false, stderr: false };
+        // In this order nothing that it writes is missed, nor its end.
+        let joined = match is_joined {
+            true => Some(attach::open(client, &id, streams, &keys_text).await?),
+            false => None,
+        };
+        let condition = if is_removed { "removed" } else { "next-exit" };
+        let mut end = Waiting::begin(client, &id, Some(condition)).await?;
+        start(client, &path, is_removed.then_some(&mut end)).await?;
+        let Some(joined) = joined else {
+            write_out(&format!("{id}\n"));
+            return Ok(());
+        };
+        let how = How { stdin: streams.stdin, tty, keys, is_proxied: args.sig_proxy };
+        let joined = stdio::join_sized(client, &path, joined, how);
+        if streams.stdout || streams.stderr {
+            return match joined.await? {
+                Ended::Detached => Ok(()),
+                Ended::Output => end.code().await,
+            };
+        }
+        // Nothing comes that could end.
+        tokio::select! {
+            ended = joined => match ended? {
+                Ended::Detached => Ok(()),
+                Ended::Output => end.code().await,
+            },
+            code = end.code() => code,
+        }
+    };
+    signals::proxied(client, &id, args.sig_proxy, run).await
+}
+
+/// Starts it. One that cannot be started and is to be removed is gone when this returns.
+async fn start(client: &Client, path: &str, removed: Option<&mut Waiting>) -> Result<()> {
+    let Err(error) = client.post(&format!("{path}/start"), &[], None).await else { return Ok(()) };
+    if let Some(removed) = removed {
+        // Why it did not start is what counts.
+        let _ = removed.code().await;
+    }
+    Err(coded(error))
+}
+
+/// The exit codes of a shell for a program that cannot be run, by the daemon's words, as docker's client has it.
+fn coded(error: CliError) -> CliError {
+    let CliError::Daemon { message, .. } = &error else { return error };
+    let has = |words: &[&str]| words.iter().any(|words| message.contains(words));
+    let code = if has(&["executable file not found", "no such file or directory", "No such file or directory"]) {
+        EXIT_NOT_FOUND
+    } else if has(&["permission denied", "Permission denied", "is a directory", "Is a directory"]) {
+        EXIT_NOT_RUN
+    } else {
+        EXIT_USAGE
+    };
+    CliError::Coded { message: error.to_string(), code }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_that_cannot_be_run_has_the_exit_code_of_a_shell() {
+        let code = |message: &str| coded(CliError::Daemon { status: 400, message: message.to_owned() }).code();
+        assert_eq!(code("exec: \"x\": executable file not found in $PATH"), 127);
+        assert_eq!(code("exec /etc: permission denied"), 126);
+        assert_eq!(code("Conflict. The container name \"/x\" is already in use"), 125);
+    }
+}

@@ -1,0 +1,164 @@
+//! `swarm image`: the images of this host.
+
+mod history;
+pub mod list;
+mod prune;
+mod save;
+pub mod transfer;
+mod tree;
+
+use super::unsupported::Unserved;
+use crate::Context;
+use crate::client::{Client, image_segment};
+use crate::commands::common::{InspectArgs, tell};
+use crate::error::{CliError, Result};
+use crate::json::{list as items, text};
+use crate::output::go_names::Object;
+use crate::output::table::write_out;
+use clap::{Args, Subcommand};
+
+#[derive(Debug, Subcommand)]
+pub enum ImageCommand {
+    /// List the images
+    #[command(visible_alias = "list")]
+    Ls(list::LsArgs),
+    /// Print what is known of images
+    Inspect(ImageInspectArgs),
+    /// Remove images
+    #[command(visible_alias = "remove")]
+    Rm(RemoveArgs),
+    /// Remove images that no container uses
+    Prune(prune::PruneArgs),
+    #[command(flatten)]
+    Top(TopImageCommand),
+}
+
+/// Those that docker also has at the top.
+#[derive(Debug, Subcommand)]
+pub enum TopImageCommand {
+    /// Fetch an image from its registry
+    Pull(transfer::PullArgs),
+    /// Load images from an archive of "docker save" or an OCI archive
+    Load(transfer::LoadArgs),
+    /// Make an image from an archive of a root file system
+    Import(transfer::ImportArgs),
+    /// Give an image another name
+    Tag(TagArgs),
+    Build(Unserved),
+    /// Print how an image came to be
+    History(history::HistoryArgs),
+    /// Send an image to its registry
+    Push(transfer::PushArgs),
+    /// Write images as an archive, for "load" here or in docker
+    Save(save::SaveArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct TagArgs {
+    #[arg(value_name = "IMAGE")]
+    image: String,
+    #[arg(value_name = "NAME[:TAG]")]
+    name: String,
+}
+
+#[derive(Debug, Args)]
+pub struct ImageInspectArgs {
+    /// An error if it is not for this platform, such as linux/arm64
+    #[arg(long, value_name = "PLATFORM")]
+    platform: Option<String>,
+    #[command(flatten)]
+    inspect: InspectArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct RemoveArgs {
+    /// Also images that are in use
+    #[arg(short, long)]
+    force: bool,
+    /// As docker's: keeps images that others were made of, which are never removed here
+    #[arg(long)]
+    no_prune: bool,
+    /// Only if it is for this platform, such as linux/arm64 (may be repeated)
+    #[arg(long = "platform", value_name = "PLATFORM", value_delimiter = ',')]
+    platforms: Vec<String>,
+    #[arg(required = true, value_name = "IMAGE")]
+    images: Vec<String>,
+}
+
+pub async fn run(context: &Context, command: ImageCommand) -> Result<()> {
+    match command {
+        ImageCommand::Ls(args) => list::run(context, args).await,
+        ImageCommand::Inspect(args) => {
+            let (client, platform) = (context.client().await?, transfer::platform(args.platform.as_deref())?);
+            let query = [("platform", platform.as_deref())];
+            let fetch =
+                async |name: String| client.get_with(&format!("/images/{}/json", image_segment(&name)), &query).await;
+            args.inspect.run_with(Object::Image, fetch).await
+        }
+        ImageCommand::Rm(args) => remove(&context.client().await?, args).await,
+        ImageCommand::Prune(args) => prune::run(context, args).await,
+        ImageCommand::Top(command) => run_top(context, command).await,
+    }
+}
+
+async fn run_top(context: &Context, command: TopImageCommand) -> Result<()> {
+    use TopImageCommand as C;
+    match command {
+        C::Pull(args) => transfer::pull(&context.client().await?, args).await,
+        C::Load(args) => transfer::load(&context.client().await?, args).await,
+        C::Import(args) => transfer::import(&context.client().await?, args).await,
+        C::Tag(args) => {
+            let (repo, tag) = name_and_tag(&args.name);
+            let repo = transfer::full_name(repo);
+            let query = [("repo", Some(repo.as_str())), ("tag", Some(tag.unwrap_or("latest")))];
+            let path = format!("/images/{}/tag", image_segment(&args.image));
+            context.client().await?.post(&path, &query, None).await.map(drop)
+        }
+        C::History(args) => history::run(&context.client().await?, args).await,
+        C::Save(args) => save::run(&context.client().await?, args).await,
+        C::Push(args) => transfer::push(&context.client().await?, args).await,
+        C::Build(args) => args.answer(context),
+    }
+}
+
+/// `host:5000/redis:7` -> (`host:5000/redis`, `7`).
+pub fn name_and_tag(name: &str) -> (&str, Option<&str>) {
+    match name.rsplit_once(':') {
+        Some((repository, tag)) if !tag.contains('/') => (repository, Some(tag)),
+        Some(_) | None => (name, None),
+    }
+}
+
+async fn remove(client: &Client, args: RemoveArgs) -> Result<()> {
+    let mut failures = Vec::new();
+    let platforms = args.platforms.iter().map(|text| transfer::platform(Some(text))).collect::<Result<Vec<_>>>()?;
+    let mut query = vec![("force", args.force.then_some("1")), ("noprune", args.no_prune.then_some("1"))];
+    query.extend(platforms.iter().map(|platform| ("platforms", platform.as_deref())));
+    for image in &args.images {
+        match client.delete(&format!("/images/{}", image_segment(image)), &query).await {
+            Ok(removed) => {
+                for line in items(&removed, "") {
+                    for (key, words) in [("/Untagged", "Untagged"), ("/Deleted", "Deleted")] {
+                        if !text(line, key).is_empty() {
+                            write_out(&format!("{words}: {}\n", text(line, key)));
+                        }
+                    }
+                }
+            }
+            Err(error @ CliError::Connect { .. }) => return Err(error),
+            Err(error) => failures.push(error),
+        }
+    }
+    tell(failures)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_has_a_tag_after_its_last_slash_only() {
+        assert_eq!(name_and_tag("host:5000/redis"), ("host:5000/redis", None));
+        assert_eq!(name_and_tag("host:5000/redis:7"), ("host:5000/redis", Some("7")));
+    }
+}

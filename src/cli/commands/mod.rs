@@ -1,0 +1,36 @@
+//! One file per group of commands: arguments, requests, output.
+
+pub mod backup;
+mod ca;
+pub mod cluster;
+pub mod common;
+pub mod containers;
+pub mod content;
+pub mod contexts;
+mod dial;
+mod drain;
+pub mod dry_run;
+pub mod events;
+pub mod image;
+pub mod info;
+pub mod inspect;
+pub mod log_options;
+pub mod login;
+pub mod network;
+pub mod node;
+pub mod policy;
+mod prune;
+pub mod rebalance;
+pub mod service;
+pub mod settings;
+pub mod stack;
+mod status;
+pub mod system;
+pub mod task;
+pub mod tasks;
+pub mod token;
+mod unlock;
+pub mod unsupported;
+mod usage;
+pub mod version;
+pub mod volume;

@@ -1,0 +1,211 @@
+//! `swarm stack deploy` and `swarm stack config`.
+//!
+//! What the files describe is asked for in one request, and written as a whole or not at all.
+
+use super::files::{FileArgs, Sources, failure, warn};
+use super::images::ImageArgs;
+use super::{author, body, existing, path};
+use crate::Context;
+use crate::client::Client;
+use crate::client::registry_auth;
+use crate::commands::service::converge::{self, Waited};
+use crate::commands::service::stall::TimeoutOption;
+use crate::error::{CliError, Result};
+use crate::json::{int, list, set, text, texts};
+use crate::output::table::write_out;
+use clap::Args;
+use compose::{Canonical, Loaded, Stack};
+use serde_json::{Map, Value};
+
+#[derive(Debug, Args)]
+pub struct DeployArgs {
+    #[command(flatten)]
+    files: FileArgs,
+    /// Remove services of the stack that the files have no more, and those that are left out because their profile is off
+    #[arg(long)]
+    prune: bool,
+    /// Do not wait until the services are as wanted
+    #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = false)]
+    detach: bool,
+    /// Show no progress
+    #[arg(short, long)]
+    quiet: bool,
+    #[command(flatten)]
+    timeout: TimeoutOption,
+    /// Send the credentials for the registries of the images to the cluster
+    #[arg(long)]
+    with_registry_auth: bool,
+    #[command(flatten)]
+    images: ImageArgs,
+    /// Name of the stack [default: COMPOSE_PROJECT_NAME, else the name in the files]
+    #[arg(value_name = "STACK")]
+    stack: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct ConfigArgs {
+    #[command(flatten)]
+    files: FileArgs,
+    /// Leave variables as they are written
+    #[arg(long)]
+    skip_interpolation: bool,
+}
+
+/// Prints the merged files in canonical form.
+pub fn config(args: &ConfigArgs) -> Result<()> {
+    let canonical = canonical(&args.files.read()?, !args.skip_interpolation)?;
+    warn(&canonical.warnings);
+    write_out(&canonical.yaml);
+    Ok(())
+}
+
+pub(super) fn canonical(sources: &Sources, expand: bool) -> Result<Canonical> {
+    let print = if expand { compose::config } else { compose::config_uninterpolated };
+    print(&sources.files, &sources.env, &sources.disk).map_err(failure)
+}
+
+pub(super) fn loaded(sources: &Sources, name: Option<&str>) -> Result<Loaded> {
+    compose::load(name, &sources.files, &sources.env, &sources.disk).map_err(failure)
+}
+
+impl DeployArgs {
+    /// Of a deployment that is planned and not made.
+    pub(super) fn planned(files: FileArgs, prune: bool, images: ImageArgs, stack: Option<String>) -> Self {
+        Self {
+            files,
+            prune,
+            detach: true,
+            quiet: true,
+            timeout: TimeoutOption::default(),
+            with_registry_auth: false,
+            images,
+            stack,
+        }
+    }
+
+    pub(super) fn load(&self) -> Result<Stack> {
+        let Loaded { stack, warnings } = loaded(&self.files.read()?, self.stack.as_deref())?;
+        warn(&warnings);
+        Ok(stack)
+    }
+}
+
+pub async fn run(context: &Context, args: &DeployArgs) -> Result<()> {
+    // Files that are wrong are told of before anything is asked of the daemon.
+    let stack = args.load()?;
+    let client = &context.client().await?;
+    let mut body = args.body(client, &stack).await?;
+    if args.with_registry_auth {
+        set(&mut body, "/RegistryAuth", credentials(&stack).await);
+    }
+    let told = client.post(&path(&stack.name, "/deploy"), &[], Some(&body)).await?;
+    texts(&told, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
+    write_out(&lines(&told, false));
+    if args.detach {
+        return Ok(());
+    }
+    converge::wait_all(client, &waited(&told, false), args.quiet, args.timeout).await
+}
+
+impl DeployArgs {
+    /// What is asked for. What must exist already is looked for before, and what exists and stays as it is is told.
+    pub(super) async fn body(&self, client: &Client, stack: &Stack) -> Result<Value> {
+        // Whoever deploys the same stack from here on is not overwritten.
+        let version = match client.get(&path(&stack.name, "")).await {
+            Ok(found) => int(&found, "/Version/Index"),
+            Err(error) if error.is_not_found() => 0,
+            Err(error) => return Err(error),
+        };
+        check_external(client, stack).await?;
+        existing::tell_networks(client, stack).await?;
+        existing::tell_volumes(client, stack).await?;
+        let mut body = body::of(stack)?;
+        self.images.resolve(client, &stack.name, &mut body).await?;
+        set(&mut body, "/Author", author());
+        set(&mut body, "/Prune", self.prune);
+        set(&mut body, "/Version", version);
+        Ok(body)
+    }
+}
+
+/// What must exist already does.
+async fn check_external(client: &Client, stack: &Stack) -> Result<()> {
+    let wanted = [
+        ("network", "/Name", &stack.external_networks),
+        ("secret", "/Spec/Name", &stack.external_secrets),
+        ("config", "/Spec/Name", &stack.external_configs),
+    ];
+    for (kind, field, names) in wanted.into_iter().filter(|(_, _, names)| !names.is_empty()) {
+        let known = client.list(&format!("/{kind}s"), &[]).await?;
+        if let Some(name) = names.iter().find(|name| !known.iter().any(|object| text(object, field) == *name)) {
+            return Err(CliError::hinted(
+                format!("{kind} \"{name}\" is declared as external, but could not be found"),
+                format!("make it with \"swarm {kind} create\", or declare it without external"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Credentials for the image of each service, by its name.
+async fn credentials(stack: &Stack) -> Map<String, Value> {
+    let mut out = Map::new();
+    for service in &stack.services {
+        let headers = registry_auth::auth_header(&service.spec.task.container.image).await;
+        out.extend(headers.into_iter().map(|(_, auth)| (service.spec.name.clone(), auth.into())));
+    }
+    out
+}
+
+/// What was done, as docker tells it; `all`: with new contents of secrets and configs.
+pub(super) fn lines(told: &Value, all: bool) -> String {
+    let line = |object: &Value| {
+        let (kind, name) = (text(object, "/Kind"), text(object, "/Name"));
+        match (text(object, "/Action"), kind) {
+            ("create", _) => format!("Creating {kind} {name}\n"),
+            // Docker writes each service anew, and says so.
+            ("keep", "service") if !all => format!("Updating service {name} (id: {})\n", text(object, "/ID")),
+            ("update", "service") => format!("Updating service {name} (id: {})\n", text(object, "/ID")),
+            ("update", "network") => format!("Updating the policy of network {name}\n"),
+            ("update", _) if all => format!("Updating {kind} {name}\n"),
+            ("remove", _) => format!("Removing {kind} {name}\n"),
+            _ => String::new(),
+        }
+    };
+    list(told, "/Objects").iter().map(line).collect()
+}
+
+/// The services there are now; `asked`: a rollback was asked for. One that was left as it is may have been rolled back
+/// before: that is no news.
+pub(super) fn waited(told: &Value, asked: bool) -> Vec<Waited> {
+    let is_there = |object: &&Value| text(object, "/Kind") == "service" && text(object, "/Action") != "remove";
+    let waited = |service: &Value| Waited {
+        id: text(service, "/ID").to_owned(),
+        name: text(service, "/Name").to_owned(),
+        asked,
+        kept: text(service, "/Action") == "keep",
+    };
+    list(told, "/Objects").iter().filter(is_there).map(waited).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn what_was_done_is_told_in_docker_s_words() {
+        let object =
+            |action: &str, kind: &str, name: &str| json!({"Action": action, "Kind": kind, "ID": "x1", "Name": name});
+        let told = json!({"Revision": 2, "Objects": [
+            object("remove", "service", "shop_old"), object("keep", "network", "shop_back"),
+            object("create", "secret", "shop_key"), object("update", "config", "shop_conf"),
+            object("update", "service", "shop_web"), object("create", "service", "shop_api"),
+        ]});
+        let words = "Removing service shop_old\nCreating secret shop_key\nUpdating service shop_web (id: x1)\nCreating service shop_api\n";
+        assert_eq!(lines(&told, false), words);
+        assert!(lines(&told, true).contains("Updating config shop_conf\n"));
+        let service = |name: &str| Waited { id: "x1".to_owned(), name: name.to_owned(), asked: false, kept: false };
+        assert_eq!(waited(&told, false), [service("shop_web"), service("shop_api")]);
+    }
+}

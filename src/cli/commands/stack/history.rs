@@ -1,0 +1,127 @@
+//! `swarm stack history`: what a stack was, as `stack rollback --to` takes it.
+
+use super::path;
+use crate::client::Client;
+use crate::error::Result;
+use crate::json::{flag, int, list, text};
+use crate::output::diff::differences;
+use crate::output::table::{Output, Table};
+use crate::units::{ago, ellipsis};
+use clap::Args;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use time::OffsetDateTime;
+
+/// Characters of the changes in a table.
+const CHANGES_WIDTH: usize = 80;
+
+const REVISIONS: Table = Table {
+    headers: &[("Revision", "REVISION"), ("Written", "WRITTEN"), ("Author", "BY"), ("Changes", "CHANGES")],
+    template: "{{.Revision}}\t{{.Written}}\t{{.Author}}\t{{.Changes}}",
+    quiet: "Number",
+    ..Table::OURS
+};
+
+#[derive(Debug, Args)]
+pub struct HistoryArgs {
+    /// Form of the output: table, "table TEMPLATE", json, or a Go template
+    #[arg(long, value_name = "TEMPLATE")]
+    format: Option<String>,
+    /// Only the revisions
+    #[arg(short, long)]
+    quiet: bool,
+    /// All changes
+    #[arg(long)]
+    no_trunc: bool,
+    #[arg(value_name = "STACK")]
+    stack: String,
+}
+
+pub async fn run(client: &Client, args: HistoryArgs) -> Result<()> {
+    let stack = client.get(&path(&args.stack, "")).await?;
+    let rows = rows(list(&stack, "/Revisions"), args.no_trunc, OffsetDateTime::now_utc());
+    REVISIONS.print(&rows, &Output { quiet: args.quiet, format: args.format.as_deref() })
+}
+
+/// Newest first, each told by what it changed of the one below it.
+fn rows(revisions: &[Value], whole: bool, now: OffsetDateTime) -> Vec<Value> {
+    let before = revisions.iter().skip(1).map(Some).chain([None]);
+    let row = |(at, (revision, before)): (usize, (&Value, Option<&Value>))| {
+        let number = int(revision, "/Revision");
+        let mut words = Vec::new();
+        match int(revision, "/Restores") {
+            0 => {}
+            restored => words.push(format!("back to {restored}")),
+        }
+        if flag(revision, "/Found") {
+            words.push("not deployed as a whole".to_owned());
+        }
+        words.extend(before.map(|before| changes(before, revision)).unwrap_or_default());
+        let words = words.join("; ");
+        json!({
+            "Number": number,
+            "Revision": if at == 0 { format!("{number} *") } else { number.to_string() },
+            "Current": at == 0,
+            "Written": ago(text(revision, "/WrittenAt"), now),
+            "Author": text(revision, "/Author"),
+            "Changes": if whole { words } else { ellipsis(&words, CHANGES_WIDTH) },
+        })
+    };
+    revisions.iter().zip(before).enumerate().map(row).collect()
+}
+
+/// `+service api; web: image web:1 -> web:2; config conf: another content`, by name.
+fn changes(before: &Value, after: &Value) -> Vec<String> {
+    let mut out = Vec::new();
+    for (kind, field) in
+        [("service", "/Services"), ("network", "/Networks"), ("secret", "/Secrets"), ("config", "/Configs")]
+    {
+        let named = |revision| -> BTreeMap<String, &Value> {
+            let all = list(revision, field).iter();
+            all.map(|object| (text(object, "/Name").to_owned(), object)).collect()
+        };
+        let (old, new) = (named(before), named(after));
+        out.extend(new.keys().filter(|name| !old.contains_key(*name)).map(|name| format!("+{kind} {name}")));
+        out.extend(old.keys().filter(|name| !new.contains_key(*name)).map(|name| format!("-{kind} {name}")));
+        for (name, (old, new)) in new.iter().filter_map(|(name, new)| Some((name, (old.get(name)?, new)))) {
+            match kind {
+                "service" | "network" => {
+                    let words = differences(old, new);
+                    out.extend((!words.is_empty()).then(|| format!("{name}: {}", words.join(", "))));
+                }
+                _ if old != new => out.push(format!("{kind} {name}: another content")),
+                _ => {}
+            }
+        }
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revision_is_told_by_what_it_changed_of_the_one_before() {
+        let service =
+            |name: &str, image: &str| json!({"Name": name, "TaskTemplate": {"ContainerSpec": {"Image": image}}});
+        let revisions = [
+            json!({"Revision": 3, "WrittenAt": "2024-05-01T10:00:00Z", "Author": "ann@ops", "Restores": 1,
+                "Services": [service("web", "web:1")], "Configs": [{"Name": "conf", "ContentVersion": 3}]}),
+            json!({"Revision": 2, "WrittenAt": "2024-05-01T09:00:00Z", "Author": "bob@ops",
+                "Services": [service("api", "api:1"), service("web", "web:2")],
+                "Configs": [{"Name": "conf", "ContentVersion": 2}]}),
+            json!({"Revision": 1, "WrittenAt": "2024-05-01T08:00:00Z", "Found": true,
+                "Services": [service("web", "web:1")], "Configs": [{"Name": "conf", "ContentVersion": 2}]}),
+        ];
+        let now = crate::units::parse_time("2024-05-01T10:02:00Z").unwrap_or(OffsetDateTime::UNIX_EPOCH);
+        let table = REVISIONS.render(&rows(&revisions, true, now), &Output::default()).unwrap_or_default();
+        let expected = "\
+REVISION WRITTEN BY CHANGES
+3 * 2 minutes ago ann@ops back to 1; -service api; web: image web:2 -> web:1; config conf: another content
+2 About an hour ago bob@ops +service api; web: image web:1 -> web:2
+1 2 hours ago not deployed as a whole";
+        let squeezed = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(squeezed(&table), squeezed(expected));
+    }
+}

@@ -1,0 +1,94 @@
+//! Digests of a stack's images, so that all tasks of a service run the same content.
+
+use super::of_stack;
+use crate::client::Client;
+use crate::client::filter;
+use crate::commands::service::options::CONTAINER;
+use crate::commands::service::pin::{self, Pinned};
+use crate::error::Result;
+use crate::json::{list, list_mut, object, set, text};
+use clap::{Args, ValueEnum};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::model::LABEL_IMAGE;
+
+const PLATFORMS: &str = "/TaskTemplate/Placement/Platforms";
+
+/// For which images registries are asked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ResolveImage {
+    /// For all of them.
+    Always,
+    /// For those of services that are new or get an image of another name.
+    Changed,
+    /// For none.
+    Never,
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub struct ImageArgs {
+    /// Ask the registries for the digests and platforms of the images: always, for those whose names changed, or never.
+    /// An image of the same name keeps the digest it has unless another one is found
+    #[arg(long, value_enum, value_name = "WHEN", default_value_t = ResolveImage::Always, hide_possible_values = true)]
+    resolve_image: ResolveImage,
+}
+
+impl ImageArgs {
+    /// Puts what the registries say into the services of `body`. Where one does not answer the name stands alone, and the
+    /// user is told.
+    pub async fn resolve(self, client: &Client, stack: &str, body: &mut Value) -> Result<()> {
+        let known = match self.resolve_image {
+            ResolveImage::Never => return Ok(()),
+            ResolveImage::Changed => present(client, stack).await?,
+            ResolveImage::Always => BTreeMap::new(),
+        };
+        let images: BTreeSet<String> = list(body, "/Services").iter().filter_map(|spec| wanted(spec, &known)).collect();
+        let ask = |image: String| async move { pin::ask(client, &image).await.map(|pinned| (image, pinned)) };
+        let found = futures_util::future::join_all(images.into_iter().map(ask)).await;
+        let found: BTreeMap<String, Pinned> = found.into_iter().flatten().collect();
+        for spec in list_mut(body, "/Services") {
+            if let Some(pinned) = wanted(spec, &known).and_then(|image| found.get(&image)) {
+                // What the file says of platforms counts more.
+                let own = list(spec, PLATFORMS).to_vec();
+                pinned.put(spec);
+                if !own.is_empty() {
+                    set(spec, PLATFORMS, own);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The image that is to be asked for; `known` are those that stay.
+fn wanted(spec: &Value, known: &BTreeMap<String, String>) -> Option<String> {
+    let image = text(spec, &format!("{CONTAINER}/Image"));
+    let is_known = known.get(text(spec, "/Name")).is_some_and(|known| known == image);
+    (!is_known).then(|| image.to_owned())
+}
+
+/// The images of the stack's services as their files named them, by the names of the services.
+async fn present(client: &Client, stack: &str) -> Result<BTreeMap<String, String>> {
+    let filters = filter::with(&[], &[("label", of_stack(stack).as_str())])?;
+    let services = client.list("/services", &[("filters", filters.as_deref())]).await?;
+    let image = |service: &Value| {
+        let named = object(service, "/Spec/Labels")?.get(LABEL_IMAGE)?.as_str()?;
+        Some((text(service, "/Spec/Name").to_owned(), named.to_owned()))
+    };
+    Ok(services.iter().filter_map(image).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn an_image_is_asked_for_unless_its_service_has_it_by_that_name() {
+        let spec = json!({"Name": "shop_web", "TaskTemplate": {"ContainerSpec": {"Image": "web:2"}}});
+        let known = |image: &str| BTreeMap::from([("shop_web".to_owned(), image.to_owned())]);
+        assert_eq!(wanted(&spec, &known("web:1")).as_deref(), Some("web:2"));
+        assert_eq!(wanted(&spec, &BTreeMap::new()).as_deref(), Some("web:2"));
+        assert_eq!(wanted(&spec, &known("web:2")), None);
+    }
+}

@@ -1,0 +1,93 @@
+//! `swarm stack`.
+
+mod body;
+mod deploy;
+mod diff;
+mod existing;
+mod files;
+mod history;
+mod images;
+mod list;
+mod plan;
+mod rollback;
+
+use crate::Context;
+use crate::client::segment;
+use crate::error::Result;
+use clap::Subcommand;
+use compose::{Canonical, Loaded};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use swarm_core::model::LABEL_NAMESPACE;
+
+#[derive(Debug, Subcommand)]
+pub enum StackCommand {
+    /// Make a stack of compose files, or change it
+    #[command(visible_alias = "up")]
+    Deploy(deploy::DeployArgs),
+    /// Print what deploy would do, and do nothing
+    Plan(plan::PlanArgs),
+    /// Print what the files would change of what runs, and exit with 1 when there is something
+    Diff(diff::DiffArgs),
+    /// Print the compose files as they are understood
+    Config(deploy::ConfigArgs),
+    /// List what a stack was
+    History(history::HistoryArgs),
+    /// Bring a whole stack back to what it was: services, networks, contents of secrets and configs
+    Rollback(rollback::RollbackArgs),
+    /// List the stacks
+    #[command(visible_alias = "list")]
+    Ls(list::LsArgs),
+    /// List the tasks of a stack
+    Ps(list::PsArgs),
+    /// List the services of a stack
+    Services(list::ServicesArgs),
+    /// Remove stacks
+    #[command(visible_aliases = ["remove", "down"])]
+    Rm(list::RemoveArgs),
+}
+
+pub async fn run(context: &Context, command: StackCommand) -> Result<()> {
+    match command {
+        StackCommand::Deploy(args) => deploy::run(context, &args).await,
+        StackCommand::Plan(args) => plan::run(context, args).await,
+        StackCommand::Diff(args) => diff::run(context, args).await,
+        StackCommand::Config(args) => deploy::config(&args),
+        StackCommand::History(args) => history::run(&context.client().await?, args).await,
+        StackCommand::Rollback(args) => rollback::run(&context.client().await?, args).await,
+        StackCommand::Ls(args) => list::ls(&context.client().await?, args).await,
+        StackCommand::Ps(args) => list::ps(&context.client().await?, args).await,
+        StackCommand::Services(args) => list::services(&context.client().await?, args).await,
+        StackCommand::Rm(args) => list::remove(&context.client().await?, args).await,
+    }
+}
+
+/// What `swarm stack config` makes of the files in the environment `env`; the error is what it prints.
+pub fn config_of(files: &[PathBuf], env: &BTreeMap<String, String>) -> std::result::Result<Canonical, String> {
+    let sources = files::FileArgs::of(files).read_in(env.clone());
+    sources.and_then(|sources| deploy::canonical(&sources, true)).map_err(|error| error.to_string())
+}
+
+/// The stack `name` that the files are in the environment `env`, as `swarm stack deploy` makes it; the error is what it prints.
+pub fn load_of(name: &str, files: &[PathBuf], env: &BTreeMap<String, String>) -> std::result::Result<Loaded, String> {
+    let sources = files::FileArgs::of(files).read_in(env.clone());
+    sources.and_then(|sources| deploy::loaded(&sources, Some(name))).map_err(|error| error.to_string())
+}
+
+/// `LABEL=NAME`, the filter for what belongs to a stack.
+fn of_stack(name: &str) -> String {
+    format!("{LABEL_NAMESPACE}={name}")
+}
+
+/// Where a stack is as a whole; `below` begins with a slash.
+fn path(name: &str, below: &str) -> String {
+    format!("/stacks/{}{below}", segment(name))
+}
+
+/// Who uses this program, for the history: `ann@host`; whoever became root with sudo is named by the name of before.
+fn author() -> String {
+    let own = || nix::unistd::User::from_uid(nix::unistd::getuid()).ok().flatten().map(|user| user.name);
+    let user = std::env::var("SUDO_USER").ok().filter(|user| !user.is_empty()).or_else(own);
+    let host = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok());
+    [user, host].into_iter().flatten().collect::<Vec<_>>().join("@")
+}

@@ -1,0 +1,36 @@
+//! `swarm stack plan`: what `stack deploy` would do, asked of the cluster in the same request and not done.
+
+use super::deploy::DeployArgs;
+use super::path;
+use crate::Context;
+use crate::commands::dry_run::{DRY_RUN, EndOptions};
+use crate::commands::stack::files::FileArgs;
+use crate::commands::stack::images::ImageArgs;
+use crate::error::Result;
+use clap::Args;
+
+#[derive(Debug, Args)]
+pub struct PlanArgs {
+    #[command(flatten)]
+    files: FileArgs,
+    /// As with deploy --prune: services of the stack that the files have no more, and those whose profile is off, would
+    /// be removed
+    #[arg(long)]
+    prune: bool,
+    #[command(flatten)]
+    images: ImageArgs,
+    #[command(flatten)]
+    end: EndOptions,
+    /// Name of the stack [default: COMPOSE_PROJECT_NAME, else the name in the files]
+    #[arg(value_name = "STACK")]
+    stack: Option<String>,
+}
+
+pub async fn run(context: &Context, args: PlanArgs) -> Result<()> {
+    let PlanArgs { files, prune, images, end, stack } = args;
+    let args = DeployArgs::planned(files, prune, images, stack);
+    let stack = args.load()?;
+    let client = &context.client().await?;
+    let body = args.body(client, &stack).await?;
+    end.print(&client.post(&path(&stack.name, "/deploy"), &[DRY_RUN], Some(&body)).await?)
+}

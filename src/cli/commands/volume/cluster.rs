@@ -1,0 +1,82 @@
+//! `swarm volume ls --cluster` and `swarm volume release`.
+
+use crate::client::filter;
+use crate::client::{Client, segment};
+use crate::commands::common::{ListArgs, natural};
+use crate::error::Result;
+use crate::json::{int, list, object, text, texts};
+use crate::output::prompt::confirm;
+use crate::output::table::{Table, write_out};
+use crate::units::human_size;
+use clap::Args;
+use serde_json::{Value, json};
+
+const COPIES: Table = Table {
+    headers: &[("Name", "VOLUME NAME"), ("Node", "NODE"), ("Size", "SIZE"), ("Users", "USERS"), ("Status", "STATUS")],
+    template: "{{.Name}}\t{{.Node}}\t{{.Size}}\t{{.Users}}\t{{.Status}}",
+    quiet: "Name",
+    ..Table::OURS
+};
+
+#[derive(Debug, Args)]
+pub struct ReleaseArgs {
+    /// Do not prompt for confirmation
+    #[arg(short, long)]
+    force: bool,
+    #[arg(value_name = "VOLUME")]
+    name: String,
+}
+
+/// The volumes that the store records on the node `id`.
+pub async fn held_by(client: &Client, id: &str) -> Result<Vec<Value>> {
+    let response = client.get("/cluster-volumes").await?;
+    Ok(list(&response, "/Volumes").iter().filter(|volume| text(volume, "/NodeID") == id).cloned().collect())
+}
+
+pub async fn ls(client: &Client, args: ListArgs) -> Result<()> {
+    let filters = filter::encode(&args.filters)?;
+    let response =
+        client.get_with("/cluster-volumes", &[("copies", Some("1")), ("filters", filters.as_deref())]).await?;
+    let mut volumes = list(&response, "/Volumes").to_vec();
+    volumes.sort_by(|a, b| natural(text(a, "/Name"), text(b, "/Name")));
+    let shown = if args.quiet { 1 } else { usize::MAX };
+    let rows =
+        volumes.iter().flat_map(|volume| list(volume, "/Copies").iter().take(shown).map(|copy| row(volume, copy)));
+    COPIES.print(&rows.collect::<Vec<_>>(), &args.output())?;
+    texts(&response, "/Warnings").iter().for_each(|warning| eprintln!("warning: {warning}"));
+    Ok(())
+}
+
+fn row(volume: &Value, copy: &Value) -> Value {
+    let (state, size) = (text(copy, "/State"), int(copy, "/Size"));
+    let holds_it = text(copy, "/NodeID") == text(volume, "/NodeID");
+    let status = match (object(volume, "/Move"), text(volume, "/Error")) {
+        (Some(_), _) if holds_it => format!("{state}, moving to {}", text(volume, "/Move/Node")),
+        (None, error) if holds_it && !error.is_empty() => format!("{state}, last move failed: {error}"),
+        _ => state.to_owned(),
+    };
+    json!({
+        "Name": text(volume, "/Name"),
+        "Node": text(copy, "/Node"),
+        "Size": if size < 0 { "N/A".to_owned() } else { human_size(size, 4) },
+        "Users": texts(copy, "/Users").join(","),
+        "Status": status,
+    })
+}
+
+pub async fn release(client: &Client, args: ReleaseArgs) -> Result<()> {
+    let path = format!("/cluster-volumes/{}", segment(&args.name));
+    let volume = client.get(&path).await?;
+    let question = format!(
+        "Tasks that use volume {} will no longer stay with its data on {}. On another node they start with an empty \
+         volume or an old copy. Continue?",
+        args.name,
+        text(&volume, "/Node")
+    );
+    if args.force || confirm(&question)? {
+        // Names the node that the user agreed to, in case the volume has moved meanwhile.
+        client.post(&format!("{path}/release"), &[("node", Some(text(&volume, "/NodeID")))], None).await?;
+        write_out(&format!("{}\n", args.name));
+    }
+    Ok(())
+}

@@ -1,0 +1,149 @@
+//! `swarm volume move`, and the moves of `swarm node update --move-volumes`.
+
+use super::cluster;
+use crate::client::{Client, segment};
+use crate::commands::common::tell;
+use crate::error::{CliError, Result};
+use crate::json::{int, list, object, text};
+use crate::output::progress::Board;
+use crate::output::table::write_out;
+use crate::units::human_size;
+use clap::Args;
+use serde_json::Value;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long the managers may be unavailable, for an election or a restart, before the command stops waiting.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Between two lines of progress when they are not shown on a terminal.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Args)]
+pub struct MoveArgs {
+    /// Start the move and do not wait for it
+    #[arg(short, long)]
+    detach: bool,
+    /// Cancel the volume's move; its services go on where they are
+    #[arg(long, conflicts_with_all = ["node", "detach"])]
+    cancel: bool,
+    #[arg(value_name = "VOLUME")]
+    name: String,
+    /// The node to move it to [default: a node that can run its tasks and has room]
+    #[arg(value_name = "NODE")]
+    node: Option<String>,
+}
+
+pub async fn run(client: &Client, args: MoveArgs) -> Result<()> {
+    if args.cancel {
+        client.delete(&format!("{}/move", path(&args.name)), &[]).await?;
+    } else {
+        move_volume(client, &args.name, args.node.as_deref(), args.detach).await?;
+    }
+    write_out(&format!("{}\n", args.name));
+    Ok(())
+}
+
+/// Moves every volume that the node `id` holds: one after another, or all at once with `detach`.
+pub async fn evacuate(client: &Client, id: &str, detach: bool) -> Result<()> {
+    let mut failures = Vec::new();
+    for volume in cluster::held_by(client, id).await? {
+        let name = text(&volume, "/Name");
+        // It may be moving together with an earlier one, or have left with it.
+        let state = client.get(&path(name)).await?;
+        if text(&state, "/NodeID") == id && object(&state, "/Move").is_none() {
+            failures.extend(move_volume(client, name, None, detach).await.err());
+        }
+    }
+    tell(failures)
+}
+
+fn path(name: &str) -> String {
+    format!("/cluster-volumes/{}", segment(name))
+}
+
+async fn move_volume(client: &Client, name: &str, node: Option<&str>, detach: bool) -> Result<()> {
+    let started = client.post(&format!("{}/move", path(name)), &[("node", node)], None).await?;
+    let volumes = list(&started, "/Volumes");
+    for other in volumes.iter().map(|volume| text(volume, "/Name")).filter(|other| *other != name) {
+        eprintln!("volume {other} moves too, because it shares a task with {name}");
+    }
+    if detach {
+        return Ok(());
+    }
+    let mut board = Board::new();
+    let result = follow(client, &started, &mut board).await;
+    board.finish();
+    result
+}
+
+/// Shows progress until all volumes of the move have arrived, or it was given up.
+async fn follow(client: &Client, started: &Value, board: &mut Board) -> Result<()> {
+    let (mut answered, mut logged) = (Instant::now(), Instant::now());
+    loop {
+        let log_figures = logged.elapsed() >= LOG_INTERVAL;
+        if log_figures {
+            logged = Instant::now();
+        }
+        let mut moving = false;
+        for volume in list(started, "/Volumes") {
+            let name = text(volume, "/Name");
+            let state = match client.get(&path(name)).await {
+                Ok(state) => state,
+                Err(error) if is_outage(&error) && answered.elapsed() < OUTAGE_TIMEOUT => {
+                    moving = true;
+                    continue;
+                }
+                Err(error) if is_outage(&error) => {
+                    let hint = "the move goes on once there is a leader; check it with \"swarm volume ls --cluster\"";
+                    return Err(CliError::hinted(error.to_string(), hint));
+                }
+                Err(error) => return Err(error),
+            };
+            answered = Instant::now();
+            moving |= object(&state, "/Move").is_some();
+            let line = format!("{name}: {}", progress(&state, text(started, "/NodeID"), int(volume, "/Size"))?);
+            match log_figures || object(&state, "/Move").is_none() {
+                true => board.set(name, &line),
+                false => board.set_words(name, &line),
+            }
+        }
+        if !moving {
+            return Ok(());
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn is_outage(error: &CliError) -> bool {
+    matches!(error, CliError::Daemon { status: 503, .. } | CliError::Connect { .. } | CliError::Broken { .. })
+}
+
+/// One line about a volume that was sent to the node `target`; an error if it did not get there.
+fn progress(state: &Value, target: &str, size: i64) -> Result<String> {
+    let (node, to, copied) = (text(state, "/Node"), text(state, "/Move/Node"), int(state, "/Move/CopiedBytes"));
+    Ok(match text(state, "/Move/Phase") {
+        "" if text(state, "/NodeID") == target => format!("moved to {node}"),
+        "" => {
+            let (name, reason) = (text(state, "/Name"), text(state, "/Error"));
+            return Err(CliError::usage(format!("volume {name} was not moved and stays on {node}: {reason}")));
+        }
+        "copy" if copied < 0 => format!("waiting for {to}, which does not respond"),
+        "copy" if copied < size => format!("copying to {to}: {} of {}", human_size(copied, 3), human_size(size, 3)),
+        "copy" => format!("copying recent changes to {to}"),
+        _ => format!("stopping its tasks and copying the last changes to {to}"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_move_that_ends_anywhere_but_on_its_target_is_an_error_with_the_reason() {
+        let state = json!({"Name": "db", "NodeID": "1", "Node": "host1", "Error": "host2: no space left on device"});
+        assert_eq!(progress(&state, "1", 0).unwrap(), "moved to host1");
+        let error = progress(&state, "2", 0).unwrap_err().to_string();
+        assert_eq!(error, "volume db was not moved and stays on host1: host2: no space left on device");
+    }
+}

@@ -1,0 +1,24 @@
+//! The client commands of `swarm`. They reach a daemon through the Docker Engine API only.
+//!
+//! - [`commands`] holds the flags and the logic of each command.
+//! - [`client`] finds the daemon and sends requests to it.
+//! - [`output`] prints tables, templates and progress.
+//!
+//! The top-level command tree is in the binary (crate `swarm`), because it also includes `daemon` and `dev`.
+
+// First, because its `eprintln!` applies to the modules below.
+#[macro_use]
+pub mod output;
+
+pub mod client;
+pub mod commands;
+mod context;
+pub mod error;
+pub mod json;
+pub mod tls;
+mod units;
+
+pub use context::Context;
+
+/// The version that commands report. All crates of the workspace share it.
+const VERSION: &str = env!("CARGO_PKG_VERSION");
