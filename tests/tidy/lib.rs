@@ -33,6 +33,42 @@ impl Source {
     pub fn is_rust(&self) -> bool {
         self.path.ends_with(".rs")
     }
+
+    /// Whether the whole file is test code.
+    #[must_use]
+    pub fn is_test(&self) -> bool {
+        self.path.contains("/tests/") || self.path.ends_with("tests.rs") || self.path.ends_with("/testing.rs")
+    }
+
+    /// The text without comment lines and without the inline test module.
+    #[must_use]
+    pub fn code(&self) -> String {
+        let body = self.text.split("#[cfg(test)]\nmod tests {").next().unwrap_or("");
+        body.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
+    }
+}
+
+/// The path segments that follow `prefix` in `code`: `a` and `b` for `crate::` in `crate::{a, b::c}`.
+#[must_use]
+pub fn names_after<'a>(code: &'a str, prefix: &str) -> BTreeSet<&'a str> {
+    let name = |text: &'a str| text.trim_start().split(|c: char| !c.is_alphanumeric() && c != '_').next();
+    let mut names = BTreeSet::new();
+    for rest in code.split(prefix).skip(1) {
+        if !rest.starts_with('{') {
+            names.extend(name(rest));
+            continue;
+        }
+        let mut depth = 0;
+        for (at, c) in rest.char_indices() {
+            depth += i32::from(c == '{') - i32::from(c == '}');
+            match (depth, c) {
+                (0, _) => break,
+                (1, '{' | ',') => names.extend(name(&rest[at + 1..])),
+                _ => {}
+            }
+        }
+    }
+    names
 }
 
 /// Every file below `root` that git would keep and that is text, sorted by path.

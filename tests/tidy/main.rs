@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidy::{Manifest, Source, manifest, root, sources};
+use tidy::{Manifest, Source, manifest, names_after, root, sources};
 
 /// A file longer than this fails: nobody keeps more than this in mind at once.
 const FILE_LINES_MAX: usize = 1000;
@@ -151,69 +151,90 @@ fn every_crate_of_src_is_in_the_import_table() {
     assert_eq!(rules, CRATES.into_iter().collect());
 }
 
-/// Which modules of core a decision module may name, beside the ones below it (ids, time, model, spec, store).
-const DECISIONS: [(&str, &[&str]); 11] = [
-    ("access", &[]),
-    ("plan", &["scheduler"]),
-    ("scheduler", &["constraint"]),
-    ("allocator", &["dependency"]),
+/// The lowest modules of core, in order. Each may use those before it, and every other module may use them all.
+const CORE_BASE: [&str; 4] = ["sensitive", "time", "ids", "model"];
+
+/// Every other module of core, and what it may use beside [`CORE_BASE`].
+const CORE_IMPORTS: &[(&str, &[&str])] = &[
+    ("access", &["store"]),
+    ("allocator", &["dependency", "store"]),
+    ("audit", &["plan", "scheduler", "store", "volume"]),
+    ("autoscale", &["store"]),
     ("consensus", &[]),
+    ("constraint", &[]),
+    ("control", &["feature", "scheduler", "spec", "store", "trust", "volume"]),
+    ("dependency", &["store"]),
+    ("dispatch", &["fabric", "lease", "store"]),
+    ("dns", &["fabric"]),
+    ("fabric", &["spec", "store"]),
+    ("feature", &["spec", "store"]),
+    ("health", &["dispatch", "plan", "store", "trust"]),
+    ("leader", &["allocator", "dependency", "feature", "plan", "scheduler", "store", "volume"]),
+    ("lease", &[]),
     ("membership", &[]),
-    ("dispatch", &[]),
-    ("worker", &["template"]),
-    ("trust", &[]),
-    ("dns", &[]),
+    ("plan", &["dependency", "feature", "lease", "scheduler", "spec", "store", "volume"]),
+    ("platform", &[]),
+    ("rehearsal", &["leader", "store"]),
+    ("restore", &["feature", "plan", "scheduler", "spec", "store", "trust", "volume"]),
+    ("scheduler", &["constraint", "store", "volume"]),
+    ("spec", &["constraint", "lease", "template"]),
+    ("standalone", &["spec"]),
+    ("store", &["constraint", "feature", "spec"]),
     ("template", &[]),
+    ("trust", &["store"]),
+    ("volume", &["spec", "store", "template"]),
+    ("worker", &["spec"]),
 ];
 
+fn core_modules() -> BTreeSet<&'static str> {
+    CORE_BASE.into_iter().chain(CORE_IMPORTS.iter().map(|(module, _)| *module)).collect()
+}
+
 #[test]
-fn decision_modules_of_core_do_not_import_one_another() {
-    let all: BTreeSet<&str> = DECISIONS.iter().map(|(m, _)| *m).chain(["constraint", "dependency", "audit"]).collect();
-    let allowed: BTreeMap<&str, &[&str]> = DECISIONS.into_iter().collect();
+fn every_module_of_core_is_in_the_import_table() {
+    let text = std::fs::read_to_string(root().join("src/core/lib.rs")).expect("core's lib.rs is readable");
+    let declared = text.lines().filter_map(|line| line.trim_start_matches("pub ").strip_prefix("mod "));
+    assert_eq!(declared.map(|name| name.trim_end_matches(';')).collect::<BTreeSet<_>>(), core_modules());
+}
+
+#[test]
+fn a_module_of_core_uses_only_what_the_import_table_allows() {
+    let modules = core_modules();
+    let mut allowed: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    allowed.extend(CORE_BASE.iter().enumerate().map(|(at, module)| (*module, CORE_BASE[..at].to_vec())));
+    allowed.extend(CORE_IMPORTS.iter().map(|(module, may)| (*module, [&CORE_BASE[..], may].concat())));
     let mut found = Vec::new();
-    for s in read_sources().iter().filter(|s| s.is_rust()) {
-        let Some(rest) = s.path.strip_prefix("src/core/") else {
-            continue;
-        };
+    for s in read_sources().iter().filter(|s| s.is_rust() && !s.is_test()) {
+        let Some(rest) = s.path.strip_prefix("src/core/") else { continue };
         let module = rest.split('/').next().unwrap_or(rest).trim_end_matches(".rs");
-        let Some(may) = allowed.get(module) else {
-            continue;
-        };
-        let body = s.text.split("#[cfg(test)]").next().unwrap_or("");
-        for (n, line) in body.lines().enumerate().filter(|(_, l)| !l.trim_start().starts_with("//")) {
-            for other in all.iter().filter(|o| **o != module && !may.contains(o)) {
-                if line.contains(&format!("crate::{other}::")) {
-                    found.push(format!("{}:{}: {module} uses {other}", s.path, n + 1));
-                }
-            }
+        let Some(may) = allowed.get(module) else { continue };
+        let code = s.code();
+        let mut used = names_after(&code, "crate::");
+        if matches!(&rest[module.len()..], ".rs" | "/mod.rs") {
+            used.extend(names_after(&code, "super::"));
         }
+        let forbidden =
+            used.into_iter().filter(|name| modules.contains(name) && *name != module && !may.contains(name));
+        found.extend(forbidden.map(|name| format!("{}: {module} uses {name}", s.path)));
     }
-    assert_none("decision modules are put together by their shells, not by one another", &found);
+    assert_none("these imports are not in CORE_IMPORTS (tests/tidy/main.rs)", &found);
 }
 
 #[test]
 fn the_store_and_the_model_do_not_know_the_decisions() {
-    let mut found = Vec::new();
-    for s in read_sources().iter().filter(|s| s.is_rust()) {
-        let Some(rest) = s.path.strip_prefix("src/core/") else {
-            continue;
-        };
-        let module = rest.split('/').next().unwrap_or(rest).trim_end_matches(".rs");
-        if !matches!(module, "ids" | "time" | "model" | "spec" | "store") {
-            continue;
-        }
-        let body = s.text.split("#[cfg(test)]").next().unwrap_or("");
-        for (n, line) in body.lines().enumerate().filter(|(_, l)| !l.trim_start().starts_with("//")) {
-            // Whether a template can be filled in is told by its grammar, which knows the model alone.
-            let grammar = |m: &str| module == "spec" && m == "template";
-            let upward = DECISIONS.iter().any(|(m, _)| !grammar(m) && line.contains(&format!("crate::{m}::")));
-            let model_to_store = module != "store" && line.contains("crate::store::");
-            if upward || model_to_store {
-                found.push(format!("{}:{}: {}", s.path, n + 1, line.trim()));
-            }
-        }
-    }
+    // Validation needs the grammars of constraints and templates, the limits of leases and the feature levels.
+    let lower = ["spec", "store", "constraint", "template", "lease", "feature"];
+    let rules = CORE_IMPORTS.iter().filter(|(module, _)| lower.contains(module));
+    let edges = rules.flat_map(|(module, may)| may.iter().map(move |other| (*module, *other)));
+    let upward = edges.filter(|edge| !lower.contains(&edge.1) || *edge == ("spec", "store"));
+    let found: Vec<String> = upward.map(|(module, other)| format!("{module} may use {other}")).collect();
     assert_none("ids, time -> model -> spec -> store -> decisions: nothing points back", &found);
+}
+
+#[test]
+fn the_reader_of_imports_sees_paths_and_groups() {
+    let code = "use crate::{a, b::{inner, other}, c::X};\nuse crate::d::{self, e};\nfn f() { crate::g::h() }";
+    assert_eq!(names_after(code, "crate::"), BTreeSet::from(["a", "b", "c", "d", "g"]));
 }
 
 #[test]
