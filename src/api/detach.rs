@@ -1,6 +1,6 @@
 //! Keys that detach a client from a terminal: read by the daemon, and by the command line, which looks for them too.
 
-use crate::error::ApiError;
+use crate::server::error::ApiError;
 use bytes::BytesMut;
 
 /// Keys of a sequence that detaches: more than anybody could type.

@@ -1,7 +1,7 @@
 //! Doors for the fuzz targets in `fuzz/`: what reads text from outside and is private otherwise. Not in a normal build.
 
-use crate::call::{Query, segments};
-use crate::filters::{Filters, glob};
+use crate::server::filters::{Filters, glob};
+use crate::server::request::{Query, segments};
 use std::collections::BTreeMap;
 
 /// Reads `text` as what follows the `?` of a path, and as a path.

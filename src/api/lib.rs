@@ -1,63 +1,30 @@
 //! The Docker Engine API over the daemon's sockets.
 //!
 //! Owns the HTTP side: paths, versions, JSON in and out, streams. What it needs of the rest of the
-//! daemon are the traits in [`ports`], bound by the binary. It never decides anything about the
+//! daemon are the traits in [`backend`], bound by the binary. It never decides anything about the
 //! cluster (that is `swarm_core::control`) and never touches a container or a peer itself.
 #![forbid(unsafe_code)]
 
-mod access;
-mod backup;
-mod body;
-mod call;
-mod carry;
-mod compat;
-mod configs;
-mod connection;
-mod containers;
+pub mod backend;
 pub mod detach;
-mod disk_usage;
-mod error;
-mod events;
-mod exec;
-mod filters;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
-mod gather;
-mod images;
+mod handlers;
 pub mod json;
-mod list;
-mod logs;
-mod lookup;
-mod networks;
-mod nodes;
-mod plugins;
-pub mod ports;
-mod rebalance;
-mod refused;
-mod registry;
-mod rehearsals;
-mod routes;
-mod secrets;
-mod services;
-mod stacks;
-mod status;
-mod stream;
-mod swarm;
-mod system;
-mod tasks;
-mod tokens;
-mod unread;
-mod version;
-mod versions;
-mod volumes;
+mod proxy;
+mod server;
 
-pub use access::Caller;
 pub use axum::serve::Listener;
-pub use error::ApiError;
-pub use version::ApiVersion;
-pub use volumes::mover::run as run_volume_mover;
+/// The former name of [`backend`].
+pub use backend as ports;
+pub use handlers::volumes::mover::run as run_volume_mover;
+pub use server::auth::Caller;
+pub use server::error::ApiError;
+pub use server::version::ApiVersion;
 
-use ports::{Cluster, Connections, Local};
+use backend::{Cluster, Connections, Local};
+use handlers::{events, exec};
+use server::{auth, connection};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -76,7 +43,7 @@ struct Server {
     ports: Ports,
     events: events::Hub,
     execs: exec::Execs,
-    sessions: access::Sessions,
+    sessions: auth::Sessions,
     shutdown: CancellationToken,
 }
 
@@ -89,9 +56,9 @@ where
 {
     let events = events::Hub::start(&ports, shutdown.clone());
     let execs = exec::Execs::start(shutdown.clone());
-    let sessions = access::Sessions::start(&ports, shutdown.clone());
+    let sessions = auth::Sessions::start(&ports, shutdown.clone());
     let server = Server { ports, events, execs, sessions, shutdown: shutdown.clone() };
-    tokio::spawn(carry::serve(carried, server.clone()));
+    tokio::spawn(proxy::serve(carried, server.clone()));
     let mut clients = JoinSet::new();
     let silent = Arc::new(Semaphore::new(connection::SILENT_MAX));
     loop {

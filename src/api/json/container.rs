@@ -2,7 +2,7 @@
 
 use super::fields::{Fields, strings};
 use super::object::Object;
-use crate::error::ApiError;
+use crate::server::error::ApiError;
 use serde_json::{Value, json};
 use std::time::Duration;
 use swarm_core::model::*;

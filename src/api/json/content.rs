@@ -3,8 +3,8 @@
 use super::fields::{Fields, strings};
 use super::object::Object;
 use super::time::rfc3339_ms;
-use crate::call::decode_base64;
-use crate::error::ApiError;
+use crate::server::error::ApiError;
+use crate::server::request::decode_base64;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};

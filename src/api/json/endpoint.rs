@@ -2,8 +2,8 @@
 
 use super::fields::Fields;
 use super::object::Object;
-use crate::error::ApiError;
-use crate::ports::ContainerNetwork;
+use crate::backend::ContainerNetwork;
+use crate::server::error::ApiError;
 use std::net::IpAddr;
 use swarm_core::model::{Family, NetworkWish, mac_address};
 

@@ -4,7 +4,7 @@ use super::fields::{Fields, strings};
 use super::object::Object;
 use super::policy::{read_policy, write_policy};
 use super::time::rfc3339_ms;
-use crate::error::ApiError;
+use crate::server::error::ApiError;
 use ipnet::IpNet;
 use serde_json::json;
 use std::net::IpAddr;

@@ -3,7 +3,7 @@
 //! Names match without regard to case, as Go's decoder has it and clients rely on.
 
 use super::fields::says_nothing;
-use crate::error::ApiError;
+use crate::server::error::ApiError;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! `Swarm.Policy` of a service or a network, both ways. Beyond the API.
 
 use super::object::Object;
-use crate::error::ApiError;
+use crate::server::error::ApiError;
 use serde_json::{Value, json};
 use std::str::FromStr;
 use swarm_core::model::{Policy, PolicyRule};

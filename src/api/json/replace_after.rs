@@ -2,7 +2,7 @@
 
 use super::container::nanos;
 use super::object::Object;
-use crate::error::ApiError;
+use crate::server::error::ApiError;
 use serde_json::Value;
 use std::time::Duration;
 use swarm_core::model::ReplaceAfter;

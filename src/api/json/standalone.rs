@@ -15,7 +15,7 @@ use super::container::{read_health, read_mount, read_ulimit};
 use super::endpoint::read_networks;
 use super::fields::says_nothing;
 use super::object::Object;
-use crate::error::ApiError;
+use crate::server::error::ApiError;
 use access::{check_access, read_access, read_device_requests, read_log, read_security};
 use joined::{check_shared_network, read_other, read_volumes_from};
 use mounts::{read_bind, read_tmpfs, volume};

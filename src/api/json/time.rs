@@ -1,6 +1,6 @@
 //! Times in the API's forms.
 
-use crate::error::ApiError;
+use crate::server::error::ApiError;
 use swarm_core::WallTime;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;

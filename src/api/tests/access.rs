@@ -1,8 +1,8 @@
 //! Access tokens: what their bearers see, what they may do, and that it ends with the token.
 
 use super::client::World;
-use crate::access::{Of, ROUTES};
-use crate::ports::{ContainerRecord, ContainerState};
+use crate::backend::{ContainerRecord, ContainerState};
+use crate::server::auth::{Of, ROUTES};
 use axum::http::{Method, StatusCode};
 use http_body_util::BodyExt as _;
 use serde_json::{Value, json};

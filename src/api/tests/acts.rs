@@ -1,7 +1,7 @@
 //! What is done to containers, and with their streams and files.
 
 use super::client::World;
-use crate::ports::{
+use crate::backend::{
     ContainerEnd, ContainerMount, ContainerNetwork, ContainerRecord, ContainerState, LogRecord, LogStream,
     ProcessRecord,
 };

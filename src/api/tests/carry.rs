@@ -1,7 +1,7 @@
 //! Containers of another node through a manager: two servers, and between them what the transport would carry.
 
 use super::client::{Answer, World};
-use crate::ports::{ContainerRecord, ContainerState, Io, LogRecord, LogStream};
+use crate::backend::{ContainerRecord, ContainerState, Io, LogRecord, LogStream};
 use axum::http::{Method, StatusCode};
 use http_body_util::BodyExt as _;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! A server with in-memory ports, and requests to it.
 
 use super::fake::{FakeCluster, FakeLocal};
-use crate::ports::Io;
+use crate::backend::Io;
 use crate::{Caller, Listener, Ports, serve};
 use axum::http::{HeaderMap, Method, Request, StatusCode};
 use bytes::Bytes;

@@ -2,7 +2,7 @@
 
 use super::client::World;
 use super::fake::image;
-use crate::ports::{ContainerNetwork, ContainerRecord, ContainerState, ImageRecord};
+use crate::backend::{ContainerNetwork, ContainerRecord, ContainerState, ImageRecord};
 use axum::http::{Method, StatusCode};
 use serde_json::{Value, json};
 use swarm_core::model::NetworkWish;

@@ -2,8 +2,8 @@
 //! has it is checked wherever a test asks for one (`schema`); here all of them are asked for.
 
 use super::client::World;
-use crate::ports::{ContainerNetwork, ContainerRecord, ContainerState};
-use crate::version::ApiVersion;
+use crate::backend::{ContainerNetwork, ContainerRecord, ContainerState};
+use crate::server::version::ApiVersion;
 use axum::http::{Method, StatusCode};
 use serde_json::{Value, json};
 use swarm_core::model::Health;

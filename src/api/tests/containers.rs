@@ -1,5 +1,5 @@
 use super::client::World;
-use crate::ports::{ContainerRecord, ContainerState, HealthRun};
+use crate::backend::{ContainerRecord, ContainerState, HealthRun};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use swarm_core::model::Health;

@@ -1,5 +1,5 @@
 use super::client::World;
-use crate::ports::SwarmState;
+use crate::backend::SwarmState;
 use axum::http::{Method, StatusCode};
 use bollard_stubs::models as stubs;
 use serde::de::DeserializeOwned;

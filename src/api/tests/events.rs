@@ -2,7 +2,7 @@
 
 use super::carry::{Two, WITHIN, filters, head};
 use super::client::World;
-use crate::ports::Io;
+use crate::backend::Io;
 use axum::http::Method;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;

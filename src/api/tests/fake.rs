@@ -1,6 +1,6 @@
 //! Ports kept in memory: a cluster that is one store, and a host that runs nothing.
 
-use crate::ports::*;
+use crate::backend::*;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
@@ -252,7 +252,7 @@ impl FakeCluster {
     }
 }
 
-impl crate::ports::Cluster for FakeCluster {
+impl crate::backend::Cluster for FakeCluster {
     fn status(&self) -> SwarmStatus {
         self.state().status.clone()
     }

@@ -1,7 +1,7 @@
 //! Containers kept in memory: what is done to them is noted, what is asked of them made up.
 
 use super::fake::{FakeLocal, not_implemented};
-use crate::ports::*;
+use crate::backend::*;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream;

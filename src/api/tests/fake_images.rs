@@ -1,7 +1,7 @@
 //! The images of a host in memory.
 
 use super::fake::{FakeLocal, image};
-use crate::ports::*;
+use crate::backend::*;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! Networks of a host, kept in memory; who comes to one is noted.
 
 use super::fake::{FakeLocal, not_implemented};
-use crate::ports::*;
+use crate::backend::*;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;

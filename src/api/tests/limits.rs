@@ -1,7 +1,7 @@
 //! Oversized requests and stalled clients.
 
 use super::client::World;
-use crate::connection::SILENT_MAX;
+use crate::server::connection::SILENT_MAX;
 use axum::http::StatusCode;
 use futures_util::future::select_all;
 use serde_json::json;

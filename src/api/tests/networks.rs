@@ -1,7 +1,7 @@
 //! Networks of one host, beside those of the cluster.
 
 use super::client::World;
-use crate::ports::{ContainerNetwork, ContainerRecord, ContainerState};
+use crate::backend::{ContainerNetwork, ContainerRecord, ContainerState};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use std::sync::Arc;

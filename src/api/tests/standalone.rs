@@ -1,7 +1,7 @@
 //! Containers that belong to no task, as clients ask for them.
 
 use super::client::World;
-use crate::ports::{ContainerRecord, ContainerState};
+use crate::backend::{ContainerRecord, ContainerState};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use std::net::{IpAddr, Ipv4Addr};

@@ -1,5 +1,5 @@
 use super::client::World;
-use crate::ports::{ContainerRecord, ContainerState, LogRecord, LogSource, LogStream};
+use crate::backend::{ContainerRecord, ContainerState, LogRecord, LogSource, LogStream};
 use axum::http::{Method, StatusCode};
 use bytes::Bytes;
 use http_body_util::BodyExt as _;

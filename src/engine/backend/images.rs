@@ -4,7 +4,7 @@ mod push;
 
 use super::{BoundLocal, blocking, on_own_thread};
 use crate::tasks::LocalEngine;
-use api::ports::{
+use api::backend::{
     Answer, Archive, DistributionInfo, Failure, ImageContent, ImageManifest, ImageRecord, ImageRemoval, Images,
     ImportRequest, Progress, ProgressStream, PullRequest, PushRequest, Upload,
 };
@@ -147,7 +147,7 @@ fn pull_line(progress: &PullProgress) -> Option<Progress> {
 }
 
 /// Credentials as the registry client takes them.
-pub fn credentials(auth: Option<api::ports::RegistryAuth>) -> Option<RegistryAuth> {
+pub fn credentials(auth: Option<api::backend::RegistryAuth>) -> Option<RegistryAuth> {
     let auth = auth?;
     if !auth.registry_token.expose().is_empty() {
         return Some(RegistryAuth::Bearer(auth.registry_token));
@@ -216,7 +216,7 @@ const RESOLVE_TIME_MAX: Duration = Duration::from_secs(5);
 pub async fn distribution(
     images: &ImageStore,
     reference: &str,
-    auth: Option<api::ports::RegistryAuth>,
+    auth: Option<api::backend::RegistryAuth>,
 ) -> Result<DistributionInfo, Failure> {
     let reference = Reference::parse(reference).map_err(failure)?;
     let auth = credentials(auth);
@@ -297,7 +297,7 @@ impl Images for BoundLocal {
         })
     }
 
-    fn log_in<'a>(&'a self, server: &'a str, auth: api::ports::RegistryAuth) -> Answer<'a, Sensitive<String>> {
+    fn log_in<'a>(&'a self, server: &'a str, auth: api::backend::RegistryAuth) -> Answer<'a, Sensitive<String>> {
         Box::pin(push::log_in(&self.engine.images, server, auth))
     }
 
@@ -404,7 +404,7 @@ impl Images for BoundLocal {
     fn distribution<'a>(
         &'a self,
         reference: &'a str,
-        auth: Option<api::ports::RegistryAuth>,
+        auth: Option<api::backend::RegistryAuth>,
     ) -> Answer<'a, DistributionInfo> {
         Box::pin(distribution(&self.engine.images, reference, auth))
     }
@@ -472,14 +472,14 @@ mod tests {
 
     #[test]
     fn tokens_count_more_than_a_password() {
-        let with = |identity: &str, token: &str| api::ports::RegistryAuth {
+        let with = |identity: &str, token: &str| api::backend::RegistryAuth {
             username: "u".to_owned(),
             identity_token: Sensitive::new(identity.to_owned()),
             registry_token: Sensitive::new(token.to_owned()),
-            ..api::ports::RegistryAuth::default()
+            ..api::backend::RegistryAuth::default()
         };
         assert_eq!(credentials(None), None);
-        assert_eq!(credentials(Some(api::ports::RegistryAuth::default())), None);
+        assert_eq!(credentials(Some(api::backend::RegistryAuth::default())), None);
         assert_eq!(credentials(Some(with("", ""))), Some(RegistryAuth::basic("u", "")));
         assert!(matches!(credentials(Some(with("i", "t"))), Some(RegistryAuth::Bearer(_))));
         assert!(matches!(credentials(Some(with("i", ""))), Some(RegistryAuth::Identity(_))));

@@ -5,7 +5,7 @@ use super::volume_data::BoundVolumeData;
 use super::{blocking, internal, usage};
 use crate::standalone::Standalone;
 use crate::tasks::LocalEngine;
-use api::ports::{Answer, DiskUsage, Host, HostInfo, LocalEvent};
+use api::backend::{Answer, DiskUsage, Host, HostInfo, LocalEvent};
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use std::sync::Arc;

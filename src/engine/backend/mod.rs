@@ -1,4 +1,4 @@
-//! Implements the API's [`Local`](api::ports::Local) backend: the containers, images, volumes and networks of this host.
+//! Implements the API's [`Local`](api::backend::Local) backend: the containers, images, volumes and networks of this host.
 
 mod containers;
 mod images;
@@ -10,7 +10,7 @@ mod volumes;
 
 pub use local::BoundLocal;
 
-use api::ports::Failure;
+use api::backend::Failure;
 
 /// A failed operation of our side, with its causes.
 fn internal(error: &dyn std::error::Error) -> Failure {

@@ -2,7 +2,7 @@
 
 use super::BoundLocal;
 use super::containers::refused;
-use api::ports::{Answer, Failure, Networks};
+use api::backend::{Answer, Failure, Networks};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;

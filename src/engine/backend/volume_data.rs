@@ -3,7 +3,7 @@
 use super::images::reader;
 use super::{internal, on_own_thread, usage};
 use crate::tasks::{LocalEngine, name_of, task_of};
-use api::ports::{
+use api::backend::{
     Answer, Archive, Arrival, Expected, Failure, Inventory, NeededImage, Pass, Upload, VolumeCopy, VolumeData,
 };
 use runtime::Containers;

@@ -2,7 +2,7 @@
 
 use super::images::seconds;
 use super::{BoundLocal, internal};
-use api::ports::{Answer, Failure, VolumeData, VolumeRecord, Volumes};
+use api::backend::{Answer, Failure, VolumeData, VolumeRecord, Volumes};
 use runtime::volumes::VolumeError;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! What this host is: for the managers, who place tasks by it, and for people.
 
 use crate::daemon::DaemonArgs;
-use api::ports::HostInfo;
+use api::backend::HostInfo;
 use std::collections::BTreeMap;
 use swarm_core::model::{NodeDescription, Platform, Resources};
 

@@ -5,12 +5,12 @@
 
 use super::host::{keep_host, read_host, write_host};
 use super::word_of;
-use crate::error::ApiError;
 use crate::json::container::nanos;
 use crate::json::fields::Fields;
 use crate::json::object::Object;
 use crate::json::policy::{read_policy, write_policy};
 use crate::json::replace_after::{read_replace_after, write_replace_after};
+use crate::server::error::ApiError;
 use serde_json::{Value, json};
 use std::time::Duration;
 use swarm_core::model::*;

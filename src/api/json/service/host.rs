@@ -2,9 +2,9 @@
 //! the API has them for a container.
 
 use super::word_of;
-use crate::error::ApiError;
 use crate::json::fields::Fields;
 use crate::json::object::Object;
+use crate::server::error::ApiError;
 use swarm_core::model::*;
 
 type Read<T> = Result<T, ApiError>;

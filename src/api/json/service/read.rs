@@ -5,9 +5,9 @@
 
 use super::extension::read_extension;
 use super::{CONDITIONS, FAILURE_ACTIONS, ORDERS, PROTOCOLS, PUBLISH_MODES};
-use crate::error::ApiError;
 use crate::json::container::{read_container, warn_of_log};
 use crate::json::object::Object;
+use crate::server::error::ApiError;
 use std::collections::BTreeMap;
 use swarm_core::model::*;
 use swarm_core::store::View;
@@ -230,7 +230,7 @@ fn read_networks(objects: Vec<Object>, view: &View) -> Read<Vec<NetworkTarget>> 
     for mut object in objects {
         let target = object.string("Target")?;
         let place = object.path("Target");
-        let network = crate::lookup::network(view, &target)
+        let network = crate::server::lookup::network(view, &target)
             .map_err(|error| ApiError { message: format!("{place}: {}", error.message), ..error })?;
         // Beyond the API, in the form in which it has those of a single container.
         let [address, address6] = crate::json::endpoint::read_asked(&mut object)?;

@@ -1,9 +1,9 @@
 //! What a container is given of its host: devices, namespaces, confinement and log.
 
 use super::Read;
-use crate::error::ApiError;
 use crate::json::container::warn_of_log;
 use crate::json::object::Object;
+use crate::server::error::ApiError;
 use swarm_core::model::*;
 use swarm_core::spec::{host_access, log_driver};
 use swarm_core::standalone::devices;

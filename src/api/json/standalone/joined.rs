@@ -1,8 +1,8 @@
 //! What a container has of another.
 
 use super::Read;
-use crate::error::ApiError;
 use crate::json::object::Object;
+use crate::server::error::ApiError;
 use swarm_core::model::StandaloneSpec;
 
 /// The container of `container:NAME`, which is taken away then; empty for another mode.

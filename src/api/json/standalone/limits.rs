@@ -1,8 +1,8 @@
 //! What a container may use: API `Resources`.
 
 use super::Read;
-use crate::error::ApiError;
 use crate::json::object::Object;
+use crate::server::error::ApiError;
 use swarm_core::model::*;
 
 /// Least memory a container may be limited to, in bytes (as Docker).

@@ -1,7 +1,7 @@
 //! Mounts in the forms of docker's `-v` and `--tmpfs`.
 
 use super::Read;
-use crate::error::ApiError;
+use crate::server::error::ApiError;
 use std::collections::BTreeMap;
 use swarm_core::model::*;
 use swarm_core::spec::is_tmpfs_option;

@@ -1,8 +1,8 @@
 //! Ports of the host that lead to a container.
 
 use super::Read;
-use crate::error::ApiError;
 use crate::json::object::Object;
+use crate::server::error::ApiError;
 use serde_json::Value;
 use std::net::IpAddr;
 use swarm_core::model::*;

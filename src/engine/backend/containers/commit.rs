@@ -4,7 +4,7 @@ use super::{failure, files};
 use crate::backend::blocking;
 use crate::backend::images::{failure as image_failure, reader};
 use crate::tasks::{LocalEngine, Notes};
-use api::ports::{CommitRequest, Failure};
+use api::backend::{CommitRequest, Failure};
 use runtime::container::Status;
 use runtime::image::{CommitOptions, ImageConfig, Reference, RootParts};
 use runtime::spec::ContainerSpec;

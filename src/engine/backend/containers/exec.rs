@@ -1,7 +1,7 @@
 //! A further process in a container, with its streams as the API wants them.
 
 use crate::backend::internal;
-use api::ports::{AttachRequest, AttachSession, ExecRequest, ExecSession, Failure, LogStream};
+use api::backend::{AttachRequest, AttachSession, ExecRequest, ExecSession, Failure, LogStream};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use runtime::Containers;

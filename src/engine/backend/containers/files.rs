@@ -1,7 +1,7 @@
 //! Files of containers as the API shows them.
 
 use crate::backend::internal;
-use api::ports::{ChangeKind, Failure, FileChange, PathStat};
+use api::backend::{ChangeKind, Failure, FileChange, PathStat};
 use runtime::container::{Change, ChangeKind as RuntimeKind, FilesError, PathStat as RuntimeStat};
 
 /// The API's answer to files that were not read or written.

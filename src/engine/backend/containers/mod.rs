@@ -14,7 +14,7 @@ use super::images::reader;
 use super::{BoundLocal, blocking, internal, usage};
 use crate::standalone::Change;
 use crate::tasks::{Notes, task_of};
-use api::ports::{
+use api::backend::{
     Answer, Archive, ArchiveTarget, AttachRequest, AttachSession, CommitRequest, ContainerEnd, ContainerRecord,
     ContainerSizes, ContainerStats, Containers, ExecRequest, ExecSession, Failure, FileChange, LogOptions, LogRecord,
     LogRecords, LogStream, PathStat, ProcessRecord, Upload, WaitFor,

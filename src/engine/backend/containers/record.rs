@@ -2,7 +2,7 @@
 
 use crate::standalone::{Seen, Standalone};
 use crate::tasks::{Check, LocalEngine, Notes, name_of, task_of};
-use api::ports::{
+use api::backend::{
     ContainerFiles, ContainerMount, ContainerNetwork, ContainerRecord, ContainerState, HealthRun, HostDevice,
     HostSettings,
 };

@@ -3,7 +3,7 @@
 use super::{BoundLocal, exec, grace, signal_number, stop_signal};
 use crate::standalone::{Refused, Seen, Standalone, Until};
 use crate::tasks::Notes;
-use api::ports::{AttachRequest, AttachSession, ContainerEnd, Failure, WaitFor};
+use api::backend::{AttachRequest, AttachSession, ContainerEnd, Failure, WaitFor};
 use runtime::container::Status;
 use swarm_core::standalone::Phase;
 

@@ -1,6 +1,6 @@
 //! What a container uses, and what runs in it, as the API shows it.
 
-use api::ports::{BlockStats, ContainerStats, NetworkStats, ProcessRecord};
+use api::backend::{BlockStats, ContainerStats, NetworkStats, ProcessRecord};
 use runtime::container::{Figures, NetworkFigures, Process};
 
 fn signed(value: u64) -> i64 {

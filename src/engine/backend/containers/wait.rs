@@ -2,7 +2,7 @@
 
 use super::failure;
 use crate::tasks::Event;
-use api::ports::{ContainerEnd, Failure, WaitFor};
+use api::backend::{ContainerEnd, Failure, WaitFor};
 use runtime::Containers;
 use runtime::container::{Error, Status};
 use runtime::shim::Exit;

@@ -2,7 +2,7 @@
 
 use super::{Lines, blocking, credentials, failure, named, platform};
 use crate::tasks::LocalEngine;
-use api::ports::{Failure, Progress, PushRequest, RegistryAuth};
+use api::backend::{Failure, Progress, PushRequest, RegistryAuth};
 use runtime::image::{ImageError, ImageStore, Platform, PushProgress, PushState, Reference};
 use std::time::Duration;
 use swarm_core::Sensitive;

@@ -1,6 +1,6 @@
 //! Addresses as people write them: `IP`, `IP:port`, `interface`, `interface:port`, or nothing.
 
-use api::ports::{Failure, InitRequest};
+use api::backend::{Failure, InitRequest};
 use nix::ifaddrs::getifaddrs;
 use node::transport::QUIC_PORT;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};

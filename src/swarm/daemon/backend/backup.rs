@@ -2,7 +2,7 @@
 
 use super::addresses;
 use super::cluster::node_error;
-use api::ports::{Failure, RestoreReport, RestoreRequest};
+use api::backend::{Failure, RestoreReport, RestoreRequest};
 use engine::backend::blocking;
 use node::backup::{Backup, RestoreError};
 use node::node::{MemberStatus, Node};

@@ -1,7 +1,7 @@
 //! The API's port to the swarm.
 
 use super::{addresses, backup, logs, proxy};
-use api::ports::{
+use api::backend::{
     Answer, Cluster, Dialled, Failure, InitRequest, IssuedClient, JoinRequest, JoinTokens, LogOptions, LogRecords,
     LogSelector, ManagerPeer, RestoreReport, RestoreRequest, SigningCa, SubmitError, SwarmState, SwarmStatus,
     Unavailable, Watched,

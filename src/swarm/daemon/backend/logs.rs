@@ -2,7 +2,7 @@
 
 mod reading;
 
-use api::ports::{Failure, LogOptions, LogRecord, LogRecords, LogSelector};
+use api::backend::{Failure, LogOptions, LogRecord, LogRecords, LogSelector};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};

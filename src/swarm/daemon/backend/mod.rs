@@ -1,4 +1,4 @@
-//! Implements the API's [`Cluster`](api::ports::Cluster) backend on the node of this process.
+//! Implements the API's [`Cluster`](api::backend::Cluster) backend on the node of this process.
 
 mod addresses;
 mod backup;

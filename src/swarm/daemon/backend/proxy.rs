@@ -1,6 +1,6 @@
 //! Connections to the API of other nodes, and those that managers bring here.
 
-use api::ports::{Connections, Dialled, Failure};
+use api::backend::{Connections, Dialled, Failure};
 use futures_util::StreamExt;
 use node::carry::CarriedIo;
 use node::manager::Writer;
@@ -21,7 +21,7 @@ pub async fn dial(member: &MemberStatus, writer: &Writer, node: NodeId, within: 
 /// What managers carry here, for the API.
 pub fn connections(accepted: mpsc::Receiver<CarriedIo>) -> Connections {
     let next = |mut accepted: mpsc::Receiver<CarriedIo>| async move {
-        let io: api::ports::Io = Box::new(accepted.recv().await?);
+        let io: api::backend::Io = Box::new(accepted.recv().await?);
         Some((io, accepted))
     };
     futures_util::stream::unfold(accepted, next).boxed()

@@ -3,7 +3,7 @@
 //! What is followed survives the node: it is asked again for what was written meanwhile, for as long as the cluster
 //! knows one of the tasks. Others wait for the past of this log, so what takes long is told and counts as present.
 
-use api::ports::{Failure, LogRecord, LogSource, LogStream};
+use api::backend::{Failure, LogRecord, LogSource, LogStream};
 use engine::tasks::now_ns;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;

@@ -1,0 +1,52 @@
+//! `/swarm/backup` and `/swarm/restore`, beyond the Engine API. Both carry the plaintext of a backup, which the client
+//! encrypts. Neither is in the access table, so both need full access.
+
+use crate::backend::{RestoreRequest, SwarmState};
+use crate::handlers::swarm::require_manager;
+use crate::json::parse_availability;
+use crate::server::error::ApiError;
+use crate::server::request::{Call, Outcome, ok};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::response::IntoResponse as _;
+use serde_json::json;
+use swarm_core::model::Availability;
+
+/// The limit of a backup file.
+const BODY_BYTES_MAX: usize = 1024 * 1024 * 1024;
+
+/// A `POST` although it changes nothing: proxies that make the API read-only let every `GET` through.
+pub async fn create(call: Call) -> Outcome {
+    require_manager(&call.ports.cluster.status())?;
+    let state = call.ports.cluster.backup().await?;
+    let headers = [(CONTENT_TYPE, "application/octet-stream"), (CACHE_CONTROL, "no-store")];
+    Ok((headers, state.into_inner()).into_response())
+}
+
+pub async fn restore(mut call: Call) -> Outcome {
+    if call.ports.cluster.status().state != SwarmState::Inactive {
+        return Err(ApiError::unavailable("This node is already part of a swarm. Restore on a host that is in none."));
+    }
+    let availability = match call.query.text("availability") {
+        "" => Availability::Active,
+        text => parse_availability("availability", text)?,
+    };
+    let discard_newer = call.query.strict_flag("discardNewer")?;
+    let state = crate::server::body::collect(call.take_body(), BODY_BYTES_MAX).await?;
+    let request = RestoreRequest {
+        listen_addr: call.query.text("listenAddr").to_owned(),
+        advertise_addr: call.query.text("advertiseAddr").to_owned(),
+        data_path_addr: call.query.text("dataPathAddr").to_owned(),
+        availability,
+        discard_newer,
+        state: swarm_core::Sensitive::new(state),
+    };
+    let report = call.ports.cluster.restore(request).await?;
+    ok(json!({
+        "NodeID": report.node.to_string(),
+        "Survivors": report.survivors,
+        "Unreachable": report.unreachable,
+        "Unknown": report.unknown,
+        "AdoptedTasks": report.adopted,
+        "DiscardedTasks": report.discarded,
+    }))
+}

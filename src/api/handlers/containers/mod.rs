@@ -1,0 +1,193 @@
+//! `/containers`: the containers of this host, and through [`proxy`] and [`crate::proxy::fan_out`] those of the others.
+
+mod archive;
+mod attach;
+mod commit;
+mod filter;
+mod inspect;
+mod lifecycle;
+mod list;
+mod standalone;
+mod stats;
+mod top;
+mod wait;
+
+pub use commit::commit;
+pub use filter::Wanted;
+pub use list::write_summary;
+
+use crate::Server;
+use crate::backend::{ContainerMount, ContainerNetwork, ContainerRecord, ContainerState};
+use crate::handlers::exec;
+use crate::json::{Fields, write_asked, write_endpoint_id, write_mac};
+use crate::proxy;
+use crate::server::dispatch::unknown_below;
+use crate::server::error::ApiError;
+use crate::server::request::{Call, Outcome};
+use axum::http::StatusCode;
+use serde_json::{Map, Value, json};
+use std::net::Ipv4Addr;
+use swarm_core::model::Family;
+use swarm_core::standalone::networks::known_as;
+
+pub async fn route(call: Call, server: &Server, method: &str, rest: &[&str]) -> Outcome {
+    let container = match (method, rest) {
+        ("DELETE", [id]) | (_, [id, _, ..]) => Some(id),
+        _ => None,
+    };
+    if let Some(id) = container
+        && let Some(there) = proxy::locate(&call, id).await?
+    {
+        return proxy::pass(call, method, there).await;
+    }
+    match (method, rest) {
+        ("GET", ["json"]) => list::list(call).await,
+        ("POST", ["create"]) => standalone::create(call).await,
+        ("POST", ["prune"]) => standalone::prune(call).await,
+        ("POST", [id, "start"]) => standalone::start(call, id).await,
+        ("POST", [id, "rename"]) => standalone::rename(call, id).await,
+        ("POST", [id, "update"]) => standalone::update(call, id).await,
+        ("GET", [id, "json"]) => inspect::inspect(call, server, id).await,
+        ("GET", [id, "logs"]) => lifecycle::container_logs(call, id).await,
+        ("POST", [id, "kill"]) => lifecycle::kill(call, id).await,
+        ("POST", [id, "stop"]) => lifecycle::stop(call, id).await,
+        ("POST", [id, "exec"]) => exec::create(call, server, id).await,
+        ("POST", [id, "restart"]) => lifecycle::restart(call, id).await,
+        ("POST", [id, "pause"]) => lifecycle::pause(call, id).await,
+        ("POST", [id, "unpause"]) => lifecycle::unpause(call, id).await,
+        ("DELETE", [id]) => lifecycle::remove(call, id).await,
+        ("POST", [id, "attach"]) => attach::attach(call, id).await,
+        ("POST", [id, "resize"]) => attach::resize(call, id).await,
+        ("POST", [id, "wait"]) => wait::wait(call, id).await,
+        ("GET", [id, "top"]) => top::top(call, id).await,
+        ("GET", [id, "stats"]) => stats::stats(call, id).await,
+        ("HEAD", [id, "archive"]) => archive::stat(call, id).await,
+        ("GET", [id, "archive"]) => archive::read(call, id).await,
+        ("PUT", [id, "archive"]) => archive::write(call, id).await,
+        ("GET", [id, "export"]) => archive::export(call, id).await,
+        ("GET", [id, "changes"]) => archive::changes(call, id).await,
+        _ => Err(unknown_below(method, "containers", rest)),
+    }
+}
+
+fn state_word(state: ContainerState) -> &'static str {
+    match state {
+        ContainerState::Created => "created",
+        ContainerState::Running => "running",
+        ContainerState::Paused => "paused",
+        ContainerState::Restarting => "restarting",
+        ContainerState::Exited => "exited",
+    }
+}
+
+fn write_mount(mount: &ContainerMount) -> Value {
+    Fields::new()
+        .set("Type", mount.kind)
+        .filled("Name", mount.name.as_str())
+        .set("Source", mount.source.as_str())
+        .set("Destination", mount.destination.as_str())
+        .filled("Driver", if mount.kind == "volume" { "local" } else { "" })
+        .set("Mode", "")
+        .set("RW", !mount.read_only)
+        .set("Propagation", mount.propagation)
+        .into()
+}
+
+/// API `EndpointSettings`.
+fn write_network(container: &ContainerRecord, network: &ContainerNetwork) -> Value {
+    // A task's hostname is no name of it for others.
+    let hostname = container.own.as_ref().map_or("", |own| &own.container.hostname);
+    let names = known_as(&container.name, &container.id, hostname, &network.aliases);
+    // Of one that does not run there is none.
+    let [v4, v6] = Family::BOTH.map(|family| network.of_family(family));
+    let asked = match &container.own {
+        // A client that makes it anew would ask for these.
+        Some(own) => {
+            own.networks.iter().find(|wish| wish.network == network.name).map(|wish| [wish.address, wish.address6])
+        }
+        None => Some([Some(network.addr), network.addr6.map(|(addr, _)| addr)]),
+    };
+    json!({
+        "IPAMConfig": write_asked(asked.into_iter().flatten().flatten()),
+        "Links": null,
+        "Aliases": network.aliases,
+        "MacAddress": write_mac(network.addr),
+        "DriverOpts": null,
+        "GwPriority": 0,
+        "NetworkID": network.id,
+        "EndpointID": write_endpoint_id(&container.id, network),
+        "Gateway": v4.2,
+        "IPAddress": v4.0,
+        "IPPrefixLen": v4.1,
+        "IPv6Gateway": v6.2,
+        "GlobalIPv6Address": v6.0,
+        "GlobalIPv6PrefixLen": v6.1,
+        "DNSNames": names,
+    })
+}
+
+fn write_networks(container: &ContainerRecord) -> Value {
+    let networks = container.networks.iter();
+    let mut written: Map<String, Value> =
+        networks.map(|network| (network.name.clone(), write_network(container, network))).collect();
+    // On its host's network, or on none, it has no address; the network is named all the same.
+    let mode = container.host.network_mode.as_str();
+    if written.is_empty() && matches!(mode, "host" | "none") {
+        let (addr, prefix_len) = (Ipv4Addr::UNSPECIFIED.into(), 0);
+        let (name, id) = (mode.to_owned(), String::new());
+        let place = ContainerNetwork { name, id, addr, prefix_len, gateway: None, aliases: Vec::new(), addr6: None };
+        let mut settings = write_network(container, &place);
+        (settings["IPAMConfig"], settings["IPAddress"]) = (Value::Null, Value::from(""));
+        written.insert(place.name, settings);
+    }
+    Value::Object(written)
+}
+
+/// Full id, name, or unique start of the id.
+pub async fn find(call: &Call, text: &str) -> Result<ContainerRecord, ApiError> {
+    let containers = call.containers().await?;
+    let name = text.trim_start_matches('/');
+    let exact = containers.iter().find(|container| container.id == text || container.name == name);
+    if let Some(container) = exact {
+        return Ok(container.clone());
+    }
+    let started: Vec<_> = containers.iter().filter(|container| container.id.starts_with(text)).collect();
+    match started.as_slice() {
+        [one] if !text.is_empty() => Ok((*one).clone()),
+        [] | [_] => Err(ApiError::not_found(format!("No such container: {text}"))),
+        many => Err(ApiError::bad(format!("container {text} is ambiguous ({} matches found)", many.len()))),
+    }
+}
+
+/// As `find`; 409 unless it runs.
+pub async fn find_running(call: &Call, text: &str) -> Result<ContainerRecord, ApiError> {
+    let container = find(call, text).await?;
+    match container.state {
+        ContainerState::Running => Ok(container),
+        ContainerState::Paused => Err(ApiError::new(
+            StatusCode::CONFLICT,
+            format!("Container {text} is paused, unpause the container before exec"),
+        )),
+        ContainerState::Restarting => Err(ApiError::new(
+            StatusCode::CONFLICT,
+            format!("Container {text} is restarting, wait until the container is running"),
+        )),
+        ContainerState::Created | ContainerState::Exited => {
+            Err(ApiError::new(StatusCode::CONFLICT, format!("container {} is not running", container.id)))
+        }
+    }
+}
+
+/// Whether it has processes.
+fn is_active(container: &ContainerRecord) -> bool {
+    matches!(container.state, ContainerState::Running | ContainerState::Paused)
+}
+
+/// As `find`; 409 unless it has processes.
+async fn find_active(call: &Call, text: &str) -> Result<ContainerRecord, ApiError> {
+    let container = find(call, text).await?;
+    match is_active(&container) {
+        true => Ok(container),
+        false => Err(ApiError::new(StatusCode::CONFLICT, format!("container {} is not running", container.id))),
+    }
+}

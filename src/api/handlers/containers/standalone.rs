@@ -1,0 +1,168 @@
+//! Containers that belong to no task: made, started, renamed, updated and pruned by clients of their node.
+
+use super::find;
+use crate::backend::{ContainerRecord, ContainerState, Failure};
+use crate::json::{Fields, Object, parse_moment_ns, read_limits, read_restart, read_standalone};
+use crate::server::error::ApiError;
+use crate::server::filters::Filters;
+use crate::server::request::{Call, Outcome, created, empty, ok};
+use axum::http::StatusCode;
+use serde_json::json;
+use std::sync::Arc;
+use swarm_core::model::{KernelLimits, StandaloneSpec};
+
+pub async fn create(mut call: Call) -> Outcome {
+    check_platform(&call).await?;
+    let name = call.query.text("name").trim_start_matches('/').to_owned();
+    let (mut spec, mut warnings) = read_standalone(call.object().await?)?;
+    if spec.container.image.is_empty() {
+        return Err(ApiError::bad("no image specified"));
+    }
+    name_others(&call, &mut spec).await?;
+    discard_unknown(&call, &mut spec.kernel_limits, &mut warnings).await?;
+    let id = call.ports.local.create_container(name, spec).await?;
+    created(Fields::new().set("Id", id).set("Warnings", warnings))
+}
+
+/// Puts ids in place of the names of other containers, which may change.
+async fn name_others(call: &Call, spec: &mut StandaloneSpec) -> Result<(), ApiError> {
+    let id = async |name: &str| match find(call, name).await {
+        Ok(other) => Ok(other.id),
+        // Clients take "not found" for the image, and pull it.
+        Err(error) => Err(ApiError::bad(error.message)),
+    };
+    if let Some(other) = spec.network_of() {
+        spec.network_mode = format!("container:{}", id(other).await?);
+    }
+    for other in [&mut spec.pid_of, &mut spec.ipc_of].into_iter().filter(|other| !other.is_empty()) {
+        *other = id(other).await?;
+    }
+    for other in &mut spec.volumes_from {
+        *other = match other.split_once(':') {
+            Some((name, mode)) => format!("{}:{mode}", id(name).await?),
+            None => id(other).await?,
+        };
+    }
+    Ok(())
+}
+
+/// As docker does with shares of disks whose scheduler knows none.
+async fn discard_unknown(call: &Call, limits: &mut KernelLimits, warnings: &mut Vec<String>) -> Result<(), ApiError> {
+    if limits.block_weight != 0 && !call.ports.local.info().await?.block_weights {
+        limits.block_weight = 0;
+        let words = "Your kernel does not support Block I/O weight or the cgroup is not mounted. Weight discarded.";
+        warnings.push(words.to_owned());
+    }
+    Ok(())
+}
+
+/// There is one variant of each image here: the host's.
+async fn check_platform(call: &Call) -> Result<(), ApiError> {
+    let platform = call.query.text("platform");
+    if platform.is_empty() {
+        return Ok(());
+    }
+    let info = call.ports.local.info().await?;
+    let own = format!("linux/{}", info.architecture);
+    // As clients write it: `os[/architecture[/variant]]`, or the architecture alone.
+    let fits = platform == info.architecture
+        || own.starts_with(platform)
+        || platform.strip_prefix(&own).is_some_and(|rest| rest.starts_with('/'));
+    match fits {
+        true => Ok(()),
+        false => {
+            let words = format!("platform {platform} is not supported: this host is {own}");
+            Err(ApiError::new(StatusCode::NOT_IMPLEMENTED, words))
+        }
+    }
+}
+
+/// What was asked for; 409 for the container of a task, which runs once and as its service says.
+fn own(container: &ContainerRecord, act: &str) -> Result<Arc<StandaloneSpec>, ApiError> {
+    container.own.clone().ok_or_else(|| {
+        let id = &container.id;
+        let words = format!("cannot {act} container {id}: it is of a task, and its service decides on it");
+        ApiError::new(StatusCode::CONFLICT, words)
+    })
+}
+
+pub async fn start(call: Call, id: &str) -> Outcome {
+    let container = find(&call, id).await?;
+    match container.state {
+        ContainerState::Running => return empty(StatusCode::NOT_MODIFIED),
+        ContainerState::Paused => {
+            let words = "cannot start a paused container, try unpause instead";
+            return Err(ApiError::new(StatusCode::CONFLICT, words));
+        }
+        ContainerState::Created | ContainerState::Restarting | ContainerState::Exited => {}
+    }
+    own(&container, "start")?;
+    call.ports.local.start(&container.id).await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+pub async fn rename(call: Call, id: &str) -> Outcome {
+    let container = find(&call, id).await?;
+    own(&container, "rename")?;
+    let name = call.query.text("name");
+    if name.is_empty() {
+        return Err(ApiError::bad("Neither old nor new names may be empty"));
+    }
+    call.ports.local.rename(&container.id, name.to_owned()).await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+/// API `Resources` and `RestartPolicy`; what is absent or zero stays.
+pub async fn update(mut call: Call, id: &str) -> Outcome {
+    let container = find(&call, id).await?;
+    let old = own(&container, "update")?;
+    let mut body: Object = call.object().await?;
+    let mut limits = read_limits(&mut body, &old.limits())?;
+    let named = body.peek("RestartPolicy").and_then(|policy| policy.get("Name")?.as_str()).unwrap_or_default() != "";
+    let restart = read_restart(&mut body)?;
+    body.finish()?;
+    if named && old.auto_remove {
+        return Err(ApiError::bad("Restart policy cannot be updated because AutoRemove is enabled for the container"));
+    }
+    let mut warnings = Vec::new();
+    discard_unknown(&call, &mut limits.kernel, &mut warnings).await?;
+    let limits = (limits != old.limits()).then_some(limits);
+    call.ports.local.update(&container.id, limits, named.then_some(restart)).await?;
+    ok(json!({ "Warnings": warnings }))
+}
+
+/// Removes those that do not run. A task's that was made and not started is about to be.
+pub async fn prune(call: Call) -> Outcome {
+    let filters = Filters::read(&call.query, &["label", "label!", "until"])?;
+    let now = call.ports.cluster.now();
+    let until_ns = match filters.values("until") {
+        [] => None,
+        [text] => parse_moment_ns("until", text, now)?,
+        _ => return Err(ApiError::bad("more than one until filter specified")),
+    };
+    let (mut deleted, mut reclaimed) = (Vec::new(), 0);
+    for container in call.ports.local.containers().await? {
+        let ended = match container.state {
+            ContainerState::Exited => true,
+            ContainerState::Created => container.own.is_some(),
+            ContainerState::Running | ContainerState::Paused | ContainerState::Restarting => false,
+        };
+        let wanted = filters.labels("label", &container.labels)
+            && filters.no_labels("label!", &container.labels)
+            && until_ns.is_none_or(|until| container.created_ns <= until);
+        if !ended || !wanted {
+            continue;
+        }
+        let sizes = call.ports.local.sizes(&container.id).await.unwrap_or_default();
+        match call.ports.local.remove(&container.id, false).await {
+            Ok(()) => {
+                reclaimed += sizes.written_bytes;
+                deleted.push(container.id);
+            }
+            // Somebody else was quicker.
+            Err(Failure::NotFound(_) | Failure::Conflict(_)) => {}
+            Err(failure) => return Err(failure.into()),
+        }
+    }
+    ok(json!({ "ContainersDeleted": deleted, "SpaceReclaimed": reclaimed }))
+}

@@ -1,0 +1,257 @@
+//! Beyond the Engine API: stacks as objects with a history, each deployed and brought back as a whole.
+//!
+//! `GET /stacks/{name}`, `POST /stacks/{name}/deploy`, `POST /stacks/{name}/rollback?to=REVISION`, `DELETE
+//! /stacks/{name}`, which forgets the history and leaves the rest. Docker's clients make and remove stacks by the parts
+//! that have their label; what they made is found here as well once it is deployed.
+//!
+//! With `?dryRun=1` nothing is written, and what would come of it is told.
+
+use crate::backend::SubmitError;
+use crate::handlers::dry_run;
+use crate::handlers::services::{WRITE_TRIES, decide_and_submit};
+use crate::json::{Fields, Object, read_content, read_network_spec, read_service_spec, rfc3339_ms, write_service_spec};
+use crate::server::dispatch::unknown_below;
+use crate::server::error::ApiError;
+use crate::server::request::{Call, Outcome, credentials, empty, ok};
+use axum::http::StatusCode;
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::control::{self, Deed, Deployed, Deployment, Refusal};
+use swarm_core::model::{ConfigSpec, ContentId, NetworkSpec, SecretSpec, Stack, StackContent, StackRevision};
+use swarm_core::store::Conflict;
+use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, StackId};
+
+/// Bytes of a stack as JSON: as many secrets and configs as the cluster holds (48 MiB), in base64.
+const STACK_BODY_BYTES_MAX: usize = 72 * 1024 * 1024;
+
+pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
+    match (method, rest) {
+        ("GET", [name]) => inspect(call, name).await,
+        ("POST", [name, "deploy"]) => deploy(call, name).await,
+        ("POST", [name, "rollback"]) => rollback(call, name).await,
+        ("DELETE", [name]) => forget(call, name).await,
+        _ => Err(unknown_below(method, "stacks", rest)),
+    }
+}
+
+async fn inspect(call: Call, name: &str) -> Outcome {
+    let view = call.view().await?;
+    ok(write_stack(control::find_stack(&view, name)?))
+}
+
+async fn forget(call: Call, name: &str) -> Outcome {
+    decide_and_submit(&call, |view, now| Ok(control::forget_stack(view, name, now)?)).await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+/// What the body of a deployment asks for.
+struct Wish {
+    author: String,
+    /// The version of the stack that it is based on; `None`: whatever there is.
+    expected: Option<u64>,
+    prune: bool,
+    networks: Vec<NetworkSpec>,
+    secrets: Vec<SecretSpec>,
+    configs: Vec<ConfigSpec>,
+    /// API `ServiceSpec`s. What they name may be made by the same deployment: they are read when that is there.
+    services: Vec<Object>,
+    /// Credentials for images, by the name of the service.
+    auths: BTreeMap<String, Sensitive<String>>,
+}
+
+impl Wish {
+    fn read(mut body: Object) -> Result<Self, ApiError> {
+        let networks = body.objects("Networks")?.into_iter().map(read_network_spec).collect::<Result<_, _>>()?;
+        let secret = |object| {
+            let content = read_content(object)?;
+            let data = Sensitive::new(content.data.unwrap_or_default());
+            let templated = content.templated.unwrap_or(false);
+            Ok(SecretSpec { name: content.name, labels: content.labels, data, templated })
+        };
+        let config = |object| {
+            let content = read_content(object)?;
+            let (data, templated) = (content.data.unwrap_or_default(), content.templated.unwrap_or(false));
+            Ok(ConfigSpec { name: content.name, labels: content.labels, data, templated })
+        };
+        let mut auths = BTreeMap::new();
+        for (service, text) in body.map("RegistryAuth")? {
+            auths.extend(credentials(&text).map(|auth| (service, auth)));
+        }
+        let wish = Self {
+            author: body.string("Author")?,
+            expected: body.opt_u64("Version")?,
+            prune: body.bool("Prune")?,
+            networks,
+            secrets: body.objects("Secrets")?.into_iter().map(secret).collect::<Result<_, ApiError>>()?,
+            configs: body.objects("Configs")?.into_iter().map(config).collect::<Result<_, ApiError>>()?,
+            services: body.objects("Services")?,
+            auths,
+        };
+        body.finish()?;
+        Ok(wish)
+    }
+
+    fn decide(&self, mut deployment: Deployment, id: &mut dyn FnMut() -> u128) -> Decided {
+        // Copied one at a time: all at once would double the memory of a large stack.
+        let services = || self.services.iter().cloned();
+        if self.prune {
+            let names = services().map(|mut service| service.string("Name"));
+            let names = names.collect::<Result<Vec<String>, _>>()?;
+            deployment.prune(&names.iter().map(String::as_str).collect::<BTreeSet<_>>())?;
+        }
+        for network in &self.networks {
+            deployment.network(network.clone(), NetworkId(id()))?;
+        }
+        for secret in &self.secrets {
+            deployment.secret(secret.clone(), SecretId(id()))?;
+        }
+        for config in &self.configs {
+            deployment.config(config.clone(), ConfigId(id()))?;
+        }
+        let view = deployment.view();
+        let (mut specs, mut warnings) = (Vec::new(), Vec::new());
+        for service in services() {
+            let reading = read_service_spec(service, &view)?;
+            let mut spec = reading.spec;
+            warnings.extend(reading.warnings.into_iter().map(|warning| format!("service {}: {warning}", spec.name)));
+            spec.task.container.pull_auth = self.auths.get(&spec.name).cloned();
+            specs.push(spec);
+        }
+        deployment.services(specs, id)?;
+        Ok((deployment.finish(&self.author, StackId(id()))?, warnings))
+    }
+}
+
+async fn deploy(mut call: Call, name: &str) -> Outcome {
+    let wish = Wish::read(Object::root(call.value_within(STACK_BODY_BYTES_MAX).await?)?)?;
+    write(&call, name, wish.expected, &|deployment, id| wish.decide(deployment, id)).await
+}
+
+async fn rollback(mut call: Call, name: &str) -> Outcome {
+    let mut body = call.object().await?;
+    let (author, expected) = (body.string("Author")?, body.opt_u64("Version")?);
+    body.finish()?;
+    let to = crate::handlers::service_history::revision(&call)?;
+    write(&call, name, expected, &|deployment, id| Ok((deployment.restore(to, &author, id)?, Vec::new()))).await
+}
+
+/// What is to be written, and what to tell the user about it.
+type Decided = Result<(Deployed, Vec<String>), ApiError>;
+type Decide<'a> = dyn Fn(Deployment, &mut dyn FnMut() -> u128) -> Decided + Sync + 'a;
+
+/// Decides on a fresh snapshot and writes; when others wrote some of it in between, decides again. Whoever deployed the
+/// same stack in between comes first.
+async fn write(call: &Call, name: &str, expected: Option<u64>, decide: &Decide<'_>) -> Outcome {
+    let mut begun = Begun::default();
+    for _ in 0..WRITE_TRIES {
+        match attempt(call, name, expected, decide, &mut begun).await {
+            Ok(Some(response)) => return Ok(response),
+            Ok(None) => {}
+            Err(error) => return Err(begun.tell(error)),
+        }
+    }
+    Err(begun
+        .tell(ApiError::unavailable(format!("others write what belongs to the stack {name} all the time: try again"))))
+}
+
+/// What earlier attempts at the same deployment left.
+#[derive(Default)]
+struct Begun {
+    /// What the stack was before the first.
+    before: StackRevision,
+    /// Contents were written that did not fit beside the rest.
+    is_written: bool,
+}
+
+impl Begun {
+    fn tell(&self, mut error: ApiError) -> ApiError {
+        if self.is_written {
+            error.message +=
+                "; some contents of its secrets and configs were written before that, the rest is as it was";
+        }
+        error
+    }
+}
+
+/// `None`: to be decided again.
+async fn attempt(
+    call: &Call,
+    name: &str,
+    expected: Option<u64>,
+    decide: &Decide<'_>,
+    begun: &mut Begun,
+) -> Result<Option<axum::response::Response>, ApiError> {
+    let view = call.view().await?;
+    let mut deployment = Deployment::begin(&view, name, expected, call.ports.cluster.now())?;
+    if begun.is_written {
+        deployment.again_after(begun.before.clone());
+    } else {
+        begun.before = deployment.before().clone();
+    }
+    let (deployed, warnings) = decide(deployment, &mut || call.ports.cluster.random())?;
+    if dry_run::is_wanted(call) {
+        return dry_run::answer_all(call, &view, &deployed.txns).await.map(Some);
+    }
+    let last = deployed.txns.len().saturating_sub(1);
+    for (at, txn) in deployed.txns.iter().enumerate() {
+        match call.ports.cluster.submit(txn.clone()).await {
+            Ok(()) => begun.is_written |= at < last,
+            // A retry does not help a caller that is not allowed, or a change that is too large for the store.
+            Err(error @ SubmitError::Conflict(Conflict::Refused(Refusal::Forbidden(_) | Refusal::NotNow(_)))) => {
+                return Err(error.into());
+            }
+            // The next decision finds what is in the way, and words it.
+            Err(SubmitError::Conflict(_)) => return Ok(None),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    ok(write_deployed(&deployed).filled("Warnings", warnings)).map(Some)
+}
+
+fn write_deployed(deployed: &Deployed) -> Fields {
+    let objects = deployed.done.iter().map(|done| {
+        let (kind, id) = done.object.words();
+        let action = match done.deed {
+            Deed::Create => "create",
+            Deed::Update => "update",
+            Deed::Keep => "keep",
+            Deed::Remove => "remove",
+        };
+        Fields::new().set("Action", action).set("Kind", kind).set("ID", id).set("Name", done.name.as_str())
+    });
+    let fields = Fields::new().set("Revision", deployed.revision).opt("Restores", deployed.restores);
+    fields.set("Objects", objects.collect::<Vec<_>>())
+}
+
+fn write_stack(stack: &Stack) -> Fields {
+    Fields::new()
+        .set("ID", stack.id.to_string())
+        .set("Version", json!({ "Index": stack.meta.version }))
+        .set("CreatedAt", rfc3339_ms(stack.meta.created.wall))
+        .set("UpdatedAt", rfc3339_ms(stack.meta.updated.wall))
+        .set("Name", stack.name.as_str())
+        .set("Revisions", stack.revisions.iter().map(write_revision).collect::<Vec<_>>())
+}
+
+/// Newest first in their stack. `Found`: it was not deployed as a whole.
+fn write_revision(revision: &StackRevision) -> Fields {
+    let networks = revision.networks.iter().map(|network| {
+        let policy = network.own.as_ref().and_then(|spec| spec.policy.as_ref());
+        let ours = policy.map(|policy| Fields::new().set("Policy", crate::json::write_policy(policy)));
+        Fields::new().set("Name", network.name.as_str()).filled("External", network.own.is_none()).opt("Swarm", ours)
+    });
+    let is_secret = |own: &&StackContent| matches!(own.content.content, ContentId::Secret(_));
+    let (secrets, configs): (Vec<_>, Vec<_>) = revision.contents.iter().partition(is_secret);
+    let write =
+        |own: &StackContent| Fields::new().set("Name", own.name.as_str()).set("ContentVersion", own.content.version);
+    Fields::new()
+        .set("Revision", revision.number)
+        .set("WrittenAt", rfc3339_ms(revision.written))
+        .filled("Author", revision.author.as_str())
+        .filled("Found", revision.found)
+        .opt("Restores", revision.restores)
+        .set("Services", revision.services.iter().map(|spec| write_service_spec(spec)).collect::<Vec<_>>())
+        .set("Networks", networks.collect::<Vec<_>>())
+        .set("Secrets", secrets.into_iter().map(write).collect::<Vec<_>>())
+        .set("Configs", configs.into_iter().map(write).collect::<Vec<_>>())
+}

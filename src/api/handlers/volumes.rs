@@ -1,0 +1,136 @@
+//! `/volumes`: the named volumes of this host. The submodules deal with volumes across the cluster.
+
+mod archive;
+pub mod cluster;
+pub mod mover;
+pub mod peer;
+mod plan;
+mod reserve;
+
+use crate::backend::{Failure, SwarmState, VolumeRecord};
+use crate::json::{Fields, rfc3339_ns, strings};
+use crate::server::compat::Answer;
+use crate::server::dispatch::unknown_below;
+use crate::server::error::ApiError;
+use crate::server::filters::Filters;
+use crate::server::request::{Call, Outcome, created, empty, ok};
+use axum::http::StatusCode;
+
+const FILTERS: [&str; 4] = ["dangling", "driver", "label", "name"];
+const PRUNE_FILTERS: [&str; 3] = ["all", "label", "label!"];
+/// Label of a volume that was made without a name (as Docker's): nobody will ask for it again.
+pub const ANONYMOUS_LABEL: &str = "com.docker.volume.anonymous";
+/// Characters of a volume made without a name (as Docker's: 64 hexadecimal digits).
+const ANONYMOUS_DRAWS: usize = 2;
+
+pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
+    match (method, rest) {
+        ("GET", []) => list(call).await,
+        ("POST", ["create"]) => create(call).await,
+        ("POST", ["prune"]) => prune(call).await,
+        ("GET", [name]) => inspect(call, name).await,
+        ("DELETE", [name]) => remove(call, name).await,
+        ("GET", [name, "archive"]) => archive::export(call, name).await,
+        ("PUT", [name, "archive"]) => archive::import(call, name).await,
+        _ => Err(unknown_below(method, "volumes", rest)),
+    }
+}
+
+/// API `Volume`.
+pub fn write_volume(volume: &VolumeRecord) -> Fields {
+    Fields::new()
+        .set("Name", volume.name.as_str())
+        .set("Driver", volume.driver.as_str())
+        .set("Mountpoint", volume.mountpoint.as_str())
+        .set("CreatedAt", rfc3339_ns(volume.created_s.saturating_mul(1_000_000_000)))
+        .set("Labels", strings(&volume.labels))
+        .set("Scope", "local")
+        .set("Options", strings(&volume.options))
+}
+
+async fn list(call: Call) -> Outcome {
+    let filters = Filters::read(&call.query, &FILTERS)?;
+    let dangling = filters.flag("dangling")?;
+    let volumes = call.volumes().await?;
+    let found = volumes.iter().filter(|volume| {
+        filters.any("name", |name| volume.name.contains(name))
+            && filters.any("driver", |driver| volume.driver == driver)
+            && filters.labels("label", &volume.labels)
+            && dangling.is_none_or(|wanted| (volume.users == 0) == wanted)
+    });
+    let written: Vec<_> = found.map(|volume| call.write(Answer::Volume, write_volume(volume))).collect();
+    ok(Fields::new().set("Volumes", written).set("Warnings", Vec::<String>::new()))
+}
+
+async fn create(mut call: Call) -> Outcome {
+    let mut object = call.object().await?;
+    let mut volume = VolumeRecord {
+        name: object.string("Name")?,
+        driver: object.string("Driver")?,
+        labels: object.map("Labels")?,
+        options: object.map("DriverOpts")?,
+        ..VolumeRecord::default()
+    };
+    object.finish()?;
+    if volume.driver.is_empty() {
+        volume.driver = "local".to_owned();
+    }
+    if volume.driver != "local" {
+        let driver = volume.driver;
+        return Err(ApiError::not_found(format!("Driver: volume driver \"{driver}\" is not supported, use local")));
+    }
+    if volume.name.is_empty() {
+        volume.name = (0..ANONYMOUS_DRAWS).map(|_| format!("{:032x}", call.ports.cluster.random())).collect();
+        volume.labels.insert(ANONYMOUS_LABEL.to_owned(), String::new());
+    }
+    created(write_volume(&call.ports.local.create_volume(volume).await?))
+}
+
+/// Removes what no container uses: volumes without a name of their own, and with the filter `all` the others, too.
+/// Before 1.42 that was so without it. The current copy of a volume that a service needs is kept.
+async fn prune(call: Call) -> Outcome {
+    let filters = Filters::read(&call.query, &PRUNE_FILTERS)?;
+    let all = filters.flag("all")?.unwrap_or(false) || !call.version.has(42);
+    let local = &call.ports.local;
+    let volumes = local.volumes().await?;
+    // A node that has left its swarm is not told that the reservations have ended.
+    let in_swarm = call.ports.cluster.status().state != SwarmState::Inactive;
+    let unused = volumes.iter().filter(|volume| {
+        volume.users == 0
+            && !(in_swarm && local.is_volume_reserved(&volume.name))
+            && (all || volume.labels.contains_key(ANONYMOUS_LABEL))
+            && filters.labels("label", &volume.labels)
+            && filters.no_labels("label!", &volume.labels)
+    });
+    let usage = local.disk_usage().await?;
+    let (mut deleted, mut reclaimed) = (Vec::new(), 0i64);
+    for volume in unused {
+        match local.remove_volume(&volume.name, false).await {
+            Ok(()) => {
+                deleted.push(volume.name.as_str());
+                reclaimed += usage.volumes_bytes.get(&volume.name).copied().unwrap_or(0);
+            }
+            // A container was faster, or somebody else removed it.
+            Err(Failure::Conflict(_) | Failure::NotFound(_)) => {}
+            Err(failure) => return Err(failure.into()),
+        }
+    }
+    ok(Fields::new().set("VolumesDeleted", deleted).set("SpaceReclaimed", reclaimed))
+}
+
+async fn inspect(call: Call, name: &str) -> Outcome {
+    let volumes = call.volumes().await?;
+    match volumes.iter().find(|volume| volume.name == name) {
+        Some(volume) => ok(call.write(Answer::Volume, write_volume(volume))),
+        None => Err(ApiError::not_found(format!("get {name}: no such volume"))),
+    }
+}
+
+async fn remove(call: Call, name: &str) -> Outcome {
+    let force = call.query.flag("force");
+    match call.ports.local.remove_volume(name, force).await {
+        Ok(()) => empty(StatusCode::NO_CONTENT),
+        Err(Failure::NotFound(_)) if force => empty(StatusCode::NO_CONTENT),
+        Err(failure) => Err(failure.into()),
+    }
+}

@@ -1,0 +1,101 @@
+//! `/volumes/{name}/archive`: a volume of any node as a tar archive.
+//!
+//! These routes are not in the access table, so only callers with full access have them.
+
+use super::peer::volumes_of;
+use crate::backend::Archive;
+use crate::handlers::images::upload;
+use crate::handlers::services::decide_and_submit;
+use crate::server::error::ApiError;
+use crate::server::lookup;
+use crate::server::request::{Call, Outcome, empty};
+use axum::body::Body;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::IntoResponse as _;
+use futures_util::{StreamExt as _, stream};
+use std::io;
+use swarm_core::control::volume::register;
+use swarm_core::store::{Txn, View};
+use swarm_core::{NodeId, feature};
+use tokio_util::sync::CancellationToken;
+
+/// Set on an export that a container may have written to meanwhile.
+const IN_USE: &str = "swarm-volume-in-use";
+
+/// The node that the request names, or else the one that holds the volume.
+fn chosen_node(call: &Call, view: &View, name: &str) -> Result<Option<NodeId>, ApiError> {
+    match call.query.text("node") {
+        "" => Ok(view.volume_by_name(name).map(|volume| volume.node)),
+        node => Ok(Some(lookup::node(view, node)?.id)),
+    }
+}
+
+/// `GET`.
+pub async fn export(call: Call, name: &str) -> Outcome {
+    let cluster = &call.ports.cluster;
+    let node = match (call.query.text("node").is_empty(), cluster.known()) {
+        (true, None) => None,
+        // A named node needs no quorum, so data can be rescued from a cluster that has lost it.
+        (false, Some(view)) => chosen_node(&call, &view, name)?,
+        (true, Some(_)) | (false, None) => chosen_node(&call, &call.view().await?, name)?,
+    };
+    let volumes = node.map_or_else(|| call.ports.local.volume_data(), |node| volumes_of(&call.ports, node))?;
+    let in_use = volumes.inventory(Some(name), false).await?.copies.get(name).is_some_and(|copy| copy.in_use);
+    let archive = fail_on(call.shutdown.clone(), volumes.export(name).await?);
+    let mut response = ([(CONTENT_TYPE, "application/x-tar")], Body::from_stream(archive)).into_response();
+    if in_use {
+        response.headers_mut().insert(IN_USE, HeaderValue::from_static("true"));
+    }
+    Ok(response)
+}
+
+/// `PUT`. On a manager the volume is then recorded on its node, so that its tasks start there.
+pub async fn import(mut call: Call, name: &str) -> Outcome {
+    let archive = fail_on(call.shutdown.clone(), upload(&mut call));
+    let status = call.ports.cluster.status();
+    if !status.manager && call.query.text("node").is_empty() {
+        call.ports.local.volume_data()?.import(name, archive).await?;
+        return empty(StatusCode::NO_CONTENT);
+    }
+    let view = call.view().await?;
+    let node = chosen_node(&call, &view, name)?.or(status.node);
+    let node = node.ok_or_else(|| ApiError::unavailable("this node has left the swarm"))?;
+    check_holder(&view, name, node)?;
+    volumes_of(&call.ports, node)?.import(name, archive).await?;
+    let recorded = decide_and_submit(&call, |view, now| {
+        check_holder(view, name, node)?;
+        if view.volume_by_name(name).is_some() || !feature::active(view) {
+            return Ok(Txn::default());
+        }
+        Ok(register(view, name, node, now)?)
+    });
+    recorded.await.map_err(|error| {
+        let node = view.node_name(node);
+        let message = format!("volume {name} was imported on {node}, but not recorded there: {}", error.message);
+        ApiError::new(error.status, message)
+    })?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+/// An import anywhere but on the holder would never be used, and one during a move could be lost.
+fn check_holder(view: &View, name: &str, node: NodeId) -> Result<(), ApiError> {
+    let message = match view.volume_by_name(name) {
+        Some(volume) if volume.moving.is_some() => format!("volume {name} is being moved; wait, or cancel the move"),
+        Some(volume) if volume.node != node => format!(
+            "volume {name} is held by {}; import it there, or run \"swarm volume release {name}\" first",
+            view.node_name(volume.node)
+        ),
+        Some(_) | None => return Ok(()),
+    };
+    Err(ApiError::new(StatusCode::CONFLICT, message))
+}
+
+/// Ends the stream with an error when the daemon stops or the caller's token is revoked.
+fn fail_on(shutdown: CancellationToken, archive: Archive) -> Archive {
+    let interrupted = shutdown.clone();
+    let end = stream::once(async move {
+        interrupted.is_cancelled().then(|| Err(io::Error::other("the daemon is stopping, or the token was revoked")))
+    });
+    archive.take_until(shutdown.cancelled_owned()).chain(end.filter_map(std::future::ready)).boxed()
+}

@@ -1,0 +1,253 @@
+//! `/cluster-volumes`, beyond the Engine API: which node holds each named volume, and moving and releasing them.
+
+use super::peer::volumes_of;
+use super::plan;
+use crate::backend::{Failure, Inventory};
+use crate::handlers::services::decide_and_submit;
+use crate::server::dispatch::unknown_below;
+use crate::server::error::ApiError;
+use crate::server::filters::Filters;
+use crate::server::lookup;
+use crate::server::request::{Call, Outcome, empty, ok};
+use axum::http::StatusCode;
+use futures_util::{StreamExt as _, stream};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use swarm_core::control::volume as control;
+use swarm_core::model::{MovePhase, NodeState, Volume};
+use swarm_core::store::View;
+use swarm_core::{NodeId, VolumeId, feature, volume};
+
+/// For an inventory with sizes, for which the node walks its volumes.
+const SIZES_TIMEOUT: Duration = Duration::from_secs(60);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
+const CONCURRENT_NODES: usize = 64;
+/// Nodes that are asked for room when the request names none.
+const CANDIDATES_MAX: usize = 8;
+
+pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
+    match (method, rest) {
+        ("GET", []) => list(call).await,
+        ("GET", [name]) => inspect(call, name).await,
+        ("POST", [name, "move"]) => start_move(call, name).await,
+        ("DELETE", [name, "move"]) => cancel_move(call, name).await,
+        ("POST", [name, "release"]) => release(call, name).await,
+        _ => Err(unknown_below(method, "cluster-volumes", rest)),
+    }
+}
+
+async fn inventory(call: &Call, node: NodeId, only: Option<&str>, sizes: bool) -> Result<Inventory, Failure> {
+    let limit = if sizes { SIZES_TIMEOUT } else { PROGRESS_TIMEOUT };
+    let response = tokio::time::timeout(limit, async { volumes_of(&call.ports, node)?.inventory(only, sizes).await });
+    response.await.unwrap_or_else(|_| Err(Failure::Unavailable(format!("no response within {} s", limit.as_secs()))))
+}
+
+fn write(view: &View, volume: &Volume) -> Value {
+    let moving = volume.moving.as_ref().map(|moving| {
+        let phase = match moving.phase {
+            MovePhase::Copy => "copy",
+            MovePhase::Cutover => "cutover",
+        };
+        json!({ "NodeID": moving.to.to_string(), "Node": view.node_name(moving.to), "Phase": phase })
+    });
+    let users = volume::users(view, &volume.name).filter(|task| task.is_wanted());
+    let bound = users.filter(|task| volume::claims(view, task).iter().any(|claim| claim.id == volume.id));
+    json!({
+        "Name": volume.name,
+        "NodeID": volume.node.to_string(),
+        "Node": view.node_name(volume.node),
+        "Tasks": bound.map(|task| task.id.to_string()).collect::<Vec<_>>(),
+        "Move": moving,
+        "Error": volume.error,
+    })
+}
+
+/// The recorded volumes. With `copies=1` every node is asked, and volumes without a record are listed too.
+async fn list(call: Call) -> Outcome {
+    let filters = Filters::read(&call.query, &["name"])?;
+    let view = call.view().await?;
+    let mut volumes: BTreeMap<String, Value> =
+        view.volumes().map(|volume| (volume.name.clone(), write(&view, volume))).collect();
+    let mut warnings = Vec::new();
+    let inventories = match call.query.flag("copies") {
+        true => Some(inventories(&call, &view, &mut warnings).await),
+        false => None,
+    };
+    for name in inventories.iter().flatten().flat_map(|(_, inventory)| inventory.copies.keys()) {
+        volumes.entry(name.clone()).or_insert_with(|| json!({ "Name": name }));
+    }
+    volumes.retain(|name, _| filters.any("name", |part| name.contains(part)));
+    if let Some(inventories) = &inventories {
+        for (name, volume) in &mut volumes {
+            volume["Copies"] = copies(&view, name, inventories, &mut warnings).into();
+        }
+    }
+    ok(json!({ "Volumes": volumes.into_values().collect::<Vec<_>>(), "Warnings": warnings }))
+}
+
+async fn inventories(call: &Call, view: &View, warnings: &mut Vec<String>) -> BTreeMap<NodeId, Inventory> {
+    let nodes: Vec<_> = view.nodes().map(|node| (node.id, node.status.state)).collect();
+    let requests = stream::iter(nodes).map(|(node, state)| async move {
+        match state {
+            NodeState::Down => (node, Err(Failure::Unavailable("it is down".to_owned()))),
+            NodeState::Ready | NodeState::Unknown | NodeState::Disconnected => {
+                (node, inventory(call, node, None, true).await)
+            }
+        }
+    });
+    let mut found = BTreeMap::new();
+    for (node, response) in requests.buffered(CONCURRENT_NODES).collect::<Vec<_>>().await {
+        match response {
+            Ok(inventory) => drop(found.insert(node, inventory)),
+            Err(why) => warnings.push(format!("the volumes of node {} are not listed: {why}", view.node_name(node))),
+        }
+    }
+    found
+}
+
+/// The copies of one volume, the current one first.
+fn copies(
+    view: &View,
+    name: &str,
+    inventories: &BTreeMap<NodeId, Inventory>,
+    warnings: &mut Vec<String>,
+) -> Vec<Value> {
+    let record = view.volume_by_name(name);
+    let holder = record.map(|volume| volume.node);
+    let others = inventories.iter().filter(|(node, found)| Some(**node) != holder && found.copies.contains_key(name));
+    let others: Vec<NodeId> = others.map(|(node, _)| *node).collect();
+    let write = |node: NodeId| {
+        let copy = inventories.get(&node).map(|inventory| inventory.copies.get(name));
+        let state = match (record, copy) {
+            (_, None) => "unreachable",
+            (_, Some(None)) => "missing",
+            (None, Some(Some(_))) => "not placed",
+            (Some(volume), _) if volume.node == node => "current",
+            (Some(volume), _) if volume.stale.contains(&node) => "old copy",
+            (Some(_), _) => "separate copy",
+        };
+        let running = view.tasks_of_volume(VolumeId::of(name)).filter(|t| t.node == Some(node) && volume::is_live(t));
+        let waiting = volume::users(view, name).filter(|_| holder == Some(node));
+        let services = running.chain(waiting).map(|task| &task.service_name);
+        let users: BTreeSet<_> = services.chain(copy.flatten().into_iter().flat_map(|c| &c.standalone_users)).collect();
+        json!({
+            "NodeID": node.to_string(),
+            "Node": view.node_name(node),
+            "State": state,
+            "Size": copy.flatten().filter(|copy| copy.plain).map_or(json!(-1), |copy| json!(copy.size_bytes)),
+            "Users": users,
+        })
+    };
+    if let Some(volume) = record {
+        let separate = others.iter().filter(|node| !volume.stale.contains(node)).map(|node| view.node_name(*node));
+        let (separate, holder) = (separate.collect::<Vec<_>>().join(", "), view.node_name(volume.node));
+        if !separate.is_empty() {
+            warnings.push(format!("volume {name} is held by {holder}, and separate copies exist on {separate}"));
+        }
+    }
+    holder.into_iter().chain(others).map(write).collect()
+}
+
+/// One recorded volume. During a move, `Move.CopiedBytes` is what the target has received, or -1 if it is unreachable.
+async fn inspect(call: Call, name: &str) -> Outcome {
+    let view = call.view().await?;
+    let volume = control::find(&view, name)?;
+    let mut written = write(&view, volume);
+    if let Some(moving) = &volume.moving {
+        let staged = inventory(&call, moving.to, Some(name), false).await.map(|found| found.staged.get(name).copied());
+        written["Move"]["CopiedBytes"] = staged.map_or(json!(-1), |bytes| json!(bytes.unwrap_or(0)));
+    }
+    ok(written)
+}
+
+/// Starts to move the volume and its companions to `node`, or to a suitable node. Whatever is already known to make the
+/// move fail rejects the request.
+async fn start_move(call: Call, name: &str) -> Outcome {
+    let view = call.view().await?;
+    feature::require(&view, "moving a volume")?;
+    let volume = control::find(&view, name)?;
+    let names = plan::with_companions(&view, volume);
+    let rejected = |why: String| ApiError::new(StatusCode::CONFLICT, format!("cannot move volume {name}: {why}"));
+    let start = |view: &View, to, now| plan::for_each(&names, |name| control::start_move(view, name, to, now));
+    let candidates = match call.query.text("node") {
+        "" => plan::candidates(&view, &names).into_iter().filter(|node| *node != volume.node).collect(),
+        node => vec![lookup::node(&view, node)?.id],
+    };
+    let mut sizes = None;
+    let mut first_error = None;
+    for to in candidates.into_iter().take(CANDIDATES_MAX) {
+        let checked = async {
+            start(&view, to, call.ports.cluster.now())?;
+            plan::check_target(&view, &names, to).map_err(rejected)?;
+            let sizes = match &mut sizes {
+                Some(sizes) => sizes,
+                unknown => unknown.insert(source_sizes(&call, &view, volume.node, &names).await.map_err(rejected)?),
+            };
+            check_room(&call, &view, to, sizes).await.map_err(rejected)
+        };
+        if let Err(error) = checked.await {
+            first_error.get_or_insert(error);
+            continue;
+        }
+        decide_and_submit(&call, |view, now| Ok(start(view, to, now)?)).await?;
+        let volumes: Vec<_> =
+            sizes.iter().flatten().map(|(name, size)| json!({ "Name": name, "Size": size })).collect();
+        return ok(json!({ "NodeID": to.to_string(), "Node": view.node_name(to), "Volumes": volumes }));
+    }
+    Err(first_error.unwrap_or_else(|| rejected("no other node can run its tasks".to_owned())))
+}
+
+async fn source_sizes(call: &Call, view: &View, from: NodeId, names: &[String]) -> Result<Vec<(String, u64)>, String> {
+    let (node, mut sizes) = (view.node_name(from), Vec::new());
+    for name in names {
+        let found = inventory(call, from, Some(name), true).await.map_err(|why| format!("{node}: {why}"))?;
+        sizes.push((name.clone(), plan::check_source(name, &node, &found)?.size_bytes));
+    }
+    Ok(sizes)
+}
+
+/// Fails if the target has an unrelated volume of the same name, or too little space.
+async fn check_room(call: &Call, view: &View, to: NodeId, sizes: &[(String, u64)]) -> Result<(), String> {
+    let (node, needed) = (view.node_name(to), sizes.iter().map(|(_, size)| size).sum::<u64>());
+    for (name, _) in sizes {
+        let found = inventory(call, to, Some(name), false).await.map_err(|why| format!("{node}: {why}"))?;
+        let is_stale = view.volume_by_name(name).is_some_and(|volume| volume.stale.contains(&to));
+        if found.copies.contains_key(name) && !is_stale {
+            return Err(format!(
+                "{node} has a separate volume named {name}; export it if it is needed, then run \
+                 \"swarm volume rm {name}\" on {node}"
+            ));
+        }
+        if found.free_bytes < needed {
+            let (needed, free) = (needed.div_ceil(1_000_000), found.free_bytes / 1_000_000);
+            return Err(format!("it needs {needed} MB, and {node} has {free} MB free"));
+        }
+    }
+    Ok(())
+}
+
+/// Cancels the move of the volume and of those that move with it.
+async fn cancel_move(call: Call, name: &str) -> Outcome {
+    decide_and_submit(&call, |view, now| {
+        let together = plan::moves(view).into_iter().find(|plan| plan.names.iter().any(|other| other == name));
+        let names = together.map_or_else(|| vec![name.to_owned()], |plan| plan.names);
+        Ok(plan::for_each(&names, |name| control::cancel_move(view, name, "cancelled by a user", now))?)
+    })
+    .await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+/// With `node=ID`, only if that node still holds the volume.
+async fn release(call: Call, name: &str) -> Outcome {
+    decide_and_submit(&call, |view, now| {
+        let (holder, expected) = (control::find(view, name)?.node, call.query.text("node"));
+        if !expected.is_empty() && expected != holder.to_string() {
+            let message = format!("volume {name} was not released: it is now held by {}", view.node_name(holder));
+            return Err(ApiError::new(StatusCode::CONFLICT, message));
+        }
+        Ok(control::release(view, name, now)?)
+    })
+    .await?;
+    empty(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,239 @@
+//! The decisions of a move, as pure functions: what moves together, where to, when to stop the tasks, when to give up.
+
+use crate::backend::{Arrival, Expected, Inventory, NeededImage, Pass, VolumeCopy};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use swarm_core::control::Refusal;
+use swarm_core::model::{MovePhase, NodeState, PullPolicy, Task, Volume};
+use swarm_core::scheduler::{self, NodeTable};
+use swarm_core::store::{Change, Object, ObjectRef, Txn, View};
+use swarm_core::{NodeId, WallTime, spec, volume};
+
+/// A live pass of at most this [`cost`] is followed by the cutover: it takes about a second at 100 Mbit/s.
+const CONVERGED_COST: u64 = 16 << 20;
+/// Creating, changing or deleting an entry takes about as long as copying this many bytes.
+const CHANGE_COST: u64 = 16 << 10;
+const LIVE_PASSES_MAX: usize = 10;
+
+/// How long a move keeps retrying while that keeps no task from running.
+const COPY_PATIENCE: Duration = Duration::from_secs(600);
+/// How long it keeps retrying while the tasks are stopped and could run on the source again.
+const CUTOVER_PATIENCE: Duration = Duration::from_secs(30);
+/// An attempt that ran for longer was copying for the rest of the time, not failing.
+const FAILURE_DURATION_MAX: Duration = Duration::from_secs(15);
+
+/// Volumes whose move was started together. They are cut over together, or not at all.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Move {
+    pub from: NodeId,
+    pub to: NodeId,
+    pub started: WallTime,
+    pub names: Vec<String>,
+}
+
+/// The moves under way.
+pub fn moves(view: &View) -> BTreeSet<Move> {
+    let mut groups: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for volume in view.volumes() {
+        if let Some(moving) = &volume.moving {
+            groups.entry((volume.node, moving.to, moving.started)).or_default().push(volume.name.clone());
+        }
+    }
+    groups.into_iter().map(|((from, to, started), names)| Move { from, to, started, names }).collect()
+}
+
+impl Move {
+    /// `None` once it has been finished or cancelled.
+    pub fn phase(&self, view: &View) -> Option<MovePhase> {
+        let phase = |name: &String| {
+            let moving = view.volume_by_name(name).filter(|volume| volume.node == self.from)?.moving.as_ref()?;
+            (moving.to == self.to && moving.started == self.started).then_some(moving.phase)
+        };
+        self.names.iter().map(phase).collect::<Option<Vec<_>>>()?.pop()
+    }
+
+    pub fn arrival(&self, view: &View, name: &str) -> Arrival {
+        Arrival {
+            move_id: format!("{}-{}", self.from, self.started.0),
+            replace: view.volume_by_name(name).is_some_and(|volume| volume.stale.contains(&self.to)),
+        }
+    }
+}
+
+/// The volume, and all others on its node that a task or service mounts together with one of these. A task can run only
+/// where all its volumes are.
+pub fn with_companions(view: &View, first: &Volume) -> Vec<String> {
+    let (mut found, mut queue) = (BTreeSet::from([first.name.clone()]), vec![first]);
+    while let Some(next) = queue.pop() {
+        let of_tasks =
+            volume::users(view, &next.name).flat_map(|task| volume::claims(view, task)).map(|claim| claim.id);
+        let services = view.users(ObjectRef::Volume(next.id));
+        let of_services = services.flat_map(|service| spec::volume_ids(&service.spec.task.container));
+        for other in of_tasks.chain(of_services).filter_map(|id| view.volume(id)) {
+            if other.node == first.node && found.insert(other.name.clone()) {
+                queue.push(other);
+            }
+        }
+    }
+    found.into_iter().collect()
+}
+
+/// One transaction that takes a step for each volume.
+pub fn for_each(names: &[String], step: impl Fn(&str) -> Result<Txn, Refusal>) -> Result<Txn, Refusal> {
+    names.iter().try_fold(Txn::default(), |mut all, name| {
+        let one = step(name)?;
+        all.preconditions.extend(one.preconditions);
+        all.changes.extend(one.changes);
+        Ok(Txn { wall: one.wall, ..all })
+    })
+}
+
+/// The same transaction, but it does not list `node`'s copy as stale, which would let the next move overwrite it.
+pub fn without_stale(mut txn: Txn, node: NodeId) -> Txn {
+    for change in &mut txn.changes {
+        if let Change::Replace(Object::Volume(volume)) = change {
+            Arc::make_mut(volume).stale.retain(|stale| *stale != node);
+        }
+    }
+    txn
+}
+
+/// The tasks that will have to run on the target.
+fn followers<'a>(view: &'a View, names: &[String]) -> Vec<&'a Arc<Task>> {
+    let users = names.iter().flat_map(|name| volume::users(view, name)).filter(|task| task.is_wanted());
+    users.map(|task| (task.id, task)).collect::<BTreeMap<_, _>>().into_values().collect()
+}
+
+/// The images of those tasks.
+pub fn images(view: &View, names: &[String]) -> Vec<NeededImage> {
+    let containers = followers(view, names).into_iter().map(|task| &task.spec.container);
+    let by_image: BTreeMap<_, _> = containers.map(|container| (&container.image, container)).collect();
+    let needed = by_image.into_values().map(|container| NeededImage {
+        name: container.image.clone(),
+        pull: container.pull_policy != PullPolicy::Never,
+        auth: container.pull_auth.clone(),
+    });
+    needed.collect()
+}
+
+/// The nodes that could run the volumes' tasks now, those with the fewest tasks first.
+pub fn candidates(view: &View, names: &[String]) -> Vec<NodeId> {
+    let (mut table, tasks) = (NodeTable::of(view), followers(view, names));
+    let mut nodes: Vec<_> =
+        table.all().filter(|node| scheduler::takes_tasks(node)).map(|n| (n.tasks(), n.id())).collect();
+    nodes.sort_unstable();
+    let mut takes_all = |node: &NodeId| {
+        tasks.iter().all(|task| {
+            let takes = table.get(*node).is_some_and(|info| scheduler::takes(info, task));
+            table.add(*node, task);
+            takes
+        })
+    };
+    nodes.into_iter().map(|(_, node)| node).filter(&mut takes_all).collect()
+}
+
+/// Fails if the volumes' tasks could not start on `to`.
+pub fn check_target(view: &View, names: &[String], to: NodeId) -> Result<(), String> {
+    let node = view.node_name(to);
+    match volume::obstacle(view, to) {
+        Some(obstacle) => Err(format!("{node} {obstacle}")),
+        None if candidates(view, names).contains(&to) => Ok(()),
+        None => Err(format!("{node} cannot run its tasks: check their constraints, reservations and host ports")),
+    }
+}
+
+/// The source's copy of the volume, unless something there rules the move out.
+pub fn check_source<'a>(name: &str, node: &str, inventory: &'a Inventory) -> Result<&'a VolumeCopy, String> {
+    let Some(copy) = inventory.copies.get(name) else {
+        return Err(format!(
+            "volume {name} does not exist on {node}; \"swarm volume release {name}\" drops its record"
+        ));
+    };
+    match copy.standalone_users.first() {
+        _ if !copy.plain => Err(format!("volume {name} on {node} is a mounted file system, not a local directory")),
+        Some(user) => Err(format!("container {user} on {node} uses volume {name} and is not a task; stop it first")),
+        None => Ok(copy),
+    }
+}
+
+/// What the store expects of each node that has, or had, a recorded volume.
+pub fn expected(view: &View) -> BTreeMap<NodeId, Expected> {
+    let mut nodes: BTreeMap<NodeId, Expected> = BTreeMap::new();
+    for volume in view.volumes() {
+        let target = volume.moving.as_ref().map(|moving| moving.to);
+        let is_needed = target.is_some()
+            // The spec may name it by a template, for a slot that has been scaled away.
+            || view.service_by_name(&volume.owner).is_some()
+            || view.tasks_of_volume(volume.id).next().is_some()
+            || view.users(ObjectRef::Volume(volume.id)).next().is_some();
+        for node in volume.forks.values().copied().chain([volume.node]).chain(target).filter(|_| is_needed) {
+            nodes.entry(node).or_default().reserved.insert(volume.name.clone());
+        }
+        if let Some(target) = target {
+            nodes.entry(target).or_default().incoming.insert(volume.name.clone());
+        }
+        for node in &volume.stale {
+            nodes.entry(*node).or_default();
+        }
+    }
+    nodes
+}
+
+/// The work of a pass, in bytes.
+pub fn cost(pass: &Pass) -> u64 {
+    pass.data_bytes.saturating_add(pass.changes.saturating_mul(CHANGE_COST))
+}
+
+/// Whether to cut over after live passes of these costs: the last was small, or they have stopped shrinking.
+pub fn has_converged(costs: &[u64]) -> bool {
+    match *costs {
+        [] => false,
+        [only] => only <= CONVERGED_COST,
+        [.., before, last] => last <= CONVERGED_COST || last >= before - before / 10 || costs.len() >= LIVE_PASSES_MAX,
+    }
+}
+
+/// The time that a move has lost to failed attempts.
+#[derive(Debug, Default)]
+pub struct Patience {
+    harmless: Duration,
+    downtime: Duration,
+}
+
+impl Patience {
+    /// Counts an attempt that failed after `took`, and says whether to give the move up.
+    pub fn is_exhausted(&mut self, view: &View, plan: &Move, took: Duration) -> bool {
+        // While the source is down, cancelling would not let the tasks run either.
+        let source_is_up = view.node(plan.from).is_some_and(|node| node.status.state == NodeState::Ready);
+        self.count(source_is_up && plan.phase(view) == Some(MovePhase::Cutover), took)
+    }
+
+    fn count(&mut self, is_downtime: bool, took: Duration) -> bool {
+        *(if is_downtime { &mut self.downtime } else { &mut self.harmless }) += took.min(FAILURE_DURATION_MAX);
+        self.downtime >= CUTOVER_PATIENCE || self.harmless >= COPY_PATIENCE
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn live_passes_end_when_they_are_small_or_stop_shrinking() {
+        let converged = |mebibytes: &[u64]| has_converged(&mebibytes.iter().map(|n| n << 20).collect::<Vec<_>>());
+        assert!(!converged(&[]) && !converged(&[1000]) && !converged(&[1000, 300, 100]));
+        assert!(converged(&[5]) && converged(&[1000, 10]) && converged(&[1000, 300, 290]));
+        assert!(converged(&[1000, 800, 640, 510, 400, 320, 250, 200, 160, 120]));
+    }
+
+    #[test]
+    fn a_move_gives_up_soon_only_while_it_keeps_tasks_from_running() {
+        let attempts = |is_downtime, seconds| {
+            let mut patience = Patience::default();
+            (1..).find(|_| patience.count(is_downtime, Duration::from_secs(seconds)))
+        };
+        assert_eq!((attempts(true, 1), attempts(false, 1)), (Some(30), Some(600)));
+        assert_eq!(attempts(false, 7200), Some(40), "hours of copying are not hours of failing");
+    }
+}

@@ -1,0 +1,148 @@
+//! Who asks, and for what: between a request and its handler, once for all of them.
+//!
+//! A listener says who is at the other end ([`Caller`]); the request may show an access token besides. Whoever has shown
+//! one is held to its scope, also at the unix socket, which would let him do everything without. Then
+//! - [`rule`] says which routes the scope has at all: one that is not in it has none,
+//! - [`scoped`] puts a cluster before the handler that has only what is of the scope and takes only what is, and
+//! - what goes on without end is ended with the token ([`sessions`]).
+//!
+//! All this happens at the manager that was asked. What it carries to other nodes is asked in its own name, and they
+//! answer what managers ask of them: so what is carried must be found to be within the scope before.
+
+mod caller;
+mod rule;
+mod scoped;
+mod sessions;
+
+pub use caller::Caller;
+#[cfg(test)]
+pub use rule::{Of, ROUTES};
+pub use sessions::Sessions;
+
+use crate::handlers::swarm::require_manager;
+use crate::json::Object;
+use crate::server::error::ApiError;
+use crate::server::lookup;
+use crate::server::request::Call;
+use crate::{Ports, Server};
+use axum::body::Body;
+use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, StatusCode};
+use scoped::Narrowed;
+use std::sync::Arc;
+use swarm_core::access::{Denied, Scope};
+use swarm_core::model::Cluster;
+use swarm_core::store::View;
+use swarm_core::trust::{AccessRefusal, Credential, admit_client};
+
+impl From<Denied> for ApiError {
+    fn from(denied: Denied) -> Self {
+        Self::new(StatusCode::FORBIDDEN, denied.0)
+    }
+}
+
+impl From<AccessRefusal> for ApiError {
+    fn from(refusal: AccessRefusal) -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, refusal.to_string())
+    }
+}
+
+/// The token of `Authorization: Bearer ...` (RFC 6750 section 2.1), in any case of letters. Other schemes are for others
+/// on the way: docker's daemon ignores them too.
+fn bearer(headers: &HeaderMap) -> Result<Option<Credential>, ApiError> {
+    let Some(value) = headers.get(AUTHORIZATION) else { return Ok(None) };
+    let unknown = || ApiError::from(AccessRefusal::Unknown);
+    let text = value.to_str().map_err(|_| unknown())?;
+    match text.split_once(' ') {
+        // A token that is not valid must not leave its bearer with more than he asked for.
+        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => Ok(Some(Credential::Key(token.parse()?))),
+        Some(_) | None => Ok(None),
+    }
+}
+
+/// The server as one caller has it, and his scope.
+pub struct Entry {
+    pub server: Server,
+    pub scope: Scope,
+}
+
+/// Lets a request in, or says why not.
+pub async fn enter(
+    server: &Server,
+    caller: &Caller,
+    headers: &HeaderMap,
+    method: &str,
+    path: &[&str],
+) -> Result<Entry, ApiError> {
+    let shown: Vec<Credential> = caller.credential().cloned().into_iter().chain(bearer(headers)?).collect();
+    // What a client asks first of all, and whoever is at the door may know.
+    if shown.is_empty() || path == ["_ping"] {
+        return Ok(Entry { server: server.clone(), scope: Scope::default() });
+    }
+    let cluster = &server.ports.cluster;
+    require_manager(&cluster.status())?;
+    // From all that was acknowledged anywhere: a token that was removed is void at every manager.
+    let scope = admit(&cluster.read().await?, &shown, cluster.now())?;
+    let mut server = server.clone();
+    server.shutdown = server.sessions.begin(&shown, &server.shutdown);
+    // One that was removed between the two would not be heard of again.
+    if let Some(view) = cluster.known() {
+        admit(&view, &shown, cluster.now())?;
+    }
+    rule::check(&scope, method, path)?;
+    if !scope.is_everything() {
+        let narrowed = Narrowed { whole: server.ports.cluster.clone(), scope: scope.clone() };
+        server.ports = Ports { cluster: Arc::new(narrowed), local: server.ports.local.clone() };
+    }
+    Ok(Entry { server, scope })
+}
+
+fn admit(view: &View, shown: &[Credential], now: swarm_core::WallTime) -> Result<Scope, ApiError> {
+    let cluster: &Cluster = view.cluster().ok_or(AccessRefusal::Unknown)?;
+    let mut scope = Scope::default();
+    for credential in shown {
+        scope = scope.and(Scope::of(&admit_client(cluster, credential, now)?.scope));
+    }
+    Ok(scope)
+}
+
+/// Says what is there and outside of the scope, by its name: the handler, who does not see it, would say that there is
+/// no such thing. `whole` is the cluster without the scope.
+pub async fn explain(call: &Call, whole: &Ports, path: &[&str]) -> Result<(), ApiError> {
+    let scope = &call.scope;
+    let (Some(_), [kind, name, ..]) = (scope.stacks(), path) else { return Ok(()) };
+    if matches!(*name, "create" | "prune" | "json") {
+        return Ok(());
+    }
+    let (all, seen) = (whole.cluster.read().await?, call.ports.cluster.read().await?);
+    let is = |found: fn(&View, &str) -> bool| found(&all, name) && !found(&seen, name);
+    let outside = match *kind {
+        "services" => is(|view, name| lookup::service(view, name).is_ok()),
+        "tasks" => is(|view, name| lookup::task(view, name).is_ok()),
+        "networks" => is(|view, name| lookup::network(view, name).is_ok()),
+        "secrets" => is(|view, name| lookup::secret(view, name).is_ok()),
+        "configs" => is(|view, name| lookup::config(view, name).is_ok()),
+        "stacks" => is(|view, name| view.stack_by_name(name).is_some()),
+        "containers" => is(|view, name| crate::proxy::exactly(view, name).is_some()),
+        _ => false,
+    };
+    match outside {
+        true => Err(scope.outside(&format!("{} {name}", kind.trim_end_matches('s'))).into()),
+        false => Ok(()),
+    }
+}
+
+/// A process with `Privileged` has the host, whatever its container has: refused for a stack's token. The body is read
+/// for it here, since the request may be carried to another node, which asks nothing.
+pub async fn check_exec(call: &mut Call, method: &str, path: &[&str]) -> Result<(), ApiError> {
+    if call.scope.stacks().is_none() || !matches!((method, path), ("POST", ["containers", _, "exec"])) {
+        return Ok(());
+    }
+    let body = call.value().await?;
+    if Object::root(body.clone())?.bool("Privileged")? {
+        let stacks = call.scope.stacks_in_words();
+        return Err(Denied(format!("Privileged: a token for {stacks} does not give a process the host")).into());
+    }
+    call.body = Body::from(body.to_string()).into();
+    Ok(())
+}

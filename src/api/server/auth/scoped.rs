@@ -1,0 +1,131 @@
+//! The cluster as a scope has it. Handlers work on it as on the whole one.
+
+use crate::backend::{
+    Answer, Cluster, Dialled, Failure, InitRequest, IssuedClient, JoinRequest, JoinTokens, LogOptions, LogRecords,
+    LogSelector, RestoreReport, RestoreRequest, SigningCa, SubmitError, SwarmStatus, Unavailable, Watched,
+};
+use futures_util::future::BoxFuture;
+use futures_util::stream::{BoxStream, StreamExt as _};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use swarm_core::access::{Scope, check, visible};
+use swarm_core::health::Measurements;
+use swarm_core::model;
+use swarm_core::store::{Conflict, Txn, View};
+use swarm_core::{AccessId, NodeId, Sensitive, WallTime};
+
+pub struct Narrowed {
+    pub whole: Arc<dyn Cluster>,
+    pub scope: Scope,
+}
+
+/// [`super::rule`] has no route to it; if one is added, this is the answer until somebody has thought about it.
+fn denied<T: Send + 'static>() -> Answer<'static, T> {
+    let words = "this is only for those who may do everything: this token is for less";
+    Box::pin(async move { Err(Failure::Forbidden(words.to_owned())) })
+}
+
+impl Cluster for Narrowed {
+    fn status(&self) -> SwarmStatus {
+        self.whole.status()
+    }
+
+    fn answering(&self) -> BoxFuture<'_, BTreeSet<NodeId>> {
+        self.whole.answering()
+    }
+
+    fn replicating(&self) -> BoxFuture<'_, BTreeSet<NodeId>> {
+        self.whole.replicating()
+    }
+
+    fn read(&self) -> BoxFuture<'_, Result<View, Unavailable>> {
+        Box::pin(async move { Ok(visible(&self.whole.read().await?, &self.scope)) })
+    }
+
+    fn known(&self) -> Option<View> {
+        self.whole.known().map(|view| visible(&view, &self.scope))
+    }
+
+    /// To ask about containers that were found in the view.
+    fn dial(&self, node: NodeId, within: Duration) -> Answer<'_, Dialled> {
+        self.whole.dial(node, within)
+    }
+
+    fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<(), SubmitError>> {
+        Box::pin(async move {
+            let view = self.whole.read().await.map_err(|unavailable| SubmitError::Unavailable(unavailable.0))?;
+            check(&view, &self.scope, &txn).map_err(|denied| {
+                SubmitError::Conflict(Conflict::Refused(swarm_core::control::Refusal::Forbidden(denied.0)))
+            })?;
+            self.whole.submit(txn).await
+        })
+    }
+
+    /// Events are told by the hub of the whole server, which looks at the scope itself.
+    fn watch(&self) -> BoxStream<'static, Watched> {
+        futures_util::stream::pending().boxed()
+    }
+
+    fn init(&self, _: InitRequest) -> Answer<'_, NodeId> {
+        denied()
+    }
+
+    fn join(&self, _: JoinRequest) -> Answer<'_, ()> {
+        denied()
+    }
+
+    fn leave(&self, _: bool) -> Answer<'_, ()> {
+        denied()
+    }
+
+    /// None: with one of them a host of one's own joins, which is told every secret.
+    fn join_tokens(&self, _: &model::Cluster) -> JoinTokens {
+        JoinTokens { worker: Sensitive::new(String::new()), manager: Sensitive::new(String::new()) }
+    }
+
+    /// Of services and tasks that were found in the view.
+    fn logs(&self, selector: LogSelector, options: LogOptions) -> Answer<'_, LogRecords> {
+        self.whole.logs(selector, options)
+    }
+
+    fn issue_client(&self, _: AccessId, _: Vec<u8>) -> Answer<'_, IssuedClient> {
+        denied()
+    }
+
+    fn unlock_key(&self) -> Answer<'_, Sensitive<String>> {
+        denied()
+    }
+
+    fn unlock(&self, _: Sensitive<String>) -> Answer<'_, ()> {
+        denied()
+    }
+
+    fn next_authority(&self, _: Option<SigningCa>) -> Answer<'_, model::ClusterCa> {
+        denied()
+    }
+
+    fn new_unlock_key(&self) -> Answer<'_, Sensitive<Vec<u8>>> {
+        denied()
+    }
+
+    fn measure(&self) -> Answer<'_, Measurements> {
+        self.whole.measure()
+    }
+
+    fn backup(&self) -> Answer<'_, Sensitive<Vec<u8>>> {
+        denied()
+    }
+
+    fn restore(&self, _: RestoreRequest) -> Answer<'_, RestoreReport> {
+        denied()
+    }
+
+    fn random(&self) -> u128 {
+        self.whole.random()
+    }
+
+    fn now(&self) -> WallTime {
+        self.whole.now()
+    }
+}

@@ -1,0 +1,70 @@
+//! Serves one client connection, and closes it when the client stalls.
+//!
+//! A connection may be silent for any time while a response is streamed (logs, events, exec). The timeouts here apply
+//! only while the server waits for a request, and at shutdown.
+
+use crate::backend::Duplex;
+use crate::server::{dispatch, drain};
+use crate::{Caller, Server};
+use axum::body::Body;
+use axum::http::{Request, StatusCode};
+use hyper::body::Incoming;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+/// Time to send the head of the first request.
+const FIRST_REQUEST: Duration = Duration::from_secs(30);
+/// A connection without a request after this time counts as silent.
+const SILENT_AFTER: Duration = Duration::from_secs(1);
+/// Silent connections that are kept; more are closed, so that they cannot use up the daemon's file descriptors.
+pub(crate) const SILENT_MAX: usize = 256;
+/// Time between two requests: longer than the 90 s after which Go clients close an idle connection themselves.
+const NEXT_REQUEST: Duration = Duration::from_secs(100);
+/// Time to finish a response at shutdown. A client that does not read must not keep the daemon from stopping.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
+
+/// `silent` has [`SILENT_MAX`] permits, shared by all connections.
+pub(crate) async fn serve(io: impl Duplex, caller: Caller, server: Server, silent: Arc<Semaphore>) {
+    let shutdown = server.shutdown.clone();
+    let (caller, requested) = (Arc::new(caller), CancellationToken::new());
+    let stalled = requested.clone().run_until_cancelled_owned(async move {
+        sleep(SILENT_AFTER).await;
+        if let Ok(_permit) = silent.try_acquire() {
+            sleep(FIRST_REQUEST - SILENT_AFTER).await;
+        }
+    });
+    let service = hyper::service::service_fn(move |request: Request<Incoming>| {
+        requested.cancel();
+        let (server, caller) = (server.clone(), caller.clone());
+        let enough = CancellationToken::new();
+        let request = request.map(|body| drain::hear_out(Body::new(body), enough.clone()));
+        async move {
+            let response = dispatch::respond(&server, request, Some(&caller)).await;
+            if response.status() == StatusCode::UNAUTHORIZED {
+                enough.cancel(); // An unauthenticated client does not keep a connection by writing to it.
+            }
+            Ok::<_, Infallible>(response)
+        }
+    });
+    let mut http = hyper::server::conn::http1::Builder::new();
+    http.timer(TokioTimer::new()).header_read_timeout(NEXT_REQUEST);
+    let mut connection = std::pin::pin!(http.serve_connection(TokioIo::new(io), service).with_upgrades());
+    let ended = tokio::select! {
+        // A request that has arrived is read before any timeout counts.
+        biased;
+        ended = connection.as_mut() => ended,
+        Some(()) = stalled => Ok(()),
+        () = shutdown.cancelled() => {
+            connection.as_mut().graceful_shutdown();
+            timeout(SHUTDOWN_GRACE, connection).await.unwrap_or(Ok(()))
+        }
+    };
+    if let Err(error) = ended {
+        tracing::debug!(%error, "a client's connection broke");
+    }
+}

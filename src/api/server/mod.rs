@@ -1,0 +1,17 @@
+//! The HTTP server: connections, routing, authorization, and the helpers that handlers share.
+
+pub mod auth;
+pub mod body;
+pub mod compat;
+pub mod connection;
+pub mod dispatch;
+pub mod drain;
+pub mod error;
+pub mod filters;
+pub mod list;
+pub mod logs;
+pub mod lookup;
+pub mod refused;
+pub mod request;
+pub mod stream;
+pub mod version;
