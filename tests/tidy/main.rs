@@ -232,6 +232,17 @@ fn the_store_and_the_model_do_not_know_the_decisions() {
 }
 
 #[test]
+fn handlers_of_the_api_do_not_use_the_route_table() {
+    let mut found = Vec::new();
+    for s in read_sources().iter().filter(|s| s.path.starts_with("src/api/handlers/")) {
+        let code = s.code();
+        let used = names_after(&code, "server::");
+        found.extend(["routes", "dispatch"].iter().filter(|m| used.contains(*m)).map(|m| format!("{}: {m}", s.path)));
+    }
+    assert_none("the route table calls handlers, never the other way round", &found);
+}
+
+#[test]
 fn the_reader_of_imports_sees_paths_and_groups() {
     let code = "use crate::{a, b::{inner, other}, c::X};\nuse crate::d::{self, e};\nfn f() { crate::g::h() }";
     assert_eq!(names_after(code, "crate::"), BTreeSet::from(["a", "b", "c", "d", "g"]));

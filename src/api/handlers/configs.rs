@@ -3,7 +3,6 @@
 use crate::handlers::services;
 use crate::json::{Fields, read_content, write_config};
 use crate::server::compat::{Answer, Request};
-use crate::server::dispatch::unknown_below;
 use crate::server::filters::Filters;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, created, empty, ok};
@@ -13,18 +12,7 @@ use swarm_core::{ConfigId, control};
 
 const FILTERS: [&str; 4] = ["id", "label", "name", "names"];
 
-pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
-    match (method, rest) {
-        ("GET", []) => list(call).await,
-        ("POST", ["create"]) => create(call).await,
-        ("GET", [name]) => inspect(call, name).await,
-        ("POST", [name, "update"]) => update(call, name).await,
-        ("DELETE", [name]) => remove(call, name).await,
-        _ => Err(unknown_below(method, "configs", rest)),
-    }
-}
-
-async fn list(call: Call) -> Outcome {
+pub async fn list(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &FILTERS)?;
     let view = call.view().await?;
     let found = view.configs().filter(|config| {
@@ -36,7 +24,7 @@ async fn list(call: Call) -> Outcome {
     ok(found.map(|config| call.write(Answer::Content, write_config(config))).collect::<Vec<_>>())
 }
 
-async fn create(mut call: Call) -> Outcome {
+pub async fn create(mut call: Call) -> Outcome {
     let content = read_content(call.fitting(Request::Content).await?)?;
     let view = call.view().await?;
     let id = ConfigId(call.ports.cluster.random());
@@ -48,12 +36,12 @@ async fn create(mut call: Call) -> Outcome {
     created(Fields::new().set("ID", id.to_string()))
 }
 
-async fn inspect(call: Call, name: &str) -> Outcome {
+pub async fn inspect(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     ok(call.write(Answer::Content, write_config(lookup::config(&view, name)?)))
 }
 
-async fn update(mut call: Call, name: &str) -> Outcome {
+pub async fn update(mut call: Call, name: &str) -> Outcome {
     let version = call.query.version()?;
     let content = read_content(call.fitting(Request::Content).await?)?;
     let view = call.view().await?;
@@ -63,7 +51,7 @@ async fn update(mut call: Call, name: &str) -> Outcome {
     empty(StatusCode::OK)
 }
 
-async fn remove(call: Call, name: &str) -> Outcome {
+pub async fn remove(call: Call, name: &str) -> Outcome {
     services::decide_and_submit(&call, |view, now| {
         let id = lookup::config(view, name)?.id;
         Ok(control::remove_config(view, id, now)?)

@@ -8,7 +8,6 @@ use crate::json::{
     Fields, Object, keep_extension, read_content, read_network_spec, read_service_spec, strings, write_network,
     write_service_spec,
 };
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
@@ -17,13 +16,6 @@ use swarm_core::model::{ConfigSpec, SecretSpec};
 use swarm_core::rehearsal::{Action, Deed, Outlook, Place, Rehearsal, Rehearsed};
 use swarm_core::store::{self, Event, Txn, View};
 use swarm_core::{ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, WallTime, control};
-
-pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
-    match (method, rest) {
-        ("POST", []) => several(call).await,
-        _ => Err(unknown_below(method, "rehearsal", rest)),
-    }
-}
 
 /// Value of `dryRun` that asks for the objects alone: what becomes of their tasks is not played.
 const OBJECTS: &str = "objects";
@@ -51,7 +43,7 @@ pub async fn answer_all(call: &Call, view: &View, txns: &[Txn]) -> Outcome {
 
 /// A change made of several: services that go, then networks, secrets, configs and services, each made or, where there is
 /// one of its name, changed. What comes later may name what came before.
-async fn several(mut call: Call) -> Outcome {
+pub async fn several(mut call: Call) -> Outcome {
     let mut body = call.object().await?;
     let removed = body.strings("RemoveServices")?;
     let networks = body.objects("Networks")?;

@@ -11,7 +11,6 @@ use crate::json::{Fields, parse_timestamp_ns};
 use crate::proxy::events::{Mark, Others};
 use crate::proxy::fan_out::{NODE_ID_LABEL, NODE_NAME_LABEL};
 use crate::proxy::{self, Origin};
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome};
@@ -157,13 +156,6 @@ fn happened_here(event: LocalEvent, cluster: &dyn Cluster) -> Record {
     record
 }
 
-pub async fn route(call: Call, server: &Server, method: &str, rest: &[&str]) -> Outcome {
-    match (method, rest) {
-        ("GET", []) => events(call, server).await,
-        _ => Err(unknown_below(method, "events", rest)),
-    }
-}
-
 struct Client {
     history: VecDeque<Arc<Record>>,
     /// To be told where the history ends: this moment.
@@ -185,7 +177,7 @@ enum Told {
     Mark(Mark),
 }
 
-async fn events(call: Call, server: &Server) -> Outcome {
+pub async fn events(call: Call, server: &Server) -> Outcome {
     let filters = Filters::read(&call.query, &FILTERS)?;
     let (since, until) = (call.query.text("since"), call.query.text("until"));
     let since_ns = parse_timestamp_ns("since", since)?;

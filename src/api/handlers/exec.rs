@@ -9,7 +9,6 @@ use crate::detach::DetachKeys;
 use crate::handlers::containers;
 use crate::json::{Fields, Object};
 use crate::proxy;
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, created, empty, ok};
 use crate::server::stream::{self, Ended, Output, Pump};
@@ -148,20 +147,6 @@ impl Records {
     }
 }
 
-pub async fn route(call: Call, server: &Server, method: &str, rest: &[&str]) -> Outcome {
-    if let [id, _, ..] = rest
-        && let Some(there) = proxy::locate_exec(&call, id)
-    {
-        return proxy::pass(call, method, there).await;
-    }
-    match (method, rest) {
-        ("POST", [id, "start"]) => start(call, server, id).await,
-        ("GET", [id, "json"]) => inspect(server, id).await,
-        ("POST", [id, "resize"]) => resize(call, server, id).await,
-        _ => Err(unknown_below(method, "exec", rest)),
-    }
-}
-
 /// `POST /containers/{id}/exec`.
 pub async fn create(mut call: Call, server: &Server, container: &str) -> Outcome {
     let container = containers::find_running(&call, container).await?;
@@ -194,7 +179,7 @@ pub async fn create(mut call: Call, server: &Server, container: &str) -> Outcome
     created(Fields::new().set("Id", id))
 }
 
-async fn inspect(server: &Server, id: &str) -> Outcome {
+pub async fn inspect(server: &Server, id: &str) -> Outcome {
     let key = id.to_owned();
     let written = server.execs.with(move |records| records.get(&key).map(|record| write(&key, record))).await??;
     ok(written)
@@ -227,7 +212,7 @@ pub fn size(height: &str, width: &str) -> Result<(u16, u16), ApiError> {
     Ok((number("h", height)?, number("w", width)?))
 }
 
-async fn resize(call: Call, server: &Server, id: &str) -> Outcome {
+pub async fn resize(call: Call, server: &Server, id: &str) -> Outcome {
     let size = size(call.query.text("h"), call.query.text("w"))?;
     let key = id.to_owned();
     let terminal = server.execs.with(move |records| records.get(&key).map(|record| record.resize.clone())).await??;
@@ -237,7 +222,7 @@ async fn resize(call: Call, server: &Server, id: &str) -> Outcome {
     empty(StatusCode::OK)
 }
 
-async fn start(mut call: Call, server: &Server, id: &str) -> Outcome {
+pub async fn start(mut call: Call, server: &Server, id: &str) -> Outcome {
     let mut object = call.object().await?;
     let (detach, console) = (object.bool("Detach")?, console_size(&mut object)?);
     // How the answer is written; whether there is a terminal was said when it was made.

@@ -1,7 +1,7 @@
 //! `/images` and `/distribution`.
 
 mod contents;
-mod filter;
+pub mod filter;
 
 pub use contents::Contents;
 
@@ -9,7 +9,6 @@ use crate::backend::{ImageRecord, ImportRequest, Progress, ProgressStream, PullR
 use crate::handlers::registry::auth;
 use crate::json::{Fields, rfc3339_ns};
 use crate::server::compat::Answer;
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty, ok};
 use axum::body::Body;
@@ -19,30 +18,6 @@ use axum::response::IntoResponse as _;
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
 use std::convert::Infallible;
-
-pub async fn route(call: Call, method: &str, first: &str, rest: &[&str]) -> Outcome {
-    if first == "distribution" {
-        return match (method, rest) {
-            ("GET", [name @ .., "json"]) if !name.is_empty() => distribution(call, &name.join("/")).await,
-            _ => Err(ApiError::page_not_found()),
-        };
-    }
-    match (method, rest) {
-        ("GET", ["json"]) => filter::list(call).await,
-        ("POST", ["create"]) => create(call).await,
-        ("POST", ["load"]) => load(call).await,
-        ("POST", ["prune"]) => filter::prune(call).await,
-        ("GET", ["get"]) => save(&call, call.query.all("names")).await,
-        ("GET", ["search"]) => Err(unknown_below(method, "images", rest)),
-        ("GET", [name @ .., "json"]) => inspect(call, &name.join("/")).await,
-        ("GET", [name @ .., "get"]) => save(&call, vec![name.join("/")]).await,
-        ("GET", [name @ .., "history"]) if !name.is_empty() => history(call, &name.join("/")).await,
-        ("POST", [name @ .., "push"]) if !name.is_empty() => push(call, &name.join("/")).await,
-        ("POST", [name @ .., "tag"]) if !name.is_empty() => tag(call, &name.join("/")).await,
-        ("DELETE", name) if !name.is_empty() => remove(call, &name.join("/")).await,
-        _ => Err(unknown_below(method, "images", rest)),
-    }
-}
 
 /// API `ImageSummary`; `shared_bytes` where they were counted.
 pub fn write_summary(image: &ImageRecord, shared_bytes: Option<i64>) -> Fields {
@@ -95,6 +70,14 @@ async fn find(call: &Call, name: &str, wanted: Vec<String>) -> Result<ImageRecor
 }
 
 /// `GET /images/get`: an archive that `docker load` reads.
+pub async fn save_many(call: Call) -> Outcome {
+    save(&call, call.query.all("names")).await
+}
+
+pub async fn save_one(call: Call, name: &str) -> Outcome {
+    save(&call, vec![name.to_owned()]).await
+}
+
 async fn save(call: &Call, names: Vec<String>) -> Outcome {
     if names.iter().all(String::is_empty) {
         return Err(ApiError::bad("names: must be given"));
@@ -103,10 +86,7 @@ async fn save(call: &Call, names: Vec<String>) -> Outcome {
     Ok(([(CONTENT_TYPE, "application/x-tar")], Body::from_stream(archive)).into_response())
 }
 
-async fn inspect(call: Call, name: &str) -> Outcome {
-    if name.is_empty() {
-        return Err(ApiError::page_not_found());
-    }
+pub async fn inspect(call: Call, name: &str) -> Outcome {
     let (wanted, manifests) = (platforms(&call, "platform")?, call.query.flag("manifests"));
     if manifests && !wanted.is_empty() {
         return Err(ApiError::bad("conflicting options: manifests and platform options cannot both be set"));
@@ -149,7 +129,7 @@ fn last_comment(configuration: &Value) -> String {
     comment.unwrap_or_default()
 }
 
-async fn history(call: Call, name: &str) -> Outcome {
+pub async fn history(call: Call, name: &str) -> Outcome {
     let image = find(&call, name, platforms(&call, "platform")?).await?;
     let steps = image.configuration["history"].as_array().cloned().unwrap_or_default();
     let last = steps.len().saturating_sub(1);
@@ -187,7 +167,7 @@ pub fn reference(name: &str, tag: &str) -> String {
     }
 }
 
-async fn create(mut call: Call) -> Outcome {
+pub async fn create(mut call: Call) -> Outcome {
     let (image, source) = (call.query.text("fromImage").to_owned(), call.query.text("fromSrc").to_owned());
     if !image.is_empty() {
         let request = PullRequest {
@@ -225,7 +205,7 @@ async fn create(mut call: Call) -> Outcome {
 }
 
 /// `POST /images/{name}/push`; a tag in the name is ignored, and without one in the query all are pushed.
-async fn push(call: Call, name: &str) -> Outcome {
+pub async fn push(call: Call, name: &str) -> Outcome {
     let slash = name.rfind('/').map_or(0, |at| at + 1);
     let name = name[slash..].find(':').map_or(name, |colon| &name[..slash + colon]);
     let tag = Some(call.query.text("tag")).filter(|tag| !tag.is_empty()).map(str::to_owned);
@@ -238,7 +218,7 @@ pub fn upload(call: &mut Call) -> Upload {
     call.take_body().into_data_stream().map(|chunk| chunk.map_err(std::io::Error::other)).boxed()
 }
 
-async fn load(mut call: Call) -> Outcome {
+pub async fn load(mut call: Call) -> Outcome {
     let platforms = platforms(&call, "platform")?;
     let platform = match platforms.as_slice() {
         [] => "",
@@ -281,7 +261,7 @@ fn write_progress(progress: &Progress) -> Value {
     fields.opt("aux", result.map(|(tag, digest, size)| json!({ "Tag": tag, "Digest": digest, "Size": size }))).into()
 }
 
-async fn tag(call: Call, name: &str) -> Outcome {
+pub async fn tag(call: Call, name: &str) -> Outcome {
     let repo = call.query.text("repo");
     if repo.is_empty() {
         return Err(ApiError::bad("repo: must be given"));
@@ -291,7 +271,7 @@ async fn tag(call: Call, name: &str) -> Outcome {
 }
 
 /// `noprune` changes nothing: no image is the parent of another here.
-async fn remove(call: Call, name: &str) -> Outcome {
+pub async fn remove(call: Call, name: &str) -> Outcome {
     let wanted = platforms(&call, "platforms")?;
     if !wanted.is_empty() {
         find(&call, name, wanted).await?;
@@ -300,7 +280,7 @@ async fn remove(call: Call, name: &str) -> Outcome {
     ok(filter::write_removed(removed))
 }
 
-async fn distribution(call: Call, name: &str) -> Outcome {
+pub async fn distribution(call: Call, name: &str) -> Outcome {
     let info = call.ports.local.distribution(name, auth(&call)).await?;
     let platforms = info.platforms.iter().map(|(os, architecture, variant)| {
         Value::from(

@@ -22,4 +22,5 @@ pub mod swarm;
 pub mod system;
 pub mod tasks;
 pub mod tokens;
+pub mod unsupported;
 pub mod volumes;

@@ -3,10 +3,10 @@
 //! A node that is no manager answers with what it has itself, as Docker does: of the cluster's networks those that its
 //! containers are on.
 
-mod denied;
-mod local;
+pub mod denied;
+pub mod local;
 pub mod overlay;
-mod trace;
+pub mod trace;
 
 use crate::backend::{ContainerNetwork, ContainerRecord, ContainerState, SwarmState};
 use crate::handlers::services;
@@ -15,7 +15,6 @@ use crate::json::{
     write_network_data_path,
 };
 use crate::server::compat::{Answer, Request};
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::lookup;
@@ -32,22 +31,6 @@ use swarm_core::store::View;
 use swarm_core::{NetworkId, WallTime, model};
 
 const FILTERS: [&str; 7] = ["dangling", "driver", "id", "label", "name", "scope", "type"];
-
-pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
-    match (method, rest) {
-        ("GET", []) => list(call).await,
-        ("POST", ["create"]) => create(call).await,
-        ("POST", ["prune"]) => prune(call).await,
-        ("POST", ["ping"]) => trace::ping(call).await,
-        ("POST", ["trace"]) => trace::trace(call).await,
-        ("GET", [name, "denied"]) => denied::list(call, name).await,
-        ("GET", [name]) => inspect(call, name).await,
-        ("DELETE", [name]) => remove(call, name).await,
-        ("POST", [name, "connect"]) => local::connect(call, name).await,
-        ("POST", [name, "disconnect"]) => local::disconnect(call, name).await,
-        _ => Err(unknown_below(method, "networks", rest)),
-    }
-}
 
 fn is_predefined(network: &Network) -> bool {
     match network.spec.driver {
@@ -122,7 +105,7 @@ fn of_containers(containers: &[ContainerRecord]) -> Vec<Arc<Network>> {
     described.collect()
 }
 
-async fn list(call: Call) -> Outcome {
+pub async fn list(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &FILTERS)?;
     filters.words("scope", &["swarm", "global", "local"])?;
     filters.words("type", &["custom", "builtin"])?;
@@ -155,7 +138,7 @@ async fn list(call: Call) -> Outcome {
     ok(written.collect::<Vec<_>>())
 }
 
-async fn create(mut call: Call) -> Outcome {
+pub async fn create(mut call: Call) -> Outcome {
     let spec = read_network_spec(call.fitting(Request::NetworkCreate).await?)?;
     if spec.driver.is_of_host() {
         return local::create(call, spec).await;
@@ -170,7 +153,7 @@ async fn create(mut call: Call) -> Outcome {
     created(Fields::new().set("Id", id.to_string()).set("Warning", ""))
 }
 
-async fn inspect(call: Call, name: &str) -> Outcome {
+pub async fn inspect(call: Call, name: &str) -> Outcome {
     let scope = call.query.text("scope").to_owned();
     let verbose = call.query.strict_flag("verbose")?;
     let (networks, view) = known(&call).await?;
@@ -274,7 +257,7 @@ fn published(network: &Network, service: &Service) -> Vec<String> {
     through.map(|port| format!("Target: {}, Publish: {}", port.target_port, port.published_port)).collect()
 }
 
-async fn remove(call: Call, name: &str) -> Outcome {
+pub async fn remove(call: Call, name: &str) -> Outcome {
     if let Some(()) = local::remove(&call, name).await? {
         return empty(StatusCode::NO_CONTENT);
     }
@@ -286,7 +269,7 @@ async fn remove(call: Call, name: &str) -> Outcome {
     empty(StatusCode::NO_CONTENT)
 }
 
-async fn prune(call: Call) -> Outcome {
+pub async fn prune(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &["label", "label!", "until"])?;
     let until = until(&filters, call.ports.cluster.now())?;
     let mut deleted = local::prune(&call, &filters, until).await?;

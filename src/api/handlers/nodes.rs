@@ -3,7 +3,6 @@
 use crate::backend::SwarmStatus;
 use crate::json::{read_node_spec, role_name, write_node};
 use crate::server::compat::Answer;
-use crate::server::dispatch::unknown_below;
 use crate::server::filters::Filters;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, empty, ok};
@@ -20,16 +19,6 @@ const FILTERS: [&str; 6] = ["id", "label", "name", "membership", "role", "node.l
 /// How long a removal waits for the demotion before it: that takes a quarter of a second, and an election if the node leads.
 const DEMOTION: Duration = Duration::from_secs(5);
 
-pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
-    match (method, rest) {
-        ("GET", []) => list(call).await,
-        ("GET", [name]) => inspect(call, name).await,
-        ("POST", [name, "update"]) => update(call, name).await,
-        ("DELETE", [name]) => remove(call, name).await,
-        _ => Err(unknown_below(method, "nodes", rest)),
-    }
-}
-
 /// The node's status, in which a manager is reachable only if its Raft log keeps up. Gossip also sees a manager whose
 /// database has failed.
 async fn raft_status(call: &Call) -> SwarmStatus {
@@ -41,7 +30,7 @@ async fn raft_status(call: &Call) -> SwarmStatus {
     status
 }
 
-async fn list(call: Call) -> Outcome {
+pub async fn list(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &FILTERS)?;
     filters.words("role", &["worker", "manager"])?;
     filters.words("membership", &["accepted", "pending"])?;
@@ -60,7 +49,7 @@ async fn list(call: Call) -> Outcome {
     ok(nodes.map(|node| call.write(Answer::Node, write_node(node, &view, &status))).collect::<Vec<_>>())
 }
 
-async fn inspect(call: Call, name: &str) -> Outcome {
+pub async fn inspect(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     let status = raft_status(&call).await;
     let node = find(&call, &view, name)?;
@@ -76,7 +65,7 @@ fn find(call: &Call, view: &View, name: &str) -> Result<std::sync::Arc<swarm_cor
     }
 }
 
-async fn update(mut call: Call, name: &str) -> Outcome {
+pub async fn update(mut call: Call, name: &str) -> Outcome {
     let version = call.query.version()?;
     let spec = read_node_spec(call.object().await?)?;
     let view = call.view().await?;
@@ -106,7 +95,7 @@ async fn demotion_done(call: &Call, name: &str) -> Result<(), crate::ApiError> {
     Ok(())
 }
 
-async fn remove(call: Call, name: &str) -> Outcome {
+pub async fn remove(call: Call, name: &str) -> Outcome {
     let force = call.query.flag("force");
     // One that takes longer is refused below, with the reason.
     timeout(DEMOTION, demotion_done(&call, name)).await.unwrap_or(Ok(()))?;

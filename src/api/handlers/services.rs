@@ -4,7 +4,6 @@ use crate::backend::{LogSelector, SubmitError};
 use crate::handlers::{dry_run, images, registry, service_history};
 use crate::json::{Fields, Object, ServiceReading, keep_extension, read_service_spec, write_service};
 use crate::server::compat::{Answer, Request};
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome, created, empty, ok};
@@ -24,20 +23,6 @@ pub const WRITE_TRIES: usize = 8;
 
 /// Swap came to services with this version; an older client does not take away what it does not know.
 const SWAP: u16 = 52;
-
-pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
-    match (method, rest) {
-        ("GET", []) => list(call).await,
-        ("POST", ["create"]) => create(call).await,
-        ("GET", [name]) => inspect(call, name).await,
-        ("POST", [name, "update"]) => update(call, name).await,
-        ("GET", [name, "history"]) => service_history::history(call, name).await,
-        ("POST", [name, "promote"]) => service_history::promote(call, name).await,
-        ("DELETE", [name]) => remove(call, name).await,
-        ("GET", [name, "logs"]) => service_logs(call, name).await,
-        _ => Err(unknown_below(method, "services", rest)),
-    }
-}
 
 /// Decides on a fresh snapshot and commits; when someone else wrote the object in between, decides again.
 pub async fn decide_and_submit(
@@ -69,7 +54,7 @@ fn mode_name(mode: &ServiceMode) -> &'static str {
     }
 }
 
-async fn list(call: Call) -> Outcome {
+pub async fn list(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &FILTERS)?;
     filters.words("mode", &["replicated", "global", "replicated-job", "global-job"])?;
     let view = call.view().await?;
@@ -142,7 +127,7 @@ async fn create_at_once(call: &Call, body: Object, auth: Option<Sensitive<String
     }
 }
 
-async fn create(mut call: Call) -> Outcome {
+pub async fn create(mut call: Call) -> Outcome {
     let body = call.fitting(Request::ServiceSpec).await?;
     let auth = call.registry_auth();
     if !leaves_digests(&call)
@@ -166,7 +151,7 @@ async fn create(mut call: Call) -> Outcome {
     created(Fields::new().set("ID", id.to_string()).filled("Warnings", reading.warnings))
 }
 
-async fn inspect(call: Call, name: &str) -> Outcome {
+pub async fn inspect(call: Call, name: &str) -> Outcome {
     let with_defaults = call.query.strict_flag("insertDefaults")?;
     let view = call.view().await?;
     let mut service = lookup::service(&view, name)?.clone();
@@ -179,7 +164,7 @@ async fn inspect(call: Call, name: &str) -> Outcome {
     ok(call.write(Answer::Service, write_service(&service, &view, call.ports.cluster.now(), Fields::new())))
 }
 
-async fn update(mut call: Call, name: &str) -> Outcome {
+pub async fn update(mut call: Call, name: &str) -> Outcome {
     let version = call.query.version()?;
     let body = call.fitting(Request::ServiceSpec).await?;
     let auth = call.registry_auth();
@@ -262,7 +247,7 @@ fn kept_auth(service: &Service, from: &str) -> Result<Option<Sensitive<String>>,
     }
 }
 
-async fn remove(call: Call, name: &str) -> Outcome {
+pub async fn remove(call: Call, name: &str) -> Outcome {
     if dry_run::is_wanted(&call) {
         let view = call.view().await?;
         let service = lookup::service(&view, name)?;
@@ -277,7 +262,7 @@ async fn remove(call: Call, name: &str) -> Outcome {
     empty(StatusCode::OK)
 }
 
-async fn service_logs(call: Call, name: &str) -> Outcome {
+pub async fn service_logs(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     let service = lookup::service(&view, name)?;
     logs::answer(&call, LogSelector::Service(service.id), &service.spec.task).await

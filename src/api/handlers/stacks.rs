@@ -10,7 +10,6 @@ use crate::backend::SubmitError;
 use crate::handlers::dry_run;
 use crate::handlers::services::{WRITE_TRIES, decide_and_submit};
 use crate::json::{Fields, Object, read_content, read_network_spec, read_service_spec, rfc3339_ms, write_service_spec};
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, credentials, empty, ok};
 use axum::http::StatusCode;
@@ -24,22 +23,12 @@ use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, StackId};
 /// Bytes of a stack as JSON: as many secrets and configs as the cluster holds (48 MiB), in base64.
 const STACK_BODY_BYTES_MAX: usize = 72 * 1024 * 1024;
 
-pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
-    match (method, rest) {
-        ("GET", [name]) => inspect(call, name).await,
-        ("POST", [name, "deploy"]) => deploy(call, name).await,
-        ("POST", [name, "rollback"]) => rollback(call, name).await,
-        ("DELETE", [name]) => forget(call, name).await,
-        _ => Err(unknown_below(method, "stacks", rest)),
-    }
-}
-
-async fn inspect(call: Call, name: &str) -> Outcome {
+pub async fn inspect(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     ok(write_stack(control::find_stack(&view, name)?))
 }
 
-async fn forget(call: Call, name: &str) -> Outcome {
+pub async fn forget(call: Call, name: &str) -> Outcome {
     decide_and_submit(&call, |view, now| Ok(control::forget_stack(view, name, now)?)).await?;
     empty(StatusCode::NO_CONTENT)
 }
@@ -122,12 +111,12 @@ impl Wish {
     }
 }
 
-async fn deploy(mut call: Call, name: &str) -> Outcome {
+pub async fn deploy(mut call: Call, name: &str) -> Outcome {
     let wish = Wish::read(Object::root(call.value_within(STACK_BODY_BYTES_MAX).await?)?)?;
     write(&call, name, wish.expected, &|deployment, id| wish.decide(deployment, id)).await
 }
 
-async fn rollback(mut call: Call, name: &str) -> Outcome {
+pub async fn rollback(mut call: Call, name: &str) -> Outcome {
     let mut body = call.object().await?;
     let (author, expected) = (body.string("Author")?, body.opt_u64("Version")?);
     body.finish()?;

@@ -1,10 +1,8 @@
 //! `/swarm`: make, join, leave, settings, tokens, unlock key.
 
 use crate::backend::{InitRequest, JoinRequest, SigningCa, SwarmState, SwarmStatus};
-use crate::handlers::rebalance;
 use crate::json::{Object, merge_cluster_spec, parse_availability, write_cluster};
 use crate::server::compat::{Answer, Request};
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty, ok};
 use axum::http::StatusCode;
@@ -31,24 +29,6 @@ const ALREADY: &str =
     "This node is already part of a swarm. Use \"docker swarm leave\" to leave this swarm and join another one.";
 const NO_SWARM: &str = "This node is not part of a swarm";
 
-pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
-    match (method, rest) {
-        ("GET", []) => inspect(call).await,
-        ("POST", ["init"]) => init(call).await,
-        ("POST", ["join"]) => join(call).await,
-        ("POST", ["leave"]) => leave(call).await,
-        ("POST", ["update"]) => update(call).await,
-        ("GET", ["rebalance"]) => rebalance::show(call).await,
-        ("POST", ["rebalance"]) => rebalance::carry_out(call).await,
-        ("GET", ["status"]) => crate::handlers::status::show(call).await,
-        ("POST", ["backup"]) => crate::handlers::backup::create(call).await,
-        ("POST", ["restore"]) => crate::handlers::backup::restore(call).await,
-        ("GET", ["unlockkey"]) => unlock_key(call).await,
-        ("POST", ["unlock"]) => unlock(call).await,
-        _ => Err(unknown_below(method, "swarm", rest)),
-    }
-}
-
 /// Whether this node can answer for the cluster; otherwise the words Docker has for why not.
 pub fn require_manager(status: &SwarmStatus) -> Result<(), ApiError> {
     match status.state {
@@ -64,7 +44,7 @@ pub fn require_manager(status: &SwarmStatus) -> Result<(), ApiError> {
     }
 }
 
-async fn inspect(call: Call) -> Outcome {
+pub async fn inspect(call: Call) -> Outcome {
     let view = call.view().await?;
     let cluster = view.cluster().ok_or_else(|| ApiError::unavailable(NOT_IN_SWARM))?;
     ok(call.write(Answer::Cluster, write_cluster(cluster, &call.ports.cluster.join_tokens(cluster))))
@@ -85,7 +65,7 @@ fn availability(object: &mut Object) -> Result<Availability, ApiError> {
     }
 }
 
-async fn init(mut call: Call) -> Outcome {
+pub async fn init(mut call: Call) -> Outcome {
     let mut object = call.fitting(Request::Init).await?;
     let force_new_cluster = object.bool("ForceNewCluster")?;
     let status = call.ports.cluster.status();
@@ -151,7 +131,7 @@ fn read_pools(object: &mut Object, spec: &mut ClusterSpec) -> Result<(), ApiErro
     Ok(())
 }
 
-async fn join(mut call: Call) -> Outcome {
+pub async fn join(mut call: Call) -> Outcome {
     require_outside(&call.ports.cluster.status())?;
     let mut object = call.object().await?;
     let request = JoinRequest {
@@ -175,7 +155,7 @@ async fn join(mut call: Call) -> Outcome {
     empty(StatusCode::OK)
 }
 
-async fn leave(call: Call) -> Outcome {
+pub async fn leave(call: Call) -> Outcome {
     if call.ports.cluster.status().state == SwarmState::Inactive {
         return Err(ApiError::unavailable(NO_SWARM));
     }
@@ -183,7 +163,7 @@ async fn leave(call: Call) -> Outcome {
     empty(StatusCode::OK)
 }
 
-async fn update(mut call: Call) -> Outcome {
+pub async fn update(mut call: Call) -> Outcome {
     let version = call.query.version()?;
     let mut body = call.value().await?;
     let signing = signing_ca(&mut body)?;
@@ -231,7 +211,7 @@ fn signing_ca(body: &mut Value) -> Result<Option<SigningCa>, ApiError> {
     }
 }
 
-async fn unlock_key(call: Call) -> Outcome {
+pub async fn unlock_key(call: Call) -> Outcome {
     let view = call.view().await?;
     if !view.cluster().is_some_and(|cluster| cluster.spec.autolock) {
         return ok(json!({ "UnlockKey": "" }));
@@ -240,7 +220,7 @@ async fn unlock_key(call: Call) -> Outcome {
     ok(json!({ "UnlockKey": key.expose() }))
 }
 
-async fn unlock(mut call: Call) -> Outcome {
+pub async fn unlock(mut call: Call) -> Outcome {
     match call.ports.cluster.status().state {
         SwarmState::Locked => {}
         SwarmState::Inactive => return Err(ApiError::unavailable(NO_SWARM)),

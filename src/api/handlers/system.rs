@@ -1,10 +1,8 @@
 //! `/_ping`, `/version`, `/info`.
 
 use crate::backend::{ContainerState, HostInfo, SwarmState, SwarmStatus, Unavailable};
-use crate::handlers::disk_usage;
 use crate::json::{Fields, cluster_info, rfc3339_ms, write_data_path};
 use crate::server::compat::Answer;
-use crate::server::dispatch::unknown_below;
 use crate::server::request::{Call, Outcome, ok};
 use crate::server::version::ApiVersion;
 use axum::http::HeaderValue;
@@ -16,16 +14,9 @@ use swarm_core::model::NodeRole;
 /// How long `/info` waits for the cluster: it is what people ask when something is wrong.
 const INFO_READ_MAX: Duration = Duration::from_secs(2);
 
-pub async fn route(call: Call, method: &str, first: &str, rest: &[&str]) -> Outcome {
-    match (method, first, rest) {
-        ("GET" | "HEAD", "_ping", []) => Ok(ping(&call)),
-        ("GET", "version", []) => version(call).await,
-        ("GET", "info", []) => info(call).await,
-        ("GET", "system", ["df"]) => disk_usage::answer(call).await,
-        // Nothing is built here, so nothing is kept of builds; `docker system prune` asks all the same.
-        ("POST", "build", ["prune"]) => ok(json!({ "CachesDeleted": [], "SpaceReclaimed": 0 })),
-        _ => Err(unknown_below(method, first, rest)),
-    }
+/// Nothing is built here, so there is no build cache; `docker system prune` asks all the same.
+pub async fn prune_build_cache() -> Outcome {
+    ok(json!({ "CachesDeleted": [], "SpaceReclaimed": 0 }))
 }
 
 /// API `LocalNodeState`, with the role where there is one.
@@ -39,7 +30,7 @@ pub fn state_word(state: SwarmState) -> &'static str {
     }
 }
 
-fn ping(call: &Call) -> axum::response::Response {
+pub async fn ping(call: Call) -> Outcome {
     let status = call.ports.cluster.status();
     let swarm = match (status.state, status.manager) {
         (SwarmState::Active, true) => "active/manager",
@@ -53,10 +44,10 @@ fn ping(call: &Call) -> axum::response::Response {
     headers.insert("Swarm", HeaderValue::from_static(swarm));
     headers.insert("Cache-Control", HeaderValue::from_static("no-cache, no-store, must-revalidate"));
     headers.insert("Pragma", HeaderValue::from_static("no-cache"));
-    response
+    Ok(response)
 }
 
-async fn version(call: Call) -> Outcome {
+pub async fn version(call: Call) -> Outcome {
     let info = call.ports.local.info().await?;
     let (newest, oldest) = (ApiVersion::MAX.to_string(), ApiVersion::MIN.to_string());
     let details = Fields::new()
@@ -86,7 +77,7 @@ async fn version(call: Call) -> Outcome {
     ok(call.write(Answer::Version, answer))
 }
 
-async fn info(call: Call) -> Outcome {
+pub async fn info(call: Call) -> Outcome {
     let host = call.ports.local.info().await?;
     let images = call.ports.local.images().await?.len();
     let containers = call.containers().await?;

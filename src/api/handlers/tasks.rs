@@ -3,7 +3,6 @@
 use crate::backend::LogSelector;
 use crate::json::{Fields, Shared, desired_word, write_task};
 use crate::server::compat::Answer;
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome, ok};
@@ -14,15 +13,6 @@ use swarm_core::store::View;
 use swarm_core::{NodeId, ServiceId};
 
 const FILTERS: [&str; 8] = ["id", "label", "name", "node", "service", "desired-state", "runtime", "_up-to-date"];
-
-pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
-    match (method, rest) {
-        ("GET", []) => list(call).await,
-        ("GET", [id]) => inspect(call, id).await,
-        ("GET", [id, "logs"]) => task_logs(call, id).await,
-        _ => Err(unknown_below(method, "tasks", rest)),
-    }
-}
 
 /// Services and nodes a list is narrowed to; `None` is all.
 struct Narrowed {
@@ -54,7 +44,7 @@ fn up_to_date(task: &Task, view: &View) -> bool {
     })
 }
 
-async fn list(call: Call) -> Outcome {
+pub async fn list(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &FILTERS)?;
     filters.words("desired-state", &["running", "shutdown", "accepted", "ready", "complete", "remove"])?;
     let wanted_up_to_date = filters.flag("_up-to-date")?;
@@ -87,14 +77,14 @@ fn desired_is(task: &Task, state: &str) -> bool {
     desired_word(task) == state || (state == "running" && matches!(task.desired, TaskState::Ready | TaskState::Running))
 }
 
-async fn inspect(call: Call, id: &str) -> Outcome {
+pub async fn inspect(call: Call, id: &str) -> Outcome {
     let view = call.view().await?;
     let (task, now) = (lookup::task(&view, id)?, call.ports.cluster.now());
     let task = write_task(task, &view, now, &mut Shared::default(), Fields::new());
     ok(call.write(Answer::Task, task))
 }
 
-async fn task_logs(call: Call, id: &str) -> Outcome {
+pub async fn task_logs(call: Call, id: &str) -> Outcome {
     let view = call.view().await?;
     let task = lookup::task(&view, id)?;
     logs::answer(&call, LogSelector::Task(task.id), &task.spec).await

@@ -5,7 +5,6 @@
 
 use crate::handlers::services::decide_and_submit;
 use crate::json::{Fields, rfc3339_ms};
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, created, decode_base64, empty, ok};
 use axum::http::StatusCode;
@@ -15,16 +14,6 @@ use swarm_core::control;
 use swarm_core::model::{AccessScope, AccessToken};
 use swarm_core::store::View;
 use swarm_core::trust::{AccessKey, TokenSecret};
-
-pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
-    match (method, rest) {
-        ("GET", []) => list(call).await,
-        ("POST", ["create"]) => create(call).await,
-        ("DELETE", [name]) => remove(call, name).await,
-        ("POST", [name, "certificate"]) => certificate(call, name).await,
-        _ => Err(unknown_below(method, "tokens", rest)),
-    }
-}
 
 fn find<'a>(view: &'a View, text: &str) -> Result<&'a AccessToken, ApiError> {
     let mut tokens = view.cluster().into_iter().flat_map(|cluster| &cluster.access_tokens);
@@ -43,13 +32,13 @@ fn write(token: &AccessToken) -> Fields {
         .opt("ExpiresAt", token.expires.map(rfc3339_ms))
 }
 
-async fn list(call: Call) -> Outcome {
+pub async fn list(call: Call) -> Outcome {
     let view = call.view().await?;
     let tokens = view.cluster().into_iter().flat_map(|cluster| &cluster.access_tokens);
     ok(tokens.map(write).collect::<Vec<_>>())
 }
 
-async fn create(mut call: Call) -> Outcome {
+pub async fn create(mut call: Call) -> Outcome {
     let mut object = call.object().await?;
     let name = object.string("Name")?;
     let scope = AccessScope { read_only: object.bool("ReadOnly")?, stacks: object.strings("Stacks")? };
@@ -67,7 +56,7 @@ async fn create(mut call: Call) -> Outcome {
     created(Fields::new().set("ID", id.to_string()).set("Token", key.to_string()))
 }
 
-async fn remove(call: Call, name: &str) -> Outcome {
+pub async fn remove(call: Call, name: &str) -> Outcome {
     decide_and_submit(&call, |view, now| {
         let id = find(view, name)?.id;
         Ok(control::remove_access_token(view, id, now)?)
@@ -77,7 +66,7 @@ async fn remove(call: Call, name: &str) -> Outcome {
 }
 
 /// A certificate that shows the token: for tools that know TLS and no tokens. The key stays with who asks.
-async fn certificate(mut call: Call, name: &str) -> Outcome {
+pub async fn certificate(mut call: Call, name: &str) -> Outcome {
     let mut object = call.object().await?;
     let request = decode_base64(&object.string("Request")?)
         .ok_or_else(|| ApiError::bad("Request: must be a PKCS#10 request in DER, as base64"))?;

@@ -1,6 +1,6 @@
 //! `/volumes`: the named volumes of this host. The submodules deal with volumes across the cluster.
 
-mod archive;
+pub mod archive;
 pub mod cluster;
 pub mod mover;
 pub mod peer;
@@ -10,7 +10,6 @@ mod reserve;
 use crate::backend::{Failure, SwarmState, VolumeRecord};
 use crate::json::{Fields, rfc3339_ns, strings};
 use crate::server::compat::Answer;
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome, created, empty, ok};
@@ -22,19 +21,6 @@ const PRUNE_FILTERS: [&str; 3] = ["all", "label", "label!"];
 pub const ANONYMOUS_LABEL: &str = "com.docker.volume.anonymous";
 /// Characters of a volume made without a name (as Docker's: 64 hexadecimal digits).
 const ANONYMOUS_DRAWS: usize = 2;
-
-pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
-    match (method, rest) {
-        ("GET", []) => list(call).await,
-        ("POST", ["create"]) => create(call).await,
-        ("POST", ["prune"]) => prune(call).await,
-        ("GET", [name]) => inspect(call, name).await,
-        ("DELETE", [name]) => remove(call, name).await,
-        ("GET", [name, "archive"]) => archive::export(call, name).await,
-        ("PUT", [name, "archive"]) => archive::import(call, name).await,
-        _ => Err(unknown_below(method, "volumes", rest)),
-    }
-}
 
 /// API `Volume`.
 pub fn write_volume(volume: &VolumeRecord) -> Fields {
@@ -48,7 +34,7 @@ pub fn write_volume(volume: &VolumeRecord) -> Fields {
         .set("Options", strings(&volume.options))
 }
 
-async fn list(call: Call) -> Outcome {
+pub async fn list(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &FILTERS)?;
     let dangling = filters.flag("dangling")?;
     let volumes = call.volumes().await?;
@@ -62,7 +48,7 @@ async fn list(call: Call) -> Outcome {
     ok(Fields::new().set("Volumes", written).set("Warnings", Vec::<String>::new()))
 }
 
-async fn create(mut call: Call) -> Outcome {
+pub async fn create(mut call: Call) -> Outcome {
     let mut object = call.object().await?;
     let mut volume = VolumeRecord {
         name: object.string("Name")?,
@@ -88,7 +74,7 @@ async fn create(mut call: Call) -> Outcome {
 
 /// Removes what no container uses: volumes without a name of their own, and with the filter `all` the others, too.
 /// Before 1.42 that was so without it. The current copy of a volume that a service needs is kept.
-async fn prune(call: Call) -> Outcome {
+pub async fn prune(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &PRUNE_FILTERS)?;
     let all = filters.flag("all")?.unwrap_or(false) || !call.version.has(42);
     let local = &call.ports.local;
@@ -118,7 +104,7 @@ async fn prune(call: Call) -> Outcome {
     ok(Fields::new().set("VolumesDeleted", deleted).set("SpaceReclaimed", reclaimed))
 }
 
-async fn inspect(call: Call, name: &str) -> Outcome {
+pub async fn inspect(call: Call, name: &str) -> Outcome {
     let volumes = call.volumes().await?;
     match volumes.iter().find(|volume| volume.name == name) {
         Some(volume) => ok(call.write(Answer::Volume, write_volume(volume))),
@@ -126,7 +112,7 @@ async fn inspect(call: Call, name: &str) -> Outcome {
     }
 }
 
-async fn remove(call: Call, name: &str) -> Outcome {
+pub async fn remove(call: Call, name: &str) -> Outcome {
     let force = call.query.flag("force");
     match call.ports.local.remove_volume(name, force).await {
         Ok(()) => empty(StatusCode::NO_CONTENT),

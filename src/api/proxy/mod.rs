@@ -88,17 +88,6 @@ async fn serve_one(io: Io, server: Server) {
     }
 }
 
-/// What a manager may ask of a node for its clients: about containers that are there, its network, what happens, and
-/// the content of its volumes. Making and pruning containers is for the clients of the node itself.
-pub fn is_carried(method: &str, path: &[&str]) -> bool {
-    match path {
-        ["containers", "json"] | ["events"] | ["overlay", _] => method == "GET",
-        ["containers", _] => method == "DELETE",
-        ["containers", _, _, ..] | ["exec", _, ..] | ["volume-data", ..] => true,
-        _ => false,
-    }
-}
-
 /// A container, or what belongs to one, on another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Elsewhere {
@@ -425,33 +414,5 @@ async fn both<T>(
                 return Err(error);
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_what_concerns_the_containers_of_a_node_is_carried() {
-        let carried = [
-            ("GET", &["containers", "json"][..]),
-            ("GET", &["containers", "x", "json"]),
-            ("GET", &["events"]),
-            ("PUT", &["containers", "x", "archive"]),
-            ("GET", &["containers", "x", "attach", "ws"]),
-            ("DELETE", &["containers", "x"]),
-            ("POST", &["exec", "x", "start"]),
-        ];
-        assert!(carried.iter().all(|(method, path)| is_carried(method, path)));
-        let not = [
-            ("POST", &["containers", "create"][..]),
-            ("POST", &["containers", "prune"]),
-            ("GET", &["containers"]),
-            ("POST", &["services", "create"]),
-            ("GET", &["info"]),
-            ("POST", &["images", "create"]),
-        ];
-        assert!(not.iter().all(|(method, path)| !is_carried(method, path)));
     }
 }

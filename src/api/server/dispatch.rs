@@ -1,19 +1,12 @@
-//! Which handler answers which method and path.
-//!
-//! Matched by hand: names of images contain slashes in the middle of a path
-//! (`/images/library/redis/json`), which no pattern router takes.
+//! Takes a request through authorization and proxying to its handler, as its row in [`routes`] says.
 
+use super::auth::{self, Caller};
+use super::error::ApiError;
+use super::request::{Call, Outcome, Query, segments};
+use super::routes::{self, Proxy};
+use super::version::{self, ApiVersion};
 use crate::Server;
-use crate::handlers::{
-    configs, containers, dry_run, events, exec, images, networks, nodes, plugins, registry, secrets, services, stacks,
-    swarm, system, tasks, tokens, volumes,
-};
-use crate::proxy::{Origin, is_carried};
-use crate::server::auth::{self, Caller};
-use crate::server::error::ApiError;
-use crate::server::refused;
-use crate::server::request::{Call, Outcome, Query, segments};
-use crate::server::version::{self, ApiVersion};
+use crate::proxy::{self, Origin};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::CONNECTION;
@@ -50,11 +43,14 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>) -> O
     let (version, path) = version::split(parts.uri.path())?;
     let segments = segments(path)?;
     let path: Vec<&str> = segments.iter().map(String::as_str).collect();
-    let (first, rest) = path.split_first().ok_or_else(ApiError::page_not_found)?;
+    if path.is_empty() {
+        return Err(ApiError::page_not_found());
+    }
     let method = parts.method.as_str();
     let whole = &server.ports;
+    let access = routes::access(method, &path);
     let (entry, origin) = match caller {
-        Some(caller) => (auth::enter(server, caller, &parts.headers, method, &path).await?, Origin::Client),
+        Some(caller) => (auth::enter(server, caller, &parts.headers, access, method, &path).await?, Origin::Client),
         None => (auth::Entry { server: server.clone(), scope: Scope::default() }, Origin::Manager),
     };
     let server = &entry.server;
@@ -70,79 +66,23 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>) -> O
         upgrade: parts.extensions.remove::<hyper::upgrade::OnUpgrade>(),
         uri: parts.uri.clone(),
     };
-    if origin == Origin::Manager && !is_carried(method, &path) {
+    let found = routes::find(method, &path);
+    if origin == Origin::Manager && found.is_none_or(|(route, _)| route.proxy == Proxy::Never) {
         let words = format!("{method} /{} is not asked of another node", path.join("/"));
         return Err(ApiError::new(StatusCode::FORBIDDEN, words));
     }
     auth::explain(&call, whole, &path).await?;
     auth::check_exec(&mut call, method, &path).await?;
-    refused::parameters(method, &path, &call.query)?;
-    match *first {
-        "_ping" | "version" | "info" | "system" | "build" => system::route(call, method, first, rest).await,
-        "auth" if method == "POST" && rest.is_empty() => registry::check(call).await,
-        "commit" if method == "POST" && rest.is_empty() => containers::commit(call).await,
-        "swarm" => swarm::route(call, method, rest).await,
-        "nodes" => nodes::route(call, method, rest).await,
-        "services" => services::route(call, method, rest).await,
-        "rehearsal" => dry_run::route(call, method, rest).await,
-        "stacks" => stacks::route(call, method, rest).await,
-        "tasks" => tasks::route(call, method, rest).await,
-        "networks" => networks::route(call, method, rest).await,
-        "overlay" if origin == Origin::Manager => networks::overlay::route(call, &rest.concat()).await,
-        "secrets" => secrets::route(call, method, rest).await,
-        "configs" => configs::route(call, method, rest).await,
-        "images" | "distribution" => images::route(call, method, first, rest).await,
-        "volumes" => volumes::route(call, method, rest).await,
-        "cluster-volumes" => volumes::cluster::route(call, method, rest).await,
-        "volume-data" if origin == Origin::Manager => volumes::peer::route(call, method, rest).await,
-        "containers" => containers::route(call, server, method, rest).await,
-        "exec" => exec::route(call, server, method, rest).await,
-        "events" => events::route(call, server, method, rest).await,
-        "tokens" => tokens::route(call, method, rest).await,
-        "plugins" => plugins::route(&call, method, rest),
-        _ => Err(unknown(method, &path)),
-    }
-}
-
-/// 501 for parts of the Engine API that will not be served, 404 for everything else.
-pub fn unknown(method: &str, path: &[&str]) -> ApiError {
-    refused::endpoint(method, path).unwrap_or_else(ApiError::page_not_found)
-}
-
-/// Whether a path is of a pattern, in which `*` is one segment and `**` one or more.
-pub fn matches(pattern: &str, path: &[&str]) -> bool {
-    let pattern: Vec<&str> = pattern.split('/').collect();
-    let alike = |pattern: &[&str], path: &[&str]| {
-        pattern.len() == path.len() && pattern.iter().zip(path).all(|(one, segment)| *one == "*" || one == segment)
+    let (route, name) = found.ok_or_else(ApiError::page_not_found)?;
+    let name = name.join("/");
+    let elsewhere = match route.proxy {
+        Proxy::Container => proxy::locate(&call, &name).await?,
+        Proxy::Exec => proxy::locate_exec(&call, &name),
+        Proxy::Internal if origin == Origin::Client => return Err(ApiError::page_not_found()),
+        Proxy::Never | Proxy::FanOut | Proxy::Internal => None,
     };
-    match pattern.iter().position(|one| *one == "**") {
-        None => alike(&pattern, path),
-        Some(at) => {
-            let (before, after) = (&pattern[..at], &pattern[at + 1..]);
-            path.len() > before.len() + after.len()
-                && alike(before, &path[..at])
-                && alike(after, &path[path.len() - after.len()..])
-        }
-    }
-}
-
-/// `unknown` for a path below `first`.
-pub fn unknown_below(method: &str, first: &str, rest: &[&str]) -> ApiError {
-    let mut path = vec![first];
-    path.extend(rest);
-    unknown(method, &path)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pattern_takes_one_segment_or_as_many_as_a_name_has() {
-        assert!(matches("containers/*/pause", &["containers", "web", "pause"]));
-        assert!(!matches("containers/*/pause", &["containers", "a", "b", "pause"]));
-        assert!(matches("images/**/push", &["images", "registry:5000", "a", "b", "push"]));
-        assert!(matches("plugins/**", &["plugins", "x"]));
-        assert!(!matches("images/**/push", &["images", "push"]) && !matches("plugins/**", &["plugins"]));
+    match elsewhere {
+        Some(there) => proxy::pass(call, method, there).await,
+        None => (route.handler)(call, server, &name).await,
     }
 }

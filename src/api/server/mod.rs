@@ -11,7 +11,7 @@ pub mod filters;
 pub mod list;
 pub mod logs;
 pub mod lookup;
-pub mod refused;
 pub mod request;
+pub mod routes;
 pub mod stream;
 pub mod version;

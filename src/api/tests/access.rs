@@ -2,7 +2,8 @@
 
 use super::client::World;
 use crate::backend::{ContainerRecord, ContainerState};
-use crate::server::auth::{Of, ROUTES};
+use crate::server::auth::{Access, Level};
+use crate::server::routes::{ROUTES, Route};
 use axum::http::{Method, StatusCode};
 use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
@@ -247,12 +248,14 @@ async fn a_token_is_listed_without_its_secret() {
 async fn every_route_that_tokens_have_is_one_that_there_is() {
     let guarded = Guarded::new().await;
     let stack = guarded.token("ci", false, &["shop"]).await;
-    for (method, pattern, _, of) in ROUTES {
+    for Route { method, pattern, access, .. } in ROUTES {
+        let (Access::Read(level) | Access::Write(level)) = access else { continue };
         // Of the stack that the token is for: another one is refused for its name.
         let name = if pattern.starts_with("stacks/") { "shop" } else { "x" };
         let path = format!("/{}", pattern.replace("**", name).replace('*', name));
         // Streams without end are known to be there.
-        if matches!(*pattern, "events") {
+        // A response to HEAD has no body to check.
+        if *pattern == "events" || *method == "HEAD" {
             continue;
         }
         let method: Method = method.parse().unwrap();
@@ -264,7 +267,7 @@ async fn every_route_that_tokens_have_is_one_that_there_is() {
         // A network of one host is of no stack.
         let body = json!({ "Driver": "overlay" });
         let (status, words) = guarded.ask(&stack, method.clone(), &path, body).await;
-        assert_eq!(status == StatusCode::FORBIDDEN, *of == Of::Cluster, "{method} {path}: {words}");
+        assert_eq!(status == StatusCode::FORBIDDEN, *level == Level::Cluster, "{method} {path}: {words}");
     }
 }
 

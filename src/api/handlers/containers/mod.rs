@@ -1,74 +1,30 @@
-//! `/containers`: the containers of this host, and through [`proxy`] and [`crate::proxy::fan_out`] those of the others.
+//! `/containers`: the containers of this host, and through [`crate::proxy`] and [`crate::proxy::fan_out`] those of the others.
 
-mod archive;
-mod attach;
+pub mod archive;
+pub mod attach;
 mod commit;
 mod filter;
-mod inspect;
-mod lifecycle;
-mod list;
-mod standalone;
-mod stats;
-mod top;
-mod wait;
+pub mod inspect;
+pub mod lifecycle;
+pub mod list;
+pub mod standalone;
+pub mod stats;
+pub mod top;
+pub mod wait;
 
 pub use commit::commit;
 pub use filter::Wanted;
 pub use list::write_summary;
 
-use crate::Server;
 use crate::backend::{ContainerMount, ContainerNetwork, ContainerRecord, ContainerState};
-use crate::handlers::exec;
 use crate::json::{Fields, write_asked, write_endpoint_id, write_mac};
-use crate::proxy;
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
-use crate::server::request::{Call, Outcome};
+use crate::server::request::Call;
 use axum::http::StatusCode;
 use serde_json::{Map, Value, json};
 use std::net::Ipv4Addr;
 use swarm_core::model::Family;
 use swarm_core::standalone::networks::known_as;
-
-pub async fn route(call: Call, server: &Server, method: &str, rest: &[&str]) -> Outcome {
-    let container = match (method, rest) {
-        ("DELETE", [id]) | (_, [id, _, ..]) => Some(id),
-        _ => None,
-    };
-    if let Some(id) = container
-        && let Some(there) = proxy::locate(&call, id).await?
-    {
-        return proxy::pass(call, method, there).await;
-    }
-    match (method, rest) {
-        ("GET", ["json"]) => list::list(call).await,
-        ("POST", ["create"]) => standalone::create(call).await,
-        ("POST", ["prune"]) => standalone::prune(call).await,
-        ("POST", [id, "start"]) => standalone::start(call, id).await,
-        ("POST", [id, "rename"]) => standalone::rename(call, id).await,
-        ("POST", [id, "update"]) => standalone::update(call, id).await,
-        ("GET", [id, "json"]) => inspect::inspect(call, server, id).await,
-        ("GET", [id, "logs"]) => lifecycle::container_logs(call, id).await,
-        ("POST", [id, "kill"]) => lifecycle::kill(call, id).await,
-        ("POST", [id, "stop"]) => lifecycle::stop(call, id).await,
-        ("POST", [id, "exec"]) => exec::create(call, server, id).await,
-        ("POST", [id, "restart"]) => lifecycle::restart(call, id).await,
-        ("POST", [id, "pause"]) => lifecycle::pause(call, id).await,
-        ("POST", [id, "unpause"]) => lifecycle::unpause(call, id).await,
-        ("DELETE", [id]) => lifecycle::remove(call, id).await,
-        ("POST", [id, "attach"]) => attach::attach(call, id).await,
-        ("POST", [id, "resize"]) => attach::resize(call, id).await,
-        ("POST", [id, "wait"]) => wait::wait(call, id).await,
-        ("GET", [id, "top"]) => top::top(call, id).await,
-        ("GET", [id, "stats"]) => stats::stats(call, id).await,
-        ("HEAD", [id, "archive"]) => archive::stat(call, id).await,
-        ("GET", [id, "archive"]) => archive::read(call, id).await,
-        ("PUT", [id, "archive"]) => archive::write(call, id).await,
-        ("GET", [id, "export"]) => archive::export(call, id).await,
-        ("GET", [id, "changes"]) => archive::changes(call, id).await,
-        _ => Err(unknown_below(method, "containers", rest)),
-    }
-}
 
 fn state_word(state: ContainerState) -> &'static str {
     match state {

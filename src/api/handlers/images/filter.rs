@@ -7,6 +7,7 @@ use crate::server::compat::Answer;
 use crate::server::error::ApiError;
 use crate::server::filters::{Filters, glob};
 use crate::server::request::{Call, Outcome, ok};
+use axum::http::StatusCode;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,6 +49,10 @@ fn created_ns(image: &ImageRecord) -> i64 {
 
 /// `GET /images/json`.
 pub async fn list(call: Call) -> Outcome {
+    // Docker knows this parameter, so it is rejected instead of ignored.
+    if call.query.flag("identity") {
+        return Err(ApiError::new(StatusCode::NOT_IMPLEMENTED, "query parameter identity is not supported"));
+    }
     let mut filters = Filters::read(&call.query, &LISTED)?;
     let dangling = filters.flag("dangling")?;
     // Before filters were many, a name had a parameter of its own.

@@ -16,7 +16,7 @@ const ANSWER: Duration = Duration::from_secs(6);
 /// Questions at the same time.
 pub(super) const AT_ONCE: usize = 64;
 
-pub async fn route(call: Call, question: &str) -> Outcome {
+pub async fn serve(call: Call, question: &str) -> Outcome {
     ok(answer(&call, question, &call.query).await?)
 }
 

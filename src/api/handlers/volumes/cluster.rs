@@ -4,7 +4,6 @@ use super::peer::volumes_of;
 use super::plan;
 use crate::backend::{Failure, Inventory};
 use crate::handlers::services::decide_and_submit;
-use crate::server::dispatch::unknown_below;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::lookup;
@@ -25,17 +24,6 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 const CONCURRENT_NODES: usize = 64;
 /// Nodes that are asked for room when the request names none.
 const CANDIDATES_MAX: usize = 8;
-
-pub async fn route(call: Call, method: &str, rest: &[&str]) -> Outcome {
-    match (method, rest) {
-        ("GET", []) => list(call).await,
-        ("GET", [name]) => inspect(call, name).await,
-        ("POST", [name, "move"]) => start_move(call, name).await,
-        ("DELETE", [name, "move"]) => cancel_move(call, name).await,
-        ("POST", [name, "release"]) => release(call, name).await,
-        _ => Err(unknown_below(method, "cluster-volumes", rest)),
-    }
-}
 
 async fn inventory(call: &Call, node: NodeId, only: Option<&str>, sizes: bool) -> Result<Inventory, Failure> {
     let limit = if sizes { SIZES_TIMEOUT } else { PROGRESS_TIMEOUT };
@@ -64,7 +52,7 @@ fn write(view: &View, volume: &Volume) -> Value {
 }
 
 /// The recorded volumes. With `copies=1` every node is asked, and volumes without a record are listed too.
-async fn list(call: Call) -> Outcome {
+pub async fn list(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &["name"])?;
     let view = call.view().await?;
     let mut volumes: BTreeMap<String, Value> =
@@ -150,7 +138,7 @@ fn copies(
 }
 
 /// One recorded volume. During a move, `Move.CopiedBytes` is what the target has received, or -1 if it is unreachable.
-async fn inspect(call: Call, name: &str) -> Outcome {
+pub async fn inspect(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     let volume = control::find(&view, name)?;
     let mut written = write(&view, volume);
@@ -163,7 +151,7 @@ async fn inspect(call: Call, name: &str) -> Outcome {
 
 /// Starts to move the volume and its companions to `node`, or to a suitable node. Whatever is already known to make the
 /// move fail rejects the request.
-async fn start_move(call: Call, name: &str) -> Outcome {
+pub async fn start_move(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     feature::require(&view, "moving a volume")?;
     let volume = control::find(&view, name)?;
@@ -228,7 +216,7 @@ async fn check_room(call: &Call, view: &View, to: NodeId, sizes: &[(String, u64)
 }
 
 /// Cancels the move of the volume and of those that move with it.
-async fn cancel_move(call: Call, name: &str) -> Outcome {
+pub async fn cancel_move(call: Call, name: &str) -> Outcome {
     decide_and_submit(&call, |view, now| {
         let together = plan::moves(view).into_iter().find(|plan| plan.names.iter().any(|other| other == name));
         let names = together.map_or_else(|| vec![name.to_owned()], |plan| plan.names);
@@ -239,7 +227,7 @@ async fn cancel_move(call: Call, name: &str) -> Outcome {
 }
 
 /// With `node=ID`, only if that node still holds the volume.
-async fn release(call: Call, name: &str) -> Outcome {
+pub async fn release(call: Call, name: &str) -> Outcome {
     decide_and_submit(&call, |view, now| {
         let (holder, expected) = (control::find(view, name)?.node, call.query.text("node"));
         if !expected.is_empty() && expected != holder.to_string() {

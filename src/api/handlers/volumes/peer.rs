@@ -38,43 +38,78 @@ pub fn volumes_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn VolumeData>, Fa
     Ok(Arc::new(Peer { cluster: Arc::clone(&ports.cluster), there: Elsewhere::volume_data(node, name) }))
 }
 
-/// The server side.
-pub async fn route(mut call: Call, method: &str, rest: &[&str]) -> Outcome {
+/// The first step of every handler below.
+fn accept(call: &mut Call) -> Result<Arc<dyn VolumeData>, Failure> {
     let local = call.ports.local.volume_data()?;
     // A rejected upload is read on, so that the manager gets the reason and not a broken pipe.
     call.body = hear_out(call.take_body(), CancellationToken::new()).into();
-    let arrival = Arrival { move_id: call.query.text("move").to_owned(), replace: call.query.flag("replace") };
-    let stream = |archive: Archive| Ok(Body::from_stream(archive).into_response());
-    match (method, rest) {
-        ("GET", []) => {
-            let only = Some(call.query.text("name")).filter(|name| !name.is_empty());
-            ok(to_json(&local.inventory(only, call.query.flag("sizes")).await?)?)
-        }
-        ("PUT", []) => {
-            local.expect(from_json(call.value().await?)?).await?;
-            empty(StatusCode::NO_CONTENT)
-        }
-        ("POST", ["image"]) => {
-            local.fetch_image(from_json(call.value().await?)?).await?;
-            empty(StatusCode::NO_CONTENT)
-        }
-        ("GET", [name, "archive"]) => stream(local.export(name).await?),
-        ("PUT", [name, "archive"]) => {
-            local.import(name, upload(&mut call)).await?;
-            empty(StatusCode::NO_CONTENT)
-        }
-        ("POST", [name, "begin"]) => match local.begin_pass(name, &arrival).await? {
-            Some(index) => stream(index),
-            None => empty(StatusCode::NO_CONTENT),
-        },
-        ("POST", [name, "send"]) => stream(local.send(name, upload(&mut call), call.query.flag("last")).await?),
-        ("POST", [name, "receive"]) => ok(to_json(&local.receive(name, upload(&mut call)).await?)?),
-        ("POST", [name, "install"]) => {
-            local.install(name, &arrival, call.query.text("ticket")).await?;
-            empty(StatusCode::NO_CONTENT)
-        }
-        _ => Err(ApiError::page_not_found()),
+    Ok(local)
+}
+
+fn arrival(call: &Call) -> Arrival {
+    Arrival { move_id: call.query.text("move").to_owned(), replace: call.query.flag("replace") }
+}
+
+fn stream(archive: Archive) -> Outcome {
+    Ok(Body::from_stream(archive).into_response())
+}
+
+pub async fn inventory(mut call: Call) -> Outcome {
+    let local = accept(&mut call)?;
+    let only = Some(call.query.text("name")).filter(|name| !name.is_empty());
+    ok(to_json(&local.inventory(only, call.query.flag("sizes")).await?)?)
+}
+
+pub async fn expect(mut call: Call) -> Outcome {
+    let local = accept(&mut call)?;
+    local.expect(from_json(call.value().await?)?).await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+pub async fn fetch_image(mut call: Call) -> Outcome {
+    let local = accept(&mut call)?;
+    local.fetch_image(from_json(call.value().await?)?).await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+pub async fn export(mut call: Call, name: &str) -> Outcome {
+    let local = accept(&mut call)?;
+    stream(local.export(name).await?)
+}
+
+pub async fn import(mut call: Call, name: &str) -> Outcome {
+    let local = accept(&mut call)?;
+    local.import(name, upload(&mut call)).await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+pub async fn begin_pass(mut call: Call, name: &str) -> Outcome {
+    let local = accept(&mut call)?;
+    match local.begin_pass(name, &arrival(&call)).await? {
+        Some(index) => stream(index),
+        None => empty(StatusCode::NO_CONTENT),
     }
+}
+
+pub async fn send(mut call: Call, name: &str) -> Outcome {
+    let local = accept(&mut call)?;
+    stream(local.send(name, upload(&mut call), call.query.flag("last")).await?)
+}
+
+pub async fn receive(mut call: Call, name: &str) -> Outcome {
+    let local = accept(&mut call)?;
+    ok(to_json(&local.receive(name, upload(&mut call)).await?)?)
+}
+
+pub async fn install(mut call: Call, name: &str) -> Outcome {
+    let local = accept(&mut call)?;
+    local.install(name, &arrival(&call), call.query.text("ticket")).await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+pub async fn not_found(mut call: Call) -> Outcome {
+    accept(&mut call)?;
+    Err(ApiError::page_not_found())
 }
 
 fn to_json(value: &impl Serialize) -> Result<Value, Failure> {

@@ -2,7 +2,7 @@
 //!
 //! A listener says who is at the other end ([`Caller`]); the request may show an access token besides. Whoever has shown
 //! one is held to its scope, also at the unix socket, which would let him do everything without. Then
-//! - [`rule`] says which routes the scope has at all: one that is not in it has none,
+//! - [`rule`] checks the scope against the route's access rule: a request without a route needs full access,
 //! - [`scoped`] puts a cluster before the handler that has only what is of the scope and takes only what is, and
 //! - what goes on without end is ended with the token ([`sessions`]).
 //!
@@ -15,8 +15,7 @@ mod scoped;
 mod sessions;
 
 pub use caller::Caller;
-#[cfg(test)]
-pub use rule::{Of, ROUTES};
+pub use rule::{Access, Level};
 pub use sessions::Sessions;
 
 use crate::handlers::swarm::require_manager;
@@ -71,6 +70,7 @@ pub async fn enter(
     server: &Server,
     caller: &Caller,
     headers: &HeaderMap,
+    access: Access,
     method: &str,
     path: &[&str],
 ) -> Result<Entry, ApiError> {
@@ -89,7 +89,7 @@ pub async fn enter(
     if let Some(view) = cluster.known() {
         admit(&view, &shown, cluster.now())?;
     }
-    rule::check(&scope, method, path)?;
+    rule::check(&scope, access, method, path)?;
     if !scope.is_everything() {
         let narrowed = Narrowed { whole: server.ports.cluster.clone(), scope: scope.clone() };
         server.ports = Ports { cluster: Arc::new(narrowed), local: server.ports.local.clone() };

@@ -20,7 +20,7 @@ pub struct Narrowed {
     pub scope: Scope,
 }
 
-/// [`super::rule`] has no route to it; if one is added, this is the answer until somebody has thought about it.
+/// No route that a scoped token may use leads here; if one is added, this is the answer until somebody has thought about it.
 fn denied<T: Send + 'static>() -> Answer<'static, T> {
     let words = "this is only for those who may do everything: this token is for less";
     Box::pin(async move { Err(Failure::Forbidden(words.to_owned())) })

@@ -1,0 +1,42 @@
+//! Endpoints of the Engine API that this server will not implement. Each returns 501 and says what to do instead.
+
+use crate::server::error::ApiError;
+use crate::server::request::Outcome;
+use axum::http::StatusCode;
+
+fn reject(message: &str) -> Outcome {
+    Err(ApiError::new(StatusCode::NOT_IMPLEMENTED, message))
+}
+
+pub async fn build() -> Outcome {
+    reject("building images is not supported: build with docker buildx, then push or load the image")
+}
+
+pub async fn build_session() -> Outcome {
+    reject("build sessions are not supported: build with docker buildx, then push or load the image")
+}
+
+pub async fn search() -> Outcome {
+    reject("searching a registry is not supported: use the registry's own search")
+}
+
+pub async fn attestations() -> Outcome {
+    reject("attestations of images are not supported: ask the registry for them (docker buildx imagetools inspect)")
+}
+
+pub async fn websocket_attach() -> Outcome {
+    reject("attaching over a websocket is not supported: use POST /containers/{id}/attach")
+}
+
+pub async fn volume_update() -> Outcome {
+    reject("cluster volumes (CSI) are not supported: there is nothing of a volume to update")
+}
+
+pub async fn plugins() -> Outcome {
+    reject("plugins are not supported: network, volume and log drivers are built in")
+}
+
+/// For a path that this node does not know.
+pub async fn not_found() -> Outcome {
+    Err(ApiError::page_not_found())
+}

@@ -1,0 +1,326 @@
+//! The route table: method, path, access rule, proxying and handler of every endpoint.
+//!
+//! Paths are matched by hand, because image names contain slashes in the middle of a path
+//! (`/images/library/redis/json`), which pattern routers do not support.
+
+use super::auth::Access::{self, Full, Read, Write};
+use super::auth::Level::{Cluster, Stacks};
+use super::request::{Call, Outcome};
+use crate::Server;
+use crate::handlers::{
+    backup, configs, containers, disk_usage, dry_run, events, exec, images, networks, nodes, plugins, rebalance,
+    registry, secrets, service_history, services, stacks, status, swarm, system, tasks, tokens, unsupported, volumes,
+};
+use futures_util::future::BoxFuture;
+
+/// How a route crosses nodes. A node accepts every kind but `Never` from a manager.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Proxy {
+    /// Served to clients of this node only.
+    Never,
+    /// A manager forwards it to the node that runs the named container.
+    Container,
+    /// A manager forwards it to the node that runs the named exec.
+    Exec,
+    /// On a manager, the handler sends the same request to the other nodes and merges the results.
+    FanOut,
+    /// Sent by managers to nodes. Clients get 404.
+    Internal,
+}
+
+/// One row of [`ROUTES`].
+pub struct Route {
+    /// An HTTP method, or `ANY`.
+    pub method: &'static str,
+    /// The path without its version. `*` matches one segment, `**` one or more.
+    pub pattern: &'static str,
+    pub access: Access,
+    pub proxy: Proxy,
+    /// Its last argument is what the first wildcard matched.
+    pub handler: for<'a> fn(Call, &'a Server, &'a str) -> BoxFuture<'a, Outcome>,
+}
+
+macro_rules! routes {
+    (|$call:ident, $server:ident, $name:ident| $($method:ident $pattern:literal $access:expr, $proxy:ident => $handler:expr;)*) => {
+        &[$(Route {
+            method: stringify!($method),
+            pattern: $pattern,
+            access: $access,
+            proxy: Proxy::$proxy,
+            handler: |$call, $server, $name| Box::pin($handler),
+        }),*]
+    };
+}
+
+/// Every route. The first row that matches applies.
+#[allow(unused_variables, reason = "each handler takes only the arguments it needs")]
+pub static ROUTES: &[Route] = routes! { |call, server, name|
+    // Every client asks who answers and which nodes exist: docker waits for tasks by node. So a stack's token learns the
+    // names and addresses of the hosts, and how many containers run on the one it asks.
+    GET    "_ping"                     Read(Stacks),   Never     => system::ping(call);
+    HEAD   "_ping"                     Read(Stacks),   Never     => system::ping(call);
+    GET    "version"                   Read(Stacks),   Never     => system::version(call);
+    GET    "info"                      Read(Stacks),   Never     => system::info(call);
+    GET    "events"                    Read(Stacks),   FanOut    => events::events(call, server);
+    GET    "system/df"                 Read(Cluster),  Never     => disk_usage::answer(call);
+
+    // Scoped tokens get it without the join tokens.
+    GET    "swarm"                     Read(Cluster),  Never     => swarm::inspect(call);
+    POST   "swarm/init"                Full,           Never     => swarm::init(call);
+    POST   "swarm/join"                Full,           Never     => swarm::join(call);
+    POST   "swarm/leave"               Full,           Never     => swarm::leave(call);
+    POST   "swarm/update"              Full,           Never     => swarm::update(call);
+    GET    "swarm/unlockkey"           Full,           Never     => swarm::unlock_key(call);
+    POST   "swarm/unlock"              Full,           Never     => swarm::unlock(call);
+    GET    "swarm/status"              Read(Cluster),  Never     => status::show(call);
+    GET    "swarm/rebalance"           Read(Cluster),  Never     => rebalance::show(call);
+    POST   "swarm/rebalance"           Write(Cluster), Never     => rebalance::carry_out(call);
+    POST   "swarm/backup"              Full,           Never     => backup::create(call);
+    POST   "swarm/restore"             Full,           Never     => backup::restore(call);
+
+    GET    "tokens"                    Full,           Never     => tokens::list(call);
+    POST   "tokens/create"             Full,           Never     => tokens::create(call);
+    DELETE "tokens/*"                  Full,           Never     => tokens::remove(call, name);
+    POST   "tokens/*/certificate"      Full,           Never     => tokens::certificate(call, name);
+
+    GET    "nodes"                     Read(Stacks),   Never     => nodes::list(call);
+    GET    "nodes/*"                   Read(Stacks),   Never     => nodes::inspect(call, name);
+    POST   "nodes/*/update"            Write(Cluster), Never     => nodes::update(call, name);
+    DELETE "nodes/*"                   Write(Cluster), Never     => nodes::remove(call, name);
+
+    GET    "services"                  Read(Stacks),   Never     => services::list(call);
+    POST   "services/create"           Write(Stacks),  Never     => services::create(call);
+    GET    "services/*"                Read(Stacks),   Never     => services::inspect(call, name);
+    GET    "services/*/logs"           Read(Stacks),   Never     => services::service_logs(call, name);
+    GET    "services/*/history"        Read(Stacks),   Never     => service_history::history(call, name);
+    POST   "services/*/update"         Write(Stacks),  Never     => services::update(call, name);
+    POST   "services/*/promote"        Write(Stacks),  Never     => service_history::promote(call, name);
+    DELETE "services/*"                Write(Stacks),  Never     => services::remove(call, name);
+
+    POST   "rehearsal"                 Write(Stacks),  Never     => dry_run::several(call);
+    GET    "stacks/*"                  Read(Stacks),   Never     => stacks::inspect(call, name);
+    POST   "stacks/*/deploy"           Write(Stacks),  Never     => stacks::deploy(call, name);
+    POST   "stacks/*/rollback"         Write(Stacks),  Never     => stacks::rollback(call, name);
+    DELETE "stacks/*"                  Write(Stacks),  Never     => stacks::forget(call, name);
+
+    GET    "tasks"                     Read(Stacks),   Never     => tasks::list(call);
+    GET    "tasks/*"                   Read(Stacks),   Never     => tasks::inspect(call, name);
+    GET    "tasks/*/logs"              Read(Stacks),   Never     => tasks::task_logs(call, name);
+
+    GET    "networks"                  Read(Stacks),   Never     => networks::list(call);
+    POST   "networks/create"           Write(Stacks),  Never     => networks::create(call);
+    POST   "networks/prune"            Write(Cluster), Never     => networks::prune(call);
+    POST   "networks/ping"             Write(Cluster), Never     => networks::trace::ping(call);
+    POST   "networks/trace"            Write(Cluster), Never     => networks::trace::trace(call);
+    GET    "networks/*"                Read(Stacks),   Never     => networks::inspect(call, name);
+    GET    "networks/*/denied"         Read(Cluster),  Never     => networks::denied::list(call, name);
+    POST   "networks/*/connect"        Full,           Never     => networks::local::connect(call, name);
+    POST   "networks/*/disconnect"     Full,           Never     => networks::local::disconnect(call, name);
+    DELETE "networks/*"                Write(Stacks),  Never     => networks::remove(call, name);
+    GET    "overlay/*"                 Full,           Internal  => networks::overlay::serve(call, name);
+
+    GET    "secrets"                   Read(Stacks),   Never     => secrets::list(call);
+    POST   "secrets/create"            Write(Stacks),  Never     => secrets::create(call);
+    GET    "secrets/*"                 Read(Stacks),   Never     => secrets::inspect(call, name);
+    POST   "secrets/*/update"          Write(Stacks),  Never     => secrets::update(call, name);
+    DELETE "secrets/*"                 Write(Stacks),  Never     => secrets::remove(call, name);
+
+    GET    "configs"                   Read(Stacks),   Never     => configs::list(call);
+    POST   "configs/create"            Write(Stacks),  Never     => configs::create(call);
+    GET    "configs/*"                 Read(Stacks),   Never     => configs::inspect(call, name);
+    POST   "configs/*/update"          Write(Stacks),  Never     => configs::update(call, name);
+    DELETE "configs/*"                 Write(Stacks),  Never     => configs::remove(call, name);
+
+    GET    "containers/json"           Read(Stacks),   FanOut    => containers::list::list(call);
+    POST   "containers/create"         Full,           Never     => containers::standalone::create(call);
+    POST   "containers/prune"          Full,           Never     => containers::standalone::prune(call);
+    POST   "containers/*/start"        Full,           Container => containers::standalone::start(call, name);
+    POST   "containers/*/rename"       Full,           Container => containers::standalone::rename(call, name);
+    POST   "containers/*/update"       Full,           Container => containers::standalone::update(call, name);
+    GET    "containers/*/json"         Read(Stacks),   Container => containers::inspect::inspect(call, server, name);
+    GET    "containers/*/logs"         Read(Stacks),   Container => containers::lifecycle::container_logs(call, name);
+    GET    "containers/*/top"          Read(Stacks),   Container => containers::top::top(call, name);
+    GET    "containers/*/stats"        Read(Stacks),   Container => containers::stats::stats(call, name);
+    GET    "containers/*/changes"      Read(Stacks),   Container => containers::archive::changes(call, name);
+    POST   "containers/*/wait"         Read(Stacks),   Container => containers::wait::wait(call, name);
+    // A container's files include its secrets, so reading them takes write access.
+    HEAD   "containers/*/archive"      Write(Stacks),  Container => containers::archive::stat(call, name);
+    GET    "containers/*/archive"      Write(Stacks),  Container => containers::archive::read(call, name);
+    PUT    "containers/*/archive"      Write(Stacks),  Container => containers::archive::write(call, name);
+    GET    "containers/*/export"       Write(Stacks),  Container => containers::archive::export(call, name);
+    POST   "containers/*/attach"       Write(Stacks),  Container => containers::attach::attach(call, name);
+    POST   "containers/*/resize"       Write(Stacks),  Container => containers::attach::resize(call, name);
+    POST   "containers/*/exec"         Write(Stacks),  Container => exec::create(call, server, name);
+    POST   "containers/*/kill"         Write(Stacks),  Container => containers::lifecycle::kill(call, name);
+    POST   "containers/*/stop"         Write(Stacks),  Container => containers::lifecycle::stop(call, name);
+    POST   "containers/*/restart"      Write(Stacks),  Container => containers::lifecycle::restart(call, name);
+    POST   "containers/*/pause"        Write(Stacks),  Container => containers::lifecycle::pause(call, name);
+    POST   "containers/*/unpause"      Write(Stacks),  Container => containers::lifecycle::unpause(call, name);
+    DELETE "containers/*"              Write(Stacks),  Container => containers::lifecycle::remove(call, name);
+    GET    "containers/*/attach/ws"    Full,           Container => unsupported::websocket_attach();
+    // The container's node may be newer and know more routes than this one.
+    ANY    "containers/*/**"           Full,           Container => unsupported::not_found();
+
+    // Half of an exec's id is random. It is given to its creator and, once it runs, shown in the inspection of its
+    // container: whoever can start one has created it.
+    GET    "exec/*/json"               Write(Stacks),  Exec      => exec::inspect(server, name);
+    POST   "exec/*/start"              Write(Stacks),  Exec      => exec::start(call, server, name);
+    POST   "exec/*/resize"             Write(Stacks),  Exec      => exec::resize(call, server, name);
+    ANY    "exec/*/**"                 Full,           Exec      => unsupported::not_found();
+
+    // Both make the manager contact a registry of the caller's choice, as a deploy does.
+    POST   "auth"                      Write(Stacks),  Never     => registry::check(call);
+    GET    "distribution/**/json"      Write(Stacks),  Never     => images::distribution(call, name);
+
+    GET    "images/json"               Read(Cluster),  Never     => images::filter::list(call);
+    POST   "images/create"             Write(Cluster), Never     => images::create(call);
+    POST   "images/load"               Write(Cluster), Never     => images::load(call);
+    POST   "images/prune"              Write(Cluster), Never     => images::filter::prune(call);
+    GET    "images/**/json"            Read(Cluster),  Never     => images::inspect(call, name);
+    GET    "images/**/history"         Read(Cluster),  Never     => images::history(call, name);
+    POST   "images/**/tag"             Write(Cluster), Never     => images::tag(call, name);
+    POST   "images/**/push"            Write(Cluster), Never     => images::push(call, name);
+    DELETE "images/**"                 Write(Cluster), Never     => images::remove(call, name);
+    // A commit copies a container's files into an image, and a save copies an image's files into the archive.
+    POST   "commit"                    Write(Cluster), Never     => containers::commit(call);
+    GET    "images/get"                Write(Cluster), Never     => images::save_many(call);
+    GET    "images/**/get"             Write(Cluster), Never     => images::save_one(call, name);
+    GET    "images/search"             Full,           Never     => unsupported::search();
+    GET    "images/attestations"       Full,           Never     => unsupported::attestations();
+    GET    "images/**/attestations"    Full,           Never     => unsupported::attestations();
+
+    POST   "build"                     Full,           Never     => unsupported::build();
+    POST   "build/prune"               Full,           Never     => system::prune_build_cache();
+    POST   "session"                   Full,           Never     => unsupported::build_session();
+    POST   "grpc"                      Full,           Never     => unsupported::build_session();
+
+    GET    "volumes"                   Read(Stacks),   Never     => volumes::list(call);
+    POST   "volumes/create"            Write(Cluster), Never     => volumes::create(call);
+    POST   "volumes/prune"             Write(Cluster), Never     => volumes::prune(call);
+    GET    "volumes/*"                 Read(Stacks),   Never     => volumes::inspect(call, name);
+    DELETE "volumes/*"                 Write(Cluster), Never     => volumes::remove(call, name);
+    PUT    "volumes/*"                 Full,           Never     => unsupported::volume_update();
+    GET    "cluster-volumes"           Read(Cluster),  Never     => volumes::cluster::list(call);
+    GET    "cluster-volumes/*"         Read(Cluster),  Never     => volumes::cluster::inspect(call, name);
+    // The content of volumes, moves and releases need full access on purpose.
+    GET    "volumes/*/archive"         Full,           Never     => volumes::archive::export(call, name);
+    PUT    "volumes/*/archive"         Full,           Never     => volumes::archive::import(call, name);
+    POST   "cluster-volumes/*/move"    Full,           Never     => volumes::cluster::start_move(call, name);
+    DELETE "cluster-volumes/*/move"    Full,           Never     => volumes::cluster::cancel_move(call, name);
+    POST   "cluster-volumes/*/release" Full,           Never     => volumes::cluster::release(call, name);
+
+    GET    "volume-data"               Full,           Internal  => volumes::peer::inventory(call);
+    PUT    "volume-data"               Full,           Internal  => volumes::peer::expect(call);
+    POST   "volume-data/image"         Full,           Internal  => volumes::peer::fetch_image(call);
+    GET    "volume-data/*/archive"     Full,           Internal  => volumes::peer::export(call, name);
+    PUT    "volume-data/*/archive"     Full,           Internal  => volumes::peer::import(call, name);
+    POST   "volume-data/*/begin"       Full,           Internal  => volumes::peer::begin_pass(call, name);
+    POST   "volume-data/*/send"        Full,           Internal  => volumes::peer::send(call, name);
+    POST   "volume-data/*/receive"     Full,           Internal  => volumes::peer::receive(call, name);
+    POST   "volume-data/*/install"     Full,           Internal  => volumes::peer::install(call, name);
+    ANY    "volume-data"               Full,           Internal  => volumes::peer::not_found(call);
+    ANY    "volume-data/**"            Full,           Internal  => volumes::peer::not_found(call);
+
+    GET    "plugins"                   Read(Cluster),  Never     => plugins::list(call);
+    GET    "plugins/privileges"        Full,           Never     => unsupported::plugins();
+    POST   "plugins/pull"              Full,           Never     => unsupported::plugins();
+    POST   "plugins/create"            Full,           Never     => unsupported::plugins();
+    GET    "plugins/**/json"           Full,           Never     => plugins::not_found(name);
+    POST   "plugins/**/enable"         Full,           Never     => plugins::not_found(name);
+    POST   "plugins/**/disable"        Full,           Never     => plugins::not_found(name);
+    POST   "plugins/**/upgrade"        Full,           Never     => plugins::not_found(name);
+    POST   "plugins/**/push"           Full,           Never     => plugins::not_found(name);
+    POST   "plugins/**/set"            Full,           Never     => plugins::not_found(name);
+    DELETE "plugins/**"                Full,           Never     => plugins::not_found(name);
+};
+
+/// The route of a request, and the segments that its first wildcard matched.
+pub fn find<'a>(method: &str, path: &'a [&'a str]) -> Option<(&'static Route, &'a [&'a str])> {
+    let mut candidates = ROUTES.iter().filter(|route| route.method == method || route.method == "ANY");
+    candidates.find_map(|route| Some((route, capture(route.pattern, path)?)))
+}
+
+/// The access that a request needs. `HEAD` needs the same as `GET`, and a request without a route needs full access.
+pub fn access(method: &str, path: &[&str]) -> Access {
+    let method = if method == "HEAD" { "GET" } else { method };
+    find(method, path).map_or(Full, |(route, _)| route.access)
+}
+
+/// If `path` matches `pattern`: the segments of the first wildcard, or none if it has no wildcard.
+fn capture<'a>(pattern: &str, path: &'a [&'a str]) -> Option<&'a [&'a str]> {
+    let (mut rest, mut name) = (path, None);
+    let mut parts = pattern.split('/');
+    while let Some(part) = parts.next() {
+        let length = if part == "**" { rest.len().saturating_sub(parts.clone().count()).max(1) } else { 1 };
+        let (segments, after) = rest.split_at_checked(length)?;
+        if part.starts_with('*') {
+            name.get_or_insert(segments);
+        } else if segments != [part] {
+            return None;
+        }
+        rest = after;
+    }
+    rest.is_empty().then(|| name.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_takes_one_segment_or_as_many_as_a_name_has() {
+        let name = |pattern, path: &[&str]| capture(pattern, path).map(|name| name.join("/"));
+        assert_eq!(name("containers/*/pause", &["containers", "web", "pause"]).unwrap(), "web");
+        assert_eq!(name("containers/*/pause", &["containers", "a", "b", "pause"]), None);
+        assert_eq!(name("containers/*/**", &["containers", "a", "b", "c"]).unwrap(), "a");
+        assert_eq!(name("images/**/push", &["images", "host:5000", "a", "b", "push"]).unwrap(), "host:5000/a/b");
+        assert_eq!(name("plugins/**", &["plugins", "x"]).unwrap(), "x");
+        assert_eq!(name("images/**/push", &["images", "push"]), None);
+        assert_eq!(name("plugins/**", &["plugins"]), None);
+        assert_eq!(name("plugins", &["plugins"]).unwrap(), "");
+    }
+
+    #[test]
+    fn every_row_is_reachable_and_its_access_rule_applies() {
+        for route in ROUTES {
+            let path: Vec<&str> =
+                route.pattern.split('/').map(|part| if part.starts_with('*') { "x" } else { part }).collect();
+            let (found, _) = find(route.method, &path).unwrap();
+            assert!(std::ptr::eq(found, route), "{} {} is hidden by {}", route.method, route.pattern, found.pattern);
+            assert_eq!(access(route.method, &path), route.access, "{} {}", route.method, route.pattern);
+        }
+    }
+
+    #[test]
+    fn a_request_that_no_row_names_needs_full_access() {
+        assert_eq!(access("GET", &["services", "x", "unknown"]), Full);
+        assert_eq!(access("PATCH", &["services", "x"]), Full);
+        let mut open = ROUTES.iter().filter(|route| route.access != Full);
+        assert!(open.all(|route| route.method != "ANY" && route.proxy != Proxy::Internal));
+    }
+
+    #[test]
+    fn only_what_concerns_the_containers_of_a_node_is_carried() {
+        let is_carried =
+            |method: &str, path: &[&str]| find(method, path).is_some_and(|(route, _)| route.proxy != Proxy::Never);
+        let carried = [
+            ("GET", &["containers", "json"][..]),
+            ("GET", &["containers", "x", "json"]),
+            ("GET", &["events"]),
+            ("PUT", &["containers", "x", "archive"]),
+            ("GET", &["containers", "x", "attach", "ws"]),
+            ("DELETE", &["containers", "x"]),
+            ("POST", &["exec", "x", "start"]),
+        ];
+        assert!(carried.iter().all(|(method, path)| is_carried(method, path)));
+        let not = [
+            ("POST", &["containers", "create"][..]),
+            ("POST", &["containers", "prune"]),
+            ("GET", &["containers"]),
+            ("POST", &["services", "create"]),
+            ("GET", &["info"]),
+            ("POST", &["images", "create"]),
+        ];
+        assert!(not.iter().all(|(method, path)| !is_carried(method, path)));
+    }
+}
