@@ -58,7 +58,7 @@ where
     let execs = exec::Execs::start(shutdown.clone());
     let sessions = auth::Sessions::start(&ports, shutdown.clone());
     let server = Server { ports, events, execs, sessions, shutdown: shutdown.clone() };
-    tokio::spawn(proxy::serve(carried, server.clone()));
+    tokio::spawn(connection::serve_managers(carried, server.clone()));
     let mut clients = JoinSet::new();
     let silent = Arc::new(Semaphore::new(connection::SILENT_MAX));
     loop {

@@ -2,10 +2,10 @@
 //! encrypts. Neither is in the access table, so both need full access.
 
 use crate::backend::{RestoreRequest, SwarmState};
-use crate::handlers::swarm::require_manager;
 use crate::json::parse_availability;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
+use crate::server::role::require_manager;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::IntoResponse as _;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! `/swarm/status`, beyond the Engine API: the health of the cluster. It also answers without a quorum.
 
-use crate::handlers::swarm::require_manager;
 use crate::server::request::{Call, Outcome, ok};
+use crate::server::role::require_manager;
 use serde_json::{Value, json};
 use swarm_core::health::{Problem, assess};
 

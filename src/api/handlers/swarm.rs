@@ -5,6 +5,7 @@ use crate::json::{Object, merge_cluster_spec, parse_availability, write_cluster}
 use crate::server::compat::{Answer, Request};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, empty, ok};
+use crate::server::role::{LOCKED, NOT_IN_SWARM};
 use axum::http::StatusCode;
 use ipnet::Ipv4Net;
 use serde_json::{Value, json};
@@ -22,27 +23,9 @@ const SUBNET_SIZE_MAX: u8 = 29;
 const DATA_PATH_PORTS: RangeInclusive<u16> = 1024..=49151;
 const OTHER_PORTS: [RangeInclusive<u16>; 3] = [2377..=2377, 7946..=7946, 30000..=32767];
 
-const NOT_IN_SWARM: &str = "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try again.";
-const WORKER: &str = "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.";
-const LOCKED: &str = "Swarm is encrypted and needs to be unlocked before it can be used. Please use \"docker swarm unlock\" to unlock it.";
 const ALREADY: &str =
     "This node is already part of a swarm. Use \"docker swarm leave\" to leave this swarm and join another one.";
 const NO_SWARM: &str = "This node is not part of a swarm";
-
-/// Whether this node can answer for the cluster; otherwise the words Docker has for why not.
-pub fn require_manager(status: &SwarmStatus) -> Result<(), ApiError> {
-    match status.state {
-        SwarmState::Active if status.manager => Ok(()),
-        // It is to be a manager, and can not at the moment.
-        SwarmState::Active if !status.error.is_empty() => Err(ApiError::unavailable(&status.error)),
-        SwarmState::Active => Err(ApiError::unavailable(WORKER)),
-        SwarmState::Locked => Err(ApiError::unavailable(LOCKED)),
-        SwarmState::Pending | SwarmState::Error if !status.error.is_empty() => {
-            Err(ApiError::unavailable(format!("{NOT_IN_SWARM} ({})", status.error)))
-        }
-        SwarmState::Inactive | SwarmState::Pending | SwarmState::Error => Err(ApiError::unavailable(NOT_IN_SWARM)),
-    }
-}
 
 pub async fn inspect(call: Call) -> Outcome {
     let view = call.view().await?;

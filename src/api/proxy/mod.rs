@@ -13,9 +13,7 @@ pub mod events;
 pub mod fan_out;
 mod frames;
 
-use crate::Server;
-use crate::backend::{Cluster, Connections, Failure, Io};
-use crate::server::dispatch;
+use crate::backend::{Cluster, Failure};
 use crate::server::error::ApiError;
 use crate::server::logs::MULTIPLEXED_STREAM;
 use crate::server::request::{Call, Outcome};
@@ -30,8 +28,7 @@ use frames::Frames;
 use futures_util::{StreamExt as _, stream};
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
-use hyper_util::rt::{TokioIo, TokioTimer};
-use std::convert::Infallible;
+use hyper_util::rt::TokioIo;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,8 +40,6 @@ use tokio_util::sync::CancellationToken;
 
 /// To reach a node, its greeting included: several losses on a LAN, and short enough for a person to wait.
 const DIAL: Duration = Duration::from_secs(3);
-/// How long a manager may take from the connection to the end of the request's head.
-const HEAD: Duration = Duration::from_secs(10);
 /// Of a stream that was taken over, passed on at once.
 const PIECE_BYTES: usize = 16 * 1024;
 /// What of a client's headers is passed on.
@@ -60,32 +55,6 @@ pub enum Origin {
     Client,
     /// Carried here by a manager, for what this node has: it is answered here or not at all.
     Manager,
-}
-
-/// Serves the connections that managers carry here, until `shutdown` of the server.
-pub async fn serve(mut connections: Connections, server: Server) {
-    let shutdown = server.shutdown.clone();
-    while let Some(Some(io)) = shutdown.run_until_cancelled(connections.next()).await {
-        tokio::spawn(serve_one(io, server.clone()));
-    }
-}
-
-async fn serve_one(io: Io, server: Server) {
-    let shutdown = server.shutdown.clone();
-    let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-        let server = server.clone();
-        async move { Ok::<_, Infallible>(dispatch::respond(&server, request.map(Body::new), None).await) }
-    });
-    let mut http = hyper::server::conn::http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(HEAD);
-    let connection = http.serve_connection(TokioIo::new(io), service).with_upgrades();
-    let ended = tokio::select! {
-        ended = connection => ended,
-        () = shutdown.cancelled_owned() => Ok(()),
-    };
-    if let Err(error) = ended {
-        tracing::debug!(%error, "a carried connection broke");
-    }
 }
 
 /// A container, or what belongs to one, on another node.

@@ -1,13 +1,14 @@
-//! Serves one client connection, and closes it when the client stalls.
+//! Serves the connections of clients and managers, and closes those that stall.
 //!
 //! A connection may be silent for any time while a response is streamed (logs, events, exec). The timeouts here apply
 //! only while the server waits for a request, and at shutdown.
 
-use crate::backend::Duplex;
+use crate::backend::{Connections, Duplex, Io};
 use crate::server::{dispatch, drain};
 use crate::{Caller, Server};
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
+use futures_util::StreamExt as _;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
@@ -25,6 +26,8 @@ const SILENT_AFTER: Duration = Duration::from_secs(1);
 pub(crate) const SILENT_MAX: usize = 256;
 /// Time between two requests: longer than the 90 s after which Go clients close an idle connection themselves.
 const NEXT_REQUEST: Duration = Duration::from_secs(100);
+/// Time for a manager to send the head of its request.
+const MANAGER_REQUEST: Duration = Duration::from_secs(10);
 /// Time to finish a response at shutdown. A client that does not read must not keep the daemon from stopping.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 
@@ -66,5 +69,31 @@ pub(crate) async fn serve(io: impl Duplex, caller: Caller, server: Server, silen
     };
     if let Err(error) = ended {
         tracing::debug!(%error, "a client's connection broke");
+    }
+}
+
+/// Serves the connections on which managers proxy requests to this node, until `shutdown` of the server.
+pub(crate) async fn serve_managers(mut connections: Connections, server: Server) {
+    let shutdown = server.shutdown.clone();
+    while let Some(Some(io)) = shutdown.run_until_cancelled(connections.next()).await {
+        tokio::spawn(serve_manager(io, server.clone()));
+    }
+}
+
+async fn serve_manager(io: Io, server: Server) {
+    let shutdown = server.shutdown.clone();
+    let service = hyper::service::service_fn(move |request: Request<Incoming>| {
+        let server = server.clone();
+        async move { Ok::<_, Infallible>(dispatch::respond(&server, request.map(Body::new), None).await) }
+    });
+    let mut http = hyper::server::conn::http1::Builder::new();
+    http.timer(TokioTimer::new()).header_read_timeout(MANAGER_REQUEST);
+    let connection = http.serve_connection(TokioIo::new(io), service).with_upgrades();
+    let ended = tokio::select! {
+        ended = connection => ended,
+        () = shutdown.cancelled_owned() => Ok(()),
+    };
+    if let Err(error) = ended {
+        tracing::debug!(%error, "a carried connection broke");
     }
 }

@@ -12,6 +12,7 @@ pub mod list;
 pub mod logs;
 pub mod lookup;
 pub mod request;
+pub mod role;
 pub mod routes;
 pub mod stream;
 pub mod version;

@@ -151,7 +151,7 @@ impl Call {
             Ok(view) => Ok(view),
             Err(error) => {
                 // Where this node is no manager, that is why, in Docker's words.
-                crate::handlers::swarm::require_manager(&self.ports.cluster.status())?;
+                crate::server::role::require_manager(&self.ports.cluster.status())?;
                 Err(error.into())
             }
         }

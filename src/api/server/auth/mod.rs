@@ -18,11 +18,11 @@ pub use caller::Caller;
 pub use rule::{Access, Level};
 pub use sessions::Sessions;
 
-use crate::handlers::swarm::require_manager;
 use crate::json::Object;
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::Call;
+use crate::server::role::require_manager;
 use crate::{Ports, Server};
 use axum::body::Body;
 use axum::http::header::AUTHORIZATION;
