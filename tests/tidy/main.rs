@@ -71,7 +71,7 @@ const IMPORTS: [Imports; 11] = [
         name: "wire",
         ours: &["core"],
         never: &["tokio", "bollard", "bollard-stubs"],
-        only: Some(&["prost", "bytes", "thiserror", "ipnet"]),
+        only: Some(&["prost", "thiserror", "ipnet"]),
     },
     Imports {
         name: "overlay",
@@ -89,7 +89,7 @@ const IMPORTS: [Imports; 11] = [
     Imports {
         name: "api",
         ours: &["core"],
-        never: &["bollard", "quinn", "raft", "redb", "prost", "rtnetlink", "libcontainer", "clap"],
+        never: &["bollard", "bollard-stubs", "quinn", "raft", "redb", "prost", "rtnetlink", "libcontainer", "clap"],
         only: None,
     },
     Imports {
@@ -108,7 +108,7 @@ const IMPORTS: [Imports; 11] = [
     Imports { name: "sim", ours: &["core"], never: &["tokio"], only: Some(&["bytes", "rand", "serde_json"]) },
     Imports {
         name: "swarm",
-        ours: &["core", "compose", "wire", "overlay", "runtime", "node", "api", "engine", "cli"],
+        ours: &["core", "overlay", "runtime", "node", "api", "engine", "cli"],
         never: &["raft", "redb", "quinn", "prost", "libcontainer"],
         only: None,
     },
