@@ -1,6 +1,7 @@
 //! Durations, sizes and times as docker reads and prints them.
 
 use crate::error::{CliError, Result};
+use swarm_core::units;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use time::macros::format_description;
@@ -12,36 +13,10 @@ pub fn parse_count(text: &str) -> std::result::Result<u64, String> {
 
 /// Reads a duration as Go does (`time.ParseDuration`): `1h30m`, `1.5s`, `500ms`. Nanoseconds.
 pub fn parse_duration_ns(text: &str) -> std::result::Result<i64, String> {
-    let bad = || format!("invalid duration \"{text}\" (such as 10s, 1m30s, 500ms)");
-    let mut rest = text.strip_prefix('+').unwrap_or(text);
-    if rest == "0" {
-        return Ok(0);
-    }
-    let mut total = 0f64;
-    if rest.is_empty() {
-        return Err(bad());
-    }
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').ok_or_else(bad)?;
-        let number: f64 = rest[..digits].parse().map_err(|_| bad())?;
-        rest = &rest[digits..];
-        let end = rest.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(rest.len());
-        let unit = match &rest[..end] {
-            "ns" => 1.0,
-            "us" | "µs" | "μs" => 1e3,
-            "ms" => 1e6,
-            "s" => 1e9,
-            "m" => 60e9,
-            "h" => 3600e9,
-            _ => return Err(bad()),
-        };
-        total += number * unit;
-        rest = &rest[end..];
-    }
-    if total > i64::MAX as f64 {
-        return Err(bad());
-    }
-    Ok(total.round() as i64)
+    // Go takes the Greek letter mu as well as the micro sign.
+    let duration = units::parse_duration(&text.replace('\u{3bc}', "\u{b5}"));
+    let nanos = duration.and_then(|duration| i64::try_from(duration.as_nanos()).ok());
+    nanos.ok_or_else(|| format!("invalid duration \"{text}\" (such as 10s, 1m30s, 500ms)"))
 }
 
 /// A duration in nanoseconds, or -1 for `never`, as the API's `ReplaceAfter` has it.
@@ -52,28 +27,7 @@ pub fn parse_replace_after(text: &str) -> std::result::Result<i64, String> {
 /// Prints nanoseconds as Go does: `1h0m0s`, `1m30s`, `1.5s`, `500ms`.
 pub fn go_duration(ns: i64) -> String {
     let sign = if ns < 0 { "-" } else { "" };
-    let ns = ns.unsigned_abs();
-    let fraction = |value: u64, unit: u64| {
-        let text = format!("{:.9}", (value % unit) as f64 / unit as f64);
-        let text = text.trim_start_matches('0').trim_end_matches('0').trim_end_matches('.').to_owned();
-        format!("{}{text}", value / unit)
-    };
-    let body = match ns {
-        0 => "0s".to_owned(),
-        1..1_000 => format!("{ns}ns"),
-        1_000..1_000_000 => format!("{}µs", fraction(ns, 1_000)),
-        1_000_000..1_000_000_000 => format!("{}ms", fraction(ns, 1_000_000)),
-        _ => {
-            let (minutes, rest) = (ns / 60_000_000_000, ns % 60_000_000_000);
-            let seconds = fraction(rest, 1_000_000_000);
-            match (minutes / 60, minutes % 60) {
-                (0, 0) => format!("{seconds}s"),
-                (0, minutes) => format!("{minutes}m{seconds}s"),
-                (hours, minutes) => format!("{hours}h{minutes}m{seconds}s"),
-            }
-        }
-    };
-    format!("{sign}{body}")
+    format!("{sign}{}", units::format_duration(std::time::Duration::from_nanos(ns.unsigned_abs())))
 }
 
 /// A duration in words: `5 seconds`, `About a minute`, `3 weeks`.
@@ -204,21 +158,7 @@ pub fn binary_size(bytes: i64) -> String {
 
 /// Reads a size of memory: a number with `b`, `k`, `m`, `g`, `t` (powers of 1024). Bytes.
 pub fn parse_bytes(text: &str) -> std::result::Result<i64, String> {
-    let bad = || format!("invalid size: '{text}' (such as 64m, 1.5g, 1024)");
-    let lower = text.trim().to_lowercase();
-    let end = lower.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(lower.len());
-    let number: f64 = lower[..end].parse().map_err(|_| bad())?;
-    let power = match lower[end..].trim() {
-        "" | "b" => 0,
-        "k" | "kb" | "kib" => 1,
-        "m" | "mb" | "mib" => 2,
-        "g" | "gb" | "gib" => 3,
-        "t" | "tb" | "tib" => 4,
-        "p" | "pb" | "pib" => 5,
-        _ => return Err(bad()),
-    };
-    let bytes = number * 1024f64.powi(power);
-    if bytes > i64::MAX as f64 { Err(bad()) } else { Ok(bytes as i64) }
+    units::parse_size(text).ok_or_else(|| format!("invalid size: '{text}' (such as 64m, 1.5g, 1024)"))
 }
 
 /// Reads a number of CPUs such as `0.5`. Nano CPUs.

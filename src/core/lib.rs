@@ -35,6 +35,7 @@ pub mod store;
 pub mod template;
 pub mod time;
 pub mod trust;
+pub mod units;
 pub mod volume;
 pub mod worker;
 

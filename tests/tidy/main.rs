@@ -182,6 +182,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("store", &["constraint", "feature", "spec"]),
     ("template", &[]),
     ("trust", &["store"]),
+    ("units", &[]),
     ("volume", &["spec", "store", "template"]),
     ("worker", &["spec"]),
 ];

@@ -2,6 +2,7 @@
 
 use crate::server::error::ApiError;
 use swarm_core::WallTime;
+use swarm_core::units::sum_duration_terms;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
@@ -41,27 +42,11 @@ pub fn parse_timestamp_ns(name: &str, text: &str) -> Result<Option<i64>, ApiErro
 
 /// As [`parse_timestamp_ns`], and a length of time before `now` in Go's form (`1h30m`, `10s`).
 pub fn parse_moment_ns(name: &str, text: &str, now: WallTime) -> Result<Option<i64>, ApiError> {
-    match go_duration_ns(text) {
+    // Beyond the range it saturates: longer ago than anything is.
+    match sum_duration_terms(text).map(|ns| i64::try_from(ns).unwrap_or(i64::MAX)) {
         Some(ago_ns) => Ok(Some(now.0.saturating_mul(1_000_000).saturating_sub(ago_ns))),
         None => parse_timestamp_ns(name, text),
     }
-}
-
-/// Go's `time.ParseDuration`, without sign; at least one unit.
-fn go_duration_ns(text: &str) -> Option<i64> {
-    const UNITS: [(&str, f64); 7] =
-        [("ns", 1.0), ("us", 1e3), ("µs", 1e3), ("ms", 1e6), ("s", 1e9), ("m", 6e10), ("h", 3.6e12)];
-    let (mut rest, mut total) = (text, 0.0);
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let (number, tail) = rest.split_at(digits);
-        let unit = tail.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(tail.len());
-        let (_, length) = UNITS.iter().find(|(name, _)| *name == &tail[..unit])?;
-        total += number.parse::<f64>().ok()? * length;
-        rest = &tail[unit..];
-    }
-    // Beyond the range it saturates: longer ago than anything is.
-    (!text.is_empty()).then_some(total as i64)
 }
 
 fn decimal_ns(text: &str) -> Option<i64> {
