@@ -15,6 +15,7 @@ pub mod control;
 pub mod dependency;
 pub mod dispatch;
 pub mod dns;
+pub mod error;
 pub mod fabric;
 pub mod feature;
 pub mod health;

@@ -132,13 +132,4 @@ impl FabricError {
 }
 
 /// The error with all its causes, on one line: for logs and task statuses.
-pub fn chain(error: &(dyn std::error::Error + 'static)) -> String {
-    let mut text = error.to_string();
-    let mut next = error.source();
-    while let Some(cause) = next {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
-        next = cause.source();
-    }
-    text
-}
+pub use swarm_core::error::full_chain as chain;

@@ -166,6 +166,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("dependency", &["store"]),
     ("dispatch", &["fabric", "lease", "store"]),
     ("dns", &["fabric"]),
+    ("error", &[]),
     ("fabric", &["spec", "store"]),
     ("feature", &["spec", "store"]),
     ("health", &["dispatch", "plan", "store", "trust"]),

@@ -33,6 +33,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::NodeId;
+use swarm_core::error::chain;
 use swarm_core::model::Task;
 use swarm_core::store::View;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -234,17 +235,6 @@ pub async fn send(
         let why = chain(&error);
         ApiError::unavailable(format!("node {name} went away before it answered ({why}): what was asked may be done"))
     })
-}
-
-/// An error and its causes as one line, each said once.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut all = Vec::new();
-    for words in std::iter::successors(Some(error), |error| error.source()).map(ToString::to_string) {
-        if !all.contains(&words) {
-            all.push(words);
-        }
-    }
-    all.join(": ")
 }
 
 fn answer(

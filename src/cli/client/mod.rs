@@ -27,6 +27,7 @@ use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use std::convert::Infallible;
+use swarm_core::error::chain;
 
 pub use streams::Streams;
 
@@ -262,21 +263,6 @@ fn is_framed(response: &Response<Incoming>) -> Option<bool> {
         "application/vnd.docker.raw-stream" => None,
         _ => None,
     }
-}
-
-/// An error and its causes, in one line.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut out = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let words = cause.to_string();
-        if !out.contains(&words) {
-            out.push_str(": ");
-            out.push_str(&words);
-        }
-        source = cause.source();
-    }
-    out
 }
 
 fn encode(query: Query<'_>) -> String {

@@ -114,14 +114,7 @@ impl ImageError {
 
     /// This error and its causes on one line.
     pub fn one_line(&self) -> String {
-        let mut text = self.to_string();
-        let mut cause = std::error::Error::source(self);
-        while let Some(next) = cause {
-            text.push_str(": ");
-            text.push_str(&next.to_string());
-            cause = next.source();
-        }
-        text
+        swarm_core::error::full_chain(self)
     }
 }
 

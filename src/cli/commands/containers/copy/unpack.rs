@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use std::io::{Read, Write};
 use std::path::{Component, Path, PathBuf};
+use swarm_core::error::chain;
 use tar::EntryType;
 use tokio_util::io::{StreamReader, SyncIoBridge};
 
@@ -20,20 +21,6 @@ pub async fn unpack(archive: BoxStream<'static, std::io::Result<Bytes>>, from: S
     let done = tokio::task::spawn_blocking(work).await;
     let done = done.map_err(|error| CliError::usage(format!("the copy broke off: {error}")))?;
     done.map_err(|error| CliError::usage(chain(&error)))
-}
-
-/// What went wrong, with its causes: `tar` keeps the reason behind the name.
-fn chain(error: &std::io::Error) -> String {
-    let mut out = error.to_string();
-    let mut cause = std::error::Error::source(error);
-    while let Some(next) = cause {
-        let words = next.to_string();
-        if !out.contains(&words) {
-            out.push_str(&format!(": {words}"));
-        }
-        cause = next.source();
-    }
-    out
 }
 
 /// Gives the archive's first entry, and all below it, another name on the way.
