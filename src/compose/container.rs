@@ -2,10 +2,10 @@
 //!
 //! Called by `service` with trees in canonical form.
 
+use super::accessors::{count, duration, flag, pairs, text, texts};
+use super::context::Context;
 use super::interpolate::join;
 use super::parse::brief;
-use super::service::{count, duration, flag, pairs, text, texts};
-use super::stack::Context;
 use super::value::Node;
 use super::{host, stateful, units, words};
 use std::collections::BTreeSet;
@@ -176,7 +176,7 @@ fn nameservers(context: &mut Context<'_>, node: &Node, path: &str) -> Vec<IpAddr
     let mut out = Vec::new();
     for (index, item) in items {
         let at = format!("{path}.dns[{index}]");
-        out.extend(super::service::parsed::<IpAddr>(context, Some(item), &at, "an IP address"));
+        out.extend(super::accessors::parsed::<IpAddr>(context, Some(item), &at, "an IP address"));
     }
     out
 }
@@ -253,8 +253,8 @@ fn mount(context: &mut Context<'_>, item: &Node, at: &str) -> Option<Mount> {
             return None;
         }
         "tmpfs" => MountSource::Tmpfs {
-            size_bytes: super::service::count(options, "size").unwrap_or(0),
-            mode: super::service::count(options, "mode").and_then(|mode| u32::try_from(mode).ok()).unwrap_or(0),
+            size_bytes: super::accessors::count(options, "size").unwrap_or(0),
+            mode: super::accessors::count(options, "mode").and_then(|mode| u32::try_from(mode).ok()).unwrap_or(0),
             options: Vec::new(),
         },
         kind => {

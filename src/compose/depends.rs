@@ -2,13 +2,13 @@
 //!
 //! Canonical is the list where it says all, else the mapping with what differs from the defaults.
 
+use super::accessors::text;
+use super::context::Context;
 use super::interpolate::join;
 use super::normal::Normal;
 use super::parse::brief;
 use super::report::Report;
 use super::schema::{DEPENDENCY, Kind};
-use super::service::text;
-use super::stack::Context;
 use super::value::{Entry, Map, Mark, Node, Pos, Value};
 use super::{merge, networks};
 use swarm_core::model::{Dependency, DependencyCondition};

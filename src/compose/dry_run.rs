@@ -4,8 +4,9 @@
 //!
 //! Called by `stack` when every part is right by itself.
 
+use super::context::Context;
 use super::interpolate::join;
-use super::stack::{Context, Lookup, Stack};
+use super::stack::{Lookup, Stack};
 use super::value::{Node, Pos};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,10 +3,10 @@
 //! A number of them is reserved as units of the generic resource `gpu`, so that a node with free ones is found; the
 //! container is given those it gets. Called by `service` with trees in canonical form.
 
+use super::accessors::{text, texts};
+use super::context::Context;
 use super::interpolate::join;
 use super::parse::brief;
-use super::service::{text, texts};
-use super::stack::Context;
 use super::value::Node;
 use swarm_core::model::{Device, GPU_RESOURCE, is_gpu_capability};
 

@@ -2,11 +2,11 @@
 //!
 //! Called by `container` with trees in canonical form.
 
+use super::accessors::{flag, text, texts, word};
 use super::container::environment;
+use super::context::Context;
 use super::interpolate::join;
 use super::parse::brief;
-use super::service::{flag, text, texts, word};
-use super::stack::Context;
 use super::value::Node;
 use swarm_core::model::{Device, Hook, HostAccess, IpcMode, Namespace, PullPolicy, Seccomp};
 

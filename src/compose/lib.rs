@@ -10,8 +10,10 @@
 //! (specifications) and `dry_run` (would an empty cluster take them).
 #![forbid(unsafe_code)]
 
+mod accessors;
 mod budget;
 mod container;
+mod context;
 mod depends;
 mod dotenv;
 mod dry_run;

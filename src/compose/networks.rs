@@ -2,10 +2,11 @@
 //!
 //! Called by `service` and `stack` with trees in canonical form.
 
+use super::accessors::{pairs, parsed, texts};
+use super::context::Context;
 use super::interpolate::join;
 use super::parse::brief;
-use super::service::{pairs, parsed, texts};
-use super::stack::{Attachment, Context, StackService};
+use super::stack::{Attachment, StackService};
 use super::value::{Entry, Node};
 use std::net::{Ipv4Addr, Ipv6Addr};
 

@@ -1,7 +1,7 @@
 //! `x-policy` of a service or a network.
 
+use super::context::Context;
 use super::interpolate::join;
-use super::stack::Context;
 use super::value::Node;
 use std::str::FromStr;
 use swarm_core::model::{Party, Policy, PolicyRule};

@@ -4,16 +4,17 @@
 //! Built once by `load`. The caller makes or finds the objects, then turns each service into a
 //! [`ServiceSpec`] with [`StackService::resolve`].
 
+use super::context::Context;
 use super::interpolate::join;
 use super::origin::Origins;
-use super::report::{Report, closest};
-use super::value::{Entry, Node, Pos};
-use super::{Files, depends, dry_run, networks, service, unsupported, unused};
+use super::report::Report;
+use super::value::{Entry, Node};
+use super::{Files, accessors, depends, dry_run, networks, service, unsupported, unused};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use swarm_core::model::{
-    CONFIG_BYTES_MAX, ConfigReference, ConfigSpec, FileTarget, IpamSubnet, LABEL_NAMESPACE, Labels, NetworkDriver,
-    NetworkSpec, NetworkTarget, SECRET_BYTES_MAX, SecretReference, SecretSpec, ServiceSpec,
+    CONFIG_BYTES_MAX, ConfigReference, ConfigSpec, FileTarget, IpamSubnet, NetworkDriver, NetworkSpec, NetworkTarget,
+    SECRET_BYTES_MAX, SecretReference, SecretSpec, ServiceSpec,
 };
 use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, spec};
 
@@ -117,51 +118,6 @@ impl StackService {
             });
         }
         Ok(spec)
-    }
-}
-
-/// What the conversion of a stack works with.
-pub(crate) struct Context<'a> {
-    pub root: &'a Node,
-    pub stack: &'a str,
-    pub report: &'a mut Report,
-    /// Keys of networks that services use.
-    pub used_networks: BTreeSet<String>,
-    pub used_secrets: BTreeSet<String>,
-    pub used_configs: BTreeSet<String>,
-}
-
-impl Context<'_> {
-    /// The declaration `key` of `section`; an error at `at` when there is none.
-    pub fn declared(&mut self, section: &str, key: &str, at: &Node, path: &str) -> Option<&Node> {
-        let members = self.root.get(section).map_or(&[][..], Node::entries);
-        if let Some(entry) = members.iter().find(|entry| entry.key == key) {
-            return Some(&entry.node);
-        }
-        let hint = match closest(key, members.iter().map(|entry| entry.key.as_str())) {
-            Some(meant) => format!("did you mean {meant}?"),
-            // A service that is extended brings nothing of its file along but itself.
-            None if at.pos.file != self.root.pos.file => {
-                format!("add it below {section}: in {}", self.report.place(Pos { line: 0, ..self.root.pos }))
-            }
-            None => format!("add it below {section}: at the top of the file"),
-        };
-        self.report.error(at.pos, path, format!("{key} is not declared in {section} ({hint})"));
-        None
-    }
-
-    /// The final name of what is declared as `key`.
-    pub fn full_name(&self, section: &str, key: &str) -> String {
-        let declared = self.root.get(section).and_then(|members| members.get(key));
-        let named = declared.and_then(|node| node.get("name")).and_then(Node::as_text).filter(|name| !name.is_empty());
-        named.map_or_else(|| format!("{}_{key}", self.stack), str::to_owned)
-    }
-
-    /// Labels of `node`, and the stack's.
-    pub fn labels(&self, node: Option<&Node>) -> Labels {
-        let mut labels = service::pairs(node);
-        labels.insert(LABEL_NAMESPACE.to_owned(), self.stack.to_owned());
-        labels
     }
 }
 
@@ -294,7 +250,7 @@ fn network(context: &mut Context<'_>, name: String, node: &Node, path: &str) -> 
         name,
         labels: context.labels(node.get("labels")),
         driver: if is_macvlan { NetworkDriver::Macvlan } else { NetworkDriver::Overlay },
-        driver_options: service::pairs(node.get("driver_opts")),
+        driver_options: accessors::pairs(node.get("driver_opts")),
         internal: flag("internal"),
         attachable: flag("attachable"),
         ingress: false,
@@ -311,9 +267,14 @@ fn subnet(context: &mut Context<'_>, item: &Node, path: &str) -> Option<IpamSubn
         return None;
     };
     Some(IpamSubnet {
-        subnet: service::parsed(context, Some(subnet), &join(path, "subnet"), "a subnet such as 10.1.0.0/24")?,
-        gateway: service::parsed(context, item.get("gateway"), &join(path, "gateway"), "an IP address"),
-        range: service::parsed(context, item.get("ip_range"), &join(path, "ip_range"), "a subnet such as 10.1.0.0/26"),
+        subnet: accessors::parsed(context, Some(subnet), &join(path, "subnet"), "a subnet such as 10.1.0.0/24")?,
+        gateway: accessors::parsed(context, item.get("gateway"), &join(path, "gateway"), "an IP address"),
+        range: accessors::parsed(
+            context,
+            item.get("ip_range"),
+            &join(path, "ip_range"),
+            "a subnet such as 10.1.0.0/26",
+        ),
         auxiliary: auxiliary(context, item, path),
     })
 }
@@ -322,7 +283,7 @@ fn auxiliary(context: &mut Context<'_>, item: &Node, path: &str) -> BTreeMap<Str
     let entries = item.get("aux_addresses").map_or(&[][..], Node::entries).iter();
     let read = entries.filter_map(|entry| {
         let at = join(path, &format!("aux_addresses.{}", entry.key));
-        let address = service::parsed(context, Some(&entry.node), &at, "an IP address")?;
+        let address = accessors::parsed(context, Some(&entry.node), &at, "an IP address")?;
         Some((entry.key.clone(), address))
     });
     read.collect()

@@ -1,9 +1,9 @@
 //! The keys that say how a service's tasks follow their data: `x-placement` and `deploy.x-replace-after`.
 
+use super::accessors::word;
+use super::context::Context;
 use super::interpolate::join;
 use super::parse::brief;
-use super::service::word;
-use super::stack::Context;
 use super::units;
 use super::value::Node;
 use swarm_core::model::{LABEL_PLACEMENT, Labels, Mount, MountSource, PLACEMENT_ANY, ReplaceAfter};

@@ -3,9 +3,10 @@
 //!
 //! Called by `stack` for a merged tree.
 
+use super::accessors::{pairs, text};
+use super::context::Context;
 use super::interpolate::join;
-use super::service::{pairs, text};
-use super::stack::{Context, driver_trouble};
+use super::stack::driver_trouble;
 use super::value::{Entry, Node};
 use swarm_core::model::{Labels, MTU_OPTION, PARENT_OPTION};
 use swarm_core::spec::volume_options;

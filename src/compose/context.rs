@@ -1,0 +1,52 @@
+//! The state shared while a compose tree is converted into a stack.
+
+use super::accessors;
+use super::report::{Report, closest};
+use super::value::{Node, Pos};
+use std::collections::BTreeSet;
+use swarm_core::model::{LABEL_NAMESPACE, Labels};
+
+/// What the conversion of a stack works with.
+pub(crate) struct Context<'a> {
+    pub root: &'a Node,
+    pub stack: &'a str,
+    pub report: &'a mut Report,
+    /// Keys of networks that services use.
+    pub used_networks: BTreeSet<String>,
+    pub used_secrets: BTreeSet<String>,
+    pub used_configs: BTreeSet<String>,
+}
+
+impl Context<'_> {
+    /// The declaration `key` of `section`; an error at `at` when there is none.
+    pub fn declared(&mut self, section: &str, key: &str, at: &Node, path: &str) -> Option<&Node> {
+        let members = self.root.get(section).map_or(&[][..], Node::entries);
+        if let Some(entry) = members.iter().find(|entry| entry.key == key) {
+            return Some(&entry.node);
+        }
+        let hint = match closest(key, members.iter().map(|entry| entry.key.as_str())) {
+            Some(meant) => format!("did you mean {meant}?"),
+            // A service that is extended brings nothing of its file along but itself.
+            None if at.pos.file != self.root.pos.file => {
+                format!("add it below {section}: in {}", self.report.place(Pos { line: 0, ..self.root.pos }))
+            }
+            None => format!("add it below {section}: at the top of the file"),
+        };
+        self.report.error(at.pos, path, format!("{key} is not declared in {section} ({hint})"));
+        None
+    }
+
+    /// The final name of what is declared as `key`.
+    pub fn full_name(&self, section: &str, key: &str) -> String {
+        let declared = self.root.get(section).and_then(|members| members.get(key));
+        let named = declared.and_then(|node| node.get("name")).and_then(Node::as_text).filter(|name| !name.is_empty());
+        named.map_or_else(|| format!("{}_{key}", self.stack), str::to_owned)
+    }
+
+    /// Labels of `node`, and the stack's.
+    pub fn labels(&self, node: Option<&Node>) -> Labels {
+        let mut labels = accessors::pairs(node);
+        labels.insert(LABEL_NAMESPACE.to_owned(), self.stack.to_owned());
+        labels
+    }
+}
