@@ -1,27 +1,16 @@
 //! The fabric's own files, which a crash never leaves half written.
 
 use crate::error::{FabricError, Result};
+use fsutil::Fsync;
 use std::fs;
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io;
 use std::path::Path;
 
 /// Writes `path`, readable by its owner only, as a whole or not at all; `durable`: also if the power
 /// fails right after.
 pub(crate) fn replace(path: &Path, bytes: &[u8], durable: bool) -> io::Result<()> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".new");
-    let new = Path::new(&name);
-    let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(new)?;
-    file.write_all(bytes)?;
-    if durable {
-        file.sync_all()?;
-    }
-    fs::rename(new, path)?;
-    match path.parent() {
-        Some(dir) if durable => fs::File::open(dir)?.sync_all(),
-        Some(_) | None => Ok(()),
-    }
+    let fsync = if durable { Fsync::FileAndDirectory } else { Fsync::Never };
+    fsutil::replace(path, &fsutil::temporary_for(path), bytes, fsutil::PRIVATE, fsync)
 }
 
 /// For the next daemon, not for the next boot.

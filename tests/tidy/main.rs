@@ -13,8 +13,8 @@ const FILE_LINES_MAX: usize = 1000;
 const FILE_LINES_TARGET: usize = 500;
 
 /// The crates of the workspace, by the name of their folder in `src/`.
-const CRATES: [&str; 11] =
-    ["core", "compose", "wire", "overlay", "runtime", "node", "api", "engine", "cli", "sim", "swarm"];
+const CRATES: [&str; 12] =
+    ["core", "compose", "fsutil", "wire", "overlay", "runtime", "node", "api", "engine", "cli", "sim", "swarm"];
 
 fn read_sources() -> Vec<Source> {
     sources(&root()).expect("the source tree is readable")
@@ -39,7 +39,7 @@ struct Imports {
 }
 
 /// The import table of the design.
-const IMPORTS: [Imports; 11] = [
+const IMPORTS: [Imports; 12] = [
     Imports {
         name: "core",
         ours: &[],
@@ -66,6 +66,7 @@ const IMPORTS: [Imports; 11] = [
             "time",
         ]),
     },
+    Imports { name: "fsutil", ours: &[], never: &[], only: Some(&[]) },
     Imports { name: "compose", ours: &["core"], never: &[], only: Some(&["thiserror", "saphyr-parser"]) },
     Imports {
         name: "wire",
@@ -75,17 +76,22 @@ const IMPORTS: [Imports; 11] = [
     },
     Imports {
         name: "overlay",
-        ours: &["core"],
+        ours: &["core", "fsutil"],
         never: &["bollard", "bollard-stubs", "axum", "quinn", "redb"],
         only: None,
     },
     Imports {
         name: "runtime",
-        ours: &["core"],
+        ours: &["core", "fsutil"],
         never: &["bollard", "bollard-stubs", "axum", "quinn", "redb"],
         only: None,
     },
-    Imports { name: "node", ours: &["core", "wire"], never: &["axum", "bollard", "bollard-stubs", "clap"], only: None },
+    Imports {
+        name: "node",
+        ours: &["core", "fsutil", "wire"],
+        never: &["axum", "bollard", "bollard-stubs", "clap"],
+        only: None,
+    },
     Imports {
         name: "api",
         ours: &["core"],
@@ -108,7 +114,7 @@ const IMPORTS: [Imports; 11] = [
     Imports { name: "sim", ours: &["core"], never: &["tokio"], only: Some(&["bytes", "rand", "serde_json"]) },
     Imports {
         name: "swarm",
-        ours: &["core", "overlay", "runtime", "node", "api", "engine", "cli"],
+        ours: &["core", "fsutil", "overlay", "runtime", "node", "api", "engine", "cli"],
         never: &["raft", "redb", "quinn", "prost", "libcontainer"],
         only: None,
     },
@@ -120,7 +126,12 @@ fn a_crate_depends_only_on_what_the_import_table_allows() {
     let mut found = Vec::new();
     for rule in IMPORTS {
         let m = read_manifest(rule.name);
-        assert!(!m.normal.is_empty(), "src/{}/Cargo.toml: no dependencies read, is the reader broken?", rule.name);
+        let none_allowed = rule.only.is_some_and(<[_]>::is_empty);
+        assert!(
+            none_allowed || !m.normal.is_empty(),
+            "src/{}/Cargo.toml: no dependencies read, is the reader broken?",
+            rule.name
+        );
         for dep in &m.normal {
             // The package in `src/core` is `swarm-core`.
             let dep = dep.strip_prefix("swarm-").unwrap_or(dep);
@@ -271,7 +282,7 @@ fn no_source_file_is_longer_than_the_limit() {
 #[test]
 fn unsafe_code_is_forbidden_where_nothing_needs_it() {
     let mut found = Vec::new();
-    for name in ["core", "compose", "wire", "sim", "api"] {
+    for name in ["core", "compose", "fsutil", "wire", "sim", "api"] {
         let path = root().join("src").join(name).join("lib.rs");
         let text = std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
         if !text.lines().any(|l| l.trim() == "#![forbid(unsafe_code)]") {

@@ -1,8 +1,7 @@
 //! Files that hold keys: written whole or not at all, readable by root only.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use fsutil::Fsync;
+use std::io;
 use std::path::Path;
 
 /// Mode of files that hold private keys: owner reads and writes, nobody else anything.
@@ -13,37 +12,20 @@ pub const IDENTITY_FILE_MODE: u32 = 0o600;
 /// Writes a temporary file beside it (`<name>.new`, mode 0600 from its first moment), syncs it,
 /// renames it and syncs the directory.
 pub fn write_private_file(path: &Path, contents: &[u8]) -> io::Result<()> {
-    let directory = replace(path, contents, File::sync_all)?;
-    File::open(directory)?.sync_all()
+    replace(path, contents, Fsync::FileAndDirectory)
 }
 
 /// As [`write_private_file`], without waiting for the disk: after a crash of the machine (not of the process) the
 /// file may be damaged or missing. For what can be had again.
 pub fn write_private_file_soon(path: &Path, contents: &[u8]) -> io::Result<()> {
-    replace(path, contents, |_| Ok(())).map(drop)
+    replace(path, contents, Fsync::Never)
 }
 
-/// Returns the folder of the file.
-fn replace<'p>(path: &'p Path, contents: &[u8], sync: fn(&File) -> io::Result<()>) -> io::Result<&'p Path> {
-    let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else {
+fn replace(path: &Path, contents: &[u8], fsync: Fsync) -> io::Result<()> {
+    if path.file_name().is_none() {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "not the path of a file"));
-    };
-    let mut temporary_name = name.to_owned();
-    temporary_name.push(".new");
-    let temporary = directory.join(temporary_name);
-    match std::fs::remove_file(&temporary) {
-        Ok(()) => {}
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(error) => return Err(error),
     }
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(IDENTITY_FILE_MODE).open(&temporary)?;
-    if let Err(error) = file.write_all(contents).and_then(|()| sync(&file)) {
-        let _ = std::fs::remove_file(&temporary);
-        return Err(error);
-    }
-    drop(file);
-    std::fs::rename(&temporary, path)?;
-    Ok(directory)
+    fsutil::replace(path, &fsutil::temporary_for(path), contents, IDENTITY_FILE_MODE, fsync)
 }
 
 #[cfg(test)]

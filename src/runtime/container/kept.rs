@@ -1,9 +1,10 @@
 //! Containers that are started more than once. Between two runs there is a specification, a log and a root file system,
 //! and nothing in the kernel.
 
+use fsutil::Fsync;
 use std::io;
 
-use super::{Containers, Error, Result, blocking, builder, check_id, io_error, write_private};
+use super::{Containers, Error, Result, blocking, builder, check_id, io_error};
 use crate::shim::protocol::{EXIT_FILE, Response, SPEC_FILE};
 use crate::spec::{ContainerSpec, Resources};
 
@@ -18,11 +19,7 @@ impl Containers {
         let text = serde_json::to_vec(spec).map_err(|error| io_error("write", &path)(error.into()))?;
         // Whole or not at all: it is read at any time, and after the host has stopped hard.
         let (partial, place) = (path.with_extension("new"), path.clone());
-        let written = blocking(move || {
-            write_private(&partial, &text)?;
-            std::fs::File::open(&partial)?.sync_all()?;
-            std::fs::rename(&partial, &place)
-        });
+        let written = blocking(move || fsutil::replace(&place, &partial, &text, fsutil::PRIVATE, Fsync::File));
         written.await?.map_err(io_error("write", &path))
     }
 

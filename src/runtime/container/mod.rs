@@ -17,6 +17,7 @@ mod spawner;
 mod top;
 mod watch;
 
+use fsutil::Fsync;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
@@ -204,7 +205,7 @@ impl Containers {
         let text = serde_json::to_vec(spec).map_err(|error| io_error("write", &file)(error.into()))?;
         // Atomically: a reader would report half a file as damage.
         let partial = file.with_extension("new");
-        let written = write_private(&partial, &text).and_then(|()| std::fs::rename(&partial, &file));
+        let written = fsutil::replace(&file, &partial, &text, fsutil::PRIVATE, Fsync::Never);
         written.map_err(io_error("write", &file))?;
         match self.spawn_shim(id, state_dir, run_dir).await? {
             Response::State { .. } => Ok(()),

@@ -1,6 +1,7 @@
 //! Writing so that a killed process or a lost power supply leaves either the old or the new.
 
 use super::error::{ImageError, Result};
+use fsutil::Fsync;
 use std::ffi::CString;
 use std::fs::{self, File};
 use std::io::Write;
@@ -37,17 +38,8 @@ pub(crate) fn create_new(path: &Path) -> Result<File> {
 
 /// Replaces `path` by `bytes`: temporary file beside it, fsync, rename, fsync of the directory.
 pub(crate) fn write_atomic(path: &Path, bytes: &[u8]) -> Result<()> {
-    let temporary = path.with_extension("tmp");
-    let write = || -> std::io::Result<()> {
-        let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)
-    };
-    if let Err(e) = write() {
-        let _ = fs::remove_file(&temporary);
-        return Err(ImageError::io("cannot write", path, e));
-    }
+    fsutil::replace(path, &path.with_extension("tmp"), bytes, fsutil::PRIVATE, Fsync::File)
+        .map_err(|e| ImageError::io("cannot write", path, e))?;
     path.parent().map_or(Ok(()), sync_dir)
 }
 

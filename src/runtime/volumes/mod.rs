@@ -13,6 +13,7 @@ mod watch;
 
 pub use owned::owned_name;
 
+use fsutil::Fsync;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -155,9 +156,8 @@ impl Volumes {
         let meta = self.dir.join(name).join(META);
         let partial = meta.with_extension("tmp");
         let text = serde_json::to_vec(&volume).map_err(|error| failed("write", &meta)(error.into()))?;
-        let write = move |path: &Path| std::fs::write(path, text).and_then(|()| std::fs::File::open(path)?.sync_all());
+        let write = move |partial: &Path| fsutil::replace(&meta, partial, &text, fsutil::DEFAULT_MODE, Fsync::File);
         blocking(&partial, write).await.map_err(failed("write", &partial))?;
-        std::fs::rename(&partial, &meta).map_err(failed("write", &meta))?;
         Ok(volume)
     }
 

@@ -3,8 +3,8 @@
 //! Owns `/run/swarm-dev`: one folder per cluster with `state.json` and one folder per host. The
 //! record is written *before* each step of `up`, so that `down` knows of everything that may exist.
 
+use fsutil::Fsync;
 use std::fs;
-use std::io::Write as _;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -178,10 +178,7 @@ impl Cluster {
         let tmp = path.with_extension("tmp");
         let write = || {
             fs::create_dir_all(self.state.name.run_dir())?;
-            let mut file = fs::File::create(&tmp)?;
-            file.write_all(&text)?;
-            file.sync_all()?;
-            fs::rename(&tmp, &path)
+            fsutil::replace(&path, &tmp, &text, fsutil::DEFAULT_MODE, Fsync::File)
         };
         write().map_err(DevError::io(failed()))
     }

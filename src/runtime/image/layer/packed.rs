@@ -46,7 +46,8 @@ impl LayerStore {
         let path = self.layer_dir(chain_id).join(FILE);
         let new = disk::fresh_path(&self.layer_dir(chain_id), FILE);
         // Not synced: what is lost with the power is found out again.
-        let write = || std::fs::write(&new, serde_json::to_vec(&forms)?).and_then(|()| std::fs::rename(&new, &path));
+        let write =
+            || fsutil::replace(&path, &new, &serde_json::to_vec(&forms)?, fsutil::DEFAULT_MODE, fsutil::Fsync::Never);
         write().map_err(|e| ImageError::io("cannot write", &path, e))
     }
 }

@@ -31,6 +31,7 @@ use crate::image::layer::overlay::mounts_below;
 use crate::pieces::{Archive, Pieces};
 use crate::shim::log::{now_ns, rfc3339_nanos};
 use error::{Result, at};
+use fsutil::Fsync;
 use index::Index;
 use nix::unistd::syncfs;
 use std::collections::{BTreeMap, BTreeSet};
@@ -216,8 +217,8 @@ impl Transfers {
         if std::fs::read(&path).map_or(reserved.is_empty(), |stored| stored == json) {
             return Ok(());
         }
-        let written = std::fs::create_dir_all(&dir).and_then(|()| staging::write_synced(&temporary, &json));
-        Ok(written.and_then(|()| std::fs::rename(&temporary, &path)).map_err(failed("write", &path))?)
+        let write = |()| fsutil::replace(&path, &temporary, &json, fsutil::DEFAULT_MODE, Fsync::File);
+        Ok(std::fs::create_dir_all(&dir).and_then(write).map_err(failed("write", &path))?)
     }
 
     /// Free bytes on the file system that holds the volumes.
