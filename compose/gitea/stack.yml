@@ -3,7 +3,7 @@
 #   head -c 24 /dev/urandom | base64 | swarm secret create gitea_db_password -
 #   ROOT_URL=http://192.0.2.1:3000/ swarm stack deploy -c compose/gitea/stack.yml gitea
 #
-# Gitea answers on port 3000 of every node. Register at once: the first account becomes the administrator.
+# Gitea is published on port 3000 of every node. Register at once: the first account becomes the administrator.
 # Each service has one replica and named volumes, so it stays on the node where it first starts.
 
 services:
