@@ -131,7 +131,7 @@ for part in "$@"; do
         build) packages cc=gcc ;;
         demo) packages cc=gcc nft=nftables busybox=busybox-static redis-check-rdb=redis-tools ;;
         test) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static redis-check-rdb=redis-tools \
-                ethtool=ethtool sysctl=procps python3=python3 pip3=python3-pip runc=runc
+                ethtool=ethtool sysctl=procps python3=python3 pip3=python3-pip runc=runc curl=curl
             take_docker_py
             # The command line as a client, a registry to pull from. The former is in docker.io in older releases.
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry

@@ -28,6 +28,7 @@ mod keys;
 mod leader_kill;
 mod lease;
 mod locked;
+mod manual;
 mod nets;
 mod overlays;
 mod partition;
