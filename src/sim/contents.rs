@@ -186,7 +186,9 @@ impl World {
             let wanted = agent.tasks.get(&task.id).is_some_and(|local| local.task.is_wanted());
             // What was removed meanwhile is on no node: a task of an earlier version of its service is refused then.
             let exists = task.spec.container.contents().all(|(content, _)| self.check.has_content(content));
-            if wanted && exists {
+            // A removed node drops its secrets at once, also those of a task that it is still preparing.
+            let is_member = task.node.is_some_and(|node| self.check.newest().node(node).is_some());
+            if wanted && exists && is_member {
                 self.check.fail(CONTENTS_THERE, format!("h{host} task {}: {missing}", task.id));
             }
             return Some(missing);
