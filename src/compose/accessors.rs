@@ -47,7 +47,7 @@ pub(crate) fn parsed<T: FromStr>(
     let text = node.as_text().unwrap_or_default();
     let value = text.parse().ok();
     if value.is_none() {
-        context.report.error(node.pos, path, format!("must be {wanted}, this is \"{}\"", brief(text)));
+        context.report.error(node.pos, path, format!("must be {wanted}, got \"{}\"", brief(text)));
     }
     value
 }
@@ -65,7 +65,7 @@ pub(crate) fn word<T: Copy + Default>(
         return *value;
     }
     let names: Vec<_> = words.iter().map(|(name, _)| *name).collect();
-    let message = format!("must be one of {}, this is \"{}\"", names.join(", "), brief(text));
+    let message = format!("must be one of {}, got \"{}\"", names.join(", "), brief(text));
     context.report.error(node.pos, path, message);
     T::default()
 }

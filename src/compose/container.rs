@@ -131,7 +131,7 @@ fn probe(context: &mut Context<'_>, node: &Node, path: &str, key: &str) -> Optio
     let action = match &texts(probe, "test")[..] {
         [text] => ProbeAction::parse(text, |line| words::split(line).ok()),
         [kind, command @ ..] if kind == "CMD" => Ok(ProbeAction::Exec { command: command.to_vec() }),
-        [] => Err("name what to probe: http://:PORT/PATH, tcp://:PORT or exec:COMMAND".to_owned()),
+        [] => Err("a probe is required: http://:PORT/PATH, tcp://:PORT or exec:COMMAND".to_owned()),
         [_, ..] => Err("a list must begin with CMD; for a port write http://:PORT/PATH or tcp://:PORT".to_owned()),
     };
     let action = match action {
@@ -161,8 +161,7 @@ fn hosts(context: &mut Context<'_>, node: &Node, path: &str) -> Vec<String> {
         let text = item.as_text().unwrap_or_default();
         let (name, address) = text.split_once(':').unwrap_or((text, ""));
         if name.is_empty() || address != HOST_GATEWAY && address.parse::<IpAddr>().is_err() {
-            let message =
-                format!("must be NAME:ADDRESS with an IP address or {HOST_GATEWAY}, this is \"{}\"", brief(text));
+            let message = format!("must be NAME:ADDRESS with an IP address or {HOST_GATEWAY}, got \"{}\"", brief(text));
             context.report.error(item.pos, &format!("{path}.extra_hosts[{index}]"), message);
             continue;
         }
@@ -186,7 +185,7 @@ fn ulimits(context: &mut Context<'_>, node: &Node, path: &str) -> Vec<Ulimit> {
     let mut out = Vec::new();
     for entry in node.get("ulimits").map_or(&[][..], Node::entries) {
         if !entry.key.bytes().all(|b| b.is_ascii_lowercase()) {
-            let message = "unknown limit; it is a name of getrlimit(2) in small letters, such as nofile";
+            let message = "unknown ulimit; use a lowercase resource name from getrlimit(2), such as nofile";
             context.report.error(entry.pos, &format!("{path}.ulimits.{}", brief(&entry.key)), message);
         }
         let limit = |key| entry.node.get(key).unwrap_or(&entry.node).as_int().unwrap_or(0);
@@ -235,7 +234,7 @@ fn mount(context: &mut Context<'_>, item: &Node, at: &str) -> Option<Mount> {
     }
     for option in ["bind", "volume", "tmpfs"] {
         if option != kind && item.get(option).is_some_and(|options| !options.is_zero()) {
-            context.report.error(item.pos, at, format!("{option} options do not go with type: {kind}"));
+            context.report.error(item.pos, at, format!("{option} options cannot be used with type: {kind}"));
             return None;
         }
     }
@@ -330,7 +329,7 @@ fn tmpfs(context: &mut Context<'_>, node: &Node, path: &str) -> Vec<Mount> {
                 }
             };
             if !good {
-                context.report.error(item.pos, &at, format!("\"{}\" is no {name}", brief(value)));
+                context.report.error(item.pos, &at, format!("\"{}\" is not a valid {name}", brief(value)));
             }
         }
         if !target.starts_with('/') {

@@ -28,9 +28,9 @@ impl Context<'_> {
             Some(meant) => format!("did you mean {meant}?"),
             // A service that is extended brings nothing of its file along but itself.
             None if at.pos.file != self.root.pos.file => {
-                format!("add it below {section}: in {}", self.report.place(Pos { line: 0, ..self.root.pos }))
+                format!("add it under {section}: in {}", self.report.place(Pos { line: 0, ..self.root.pos }))
             }
-            None => format!("add it below {section}: at the top of the file"),
+            None => format!("add it under the top-level {section}: key"),
         };
         self.report.error(at.pos, path, format!("{key} is not declared in {section} ({hint})"));
         None

@@ -39,7 +39,7 @@ pub(super) fn normal(normal: &mut Normal<'_>, node: Node, path: &str) -> Option<
                     false => normal.object(DEPENDENCY, entry.node, &here)?,
                 };
                 if let Some(restart) = member.get("restart").filter(|restart| restart.as_bool() == Some(true)) {
-                    let words = "ignored; tasks are not restarted with those of another service";
+                    let words = "ignored; tasks are not restarted when a dependency restarts";
                     normal.report.warn(restart.pos, &join(&here, "restart"), words);
                 }
                 if let Some(map) = member.as_map_mut() {
@@ -122,7 +122,7 @@ pub(super) fn dependencies(context: &mut Context<'_>, service: &Node, path: &str
         let condition = condition.unwrap_or_default();
         if condition == DependencyCondition::Completed && runs_for_ever(other) {
             let message = format!(
-                "{} is restarted whenever it ends, so it never completes; give it deploy.mode: replicated-job",
+                "{} is restarted whenever it exits, so it never completes; set its deploy.mode to replicated-job",
                 entry.key
             );
             context.report.warn(entry.pos, &join(&path, &entry.key), message);
@@ -158,7 +158,7 @@ pub(super) fn refuse_cycles(root: &Node, report: &mut Report) {
     if let Some((entry, path)) = found {
         let key = if entry.node.get("depends_on").is_some() { "depends_on" } else { "network_mode" };
         let pos = entry.node.get(key).map_or(entry.pos, |node| node.pos);
-        let message = format!("each waits for the next, so none starts: {} -> {}", path.join(" -> "), entry.key);
+        let message = format!("dependency cycle: {} -> {}", path.join(" -> "), entry.key);
         report.error(pos, &join(&join("services", &entry.key), key), message);
     }
 }

@@ -30,14 +30,14 @@ pub fn variables(files: &[SourceFile], shell: &BTreeMap<String, String>) -> Resu
     let mut told = Told::default();
     if files.len() > FILES_MAX {
         told.file = files[FILES_MAX].name.clone();
-        told.error(0, format!("at most {FILES_MAX} files of variables are read"));
+        told.error(0, format!("at most {FILES_MAX} env files are allowed"));
         return Err(told.errors);
     }
     let mut environment = shell.clone();
     for file in files {
         told.file.clone_from(&file.name);
         if file.text.len() > FILE_BYTES_MAX {
-            told.error(0, format!("the file has {} bytes; at most {FILE_BYTES_MAX} are read", file.text.len()));
+            told.error(0, format!("the file has {} bytes; the limit is {FILE_BYTES_MAX}", file.text.len()));
             continue;
         }
         let text = file.text.strip_prefix('\u{feff}').unwrap_or(&file.text);
@@ -166,7 +166,9 @@ impl<'a> Reader<'a> {
         let fine = |c: char| c.is_alphanumeric() || matches!(c, '_' | '.' | '-' | '[' | ']');
         let end = self.rest.find(|c| !fine(c)).unwrap_or(self.rest.len());
         match end {
-            0 => Err("a line is NAME=value; a name has letters, digits, underscores, dots and dashes".to_owned()),
+            0 => {
+                Err("expected NAME=value, where NAME has only letters, digits, underscores, dots and dashes".to_owned())
+            }
             end => Ok(self.advance(end)),
         }
     }
@@ -187,13 +189,13 @@ impl<'a> Reader<'a> {
         let Some((inside, bytes)) = quoted(&self.rest[1..], quote) else {
             // What follows is a part of the value, or not: nobody knows.
             self.advance(self.rest.len());
-            return Err(format!("a {quote} is not closed; within the value write it as \\{quote}"));
+            return Err(format!("unterminated {quote}; inside the value, escape it as \\{quote}"));
         };
         self.advance(1 + bytes);
         self.skip(is_blank);
         let after = self.take_line();
         if !after.is_empty() && !after.starts_with('#') {
-            return Err(format!("\"{}\" comes after the closing {quote}", brief(after.trim_end())));
+            return Err(format!("unexpected \"{}\" after the closing {quote}", brief(after.trim_end())));
         }
         Ok(if quote == '"' { Written::Quoted(unescaped(&inside)) } else { Written::Literal(inside) })
     }
@@ -421,20 +423,20 @@ mod tests {
 
     #[test]
     fn what_is_no_line_of_variables_is_refused_with_its_place() {
-        let name = "a line is NAME=value; a name has letters, digits, underscores, dots and dashes";
+        let name = "expected NAME=value, where NAME has only letters, digits, underscores, dots and dashes";
         assert_eq!(
             errors("A=1\nlol$wut\n=x\nB=2"),
             [".env:2:1: expected = after the name lol".to_owned(), format!(".env:3:1: {name}"),]
         );
         assert_eq!(errors("MY NAME=1"), [".env:1:1: expected = after the name MY"]);
         let open = errors("B=1\nA=\"x\ny");
-        assert!(open[0].starts_with(".env:2:1: A: a \" is not closed"), "{open:?}");
+        assert!(open[0].starts_with(".env:2:1: A: unterminated \""), "{open:?}");
         assert_eq!(
             errors("A='x' y\n=z"),
-            [".env:1:1: A: \"y\" comes after the closing '".to_owned(), format!(".env:2:1: {name}"),]
+            [".env:1:1: A: unexpected \"y\" after the closing '".to_owned(), format!(".env:2:1: {name}"),]
         );
         assert_eq!(errors("A=${B:?set B}"), [".env:1:1: A: the required variable B is missing a value: set B"]);
-        assert!(errors("A=${ 1")[0].starts_with(".env:1:1: A: \"${ 1\" has a $ that begins no variable"));
+        assert!(errors("A=${ 1")[0].starts_with(".env:1:1: A: \"${ 1\" has a $ that does not start a variable"));
         let long = "A=1\n".repeat(FILE_BYTES_MAX / 4 + 1);
         assert!(errors(&long)[0].starts_with(".env: the file has "));
         let many = files(&vec![""; FILES_MAX + 1]);

@@ -176,7 +176,7 @@ impl Rehearsal<'_, '_> {
             let undeclared = || (self.context.root.pos, join("networks", &spec.name));
             let place = places.get(&spec.name).cloned().unwrap_or_else(undeclared);
             if stack.external_networks.contains(&spec.name) && spec.name == "bridge" {
-                let message = "the network bridge is of one host; services are on networks between hosts";
+                let message = "the bridge network is local to one host; use an overlay network for services";
                 self.context.report.error(place.0, &place.1, message);
                 continue;
             }

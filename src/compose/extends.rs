@@ -60,7 +60,7 @@ impl Reader<'_> {
         };
         let text = |key| extends.get(key).filter(|node: &&Node| !node.is_zero());
         let Some(service) = text("service").and_then(Node::as_text) else {
-            self.report.error(pos, &path, "service, the name of the one that is extended, is missing");
+            self.report.error(pos, &path, "service is missing; name the service to extend");
             return None;
         };
         Some(Base { pos, service: service.to_owned(), file: text("file").cloned() })
@@ -72,7 +72,7 @@ impl Reader<'_> {
         let path = join(&join(path, "extends"), "file");
         let name = file.as_text().unwrap_or_default();
         if is_remote(name) {
-            let message = format!("{} is on another host, and none is asked; name a local copy", brief(name));
+            let message = format!("{} is a remote file, which is not supported; use a local copy", brief(name));
             self.report.error(file.pos, &path, message);
             return None;
         }
@@ -118,7 +118,7 @@ impl Reader<'_> {
         let place = self.report.place(Pos { file, line: 0, column: 0 });
         let hint = match closest(&base.service, services.0.iter().map(|entry| entry.key.as_str())) {
             Some(meant) => format!("did you mean {meant}?"),
-            None => "one of another file is named with file: beside service:".to_owned(),
+            None => "to extend a service from another file, add file: next to service:".to_owned(),
         };
         let message = format!("{} is not a service of {place} ({hint})", brief(&base.service));
         self.report.error(base.pos, &join(path, "extends"), message);
@@ -134,12 +134,12 @@ impl Reader<'_> {
                 |file, name: &str| format!("{} ({})", brief(name), self.report.place(Pos { file, line: 0, column: 0 }));
             let mut circle: Vec<_> = layers.iter().map(|layer| named(layer.pos.file, &layer.name)).collect();
             circle.push(named(file, name));
-            let message = format!("each extends the next, in a circle: {}", circle.join(" -> "));
+            let message = format!("extends cycle: {}", circle.join(" -> "));
             self.report.error(base.pos, &path, message);
             return None;
         }
         if layers.len() >= CHAIN_MAX {
-            self.report.error(base.pos, &path, format!("more than {CHAIN_MAX} services extend one another"));
+            self.report.error(base.pos, &path, format!("the extends chain is longer than {CHAIN_MAX} services"));
             return None;
         }
         let bytes = self.written.get(file).and_then(|services| services.get(name)).map_or(0, cost);

@@ -38,11 +38,7 @@ pub(crate) fn ports(normal: &mut Normal<'_>, node: Node, path: &str) -> Option<N
             return normal.wrong(&item, &here, "a port, a string such as \"8080:80\", or a mapping");
         }
         if out.len() > PORTS_MAX {
-            normal.report.error(
-                node.pos,
-                path,
-                format!("more than {PORTS_MAX} ports; for so many use network_mode: host"),
-            );
+            normal.report.error(node.pos, path, format!("more than {PORTS_MAX} ports; use network_mode: host instead"));
             return None;
         }
     }
@@ -86,7 +82,7 @@ fn long_port(normal: &mut Normal<'_>, item: Node, here: &str) -> Option<Node> {
         if let Some(port) = item.get(key)
             && !(0..=i64::from(u16::MAX)).contains(&port.as_int().unwrap_or(-1))
         {
-            normal.report.error(port.pos, &format!("{here}.{key}"), "a port is at most 65535");
+            normal.report.error(port.pos, &format!("{here}.{key}"), "a port must be at most 65535");
             return None;
         }
     }
@@ -130,7 +126,7 @@ impl Port {
 fn range(text: &str) -> Result<(u16, u16), String> {
     let port = |text: &str| match text.parse::<u16>() {
         Ok(port) if text.bytes().all(|b| b.is_ascii_digit()) => Ok(port),
-        Ok(_) | Err(_) => Err(format!("\"{}\" is no port; a port is a number up to 65535", brief(text))),
+        Ok(_) | Err(_) => Err(format!("\"{}\" is not a valid port; use a number up to 65535", brief(text))),
     };
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let (first, last) = (port(first)?, port(last)?);
@@ -150,7 +146,7 @@ fn short_ports(text: &str) -> Result<Vec<Port>, String> {
     let (rest, target) = rest.rsplit_once(':').unwrap_or(("", rest));
     let target = range(target)?;
     if target.0 == 0 {
-        return Err("port 0 is no port of a container".to_owned());
+        return Err("the container port cannot be 0".to_owned());
     }
     let (address, published) = if rest.starts_with('[') || rest.contains(':') {
         rest.rsplit_once(':').ok_or("expected ADDRESS:PUBLISHED:TARGET")?
@@ -159,7 +155,7 @@ fn short_ports(text: &str) -> Result<Vec<Port>, String> {
     };
     let host_ip = match address.trim_start_matches('[').trim_end_matches(']') {
         "" => None,
-        address => Some(address.parse().map_err(|_| format!("\"{}\" is no IP address", brief(address)))?),
+        address => Some(address.parse().map_err(|_| format!("\"{}\" is not a valid IP address", brief(address)))?),
     };
     let published = if published.is_empty() { None } else { Some(range(published)?) };
     let targets = target.0..=target.1;
@@ -198,10 +194,10 @@ pub(crate) fn volumes(normal: &mut Normal<'_>, node: Node, path: &str) -> Option
 fn check_mount(normal: &mut Normal<'_>, mount: Node, here: &str) -> Option<Node> {
     let text = |key| mount.get(key).and_then(Node::as_text).unwrap_or_default();
     let wrong = match text("type") {
-        "" => Some("type is missing; it is one of volume, bind, tmpfs"),
+        "" => Some("type is missing; use volume, bind or tmpfs"),
         "bind" if text("source").is_empty() => Some("source, the path on the host, is missing"),
         "bind" | "volume" | "tmpfs" | "cluster" | "npipe" => None,
-        "image" => Some("mounts of images are not supported; use volume, bind or tmpfs"),
+        "image" => Some("image mounts are not supported; use volume, bind or tmpfs"),
         _ => Some("type must be one of volume, bind, tmpfs"),
     };
     match wrong {
@@ -239,7 +235,7 @@ fn is_path(source: &str) -> bool {
 fn short_volume(normal: &mut Normal<'_>, text: &str, pos: Pos, here: &str) -> Option<Node> {
     let sections = sections(text);
     if sections.len() > 3 || sections.iter().any(|section| section.is_empty()) {
-        let message = format!("\"{}\" is no volume; write SOURCE:TARGET or SOURCE:TARGET:ro", brief(text));
+        let message = format!("\"{}\" is not a valid volume; use SOURCE:TARGET or SOURCE:TARGET:ro", brief(text));
         normal.report.error(pos, here, message);
         return None;
     }

@@ -44,7 +44,7 @@ pub(crate) fn requests(context: &mut Context<'_>, service: &Node, path: &str) ->
     out
 }
 
-const SAY_HOW_MANY: &str = "a node is chosen by how many are free: say how many, as in gpus: [{count: 1}]";
+const SAY_HOW_MANY: &str = "the scheduler needs a GPU count: specify one, as in gpus: [{count: 1}]";
 
 fn request(context: &mut Context<'_>, item: &Node, at: &str, is_gpu: bool, out: &mut Requests) {
     let (driver, ids) = (text(item, "driver"), texts(item, "device_ids"));
@@ -56,7 +56,7 @@ fn request(context: &mut Context<'_>, item: &Node, at: &str, is_gpu: bool, out: 
     if driver == "cdi" {
         match ids.iter().all(|id| id.contains('=')) && !ids.is_empty() {
             true => out.devices.extend(ids.into_iter().map(named)),
-            false => refuse("device_ids", "name the devices as their vendor describes them, such as nvidia.com/gpu=0"),
+            false => refuse("device_ids", "use CDI device names, such as nvidia.com/gpu=0"),
         }
         return;
     }
@@ -64,17 +64,17 @@ fn request(context: &mut Context<'_>, item: &Node, at: &str, is_gpu: bool, out: 
         return refuse("driver", "use nvidia; or cdi, with device_ids such as vendor.com/gpu=0");
     }
     if item.get("options").is_some_and(|options| !options.is_zero()) {
-        return refuse("options", "not honoured; remove it");
+        return refuse("options", "not supported; remove it");
     }
     let capabilities = texts(item, "capabilities");
     if let Some(other) = capabilities.iter().find(|word| !is_gpu_capability(word)) {
-        return refuse("capabilities", &format!("{} is not known; use gpu", brief(other)));
+        return refuse("capabilities", &format!("unknown capability {}; use gpu", brief(other)));
     }
     if !is_gpu && !capabilities.iter().any(|word| word == "gpu") {
-        return refuse("capabilities", "must have gpu");
+        return refuse("capabilities", "must include gpu");
     }
     match (item.get("count").and_then(Node::as_text), ids.is_empty()) {
-        (Some(_), false) => refuse("count", "device_ids are given, too; keep one of them"),
+        (Some(_), false) => refuse("count", "cannot be combined with device_ids; remove one of them"),
         (None, false) => out.devices.extend(ids.iter().map(|id| named(format!("{NVIDIA}={id}")))),
         (count, true) => match count.and_then(|count| count.parse::<u32>().ok()).filter(|count| *count > 0) {
             Some(count) => out.count += i64::from(count),

@@ -58,7 +58,7 @@ fn joined(context: &mut Context<'_>, node: &Node, path: &str, key: &str) -> bool
     let mode = node.as_text().unwrap_or_default();
     let joins = mode.starts_with("service:") || mode.starts_with("container:");
     if joins {
-        let message = "tasks of two services may be on two hosts, and share no namespace; use host, or remove it";
+        let message = "cannot share this namespace with a service that may run on other hosts; use host, or remove it";
         context.report.error(node.pos, &join(path, key), message);
     }
     joins
@@ -71,7 +71,7 @@ fn cgroup(context: &mut Context<'_>, node: &Node, path: &str) -> Option<Namespac
     if let ([Some(one), Some(other)], Some(node)) = (modes, node.get("cgroupns_mode"))
         && one != other
     {
-        context.report.error(node.pos, &join(path, "cgroupns_mode"), "cgroup says something else; keep one");
+        context.report.error(node.pos, &join(path, "cgroupns_mode"), "conflicts with cgroup; remove one of them");
     }
     modes[0].or(modes[1])
 }
@@ -102,7 +102,7 @@ fn devices(context: &mut Context<'_>, node: &Node, path: &str) -> Vec<Device> {
             },
         };
         if device.is_described() && !device.path.contains('=') {
-            let message = "must be the path of a device on the host, such as /dev/fuse, or a name as nvidia.com/gpu=0";
+            let message = "must be a host device path such as /dev/fuse, or a CDI device name such as nvidia.com/gpu=0";
             context.report.error(item.pos, &at, message);
             continue;
         }
@@ -132,10 +132,10 @@ pub(crate) fn security(context: &mut Context<'_>, node: &Node, path: &str) -> Se
             }
             // No profile and no label is ever applied.
             ("apparmor", "unconfined") | ("label", "disable") => continue,
-            ("seccomp", _) => "profiles of one's own are not supported; use seccomp=unconfined, or cap_add",
-            ("apparmor", _) => "AppArmor profiles are not applied here; remove it",
-            ("label", _) => "labels of SELinux are not applied here; remove it",
-            _ => "unknown; use no-new-privileges, seccomp=unconfined or systempaths=unconfined",
+            ("seccomp", _) => "custom seccomp profiles are not supported; use seccomp=unconfined, or cap_add",
+            ("apparmor", _) => "AppArmor profiles are not supported; remove it",
+            ("label", _) => "SELinux labels are not supported; remove it",
+            _ => "unknown option; use no-new-privileges, seccomp=unconfined or systempaths=unconfined",
         };
         let message = format!("\"{}\": {refusal}", brief(written));
         context.report.error(item.pos, &format!("{path}.security_opt[{index}]"), message);
@@ -169,10 +169,10 @@ pub(crate) fn pull_policy(context: &mut Context<'_>, node: &Node, path: &str) ->
         "" | "missing" | "if_not_present" => return PullPolicy::Missing,
         "always" => return PullPolicy::Always,
         "never" => return PullPolicy::Never,
-        "build" => "images are not built here; build and push the image".to_owned(),
+        "build" => "swarm does not build images; build and push the image".to_owned(),
         "daily" | "weekly" => "is not supported; use always".to_owned(),
         every if every.starts_with("every_") => "is not supported; use always".to_owned(),
-        other => format!("must be one of missing, always, never, this is \"{}\"", brief(other)),
+        other => format!("must be one of missing, always, never, got \"{}\"", brief(other)),
     };
     context.report.error(node.pos, &join(path, "pull_policy"), refusal);
     PullPolicy::Missing

@@ -61,7 +61,7 @@ impl Reader<'_> {
         let Some(list) = self.expanded(list, "include") else { return };
         let kind = list.kind();
         let Value::List(items) = list.value else {
-            return self.report.error(list.pos, "include", format!("must be a list, this is {kind}"));
+            return self.report.error(list.pos, "include", format!("must be a list, got {kind}"));
         };
         for (index, item) in items.into_iter().enumerate() {
             let path = format!("include[{index}]");
@@ -79,7 +79,7 @@ impl Reader<'_> {
     /// The tree that one item stands for.
     fn included(&mut self, item: &Node, around: &Arc<Surroundings>, trail: &Trail, path: &str) -> Option<Node> {
         if trail.0.len() > DEPTH_MAX {
-            let message = format!("files include one another more than {DEPTH_MAX} deep: {}", trail.words());
+            let message = format!("includes are nested more than {DEPTH_MAX} deep: {}", trail.words());
             self.report.error(item.pos, path, message);
             return None;
         }
@@ -88,7 +88,7 @@ impl Reader<'_> {
         for file in item.get("path").map_or(&[][..], Node::items) {
             let full = self.local(file, around, &join(path, "path"))?;
             if trail.0.iter().flatten().any(|known| *known == full) {
-                let message = format!("files include one another in a circle: {} -> {full}", trail.words());
+                let message = format!("include cycle: {} -> {full}", trail.words());
                 self.report.error(file.pos, path, message);
                 return None;
             }
@@ -96,7 +96,7 @@ impl Reader<'_> {
             fulls.push(full);
         }
         let Some(first) = fulls.first() else {
-            self.report.error(item.pos, path, "path, the file that is included, is missing");
+            self.report.error(item.pos, path, "path is missing; name the file to include");
             return None;
         };
         let directory = match item.get("project_directory").filter(|node| !node.is_zero()) {
@@ -113,7 +113,7 @@ impl Reader<'_> {
     fn local(&mut self, node: &Node, around: &Surroundings, path: &str) -> Option<String> {
         let name = node.as_text().unwrap_or_default();
         if is_remote(name) {
-            let message = format!("{} is on another host, and none is asked; name a local copy", brief(name));
+            let message = format!("{} is a remote file, which is not supported; use a local copy", brief(name));
             self.report.error(node.pos, path, message);
             return None;
         }
@@ -160,7 +160,7 @@ impl Reader<'_> {
     /// Puts what `included` has into `into`, below what the files with the numbers `later` say.
     fn put_in(&mut self, mut included: Node, into: &mut Node, later: Range<usize>) {
         if let Some(name) = included.get("name").filter(|name| !name.is_zero()) {
-            let words = "ignored; the stack has the name of the file that includes this one";
+            let words = "ignored; the stack name comes from the including file";
             self.report.warn(name.pos, "name", words);
         }
         let Some(into) = into.as_map_mut() else { return };
@@ -188,7 +188,8 @@ impl Reader<'_> {
                     }
                     Some(there) => {
                         let message = format!(
-                            "is at {} as well, and what is included is not merged; rename one of them, or name a file that changes it beside this one: path: [this, that]",
+                            "is also defined at {}, and included files are not merged; rename one of them, or list \
+                             an override file in the include: path: [base, override]",
                             self.report.place(there.pos)
                         );
                         self.report.error(entry.pos, &join(section, &entry.key), message);

@@ -137,7 +137,7 @@ impl Expander<'_> {
                 rest = &rest[len..];
             }
             if out.len() > VALUE_BYTES_MAX {
-                return Err(format!("the value is longer than {VALUE_BYTES_MAX} bytes once its variables are put in"));
+                return Err(format!("the value is longer than {VALUE_BYTES_MAX} bytes after interpolation"));
             }
         }
         out.push_str(rest);
@@ -184,5 +184,5 @@ impl Expander<'_> {
 }
 
 fn bad(text: &str) -> String {
-    format!("\"{}\" has a $ that begins no variable; write $$ for a dollar sign", brief(text))
+    format!("\"{}\" has a $ that does not start a variable; write $$ for a dollar sign", brief(text))
 }

@@ -155,7 +155,11 @@ fn canonical(
     if let Some(root) = &root {
         depends::refuse_cycles(root, &mut report);
         for found in unsupported::find(root) {
-            report.warn(found.pos, &found.path, format!("not honoured, and not deployed: {}", found.instead));
+            report.warn(
+                found.pos,
+                &found.path,
+                format!("not supported, so the stack cannot be deployed: {}", found.instead),
+            );
         }
     }
     let warnings = report.finish()?;
@@ -165,7 +169,7 @@ fn canonical(
 
 fn incomplete(files: &[SourceFile]) -> ComposeError {
     let file = files.first().map(|file| file.name.clone()).unwrap_or_default();
-    let message = "the file could not be read, and no reason was found".to_owned();
+    let message = "cannot read the file: unknown error".to_owned();
     ComposeError(Note { file, line: 0, column: 0, path: String::new(), message })
 }
 
@@ -180,7 +184,7 @@ fn document(
 ) -> Option<(Node, Origins)> {
     let count = files.len();
     let Some(first) = files.first().filter(|_| count <= FILES_MAX) else {
-        report.error(Pos::default(), "", format!("a stack is made of 1 to {FILES_MAX} files, {count} were given"));
+        report.error(Pos::default(), "", format!("a stack needs 1 to {FILES_MAX} files, got {count}"));
         return None;
     };
     let mut reader = Reader::new(first, env, reader, expand, report);

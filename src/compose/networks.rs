@@ -31,7 +31,9 @@ pub(crate) fn lender(context: &mut Context<'_>, service: &Node, path: &str) -> S
         Some(None) => None,
         // A circle is told of as such.
         Some(Some(next)) if join("services", next) == path => None,
-        Some(Some(next)) => Some(format!("{} is in the network of {1} itself; name {1}", brief(key), brief(next))),
+        Some(Some(next)) => {
+            Some(format!("{} itself uses the network namespace of {1}; name {1} instead", brief(key), brief(next)))
+        }
         None => Some(format!("{} is not a service of the stack", brief(key))),
     };
     if let Some(message) = refusal {
@@ -55,7 +57,8 @@ pub(crate) fn attachments(context: &mut Context<'_>, entry: &Entry, path: &str) 
     }
     if let Some(mode) = of_mode(&entry.node) {
         if let Some(network) = written.first() {
-            let message = format!("a service with network_mode: {mode} can be on no network; remove one of the two");
+            let message =
+                format!("a service with network_mode: {mode} cannot also have networks; remove one of the two");
             context.report.error(network.pos, &join(path, "networks"), message);
         }
         let network = mode.to_owned();
@@ -122,20 +125,24 @@ pub(crate) fn link(context: &mut Context<'_>, services: &mut [StackService]) {
 fn link_one(stack: &str, services: &mut [StackService], from: &str, target: &str, name: &str) -> Result<(), String> {
     let place = |key: &str| services.iter().position(|service| service.spec.name == format!("{stack}_{key}"));
     let Some((from, to)) = place(from).zip(place(target)) else {
-        return Err(format!("{} is no service of the stack; name one of its services", brief(target)));
+        return Err(format!("{} is not a service of the stack; name one of its services", brief(target)));
     };
     let own: Vec<String> = services[from].networks.iter().map(|network| network.network.clone()).collect();
     let shared: Vec<&String> =
         own.iter().filter(|name| services[to].networks.iter().any(|network| network.network == **name)).collect();
     if shared.is_empty() || shared.iter().any(|network| OF_NODES.contains(&network.as_str())) {
-        return Err(format!("{target} could not be found by a name; put both services on one network"));
+        return Err(format!("{target} would not be resolvable by name; put both services on one network"));
     }
     let has = |service: &StackService| {
         service.networks.iter().any(|on| shared.contains(&&on.network) && on.aliases.iter().any(|alias| alias == name))
     };
     let taken = services.iter().enumerate().find(|(at, service)| *at != to && has(service));
     if let Some(other) = taken.filter(|_| name != target) {
-        return Err(format!("{} is the name of {} on the same network; take another", brief(name), other.1.spec.name));
+        return Err(format!(
+            "{} is already a name of {} on the same network; choose another alias",
+            brief(name),
+            other.1.spec.name
+        ));
     }
     for network in services[to].networks.iter_mut().filter(|network| shared.contains(&&network.network)) {
         if !network.aliases.iter().any(|alias| alias == name) {

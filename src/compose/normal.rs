@@ -20,7 +20,7 @@ pub(crate) struct Normal<'r> {
 
 impl Normal<'_> {
     pub fn wrong(&mut self, node: &Node, path: &str, wanted: &str) -> Option<Node> {
-        self.report.error(node.pos, path, format!("must be {wanted}, this is {}", node.kind()));
+        self.report.error(node.pos, path, format!("must be {wanted}, got {}", node.kind()));
         None
     }
 
@@ -117,7 +117,7 @@ impl Normal<'_> {
         match value {
             Some(value) if value >= least => Some(Node::new(node.pos, Value::Int(value))),
             Some(value) => {
-                self.report.error(node.pos, path, format!("must be at least {least}, this is {value}"));
+                self.report.error(node.pos, path, format!("must be at least {least}, got {value}"));
                 None
             }
             None => self.wrong(&node, path, "an integer"),
@@ -144,7 +144,7 @@ impl Normal<'_> {
         match units::duration(text) {
             Some(value) => Some(Node::text(node.pos, units::duration_text(value))),
             None => {
-                let message = format!("\"{}\" is no duration; write it as 1m30s or 500ms", brief(text));
+                let message = format!("\"{}\" is not a valid duration; use a form such as 1m30s or 500ms", brief(text));
                 self.report.error(node.pos, path, message);
                 None
             }
@@ -156,7 +156,7 @@ impl Normal<'_> {
         let size = text.as_deref().and_then(units::bytes);
         if size.is_none() {
             let written = text.map_or_else(|| node.kind().to_owned(), |text| format!("\"{}\"", brief(&text)));
-            self.report.error(node.pos, path, format!("must be a size such as 64m or 2g, this is {written}"));
+            self.report.error(node.pos, path, format!("must be a size such as 64m or 2g, got {written}"));
         }
         size.map(|size| (node.pos, size))
     }
@@ -167,7 +167,7 @@ impl Normal<'_> {
         if text.is_empty() || words.contains(&text) {
             return Some(node);
         }
-        let message = format!("must be one of {}, this is \"{}\"", words.join(", "), brief(text));
+        let message = format!("must be one of {}, got \"{}\"", words.join(", "), brief(text));
         self.report.error(node.pos, path, message);
         None
     }
@@ -182,7 +182,7 @@ impl Normal<'_> {
                 Some(Node::new(node.pos, Value::List(words)))
             }
             Err(why) => {
-                self.report.error(node.pos, path, format!("cannot be split into words: {why}; write it as a list"));
+                self.report.error(node.pos, path, format!("cannot be split into arguments: {why}; write it as a list"));
                 None
             }
         }
@@ -290,7 +290,7 @@ impl Normal<'_> {
             Standing::Ignored(_) | Standing::Refused(_) if is_fine => {}
             Standing::Ignored(instead) => self.report.warn(pos, path, instead),
             Standing::Refused(instead) => {
-                self.report.error(pos, path, format!("not honoured: {}", instead.trim_start_matches("not honoured; ")));
+                self.report.error(pos, path, format!("not supported: {instead}"));
                 return None;
             }
         }
@@ -318,7 +318,11 @@ impl Normal<'_> {
             let here = join(path, &entry.key);
             let fine = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-');
             if entry.key.is_empty() || !entry.key.bytes().all(fine) {
-                self.report.error(entry.pos, &here, "a name has only letters, digits, dot, dash and underscore");
+                self.report.error(
+                    entry.pos,
+                    &here,
+                    "a name may contain only letters, digits, dots, dashes and underscores",
+                );
                 good = false;
                 continue;
             }

@@ -54,7 +54,7 @@ pub(crate) fn parse(text: &str, file: usize, report: &mut Report) -> Option<Node
     let top = Pos { file, line: 0, column: 0 };
     let errors_before = report.errors();
     if text.len() > FILE_BYTES_MAX {
-        report.error(top, "", format!("the file has {} bytes; at most {FILE_BYTES_MAX} are read", text.len()));
+        report.error(top, "", format!("the file has {} bytes; the limit is {FILE_BYTES_MAX}", text.len()));
         return None;
     }
     // Editors put a byte order mark there; it is no part of the first key.
@@ -138,7 +138,7 @@ impl Builder<'_> {
             }
             Event::Alias(id) => {
                 let Some((size, bytes)) = self.anchors.get(&id).map(|(node, size)| (*size, cost(node))) else {
-                    return Err(self.stop(pos, "the alias names an anchor that is not complete yet"));
+                    return Err(self.stop(pos, "the alias refers to an anchor that contains it"));
                 };
                 self.count(size, bytes, pos)?;
                 self.place(self.anchors[&id].0.clone())
@@ -185,7 +185,7 @@ impl Builder<'_> {
 
     fn close(&mut self, pos: Pos) -> Result<(), Stopped> {
         let Some(frame) = self.stack.pop() else {
-            return Err(self.stop(pos, "not valid YAML: an end without a beginning"));
+            return Err(self.stop(pos, "not valid YAML: unexpected end of a list or mapping"));
         };
         let value = match frame.kind {
             FrameKind::List(_) | FrameKind::Map { .. } if frame.mark == Mark::Reset => Value::Null,
@@ -246,7 +246,7 @@ impl Builder<'_> {
         if node.mark != Mark::Plain && !keyed {
             return Err(self.stop(
                 node.pos,
-                "the tags !reset and !override stand before the value of a key, as in ports: !reset []",
+                "the tags !reset and !override must precede the value of a key, as in ports: !reset []",
             ));
         }
         let Some(frame) = self.stack.last_mut() else {
@@ -263,14 +263,14 @@ impl Builder<'_> {
                     let Value::Text { text, .. } = node.value else {
                         *key = Some(Key::Refused);
                         let kind = node.kind();
-                        self.report.error(node.pos, "", format!("a key must be a string, this is {kind}; quote it"));
+                        self.report.error(node.pos, "", format!("a key must be a string, got {kind}; quote it"));
                         return Ok(());
                     };
                     if seen.insert(text.clone()) {
                         *key = Some(Key::Name(text, node.pos));
                     } else {
                         *key = Some(Key::Refused);
-                        self.report.error(node.pos, "", format!("the key \"{}\" is written twice", brief(&text)));
+                        self.report.error(node.pos, "", format!("duplicate key \"{}\"", brief(&text)));
                     }
                 }
             },

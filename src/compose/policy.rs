@@ -24,7 +24,7 @@ fn list<T: FromStr<Err = String>>(context: &mut Context<'_>, rule: &Node, at: &s
     let Some(node) = rule.get(key) else { return Vec::new() };
     if node.items().is_empty() {
         // It reads as "nobody" and would mean "anybody".
-        context.report.error(node.pos, &join(at, key), "is empty; leave it out to mean any, or remove the rule");
+        context.report.error(node.pos, &join(at, key), "is empty; omit it to match any, or remove the rule");
     }
     let read = |item: &Node| {
         let read = item.as_text().unwrap_or_default().parse();
@@ -40,7 +40,8 @@ fn in_full(context: &mut Context<'_>, party: Party, rule: &Node, at: &str) -> Pa
         return Party::Service(format!("{}_{name}", context.stack));
     }
     if !name.contains('_') {
-        let message = format!("{name} is no service of the stack; it is taken for the full name of another");
+        let message =
+            format!("{name} is not a service of the stack; it is treated as the full name of an external service");
         context.report.warn(rule.pos, at, message);
     }
     party

@@ -45,7 +45,7 @@ impl Profiles {
     /// Refuses services that wait for one that is off, and says which profiles turn nothing on.
     pub fn check(&self, root: &Node, report: &mut Report) {
         for name in self.active.difference(&self.known).filter(|name| *name != "*") {
-            let message = format!("no service is in the profile {} that is turned on", brief(name));
+            let message = format!("the enabled profile {} matches no service", brief(name));
             report.warn(Pos::default(), "", message);
         }
         let services = root.get("services");
@@ -56,7 +56,7 @@ impl Profiles {
                 let Some(profiles) = self.off.get(&other).filter(|_| !is_there) else { continue };
                 let one = profiles.first().map_or("", String::as_str);
                 let message = format!(
-                    "{} is off: it is in {}; turn it on with --profile {}, or write required: false",
+                    "{} is disabled by its profiles ({}); enable it with --profile {}, or set required: false",
                     brief(&other),
                     brief(&profiles.join(", ")),
                     brief(one)
@@ -88,7 +88,8 @@ impl Reader<'_> {
                 let fine = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-');
                 if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || !name.chars().all(fine) {
                     let message = format!(
-                        "\"{}\" is no profile; it has letters, digits, dots, dashes and underscores, and begins with a letter or digit",
+                        "\"{}\" is not a valid profile name; use letters, digits, dots, dashes and underscores, and \
+                         start with a letter or digit",
                         brief(name)
                     );
                     self.report.error(item.pos, &path, message);

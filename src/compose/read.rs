@@ -117,16 +117,14 @@ impl<'a> Reader<'a> {
     /// The text of a file that the value at `at` names; an error there when it cannot be had.
     pub fn fetch(&mut self, full: &str, at: Pos, path: &str) -> Option<SourceFile> {
         let Some(left) = self.files_left.checked_sub(1) else {
-            let message = format!("extends and include bring in more than {FILES_BROUGHT_MAX} files");
+            let message = format!("extends and include load more than {FILES_BROUGHT_MAX} files");
             self.report.error(at, path, message);
             return None;
         };
         self.files_left = left;
         self.report.spend(0, at, path)?;
-        let text = self
-            .files
-            .read(full)
-            .and_then(|bytes| String::from_utf8(bytes).map_err(|_| "it is no UTF-8 text".to_owned()));
+        let text =
+            self.files.read(full).and_then(|bytes| String::from_utf8(bytes).map_err(|_| "not valid UTF-8".to_owned()));
         match text {
             Ok(text) => {
                 let bytes = self.report.budget.cost_of_reading(full, text.len());
@@ -147,7 +145,7 @@ impl<'a> Reader<'a> {
         self.written.push(Map::default());
         let root = parse::parse(&file.text, index, self.report)?;
         if root.as_map().is_none() {
-            let message = format!("the file must be a mapping with services, this is {}", root.kind());
+            let message = format!("the file must be a mapping with services, got {}", root.kind());
             self.report.error(root.pos, "", message);
             return None;
         }
@@ -303,7 +301,7 @@ pub(crate) fn version(root: &mut Node, report: &mut Report) -> Option<()> {
 
 fn known_version(node: &Node, root: Pos, report: &mut Report) -> Option<String> {
     let Some(text) = node.as_text() else {
-        report.error(node.pos, "version", format!("must be a string (put it in quotes), this is {}", node.kind()));
+        report.error(node.pos, "version", format!("must be a string (put it in quotes), got {}", node.kind()));
         return None;
     };
     let minor = text.strip_prefix("3.").map(str::parse::<u8>);

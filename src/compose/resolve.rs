@@ -62,11 +62,12 @@ impl Resolver<'_> {
             .filter(|e| !others.contains(&e.key.as_str()) && !e.key.starts_with("x-") && !e.node.is_zero())
             .collect();
         if let Some(odd) = odd.first() {
-            let message = format!("{} cannot be given for what is external: it exists already", odd.key);
+            let message = format!("{} cannot be set on an external resource, which already exists", odd.key);
             self.report.error(odd.pos, path, message);
         }
         if let Some(driver) = member.entry("template_driver").filter(|entry| !entry.node.is_zero()) {
-            let message = "template_driver is ignored for what is external: it was said when that was made";
+            let message =
+                "template_driver is ignored for an external resource: it was set when the resource was created";
             self.report.warn(driver.pos, path, message);
         }
         if inner.is_some() && member.get("name").is_some_and(|name| !name.is_zero()) {
@@ -163,7 +164,7 @@ impl Resolver<'_> {
             // Compose would take them away, `docker stack` does not: whoever comes from the one is told.
             if file.get("format").is_none() && value.as_deref().is_some_and(is_quoted) {
                 let name = brief(&name);
-                let words = "are a part of it, as with docker stack; remove them, or say format: raw beside path";
+                let words = "are part of the value, as with docker stack; remove them, or set format: raw next to path";
                 self.report.warn(file.pos, path, format!("the quotes around the value of {name} {words}"));
             }
             let inherited = around.env.get(&name).filter(|_| value.is_none());
@@ -210,7 +211,7 @@ impl Resolver<'_> {
             }
             Ok(bytes) => match String::from_utf8(bytes) {
                 Ok(text) => words::env_file(&text).map_err(|(line, why)| format!("{}:{line}: {why}", brief(&full))),
-                Err(_) => Err(format!("{full} is no UTF-8 text")),
+                Err(_) => Err(format!("{full} is not valid UTF-8")),
             },
         };
         lines.unwrap_or_else(|message| {

@@ -34,7 +34,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     let at = join(&path, "deploy");
     let image = text(node, "image");
     if image.is_empty() {
-        context.report.error(entry.pos, &path, "image is missing; images are not built here");
+        context.report.error(entry.pos, &path, "image is missing; swarm does not build images");
     }
     let mut labels = context.labels(deploy.and_then(|deploy| deploy.get("labels")));
     labels.insert(LABEL_IMAGE.to_owned(), image);
@@ -82,7 +82,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     };
     for key in ["update_config", "rollback_config"] {
         if let Some(node) = deploy.and_then(|deploy| deploy.get(key)).filter(|_| is_job) {
-            let message = format!("a job is run anew as a whole, not updated task by task; remove {key}");
+            let message = format!("jobs have no rolling updates; remove {key}");
             context.report.error(node.pos, &join(&at, key), message);
         }
     }
@@ -101,7 +101,7 @@ fn lease(context: &mut Context<'_>, deploy: Option<&Node>, path: &str) -> Option
     let text = node.scalar_text().unwrap_or_default();
     let lease = units::duration(&text).filter(|lease| !lease.is_zero());
     if lease.is_none() {
-        let message = format!("must be true, false or a duration such as 30s, this is \"{}\"", brief(&text));
+        let message = format!("must be true, false or a duration such as 30s, got \"{}\"", brief(&text));
         context.report.error(node.pos, path, message);
     }
     lease
@@ -166,7 +166,7 @@ fn swap(context: &mut Context<'_>, service: &Node, path: &str, memory: i64) -> O
             "counts memory and swap together, and must be at least the memory limit".to_owned()
         }
         ("-1", _) | (_, Some(_)) => "needs a memory limit: set deploy.resources.limits.memory".to_owned(),
-        (_, None) => format!("must be a size such as 1g, or -1, this is \"{}\"", brief(text)),
+        (_, None) => format!("must be a size such as 1g, or -1, got \"{}\"", brief(text)),
     };
     context.report.error(node.pos, &join(path, "memswap_limit"), wrong);
     None
@@ -176,7 +176,7 @@ fn cpus(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> i64 {
     let Some(node) = node.and_then(|node| node.get("cpus")).filter(|node| !node.is_zero()) else { return 0 };
     let text = node.as_text().unwrap_or_default();
     units::nano_cpus(text).unwrap_or_else(|| {
-        let message = format!("must be a number of processors such as 0.5, this is \"{}\"", brief(text));
+        let message = format!("must be a number of CPUs such as 0.5, got \"{}\"", brief(text));
         context.report.error(node.pos, &join(at, "cpus"), message);
         0
     })
@@ -194,7 +194,7 @@ fn restart(context: &mut Context<'_>, node: &Node, deploy: Option<&Node>, path: 
     if let Some(policy) = deploy.and_then(|deploy| deploy.get("restart_policy")) {
         let at = join(path, "deploy.restart_policy");
         if let Some(short) = short {
-            context.report.warn(short.pos, &join(path, "restart"), "ignored; deploy.restart_policy is there and wins");
+            context.report.warn(short.pos, &join(path, "restart"), "ignored; deploy.restart_policy takes precedence");
         }
         let words = [
             ("any", RestartCondition::Any),
@@ -224,7 +224,7 @@ fn restart(context: &mut Context<'_>, node: &Node, deploy: Option<&Node>, path: 
         }
         _ => {
             let message =
-                "must be no, always, unless-stopped, on-failure or on-failure:N; better use deploy.restart_policy";
+                "must be no, always, unless-stopped, on-failure or on-failure:N; prefer deploy.restart_policy";
             context.report.error(short.pos, &join(path, "restart"), message);
             default
         }
@@ -270,19 +270,11 @@ fn platform(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Option<
         _ => ("", "", None),
     };
     if parts.len() > 3 || !parts.iter().all(word) {
-        context.report.error(
-            node.pos,
-            at,
-            format!("must be a platform such as linux/arm64, this is \"{}\"", brief(&text)),
-        );
+        context.report.error(node.pos, at, format!("must be a platform such as linux/arm64, got \"{}\"", brief(&text)));
         return None;
     }
     if let Some(variant) = variant.filter(|variant| (architecture, *variant) != ("arm64", "v8")) {
-        context.report.warn(
-            node.pos,
-            at,
-            format!("the variant {} is not looked at when a node is chosen", brief(variant)),
-        );
+        context.report.warn(node.pos, at, format!("the variant {} is ignored for scheduling", brief(variant)));
     }
     Some(Platform { os: os.to_owned(), architecture: architecture.to_owned() })
 }
@@ -291,7 +283,7 @@ fn platform(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Option<
 fn priority(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> i32 {
     let Some((node, number)) = node.and_then(|node| Some((node, node.as_int()?))) else { return 0 };
     i32::try_from(number).unwrap_or_else(|_| {
-        context.report.error(node.pos, at, format!("must be {} to {}, this is {number}", i32::MIN, i32::MAX));
+        context.report.error(node.pos, at, format!("must be {} to {}, got {number}", i32::MIN, i32::MAX));
         0
     })
 }
@@ -301,8 +293,10 @@ fn log_driver(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Optio
     let name = text(node, "driver");
     if !LOG_DRIVERS.contains(&name.as_str()) {
         let pos = node.get("driver").map_or(node.pos, |driver| driver.pos);
-        let message =
-            format!("the log driver {} is not supported; use json-file or local, or none to keep no log", brief(&name));
+        let message = format!(
+            "the log driver {} is not supported; use json-file or local, or none to disable logging",
+            brief(&name)
+        );
         context.report.error(pos, &join(at, "driver"), message);
     }
     let driver = LogDriver { name, options: pairs(node.get("options")) };
@@ -326,7 +320,7 @@ fn update(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Option<Up
     let canary = count(Some(node), "x-canary").unwrap_or(default.canary);
     let canary_promote_after = duration(Some(node), "x-canary-promote-after").filter(|after| !after.is_zero());
     if let Some(after) = node.get("x-canary-promote-after").filter(|_| canary == 0 && canary_promote_after.is_some()) {
-        context.report.error(after.pos, &join(at, "x-canary-promote-after"), "needs x-canary, of at least 1");
+        context.report.error(after.pos, &join(at, "x-canary-promote-after"), "requires x-canary to be at least 1");
     }
     Some(UpdateConfig {
         parallelism: count(Some(node), "parallelism").unwrap_or(default.parallelism),

@@ -18,7 +18,7 @@ impl Normal<'_> {
                 for entry in entries {
                     let here = join(path, &entry.key);
                     if entry.node.is_reset() {
-                        let message = "one host can not be reset; give extra_hosts anew with !override";
+                        let message = "a single host cannot be reset; replace all of extra_hosts with !override";
                         self.report.error(entry.pos, &here, message);
                         return None;
                     }

@@ -30,7 +30,7 @@ pub(crate) fn expand(root: &mut Node, report: &mut Report) {
             }
             let here = join(&path, key);
             if node.as_int().is_some_and(|value| value < 0) {
-                report.error(node.pos, &here, "must be -1, which is no limit, or at least 0");
+                report.error(node.pos, &here, "must be -1 (unlimited) or at least 0");
                 continue;
             }
             let place = format!("deploy.{}", target.join("."));
@@ -41,7 +41,7 @@ pub(crate) fn expand(root: &mut Node, report: &mut Report) {
             };
             match parent.get(last).filter(|there| !there.is_null()) {
                 Some(there) if same(there, &node) => {}
-                Some(_) => report.error(pos, &here, format!("{place} is given too, and says something else; keep one")),
+                Some(_) => report.error(pos, &here, format!("conflicts with {place}; remove one of them")),
                 None => parent.put(last, pos, node),
             }
         }

@@ -75,7 +75,7 @@ pub trait Lookup {
 
 /// A service names what the cluster does not have. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("service {service}: there is no {kind} {name}; make it first, or declare it in the file without external")]
+#[error("service {service}: {kind} {name} does not exist; create it first, or declare it in the file without external")]
 pub struct UnknownName {
     pub service: String,
     /// `network`, `secret` or `config`.
@@ -167,7 +167,7 @@ pub(crate) fn build(
     networks::link(&mut context, &mut services);
     depends::refuse_cycles(root, context.report);
     for found in unsupported::find(root) {
-        context.report.error(found.pos, &found.path, format!("not honoured: {}", found.instead));
+        context.report.error(found.pos, &found.path, format!("not supported: {}", found.instead));
     }
     services.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
     let mut stack = Stack {
@@ -202,7 +202,7 @@ fn declared_networks(context: &mut Context<'_>, stack: &mut Stack) {
         match declared {
             Some(node) if external(node) => {
                 if let Some(policy) = node.get("x-policy") {
-                    let message = "an external network is not changed by this stack; give the policy to the services";
+                    let message = "a stack cannot modify an external network; set the policy on the services";
                     context.report.error(policy.pos, &format!("networks.{key}.x-policy"), message);
                 }
                 stack.external_networks.insert(name);
@@ -222,7 +222,7 @@ fn declared_networks(context: &mut Context<'_>, stack: &mut Stack) {
 pub(crate) fn driver_trouble(driver: &str) -> Option<&'static str> {
     match driver {
         "" | "overlay" | "default" | "bridge" | "macvlan" => None,
-        "host" | "none" => Some("this network exists already; declare it with external: true and its name"),
+        "host" | "none" => Some("this network already exists; declare it with external: true and its name"),
         _ => Some("unknown driver; overlay and macvlan are supported"),
     }
 }
@@ -232,7 +232,7 @@ fn network(context: &mut Context<'_>, name: String, node: &Node, path: &str) -> 
     if let Some(driver) = node.get("driver") {
         let word = driver.as_text().unwrap_or_default();
         if word == "bridge" {
-            let message = "a bridge network lives on one host; an overlay network between all hosts is made";
+            let message = "a bridge network is local to one host; an overlay network is created instead";
             context.report.warn(driver.pos, &join(path, "driver"), message);
         } else if let Some(trouble) = driver_trouble(word) {
             context.report.error(driver.pos, &join(path, "driver"), trouble);
@@ -325,7 +325,7 @@ fn templated(context: &mut Context<'_>, section: &str, entry: &Entry) -> bool {
     let driver = node.as_text().unwrap_or_default();
     if driver != "golang" {
         let path = join(&join(section, &entry.key), "template_driver");
-        context.report.error(node.pos, &path, format!("template driver {driver} is not known; use golang"));
+        context.report.error(node.pos, &path, format!("unknown template driver {driver}; use golang"));
     }
     true
 }
@@ -345,7 +345,7 @@ fn content(
             context.report.error(
                 node.pos,
                 &join(&path, key),
-                "not honoured: only contents from this file are supported",
+                "not supported: secret drivers are not available; use file or environment",
             );
             return None;
         }

@@ -34,7 +34,7 @@ pub(crate) fn replace_after(context: &mut Context<'_>, deploy: Option<&Node>, pa
     let after =
         if text == "never" { Some(ReplaceAfter::Never) } else { units::duration(&text).map(ReplaceAfter::Delay) };
     if after.is_none() {
-        let message = format!("must be never or a duration such as 30s, this is \"{}\"", brief(&text));
+        let message = format!("must be never or a duration such as 30s, got \"{}\"", brief(&text));
         context.report.error(node.pos, &join(path, "x-replace-after"), message);
     }
     after

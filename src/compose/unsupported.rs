@@ -37,8 +37,8 @@ fn network_mode(mode: &str) -> Option<&'static str> {
         "" | "bridge" | "default" | "host" | "none" => None,
         mode if mode.starts_with("service:") => None,
         mode if mode.starts_with("container:") => {
-            Some("a stack knows no containers; name the service whose network it is to be in, service:NAME")
+            Some("a stack cannot refer to containers; to share a service's network namespace, use service:NAME")
         }
-        _ => Some("name the networks of the service below networks:"),
+        _ => Some("list the service's networks under networks:"),
     }
 }

@@ -11,7 +11,7 @@ use super::value::{Entry, Node};
 use swarm_core::model::{Labels, MTU_OPTION, PARENT_OPTION};
 use swarm_core::spec::volume_options;
 
-const NOT_USED: &str = "no service uses it, so it is not made";
+const NOT_USED: &str = "no service uses it, so it is not created";
 
 /// Warns of unused networks and volumes that could not be made.
 pub(crate) fn warn(context: &mut Context<'_>) {

@@ -21,7 +21,7 @@ pub(crate) fn split(text: &str) -> Result<Vec<String>, &'static str> {
                     match chars.next() {
                         Some('\'') => break,
                         Some(c) => word.push(c),
-                        None => return Err("a ' is not closed"),
+                        None => return Err("unterminated '"),
                     }
                 }
             }
@@ -46,10 +46,10 @@ fn double_quoted(chars: &mut std::str::Chars<'_>, word: &mut String) -> Result<(
                 Some('\n') => {}
                 Some(c @ ('$' | '"' | '\\' | '`')) => word.push(c),
                 Some(c) => word.extend(['\\', c]),
-                None => return Err("a \" is not closed"),
+                None => return Err("unterminated \""),
             },
             Some(c) => word.push(c),
-            None => return Err("a \" is not closed"),
+            None => return Err("unterminated \""),
         }
     }
 }
@@ -70,7 +70,7 @@ pub(crate) fn env_file(text: &str) -> Result<Vec<Variable>, (usize, String)> {
         let (key, value) = line.split_once('=').map_or((line, None), |(key, value)| (key, Some(value.to_owned())));
         // Blanks before the equals sign are part of no name.
         if key.is_empty() || key.contains([' ', '\t']) {
-            return Err((index + 1, "a line must be NAME=value, without blanks in the name".to_owned()));
+            return Err((index + 1, "expected NAME=value, with no whitespace in the name".to_owned()));
         }
         variables.push((key.to_owned(), value));
     }

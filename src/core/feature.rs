@@ -57,7 +57,7 @@ pub fn require(view: &View, what: &str) -> Result<(), Refusal> {
     let mut names: Vec<String> = outdated(view).map(Node::display_name).collect();
     names.sort();
     let remedy = match names.len() {
-        0 => "all nodes are upgraded and the level is about to rise: try again".to_owned(),
+        0 => "all nodes are upgraded and the feature level is about to be raised: try again".to_owned(),
         1..=NAMED_MAX => format!("upgrade or remove these nodes: {}", names.join(", ")),
         all => format!("upgrade or remove these nodes: {} and {} more", names[..NAMED_MAX].join(", "), all - NAMED_MAX),
     };

@@ -10,7 +10,7 @@ pub const ID_TEXT_LEN: usize = 25;
 
 /// A text that is no id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("\"{text}\" is not an id: an id is {ID_TEXT_LEN} characters of 0-9 and a-z")]
+#[error("\"{text}\" is not a valid ID: expected {ID_TEXT_LEN} characters of 0-9 and a-z")]
 pub struct BadId {
     text: String,
 }

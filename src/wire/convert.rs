@@ -19,7 +19,7 @@ pub enum WireError {
     #[error("field {0} is missing")]
     Missing(&'static str),
     /// A value outside what this binary knows.
-    #[error("{what} has the unknown value {value}: is another version of swarm running?")]
+    #[error("{what} has unknown value {value}: the sender may run another version of swarm")]
     Unknown { what: &'static str, value: i64 },
     /// A text or bytes of the wrong form.
     #[error("{what} is malformed: {value:?}")]
@@ -134,7 +134,7 @@ macro_rules! text {
     )*};
 }
 text!(IpAddr => "address", IpNet => "subnet", Ipv4Net => "subnet", std::net::SocketAddr => "socket address");
-text!(Party => "party of a policy", PortSpan => "port of a policy");
+text!(Party => "policy peer", PortSpan => "policy port");
 
 impl<T: Wire> Wire for Option<T> {
     type Pb = Option<T::Pb>;

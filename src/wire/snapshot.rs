@@ -49,7 +49,7 @@ pub fn read_snapshot(mut input: impl BufRead) -> Result<Store, WireError> {
         Ok(Field::Object(object)) => Some(Some(object)),
         Ok(Field::Unknown) => Some(None),
         Ok(Field::Index(_)) => {
-            failure = Some(malformed("the index does not come first"));
+            failure = Some(malformed("the index is not the first field"));
             None
         }
         Err(error) => {
@@ -92,7 +92,7 @@ fn read_field(input: &mut impl BufRead) -> Result<Option<Field>, WireError> {
     let mut bytes = Vec::new();
     input.take(length).read_to_end(&mut bytes).map_err(malformed)?;
     if bytes.len() as u64 != length {
-        return Err(malformed("it ends inside a field"));
+        return Err(malformed("truncated field"));
     }
     Ok(Some(match number {
         OBJECTS => Field::Object(Object::from_wire(pb::Object::decode(bytes.as_slice())?)?),

@@ -152,7 +152,7 @@ impl Case {
         let read_all = || swarm_cli::stack_load("corpus", &self.files, &self.env);
         let wrong = match catch_unwind(AssertUnwindSafe(read_all)) {
             Err(_) => "it panicked",
-            Ok(Err(why)) if why.is_empty() || why.contains("no reason was found") => "it is refused without a reason",
+            Ok(Err(why)) if why.is_empty() || why.contains("unknown error") => "it is refused without a reason",
             Ok(Err(_)) => return None,
             Ok(Ok(loaded)) => {
                 let printed = swarm_cli::stack_config(&self.files, &self.env);

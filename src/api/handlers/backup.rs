@@ -24,7 +24,9 @@ pub async fn create(call: Call) -> Outcome {
 
 pub async fn restore(mut call: Call) -> Outcome {
     if call.ports.cluster.status().state != SwarmState::Inactive {
-        return Err(ApiError::unavailable("This node is already part of a swarm. Restore on a host that is in none."));
+        return Err(ApiError::unavailable(
+            "This node is already part of a swarm. Restore on a host that is not in a swarm.",
+        ));
     }
     let availability = match call.query.text("availability") {
         "" => Availability::Active,

@@ -136,7 +136,7 @@ impl Change {
     async fn tell(self) -> Outcome {
         let rehearsal = self.rehearsal;
         let told = tokio::task::spawn_blocking(move || write(&rehearsal.run())).await;
-        ok(told.map_err(|error| ApiError::unavailable(format!("the dry run broke off: {error}")))?)
+        ok(told.map_err(|error| ApiError::unavailable(format!("the dry run was aborted: {error}")))?)
     }
 }
 

@@ -131,7 +131,10 @@ impl Records {
             let ended = self.by_id.iter().filter(|(_, record)| matches!(record.progress, Progress::Ended { .. }));
             let oldest = ended.min_by_key(|(_, record)| record.order).map(|(id, _)| id.clone());
             let oldest = oldest.ok_or_else(|| {
-                ApiError::new(StatusCode::CONFLICT, format!("{EXECS_MAX} execs are open on this host, end some first"))
+                ApiError::new(
+                    StatusCode::CONFLICT,
+                    format!("this host has reached its limit of {EXECS_MAX} open execs; end some first"),
+                )
             })?;
             self.by_id.remove(&oldest);
         }
@@ -207,7 +210,7 @@ fn write(id: &str, record: &Record) -> Value {
 
 pub fn size(height: &str, width: &str) -> Result<(u16, u16), ApiError> {
     let number = |name: &str, text: &str| {
-        text.parse().map_err(|_| ApiError::bad(format!("{name}: \"{text}\" is not a number of cells")))
+        text.parse().map_err(|_| ApiError::bad(format!("{name}: \"{text}\" is not a valid terminal size")))
     };
     Ok((number("h", height)?, number("w", width)?))
 }
@@ -216,7 +219,7 @@ pub async fn resize(call: Call, server: &Server, id: &str) -> Outcome {
     let size = size(call.query.text("h"), call.query.text("w"))?;
     let key = id.to_owned();
     let terminal = server.execs.with(move |records| records.get(&key).map(|record| record.resize.clone())).await??;
-    let no_terminal = || ApiError::new(StatusCode::CONFLICT, format!("exec {id} has no terminal that runs"));
+    let no_terminal = || ApiError::new(StatusCode::CONFLICT, format!("exec {id} is not running with a TTY"));
     let terminal = terminal.ok_or_else(no_terminal)?;
     terminal.send(size).await.map_err(|_| no_terminal())?;
     empty(StatusCode::OK)
@@ -323,7 +326,7 @@ impl End {
         let exit_code = match self.exit.await {
             Ok(code) => Some(code),
             Err(failure) => {
-                tracing::warn!(exec = %self.id, %failure, "the end of an exec is unknown");
+                tracing::warn!(exec = %self.id, %failure, "failed to get the exit code of an exec");
                 None
             }
         };

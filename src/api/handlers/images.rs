@@ -80,7 +80,7 @@ pub async fn save_one(call: Call, name: &str) -> Outcome {
 
 async fn save(call: &Call, names: Vec<String>) -> Outcome {
     if names.iter().all(String::is_empty) {
-        return Err(ApiError::bad("names: must be given"));
+        return Err(ApiError::bad("names: is required"));
     }
     let archive = call.ports.local.save(names, platforms(call, "platform")?).await?;
     Ok(([(CONTENT_TYPE, "application/x-tar")], Body::from_stream(archive)).into_response())
@@ -182,7 +182,7 @@ pub async fn create(mut call: Call) -> Outcome {
         return stream_progress(&call, call.ports.local.pull(request).await?).await;
     }
     if source.is_empty() {
-        return Err(ApiError::bad("fromImage or fromSrc must be given"));
+        return Err(ApiError::bad("fromImage or fromSrc is required"));
     }
     let repo = call.query.text("repo");
     let request = ImportRequest {
@@ -223,7 +223,7 @@ pub async fn load(mut call: Call) -> Outcome {
     let platform = match platforms.as_slice() {
         [] => "",
         [one] => one,
-        _ => return Err(ApiError::bad("platform: an image is kept for one platform, not several")),
+        _ => return Err(ApiError::bad("platform: only one platform per image is supported")),
     };
     let body = upload(&mut call);
     stream_progress(&call, call.ports.local.load(body, platform.to_owned()).await?).await
@@ -264,7 +264,7 @@ fn write_progress(progress: &Progress) -> Value {
 pub async fn tag(call: Call, name: &str) -> Outcome {
     let repo = call.query.text("repo");
     if repo.is_empty() {
-        return Err(ApiError::bad("repo: must be given"));
+        return Err(ApiError::bad("repo: is required"));
     }
     call.ports.local.tag(name, &reference(repo, call.query.text("tag"))).await?;
     empty(StatusCode::CREATED)

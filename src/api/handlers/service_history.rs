@@ -33,7 +33,8 @@ pub fn revision(call: &Call) -> Result<Option<u64>, ApiError> {
     match call.query.text("to") {
         "" => Ok(None),
         text => {
-            let wrong = || ApiError::bad(format!("to: \"{text}\" is not a number: give a Revision of the history"));
+            let wrong =
+                || ApiError::bad(format!("to: \"{text}\" is not a number: use a Revision from the service's history"));
             text.parse().map(Some).map_err(|_| wrong())
         }
     }

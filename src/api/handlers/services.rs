@@ -173,7 +173,7 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
     let now = call.ports.cluster.now();
     match call.query.text("rollback") {
         "" | "none" if call.query.text("to").is_empty() => {}
-        "" | "none" => return Err(ApiError::bad("to: only with rollback=previous")),
+        "" | "none" => return Err(ApiError::bad("to: requires rollback=previous")),
         "previous" => {
             let txn = match service_history::revision(&call)? {
                 Some(revision) => control::rollback_service_to(&view, service.id, version, revision, now)?,

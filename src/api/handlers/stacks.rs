@@ -139,8 +139,7 @@ async fn write(call: &Call, name: &str, expected: Option<u64>, decide: &Decide<'
             Err(error) => return Err(begun.tell(error)),
         }
     }
-    Err(begun
-        .tell(ApiError::unavailable(format!("others write what belongs to the stack {name} all the time: try again"))))
+    Err(begun.tell(ApiError::unavailable(format!("stack {name} is being modified concurrently: try again"))))
 }
 
 /// What earlier attempts at the same deployment left.
@@ -155,8 +154,7 @@ struct Begun {
 impl Begun {
     fn tell(&self, mut error: ApiError) -> ApiError {
         if self.is_written {
-            error.message +=
-                "; some contents of its secrets and configs were written before that, the rest is as it was";
+            error.message += "; some of its secrets and configs were already written, everything else is unchanged";
         }
         error
     }

@@ -64,7 +64,8 @@ pub async fn init(mut call: Call) -> Outcome {
     swarm_core::spec::cluster(&spec)?;
     if status.state != SwarmState::Inactive && spec != ClusterSpec::default() {
         return Err(ApiError::bad(
-            "ForceNewCluster: a cluster made of this node's state keeps its settings; change them afterwards with \"docker swarm update\"",
+            "ForceNewCluster: the recovered cluster keeps its settings; change them afterwards with \"docker swarm \
+             update\"",
         ));
     }
     let request = InitRequest {
@@ -86,7 +87,9 @@ fn read_pools(object: &mut Object, spec: &mut ClusterSpec) -> Result<(), ApiErro
         let parse = |text: &String| {
             let pool = text.parse::<Ipv4Net>().map(|pool| pool.trunc());
             pool.map_err(|_| {
-                ApiError::bad(format!("DefaultAddrPool: invalid base pool \"{text}\", use IPv4 as 10.0.0.0/8"))
+                ApiError::bad(format!(
+                    "DefaultAddrPool: invalid base pool \"{text}\", use an IPv4 subnet such as 10.0.0.0/8"
+                ))
             })
         };
         spec.address_pools = pools.iter().map(parse).collect::<Result<_, _>>()?;
@@ -106,7 +109,8 @@ fn read_pools(object: &mut Object, spec: &mut ClusterSpec) -> Result<(), ApiErro
     if port != 0 {
         if !DATA_PATH_PORTS.contains(&port) || OTHER_PORTS.iter().any(|taken| taken.contains(&port)) {
             return Err(ApiError::bad(format!(
-                "DataPathPort: {port} is refused, use 1024 to 49151, other than 2377, 7946 and what published ports are drawn from (30000 to 32767)"
+                "DataPathPort: {port} is not allowed, use 1024 to 49151, except 2377, 7946 and the range for \
+                 published ports (30000 to 32767)"
             )));
         }
         spec.data_path_port = port;
@@ -131,7 +135,7 @@ pub async fn join(mut call: Call) -> Outcome {
     }
     if request.token.expose().is_empty() {
         return Err(ApiError::bad(
-            "JoinToken: must be given, \"docker swarm join-token worker\" on a manager prints it",
+            "JoinToken: is required; run \"docker swarm join-token worker\" on a manager to print it",
         ));
     }
     call.ports.cluster.join(request).await?;
@@ -181,16 +185,16 @@ fn signing_ca(body: &mut Value) -> Result<Option<SigningCa>, ApiError> {
     let mut take = |name: &str| match ca.remove(name) {
         Some(Value::String(text)) => Ok(text),
         None | Some(Value::Null) => Ok(String::new()),
-        Some(_) => Err(ApiError::bad(format!("CAConfig.{name}: must be a certificate or key in PEM"))),
+        Some(_) => Err(ApiError::bad(format!("CAConfig.{name}: must be a PEM-encoded certificate or key"))),
     };
     let (certificate, key) = (take("SigningCACert")?, take("SigningCAKey")?);
     match (certificate.trim().is_empty(), key.trim().is_empty()) {
         (true, true) => Ok(None),
         (false, false) => Ok(Some(SigningCa { certificate, key: Sensitive::new(key) })),
-        (true, false) => Err(ApiError::bad("CAConfig.SigningCACert: must be given with the SigningCAKey")),
-        (false, true) => Err(ApiError::bad(
-            "CAConfig.SigningCAKey: must be given with the SigningCACert: signing services outside the cluster are not supported",
-        )),
+        (true, false) => Err(ApiError::bad("CAConfig.SigningCACert: is required with SigningCAKey")),
+        (false, true) => {
+            Err(ApiError::bad("CAConfig.SigningCAKey: is required with SigningCACert: external CAs are not supported"))
+        }
     }
 }
 

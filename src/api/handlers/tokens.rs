@@ -69,7 +69,7 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
 pub async fn certificate(mut call: Call, name: &str) -> Outcome {
     let mut object = call.object().await?;
     let request = decode_base64(&object.string("Request")?)
-        .ok_or_else(|| ApiError::bad("Request: must be a PKCS#10 request in DER, as base64"))?;
+        .ok_or_else(|| ApiError::bad("Request: must be a base64-encoded PKCS#10 request in DER format"))?;
     object.finish()?;
     let view = call.view().await?;
     let issued = call.ports.cluster.issue_client(find(&view, name)?.id, request).await?;

@@ -21,7 +21,7 @@ pub async fn search() -> Outcome {
 }
 
 pub async fn attestations() -> Outcome {
-    reject("attestations of images are not supported: ask the registry for them (docker buildx imagetools inspect)")
+    reject("image attestations are not supported: query the registry instead (docker buildx imagetools inspect)")
 }
 
 pub async fn websocket_attach() -> Outcome {
@@ -29,7 +29,7 @@ pub async fn websocket_attach() -> Outcome {
 }
 
 pub async fn volume_update() -> Outcome {
-    reject("cluster volumes (CSI) are not supported: there is nothing of a volume to update")
+    reject("cluster volumes (CSI) are not supported, and local volumes cannot be updated")
 }
 
 pub async fn plugins() -> Outcome {

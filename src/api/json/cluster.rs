@@ -69,10 +69,10 @@ fn task_history_limit(limit: i64) -> Result<u32, ApiError> {
     let most = i64::from(TASK_HISTORY_LIMIT_MAX);
     let fits = u32::try_from(limit).ok().filter(|_| limit <= most);
     fits.ok_or_else(|| {
-        let what = if limit < 0 { "to keep all ended tasks" } else { "so many" };
+        let what = if limit < 0 { "keeping all terminated tasks" } else { "keeping that many tasks" };
         ApiError::bad(format!(
-            "Orchestration.TaskHistoryRetentionLimit: {limit} is refused: {what} would fill the memory of every manager \
-             when tasks crash again and again; use 0 to {most}"
+            "Orchestration.TaskHistoryRetentionLimit: {limit} is not allowed: {what} would exhaust the managers' \
+             memory during a crash loop; use 0 to {most}"
         ))
     })
 }
@@ -119,7 +119,10 @@ fn merge_raft(mut raft: Object, spec: &ClusterSpec) -> Result<(), ApiError> {
     ];
     for (name, only) in only {
         if let Some(other) = raft.opt_u64(name)?.filter(|number| *number != 0 && *number != only) {
-            return Err(ApiError::bad(format!("{}: {other} is not supported, it is {only}", raft.path(name))));
+            return Err(ApiError::bad(format!(
+                "{}: {other} is not supported, the value is fixed at {only}",
+                raft.path(name)
+            )));
         }
     }
     raft.finish()

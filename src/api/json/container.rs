@@ -65,7 +65,7 @@ pub(super) fn read_container(mut object: Object, view: &View, warnings: &mut Vec
 /// What a container gets of a Docker that is not there.
 fn docker_socket(mount: &Mount) -> Option<String> {
     let MountSource::Bind { path, .. } = &mount.source else { return None };
-    let on_nodes = "on nodes without Docker the API of swarm is mounted in its place, with all its rights";
+    let on_nodes = "on nodes without Docker, swarm's API socket is mounted instead, with full access";
     is_docker_socket(path).then(|| format!("{path}: {on_nodes}"))
 }
 
@@ -166,7 +166,7 @@ fn read_tmpfs(object: &mut Object) -> Read<MountSource> {
     let more: Vec<Vec<String>> = match options.take("Options")? {
         Value::Null => Vec::new(),
         pairs => serde_json::from_value(pairs)
-            .map_err(|_| ApiError::bad(format!("{}: must be pairs of texts", options.path("Options"))))?,
+            .map_err(|_| ApiError::bad(format!("{}: must be pairs of strings", options.path("Options"))))?,
     };
     options.finish()?;
     Ok(MountSource::Tmpfs { size_bytes, mode, options: more.iter().map(|pair| pair.join("=")).collect() })

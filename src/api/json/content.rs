@@ -35,7 +35,7 @@ fn read_templating(mut object: Object) -> Result<bool, ApiError> {
     let name = object.string("Name")?;
     if name != GOLANG && !name.is_empty() {
         let place = object.path("Name");
-        return Err(ApiError::bad(format!("{place}: template driver \"{name}\" is not known, use {GOLANG}")));
+        return Err(ApiError::bad(format!("{place}: unknown template driver \"{name}\", use {GOLANG}")));
     }
     if let Some(option) = object.map("Options")?.keys().next() {
         return Err(ApiError::bad(format!("{}: {GOLANG} has no option \"{option}\"", object.path("Options"))));
@@ -48,7 +48,7 @@ fn read_templating(mut object: Object) -> Result<bool, ApiError> {
 pub fn read_content(mut object: Object) -> Result<Content, ApiError> {
     let data = match object.opt_string("Data")?.filter(|text| !text.is_empty()) {
         None => None,
-        Some(text) => Some(decode_base64(&text).ok_or_else(|| ApiError::bad("Data: not base64"))?),
+        Some(text) => Some(decode_base64(&text).ok_or_else(|| ApiError::bad("Data: is not valid base64"))?),
     };
     let templated = object.object("Templating")?.map(read_templating).transpose()?;
     let content = Content { name: object.string("Name")?, labels: object.map("Labels")?, data, templated };

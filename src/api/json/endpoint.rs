@@ -31,7 +31,7 @@ pub(super) fn read_networks(networking: Option<Object>, mode: &str) -> Read<Vec<
         networking.finish()?;
     }
     if is_alone && wishes.len() > 1 {
-        return Err(ApiError::bad(format!("a container on the network {mode} can be on no other")));
+        return Err(ApiError::bad(format!("network {mode} cannot be combined with other networks")));
     }
     Ok(if is_alone { Vec::new() } else { wishes })
 }
@@ -51,7 +51,7 @@ pub fn read_endpoint(network: String, mut endpoint: Object) -> Read<NetworkWish>
     let mac = endpoint.string("MacAddress")?;
     if !mac.is_empty() && mac != told {
         let path = endpoint.path("MacAddress");
-        return Err(ApiError::bad(format!("{path} is not supported: it is made of the IP address; leave it out")));
+        return Err(ApiError::bad(format!("{path} is not supported: it is derived from the IP address; remove it")));
     }
     TOLD.into_iter().try_for_each(|name| endpoint.take(name).map(drop))?;
     let aliases = endpoint.strings("Aliases")?;

@@ -37,7 +37,7 @@ pub fn read_network_spec(mut object: Object) -> Read<NetworkSpec> {
         }
     };
     if is_local.is_some_and(|is_local| is_local != driver.is_of_host()) {
-        let words = "Scope: a bridge is of one host (local), an overlay of the cluster (swarm): leave it out";
+        let words = "Scope: must match the driver (local for bridge, swarm for overlay), or be omitted";
         return Err(ApiError::bad(words));
     }
     // A name is unique here in any case.

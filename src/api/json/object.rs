@@ -105,7 +105,7 @@ impl Object {
         }
         match value.as_i64() {
             Some(number) => Ok(Some(number)),
-            None => self.wrong(name, "a whole number"),
+            None => self.wrong(name, "an integer"),
         }
     }
 
@@ -292,7 +292,7 @@ mod tests {
         let mut object = Object::root(json!({"A": [{"B": "x"}]})).unwrap();
         let mut inner = object.objects("A").unwrap().remove(0);
         object.finish().unwrap();
-        assert_eq!(inner.u64("B").unwrap_err().message, "A[0].B: must be a whole number");
+        assert_eq!(inner.u64("B").unwrap_err().message, "A[0].B: must be an integer");
         inner.finish().unwrap();
     }
 

@@ -111,8 +111,8 @@ fn read_host(host: &mut Object, spec: &mut StandaloneSpec, warnings: &mut Vec<St
         host.word(name, words)?;
     }
     for (name, why) in [
-        ("OomKillDisable", "discarded: a container that could use up its host is ended"),
-        ("Annotations", "discarded: they are for other runtimes"),
+        ("OomKillDisable", "discarded: the OOM killer cannot be disabled"),
+        ("Annotations", "discarded: runtime annotations are not supported"),
     ] {
         if !says_nothing(&host.take(name)?) {
             warnings.push(format!("{name} {why}"));

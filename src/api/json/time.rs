@@ -36,7 +36,7 @@ pub fn parse_timestamp_ns(name: &str, text: &str) -> Result<Option<i64>, ApiErro
     });
     match parsed {
         Some(time_ns) => Ok(Some(time_ns)),
-        None => Err(ApiError::bad(format!("{name}: \"{text}\" is neither seconds since 1970 nor an RFC 3339 time"))),
+        None => Err(ApiError::bad(format!("{name}: \"{text}\" is not a Unix timestamp or an RFC 3339 time"))),
     }
 }
 

@@ -87,7 +87,7 @@ impl Others {
         self.wanted.notify_one();
         let mut following = self.following.subscribe();
         if timeout(DEADLINE, following.wait_for(|following| *following)).await.is_err() {
-            tracing::debug!("not every node tells yet what happens there");
+            tracing::debug!("timed out subscribing to events from all nodes");
         }
         Listener { others: self.clone(), live, told: BTreeSet::new() }
     }
@@ -177,7 +177,7 @@ async fn follow_one(
                 }
             }
         }
-        Err(error) => tracing::debug!(node = there.name, error = error.message, "a node does not tell its events"),
+        Err(error) => tracing::debug!(node = there.name, error = error.message, "failed to stream events from node"),
     }
     drop(first);
     (there.node, next_ns)
@@ -236,7 +236,9 @@ async fn past_of(
                 records.push(Arc::new(record));
             }
         }
-        Err(error) => tracing::debug!(node = there.name, error = error.message, "a node does not tell its past"),
+        Err(error) => {
+            tracing::debug!(node = there.name, error = error.message, "failed to fetch event history from node")
+        }
     }
     records
 }
@@ -276,14 +278,14 @@ impl Lines {
             let uri = format!("/v{version}{}?{query}", there.path());
             Request::builder().uri(uri).header("Host", "node").body(Body::empty())
         });
-        let answer = timeout(DIAL, answer).await.map_err(|_| ApiError::unavailable("it does not answer in time"))??;
+        let answer = timeout(DIAL, answer).await.map_err(|_| ApiError::unavailable("request timed out"))??;
         let (parts, body) = answer.into_parts();
         match parts.status {
             StatusCode::OK => {
                 let body = Body::new(body).into_data_stream();
                 Ok(Self { node: there.clone(), body, rest: BytesMut::new() })
             }
-            status => Err(ApiError::new(status, format!("it answered {status}"))),
+            status => Err(ApiError::new(status, format!("unexpected response status {status}"))),
         }
     }
 
@@ -299,7 +301,7 @@ impl Lines {
                             return Some(Line::Event(event));
                         }
                     }
-                    Err(error) => tracing::debug!(node = self.node.name, %error, "an event is not understood"),
+                    Err(error) => tracing::debug!(node = self.node.name, %error, "cannot parse event"),
                 }
             }
             if self.rest.len() > LINE_BYTES_MAX {

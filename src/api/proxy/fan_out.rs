@@ -109,7 +109,7 @@ impl Gather {
                     rows.extend(listed.into_iter().filter(|row| self.made_between(row)));
                 }
                 Err(error) => {
-                    tracing::debug!(%node, error = error.message, "the containers of a node are not listed by it")
+                    tracing::debug!(%node, error = error.message, "failed to list containers on node")
                 }
             }
         }
@@ -138,7 +138,7 @@ impl Gather {
     }
 
     fn stored_rows(&self, node: NodeId, tasks: &[Arc<Task>], wanted: &Wanted, now: WallTime) -> Vec<Value> {
-        let why = self.view.node(node).and_then(|node| absence(node.status.state)).unwrap_or("did not answer");
+        let why = self.view.node(node).and_then(|node| absence(node.status.state)).unwrap_or("did not respond");
         let why = format!("node {} {why}", self.view.node_name(node));
         let records = tasks.iter().map(|task| record(&self.view, node, task));
         let wanted = records.filter(|record| wanted.matches(record));
@@ -192,7 +192,7 @@ fn query(call: &Call, filters: &Filters, every: bool) -> String {
 async fn ask(call: &Call, there: Elsewhere, query: &str) -> (NodeId, Result<Vec<Value>, ApiError>) {
     let rows = match read(call, &there, &format!("{}?{query}", there.path())).await {
         Ok(Value::Array(rows)) => Ok(rows),
-        Ok(_) => Err(ApiError::unavailable("it answered with something else than a list")),
+        Ok(_) => Err(ApiError::unavailable("invalid response: expected a list")),
         Err(error) => Err(error),
     };
     (there.node, rows)
@@ -206,11 +206,13 @@ pub async fn read(call: &Call, there: &Elsewhere, path: &str) -> Result<Value, A
     });
     let (parts, body) = response.await?.into_parts();
     let bytes = axum::body::to_bytes(Body::new(body), ANSWER_BYTES_MAX).await;
-    let bytes = bytes.map_err(|error| ApiError::unavailable(format!("its answer broke off: {error}")))?;
+    let bytes = bytes.map_err(|error| ApiError::unavailable(format!("cannot read the response: {error}")))?;
     match (parts.status, serde_json::from_slice::<Value>(&bytes)) {
         (StatusCode::OK, Ok(answer)) => Ok(answer),
-        (status, Ok(answer)) => Err(ApiError::new(status, answer["message"].as_str().unwrap_or("no words"))),
-        (status, Err(error)) => Err(ApiError::unavailable(format!("it answered {status} and no JSON: {error}"))),
+        (status, Ok(answer)) => Err(ApiError::new(status, answer["message"].as_str().unwrap_or("no error message"))),
+        (status, Err(error)) => {
+            Err(ApiError::unavailable(format!("response with status {status} is not valid JSON: {error}")))
+        }
     }
 }
 
@@ -219,7 +221,7 @@ async fn made_at(call: &Call, key: &str, names: &[String]) -> Result<Option<i64>
     let name = match names {
         [] => return Ok(None),
         [name] => name,
-        _ => return Err(ApiError::bad(format!("invalid filter '{key}': it takes one container"))),
+        _ => return Err(ApiError::bad(format!("invalid filter '{key}': expected one container"))),
     };
     match proxy::locate(call, name).await? {
         None => Ok(Some(find(call, name).await?.created_ns)),

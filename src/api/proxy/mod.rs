@@ -225,7 +225,7 @@ pub async fn send(
         other => other.into(),
     })?;
     let newest = version::parse(&dialled.api_version)
-        .ok_or_else(|| unreachable(&format!("it serves version \"{}\" of the API", dialled.api_version)))?;
+        .ok_or_else(|| unreachable(&format!("unsupported API version \"{}\"", dialled.api_version)))?;
     let request = request(newest).map_err(|error| ApiError::bad(error.to_string()))?;
     let connected = hyper::client::conn::http1::handshake(TokioIo::new(dialled.io)).await;
     let (mut sender, connection) = connected.map_err(|error| unreachable(&chain(&error)))?;
@@ -233,7 +233,9 @@ pub async fn send(
     tokio::spawn(connection.with_upgrades());
     sender.send_request(request).await.map_err(|error| {
         let why = chain(&error);
-        ApiError::unavailable(format!("node {name} went away before it answered ({why}): what was asked may be done"))
+        ApiError::unavailable(format!(
+            "lost the connection to node {name} before it responded ({why}): the request may have been executed"
+        ))
     })
 }
 
@@ -255,7 +257,7 @@ fn answer(
         return Response::from_parts(parts, streamed(body, told, shutdown));
     }
     let Some(near) = near else {
-        let words = format!("node {} took over a connection that nobody offered", there.name);
+        let words = format!("node {} upgraded the connection without an upgrade request", there.name);
         return ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, words).into_response();
     };
     parts.headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
@@ -282,8 +284,8 @@ impl Told {
 
     /// For the client, where there is a way to say it.
     fn broke_off(&self, error: &dyn std::error::Error) -> Option<Bytes> {
-        let words = format!("node {} went away: {}", self.node, chain(error));
-        tracing::warn!(words, "an answer of another node broke off");
+        let words = format!("lost the connection to node {}: {}", self.node, chain(error));
+        tracing::warn!(words, "proxied response was interrupted");
         self.frames.and_then(|frames| frames.last_words(&words))
     }
 }
@@ -314,7 +316,7 @@ async fn join(near: OnUpgrade, far: OnUpgrade, told: Told, shutdown: Cancellatio
     let (near, far) = match tokio::join!(near, far) {
         (Ok(near), Ok(far)) => (TokioIo::new(near), TokioIo::new(far)),
         (Err(error), _) | (_, Err(error)) => {
-            tracing::debug!(node = told.node, %error, "a connection to another node was not taken over");
+            tracing::debug!(node = told.node, %error, "failed to upgrade a proxied connection");
             return;
         }
     };
@@ -331,7 +333,7 @@ async fn join(near: OnUpgrade, far: OnUpgrade, told: Told, shutdown: Cancellatio
         () = shutdown.cancelled() => Ok(()),
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, "a connection to another node broke");
+        tracing::debug!(%error, "proxied connection failed");
     }
 }
 

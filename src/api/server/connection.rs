@@ -68,7 +68,7 @@ pub(crate) async fn serve(io: impl Duplex, caller: Caller, server: Server, silen
         }
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, "a client's connection broke");
+        tracing::debug!(%error, "client connection failed");
     }
 }
 
@@ -94,6 +94,6 @@ async fn serve_manager(io: Io, server: Server) {
         () = shutdown.cancelled_owned() => Ok(()),
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, "a carried connection broke");
+        tracing::debug!(%error, "proxied connection failed");
     }
 }

@@ -68,7 +68,7 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>) -> O
     };
     let found = routes::find(method, &path);
     if origin == Origin::Manager && found.is_none_or(|(route, _)| route.proxy == Proxy::Never) {
-        let words = format!("{method} /{} is not asked of another node", path.join("/"));
+        let words = format!("{method} /{} cannot be proxied from another node", path.join("/"));
         return Err(ApiError::new(StatusCode::FORBIDDEN, words));
     }
     auth::explain(&call, whole, &path).await?;

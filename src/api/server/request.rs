@@ -196,7 +196,7 @@ pub fn credentials(text: &str) -> Option<Sensitive<String>> {
         return None;
     }
     let Some(fields) = decode_auth(text) else {
-        tracing::warn!("a client sent credentials for a registry that can't be read: they count as none");
+        tracing::warn!("ignoring malformed registry credentials from a client");
         return None;
     };
     let any = fields.as_object().is_some_and(|map| map.values().any(|v| v.as_str().is_some_and(|t| !t.is_empty())));

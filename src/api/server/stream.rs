@@ -46,7 +46,7 @@ pub fn frames(output: BoxStream<'static, std::io::Result<(LogStream, Bytes)>>, r
             Ok((_, bytes)) if raw => Some(bytes),
             Ok((stream, bytes)) => Some(framed(number(stream), &bytes)),
             Err(error) => {
-                tracing::warn!(%error, "the output of a process broke off");
+                tracing::warn!(%error, "process output stream failed");
                 None
             }
         }
@@ -94,7 +94,7 @@ impl Pump {
         let upgraded = match upgrade.await {
             Ok(upgraded) => upgraded,
             Err(error) => {
-                tracing::debug!(%error, "a client went away before its streams began");
+                tracing::debug!(%error, "client disconnected before its streams were attached");
                 return (Ended::Client, output, None);
             }
         };

@@ -88,7 +88,8 @@ async fn a_read_only_token_looks_and_changes_nothing() {
     ] {
         let (status, words) = guarded.ask(&token, method, &path, spec("new", "")).await;
         assert_eq!(status, StatusCode::FORBIDDEN, "{path}: {words}");
-        assert!(words.as_str().unwrap().starts_with("this token is read-only: it has not "), "{words}");
+        let message = words.as_str().unwrap();
+        assert!(message.starts_with("read-only token: ") && message.ends_with(" is not allowed"), "{words}");
     }
     assert_eq!(guarded.world.get("/services").await.json().as_array().unwrap().len(), 2);
     // Nothing that opens another door.
@@ -134,7 +135,7 @@ async fn a_stack_s_token_sees_the_stack_alone() {
         (format!("/tasks/{}", task["ID"].as_str().unwrap()), format!("task {}", task["ID"].as_str().unwrap())),
         (format!("/containers/{container}/json"), format!("container {container}")),
     ] {
-        let words = format!("{what} is not of the stack shop, which this token is for");
+        let words = format!("{what} is outside this token's scope (stack shop)");
         assert_eq!(guarded.get(&token, &path).await, (StatusCode::FORBIDDEN, json!(words)), "{path}");
     }
     // By the beginning of its id it is not even found.
@@ -143,7 +144,7 @@ async fn a_stack_s_token_sees_the_stack_alone() {
     for path in ["/images/json", "/swarm", "/system/df"] {
         let (status, words) = guarded.get(&token, path).await;
         assert_eq!(status, StatusCode::FORBIDDEN, "{path}");
-        assert!(words.as_str().unwrap().starts_with("this token is for the stack shop only"), "{words}");
+        assert!(words.as_str().unwrap().starts_with("token scoped to stack shop: "), "{words}");
     }
 }
 
@@ -156,13 +157,19 @@ async fn a_stack_s_token_writes_into_the_stack_alone() {
     for stack in ["", "blog"] {
         let (status, words) = create(spec("db", stack)).await;
         assert_eq!(status, StatusCode::FORBIDDEN);
-        assert!(words.as_str().unwrap().starts_with("service db is not of the stack shop"), "{words}");
+        assert!(
+            words.as_str().unwrap().starts_with("service db is outside this token's scope (stack shop)"),
+            "{words}"
+        );
     }
     let mut host = spec("shop_root", "shop");
     host["TaskTemplate"]["ContainerSpec"]["Mounts"] = json!([{ "Type": "bind", "Source": "/", "Target": "/host" }]);
     let (status, words) = create(host).await;
     assert_eq!(status, StatusCode::FORBIDDEN);
-    assert!(words.as_str().unwrap().starts_with("the host's / is more than a token for the stack shop"), "{words}");
+    assert!(
+        words.as_str().unwrap().starts_with("a bind mount of / is not allowed for a token scoped to stack shop"),
+        "{words}"
+    );
     let gone = guarded.ask(&token, Method::DELETE, "/services/blog_web", Value::Null).await;
     assert_eq!(gone.0, StatusCode::FORBIDDEN);
     assert_eq!(guarded.ask(&token, Method::DELETE, "/services/shop_db", Value::Null).await.0, StatusCode::OK);
@@ -186,7 +193,7 @@ async fn a_stack_s_token_deploys_the_stack_as_a_whole_and_no_other() {
     assert_eq!(guarded.get(&token, "/stacks/shop").await.0, StatusCode::OK);
     let (status, words) = deploy("blog", json!([])).await;
     assert_eq!(status, StatusCode::FORBIDDEN, "{words}");
-    assert!(words.as_str().unwrap().contains(" is not of the stack shop, which this token is for"), "{words}");
+    assert!(words.as_str().unwrap().contains(" is outside this token's scope (stack shop)"), "{words}");
     let (status, words) = deploy("shop", json!([{ "Type": "bind", "Source": "/", "Target": "/host" }])).await;
     assert_eq!(status, StatusCode::FORBIDDEN, "{words}");
     assert!(guarded.world.get("/networks/blog_net").await.status == StatusCode::NOT_FOUND, "nothing is half done");
@@ -200,7 +207,13 @@ async fn a_process_of_a_stack_s_token_does_not_get_the_host() {
     let exec = |privileged: bool| json!({ "Cmd": ["sh"], "AttachStdout": true, "Privileged": privileged });
     let (status, words) = guarded.ask(&token, Method::POST, &path, exec(true)).await;
     assert_eq!(status, StatusCode::FORBIDDEN);
-    assert!(words.as_str().unwrap().starts_with("Privileged: a token for the stack shop"), "{words}");
+    assert!(
+        words
+            .as_str()
+            .unwrap()
+            .starts_with("Privileged: a privileged exec is not allowed for a token scoped to stack shop"),
+        "{words}"
+    );
     let (status, made) = guarded.ask(&token, Method::POST, &path, exec(false)).await;
     assert_eq!(status, StatusCode::CREATED, "{made}");
     let shown = guarded.world.get(&format!("/exec/{}/json", made["Id"].as_str().unwrap())).await.json();

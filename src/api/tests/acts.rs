@@ -60,7 +60,7 @@ async fn a_task_that_ended_is_not_restarted() {
     let world = with(ContainerRecord { state: ContainerState::Exited, ..running() });
     let refused = world.post("/containers/web.1.x/restart", Value::Null).await;
     assert_eq!(refused.status, StatusCode::CONFLICT);
-    assert!(refused.message().contains("a task runs once"), "{}", refused.message());
+    assert!(refused.message().contains("tasks run only once"), "{}", refused.message());
     assert_eq!(world.post("/containers/web.1.x/stop", Value::Null).await.status, StatusCode::NOT_MODIFIED);
 }
 

@@ -210,7 +210,7 @@ async fn a_carried_connection_serves_containers_and_nothing_else_and_carries_not
     ] {
         let refused = carried(&two.worker, method, path).await;
         assert_eq!(refused.status, StatusCode::FORBIDDEN, "{path}");
-        assert!(refused.message().ends_with("is not asked of another node"), "{}", refused.message());
+        assert!(refused.message().ends_with("cannot be proxied from another node"), "{}", refused.message());
     }
     // The manager knows where it is, and as a node it says what it has itself.
     let not_here = carried(&two.manager, Method::GET, &format!("/containers/{}/json", two.id)).await;
@@ -294,7 +294,7 @@ async fn a_stream_of_frames_that_breaks_off_says_why_in_a_frame() {
         assert_eq!(told[..4], [3, 0, 0, 0]);
         String::from_utf8_lossy(&told[8..]).into_owned()
     };
-    assert!(words(&told[frame.len()..]).starts_with("node host3 went away: "), "{told:?}");
+    assert!(words(&told[frame.len()..]).starts_with("lost the connection to node host3: "), "{told:?}");
 
     let mut client = BufReader::new(Box::new(UnixStream::connect(&two.manager.socket).await.unwrap()) as Io);
     let request = "POST /containers/cd/attach HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n";
@@ -358,7 +358,7 @@ async fn containers_of_a_node_that_does_not_answer_stay_in_the_list_as_the_store
     assert_eq!((&row["State"], &row["Image"]), (&json!("running"), &json!("redis:7")));
     assert_eq!(row["Labels"]["com.docker.swarm.node.name"], json!("host3"));
     let status = row["Status"].as_str().unwrap();
-    assert!(status.starts_with("Up ") && status.ends_with(" (node host3 did not answer)"), "{status}");
+    assert!(status.starts_with("Up ") && status.ends_with(" (node host3 did not respond)"), "{status}");
     assert_eq!(two.names(&filters(&json!({ "status": ["exited"] }))).await, Vec::<String>::new());
 
     // One that is known to be away is not even asked.

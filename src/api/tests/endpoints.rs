@@ -164,7 +164,7 @@ async fn a_task_history_without_end_is_refused_with_the_longest_there_is() {
         let refused = world.post(&format!("/swarm/update?version={version}"), spec).await;
         assert_eq!(refused.status, StatusCode::BAD_REQUEST);
         let said = refused.text();
-        assert!(said.contains(&format!("Orchestration.TaskHistoryRetentionLimit: {limit} is refused")), "{said}");
+        assert!(said.contains(&format!("Orchestration.TaskHistoryRetentionLimit: {limit} is not allowed")), "{said}");
         assert!(said.contains("use 0 to 100"), "{said}");
     }
     let version = world.version("/swarm").await;
@@ -191,7 +191,7 @@ async fn settings_left_out_of_an_update_stay() {
     assert_eq!(refused.message(), "CAConfig.ExternalCAs is not supported");
     let other = json!({ "Raft": { "SnapshotInterval": 10_000, "LogEntriesForSlowFollowers": 100 } });
     let refused = world.post(&format!("/swarm/update?version={version}"), other).await;
-    assert_eq!(refused.message(), "Raft.LogEntriesForSlowFollowers: 100 is not supported, it is 500");
+    assert_eq!(refused.message(), "Raft.LogEntriesForSlowFollowers: 100 is not supported, the value is fixed at 500");
 }
 
 #[tokio::test]
@@ -345,7 +345,7 @@ async fn generic_resources_are_shown_of_nodes_and_of_tasks() {
     by_name["TaskTemplate"]["Resources"] = json!({ "Reservations": { "GenericResources": [unit("GPU-1")] } });
     let refused = world.post("/services/create", by_name).await;
     assert!(
-        refused.message().ends_with("units of gpu cannot be asked for by name, use DiscreteResourceSpec with a number")
+        refused.message().ends_with("units of gpu cannot be requested by name, use DiscreteResourceSpec with a number")
     );
 }
 
@@ -386,7 +386,7 @@ async fn what_would_be_evened_out_is_shown_and_done() {
     world.cluster.apply(vec![Change::Create(other.into())]);
     let shown = world.get("/swarm/rebalance").await.json();
     assert_eq!((&shown[0]["From"], &shown[0]["To"]), (&json!("host1"), &json!("host2")));
-    assert_eq!(shown[0]["Why"], "host1 has 2 tasks (2 of it), host2 has 0 tasks (0 of it)");
+    assert_eq!(shown[0]["Why"], "host1 has 2 tasks (2 of this service), host2 has 0 tasks (0 of this service)");
     assert_eq!(world.post("/swarm/rebalance", Value::Null).await.json(), shown);
     let moving =
         world.cluster.view().tasks_of_service(id).filter(|task| task.node == Some(swarm_core::NodeId(99))).count();
@@ -437,7 +437,7 @@ async fn an_autoscaled_service_shows_how_many_tasks_it_wants_and_why() {
     let shown = world.get("/services/web").await.json();
     assert_eq!(
         shown["Scaled"],
-        json!({ "Replicas": 1, "Reason": "no decision yet: the load of a whole window is needed" })
+        json!({ "Replicas": 1, "Reason": "no decision yet: collecting metrics for a full window" })
     );
     let autoscale = &shown["Spec"]["Swarm"]["Autoscale"];
     assert_eq!((&autoscale["Min"], &autoscale["Window"]), (&json!(1), &json!(60_000_000_000i64)));
@@ -461,7 +461,7 @@ async fn an_autoscaled_service_shows_how_many_tasks_it_wants_and_why() {
     let wrong = json!({ "Name": "x", "TaskTemplate": { "ContainerSpec": { "Image": "redis:7" } },
         "Swarm": { "Autoscale": { "Max": 0, "CPUPercent": 70 } } });
     let refused = world.post("/services/create", wrong).await;
-    assert_eq!(refused.message(), "Swarm.Autoscale.Max: must be Min (1) to 10000");
+    assert_eq!(refused.message(), "Swarm.Autoscale.Max: must be between Min (1) and 10000");
 }
 
 #[tokio::test]
@@ -591,7 +591,7 @@ async fn a_secret_never_shows_its_content_and_a_config_does() {
     let version = world.version("/secrets/key").await;
     let path = format!("/secrets/key/update?version={version}");
     let renamed = world.post(&path, json!({ "Name": "other" })).await;
-    assert_eq!(renamed.message(), "Name: a secret keeps its name; make another secret for \"other\"");
+    assert_eq!(renamed.message(), "Name: a secret cannot be renamed; create a new secret named \"other\"");
     let mut user = service("web");
     user["TaskTemplate"]["ContainerSpec"]["Secrets"] = json!([{ "SecretName": "key" }]);
     world.create("/services/create", user).await;
@@ -599,7 +599,7 @@ async fn a_secret_never_shows_its_content_and_a_config_does() {
     assert_eq!(world.get("/secrets/key").await.json()["ContentVersion"], 1);
     let path = format!("/secrets/key/update?version={}", world.version("/secrets/key").await);
     let wrong = json!({ "Data": "b3RoZXI=", "Templating": { "Name": "jinja" } });
-    assert!(world.post(&path, wrong).await.message().starts_with("Templating.Name: template driver \"jinja\""));
+    assert!(world.post(&path, wrong).await.message().starts_with("Templating.Name: unknown template driver \"jinja\""));
     let changed = json!({ "Data": "b3RoZXI=", "Templating": { "Name": "golang" } });
     assert_eq!(world.post(&path, changed).await.status, StatusCode::OK);
     let secret = world.get("/secrets/key").await.json();

@@ -90,7 +90,7 @@ async fn what_is_wrong_or_late_changes_nothing() {
     deploy(&world, seen(0)).await;
     let late = world.post("/stacks/shop/deploy", seen(0)).await;
     assert_eq!(late.status, StatusCode::CONFLICT);
-    assert!(late.message().contains("revision 1 of it was deployed by ann@host"), "{}", late.message());
+    assert!(late.message().contains("revision 1 was deployed by ann@host"), "{}", late.message());
     let version = world.version("/stacks/shop").await;
     deploy(&world, seen(version)).await;
 }

@@ -212,7 +212,7 @@ async fn networks_are_asked_for_by_name_with_aliases_and_an_address() {
     assert_eq!(wishes[0].address, Some([10, 0, 0, 9].into()));
     body["HostConfig"]["NetworkMode"] = "host".into();
     let refused = World::outside().post("/containers/create", body.clone()).await.message();
-    assert_eq!(refused, "a container on the network host can be on no other");
+    assert_eq!(refused, "network host cannot be combined with other networks");
     body["NetworkingConfig"]["EndpointsConfig"] = json!({ "shop": { "IPAMConfig": { "IPv6Address": "10.0.0.9" } } });
     let refused = World::outside().post("/containers/create", body).await.message();
     assert_eq!(
@@ -242,8 +242,8 @@ async fn what_is_not_honoured_is_refused_by_name() {
         ("LogConfig", json!({"Type": "syslog"}), "HostConfig.LogConfig.Type: log driver \"syslog\" is not supported"),
         ("LogConfig", json!({"Config": {"tagged": "x"}}), "HostConfig.LogConfig.Config.tagged: is not supported"),
         ("LogConfig", json!({"Config": {"max-size": "x"}}), "HostConfig.LogConfig.Config.max-size: must be a size"),
-        ("Devices", json!([{"PathOnHost": "fuse"}]), "HostConfig.Devices[0]: \"fuse\" is neither a path"),
-        ("Devices", json!([{"PathOnHost": "nvidia.com/gpu"}]), "nvidia.com/gpu names no device"),
+        ("Devices", json!([{"PathOnHost": "fuse"}]), "HostConfig.Devices[0]: \"fuse\" must be a device path"),
+        ("Devices", json!([{"PathOnHost": "nvidia.com/gpu"}]), "nvidia.com/gpu has no device name"),
         ("DeviceRequests", json!([{"Driver": "odd"}]), "could not select device driver \"odd\" with capabilities: []"),
         ("PidMode", json!("container:x"), "No such container: x"),
         ("PidMode", json!("odd"), "HostConfig.PidMode: must be one of"),
@@ -297,7 +297,7 @@ async fn the_container_of_a_task_is_its_service_s() {
     for act in ["start", "rename?name=x", "update"] {
         let refused = world.post(&format!("/containers/web.1.x/{act}"), Value::Null).await;
         assert_eq!(refused.status, StatusCode::CONFLICT, "{act}");
-        assert!(refused.message().contains("it is of a task"), "{act}: {}", refused.message());
+        assert!(refused.message().contains("it belongs to a task"), "{act}: {}", refused.message());
     }
 }
 

@@ -45,17 +45,14 @@ async fn a_service_goes_back_to_any_version_of_its_history() {
     let wrong = world.post(&format!("{path}&rollback=previous&to=9"), Value::Null).await;
     assert_eq!(
         (wrong.status, wrong.message()),
-        (StatusCode::BAD_REQUEST, "service web has no version 9 to go back to; it has: 2, 1".to_owned(),)
+        (StatusCode::BAD_REQUEST, "service web has no version 9 to roll back to; available: 2, 1".to_owned(),)
     );
     assert_eq!(
         world.post(&format!("{path}&rollback=previous&to=x"), Value::Null).await.status,
         StatusCode::BAD_REQUEST
     );
     let alone = world.post(&format!("{path}&to=1"), Value::Null).await;
-    assert_eq!(
-        (alone.status, alone.message()),
-        (StatusCode::BAD_REQUEST, "to: only with rollback=previous".to_owned())
-    );
+    assert_eq!((alone.status, alone.message()), (StatusCode::BAD_REQUEST, "to: requires rollback=previous".to_owned()));
     let back = world.post(&format!("{path}&rollback=previous&to=1"), Value::Null).await;
     assert_eq!(back.status, StatusCode::OK, "{}", back.text());
     world.cluster.settle();
@@ -80,7 +77,7 @@ async fn an_update_waits_with_its_canaries_and_a_client_that_knows_none_updates_
     world.cluster.settle();
     assert_eq!(images(&world).await, ["web:2", "web:2", "web:2"]);
     let again = world.post("/services/web/promote", Value::Null).await;
-    assert_eq!(again.message(), "service web has no canary that waits to be promoted");
+    assert_eq!(again.message(), "service web has no canary awaiting promotion");
     update(&world, "web:3", Value::Null).await;
     assert_eq!(images(&world).await, ["web:3", "web:3", "web:3"]);
 }

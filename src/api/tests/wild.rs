@@ -20,7 +20,7 @@ fn amounts_of_a_resource_that_add_up_to_too_much_are_refused_by_their_place() {
     };
     let place = "TaskTemplate.Resources.Reservations.GenericResources[1]";
     let said = read(spec([i64::MAX, 1])).unwrap_err();
-    assert_eq!(said, format!("{place}: the amounts of its kind add up to more than 9223372036854775807"));
+    assert_eq!(said, format!("{place}: the total for this resource kind exceeds 9223372036854775807"));
     let said = read(spec([2, -1])).unwrap_err();
     assert_eq!(said, format!("{place}.DiscreteResourceSpec.Value: cannot be negative"));
     assert_eq!(read(spec([2, 3])).unwrap().task.resources.reservations.generic["gpu"], 5);

@@ -26,9 +26,9 @@ const ALLOWED: &[Key] = &[Key { merge: Merge::Replace, ..kept("allow", List(&Obj
 const RULE: &[Key] = &[kept("from", Texts), kept("to", Texts), kept("ports", Scalars)];
 
 static IPAM: &[Key] = &[
-    ignored("driver", Text, "ignored; subnets are given by the cluster"),
+    ignored("driver", Text, "ignored; subnets are allocated by the cluster"),
     merged("config", List(&Object(SUBNET)), Merge::Replace),
-    refused("options", "not honoured; remove it"),
+    refused("options", "remove it"),
 ];
 
 static SUBNET: &[Key] =

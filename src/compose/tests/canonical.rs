@@ -54,7 +54,7 @@ fn variables_stay_as_they_are_when_they_are_not_asked_for() {
     let printed = config_uninterpolated(&files[0], &environment(), &memory()).expect("the file is right").yaml;
     assert!(printed.contains("hostname: \"${NAME:?set it}\"\n") && printed.contains("- \"$$b\"\n"), "{printed}");
     let said = config_uninterpolated(&files[1], &environment(), &memory()).expect_err("no truth value");
-    assert_eq!(said[0].to_string(), "stack.yml:4:10: services.web.tty: must be true or false, this is a string");
+    assert_eq!(said[0].to_string(), "stack.yml:4:10: services.web.tty: must be true or false, got a string");
 }
 
 #[test]

@@ -134,7 +134,7 @@ fn errors_and_warnings_name_the_place_in_the_file_where_the_key_stands() {
         said[0].starts_with("/elsewhere/x.yml:2:27: services.x.hostname: the variable GONE is not set"),
         "{said:?}"
     );
-    assert!(said[1].starts_with("/elsewhere/x.yml:2:38: services.x.build: images are not built"), "{said:?}");
+    assert!(said[1].starts_with("/elsewhere/x.yml:2:38: services.x.build: swarm does not build images"), "{said:?}");
     let mut named = sources(&["services: {web: {extends: {file: lib/common.yml, service: broken}}}\n"]);
     named[0].name = "deploy/shop/stack.yml".to_owned();
     let said = config(&named, &environment(), &memory).unwrap_err();
@@ -153,7 +153,8 @@ fn nothing_but_the_service_comes_along() {
     assert_eq!(
         said,
         [
-            "n.yml:1:37: services.web.networks.back: back is not declared in networks (add it below networks: in stack.yml)",
+            "n.yml:1:37: services.web.networks.back: back is not declared in networks (add it under networks: in \
+             stack.yml)",
             "n.yml:1:57: services.web.depends_on: db is not a service of the stack",
         ]
     );
@@ -168,10 +169,10 @@ fn what_cannot_be_extended_is_refused_with_the_reason() {
     ]);
     let cases = [
         ("bse", "stack.yml:1:27: services.web.extends: bse is not a service of stack.yml (did you mean base?)"),
-        ("web", "each extends the next, in a circle: web (stack.yml) -> web (stack.yml)"),
-        ("{file: lib/common.yml}", "services.web.extends: service, the name of the one that is extended, is missing"),
+        ("web", "extends cycle: web (stack.yml) -> web (stack.yml)"),
+        ("{file: lib/common.yml}", "services.web.extends: service is missing; name the service to extend"),
         ("{service: s, fiel: x}", "services.web.extends.fiel: unknown key (did you mean file?)"),
-        ("[base]", "services.web.extends: must be a mapping, this is a list"),
+        ("[base]", "services.web.extends: must be a mapping, got a list"),
         (
             "{file: nope.yml, service: a}",
             "services.web.extends.file: cannot read /project/nope.yml: No such file or directory",
@@ -181,9 +182,10 @@ fn what_cannot_be_extended_is_refused_with_the_reason() {
         ("{file: bad.yml, service: a}", "bad.yml:2:1: not valid YAML: "),
         (
             "{file: 'https://example.com/a.yml', service: a}",
-            "stack.yml:1:34: services.web.extends.file: https://example.com/a.yml is on another host, and none is asked; name a local copy",
+            "stack.yml:1:34: services.web.extends.file: https://example.com/a.yml is a remote file, which is not \
+             supported; use a local copy",
         ),
-        ("{file: 'git@example.com:a/b.git', service: a}", "is on another host"),
+        ("{file: 'git@example.com:a/b.git', service: a}", "is a remote file"),
         ("{file: lib/common.yml, service: bas}", "bas is not a service of lib/common.yml (did you mean base?)"),
     ];
     for (extends, expected) in cases {
@@ -202,13 +204,11 @@ fn circles_and_endless_chains_through_files_are_refused() {
     let said = refused(&["services: {web: {extends: {file: a.yml, service: a}}}\n"], &memory);
     assert_eq!(
         said,
-        [
-            "b.yml:1:25: services.b.extends: each extends the next, in a circle: web (stack.yml) -> a (a.yml) -> b (b.yml) -> a (a.yml)"
-        ]
+        ["b.yml:1:25: services.b.extends: extends cycle: web (stack.yml) -> a (a.yml) -> b (b.yml) -> a (a.yml)"]
     );
     let chain: String = (0..40).map(|n| format!("  s{n}: {{extends: s{}}}\n", n + 1)).collect();
     let said = refused(&[&format!("services:\n{chain}  s40: {{image: x}}\n")], &memory);
-    assert!(said.iter().all(|said| said.contains("more than 32 services extend one another")), "{said:?}");
+    assert!(said.iter().all(|said| said.contains("the extends chain is longer than 32 services")), "{said:?}");
 }
 
 #[test]

@@ -32,11 +32,15 @@ fn limits_written_twice_must_agree() {
         assert_eq!(canonical(&[&both(short, long)]), canonical(&[&service(&format!("deploy: {{{long}}}"))]), "{short}");
     }
     for (short, long, said) in [
-        ("scale: 2", "replicas: 3", "scale: deploy.replicas is given too, and says something else; keep one"),
-        ("cpus: 1", "resources: {limits: {cpus: '2'}}", "cpus: deploy.resources.limits.cpus is given too"),
-        ("mem_limit: 1g", "resources: {limits: {memory: 2g}}", "mem_limit: deploy.resources.limits.memory is"),
+        ("scale: 2", "replicas: 3", "scale: conflicts with deploy.replicas; remove one of them"),
+        ("cpus: 1", "resources: {limits: {cpus: '2'}}", "cpus: conflicts with deploy.resources.limits.cpus"),
+        (
+            "mem_limit: 1g",
+            "resources: {limits: {memory: 2g}}",
+            "mem_limit: conflicts with deploy.resources.limits.memory",
+        ),
         ("mem_reservation: 8m", "resources: {reservations: {memory: 9m}}", "deploy.resources.reservations.memory"),
-        ("pids_limit: 4", "resources: {limits: {pids: 5}}", "pids_limit: deploy.resources.limits.pids is given too"),
+        ("pids_limit: 4", "resources: {limits: {pids: 5}}", "pids_limit: conflicts with deploy.resources.limits.pids"),
     ] {
         let found = errors(&both(short, long));
         assert_eq!(found.len(), 1, "{found:?}");
@@ -56,7 +60,7 @@ fn no_limit_is_written_as_zero_or_minus_one() {
     let plain = canonical(&[&service("")]);
     assert_eq!(canonical(&[&service("pids_limit: -1\nmem_limit: 0\ncpus: 0.0")]), plain);
     let said = errors(&service("pids_limit: -2"));
-    assert_eq!(said, ["stack.yml:4:17: services.web.pids_limit: must be -1, which is no limit, or at least 0"]);
+    assert_eq!(said, ["stack.yml:4:17: services.web.pids_limit: must be -1 (unlimited) or at least 0"]);
 }
 
 #[test]
@@ -69,7 +73,7 @@ fn a_platform_chooses_nodes() {
     assert_eq!(platform("arm64"), is("", "arm64"));
     assert_eq!(warnings(&service("platform: linux/arm64/v8")), [""; 0]);
     let said = warnings(&service("platform: linux/arm/v7"));
-    assert_eq!(said, ["stack.yml:4:15: services.web.platform: the variant v7 is not looked at when a node is chosen"]);
+    assert_eq!(said, ["stack.yml:4:15: services.web.platform: the variant v7 is ignored for scheduling"]);
     for wrong in ["linux/", "a/b/c/d", "'linux amd64'"] {
         let said = errors(&service(&format!("platform: {wrong}")));
         assert!(said[0].starts_with("stack.yml:4:15: services.web.platform: must be a platform"), "{said:?}");
@@ -103,7 +107,7 @@ fn truth_values_and_numbers_may_be_written_as_strings() {
         )])
     );
     let said = errors(&service("deploy: {replicas: two}"));
-    assert_eq!(said, ["stack.yml:4:24: services.web.deploy.replicas: must be an integer, this is a string"]);
+    assert_eq!(said, ["stack.yml:4:24: services.web.deploy.replicas: must be an integer, got a string"]);
 }
 
 #[test]
@@ -121,7 +125,7 @@ fn a_host_may_have_several_addresses() {
     let text = canonical(&[&service("extra_hosts: {db: [10.0.0.7, '[::1]'], one: 10.0.0.8}")]);
     assert_eq!(text, canonical(&[&service("extra_hosts: ['db:10.0.0.7', 'db:::1', 'one:10.0.0.8']")]));
     let said = errors(&service("extra_hosts: {db: [[]]}"));
-    assert_eq!(said, ["stack.yml:4:24: services.web.extra_hosts.db[0]: must be a string or a number, this is a list"]);
+    assert_eq!(said, ["stack.yml:4:24: services.web.extra_hosts.db[0]: must be a string or a number, got a list"]);
 }
 
 #[test]

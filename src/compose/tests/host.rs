@@ -53,10 +53,14 @@ fn gpus_are_reserved_by_number_and_given_by_name() {
     assert_eq!(asked(&reserved("{device_ids: ['0', GPU-1], capabilities: [gpu]}")), (None, named));
     let other = reserved("{driver: cdi, device_ids: ['example.com/net=a'], capabilities: [gpu]}");
     assert_eq!(asked(&other), (None, vec!["example.com/net=a".to_owned()]));
-    refused("gpus: all", "services.web.gpus: ", "say how many");
-    refused(&reserved("{capabilities: [gpu]}"), "reservations.devices[0]: ", "say how many");
-    refused(&reserved("{count: 1, capabilities: [tpu]}"), "devices[0].capabilities: ", "tpu is not known");
-    refused(&reserved("{count: 1, device_ids: ['0'], capabilities: [gpu]}"), "devices[0].count: ", "keep one");
+    refused("gpus: all", "services.web.gpus: ", "needs a GPU count");
+    refused(&reserved("{capabilities: [gpu]}"), "reservations.devices[0]: ", "needs a GPU count");
+    refused(&reserved("{count: 1, capabilities: [tpu]}"), "devices[0].capabilities: ", "unknown capability tpu");
+    refused(
+        &reserved("{count: 1, device_ids: ['0'], capabilities: [gpu]}"),
+        "devices[0].count: ",
+        "remove one of them",
+    );
     refused(&reserved("{driver: own, count: 1, capabilities: [gpu]}"), "devices[0].driver: ", "use nvidia");
 }
 
@@ -67,9 +71,9 @@ fn namespaces_are_the_container_s_own_or_the_host_s() {
     assert_eq!((access.pid, access.ipc, access.uts), (Namespace::Host, IpcMode::Host, Namespace::Host));
     assert_eq!(access.cgroup, Some(Namespace::Private));
     assert_eq!(task("cgroupns_mode: host").container.host.cgroup, Some(Namespace::Host));
-    refused("cgroupns_mode: host\ncgroup: private", "services.web.cgroupns_mode: ", "keep one");
-    refused("pid: 'service:db'", "services.web.pid: ", "share no namespace");
-    refused("ipc: 'container:db'", "services.web.ipc: ", "share no namespace");
+    refused("cgroupns_mode: host\ncgroup: private", "services.web.cgroupns_mode: ", "remove one of them");
+    refused("pid: 'service:db'", "services.web.pid: ", "cannot share this namespace");
+    refused("ipc: 'container:db'", "services.web.ipc: ", "cannot share this namespace");
     refused("uts: mine", "services.web.uts: ", "must be one of");
 }
 
@@ -80,7 +84,11 @@ fn security_options_are_taken_or_refused_by_name() {
     assert!(container.no_new_privileges && container.host.unmasked);
     assert_eq!(container.seccomp, Seccomp::Unconfined);
     assert!(!task("security_opt: ['no-new-privileges:false', apparmor=unconfined]").container.no_new_privileges);
-    refused("security_opt: [seccomp=own.json]", "services.web.security_opt[0]: ", "\"seccomp=own.json\": profiles");
+    refused(
+        "security_opt: [seccomp=own.json]",
+        "services.web.security_opt[0]: ",
+        "\"seccomp=own.json\": custom seccomp profiles",
+    );
     refused("security_opt: [apparmor=web]", "services.web.security_opt[0]: ", "AppArmor");
     refused("security_opt: [no-new-privs]", "services.web.security_opt[0]: ", "unknown");
 }

@@ -100,7 +100,8 @@ fn what_two_files_have_is_an_error_that_names_both_places_unless_it_is_the_same(
     assert_eq!(text(&["include: [db.yml, other.yml, db.yml]\n"], &memory), text(&[plain], &memory));
     let words = |section: &str, at: &str| {
         format!(
-            "{section}: is at {at} as well, and what is included is not merged; rename one of them, or name a file that changes it beside this one: path: [this, that]"
+            "{section}: is also defined at {at}, and included files are not merged; rename one of them, or list an \
+             override file in the include: path: [base, override]"
         )
     };
     let said = refused(&["include: [db.yml]\nservices:\n  db: {tty: true}\nnetworks: {n: {}}\n"], &memory);
@@ -154,20 +155,21 @@ fn what_cannot_be_included_is_refused_with_the_reason() {
         ("/project/list.yml", "- a\n"),
     ]);
     let cases = [
-        ("nope.yml", "stack.yml:1:10: include: must be a list, this is a string"),
+        ("nope.yml", "stack.yml:1:10: include: must be a list, got a string"),
         ("[nope.yml]", "stack.yml:1:11: include[0]: cannot read /project/nope.yml: No such file or directory"),
         (
             "['oci://example.com/app']",
-            "stack.yml:1:11: include[0].path: oci://example.com/app is on another host, and none is asked; name a local copy",
+            "stack.yml:1:11: include[0].path: oci://example.com/app is a remote file, which is not supported; use a \
+             local copy",
         ),
         ("[{paht: a.yml}]", "include[0].paht: unknown key (did you mean path?)"),
-        ("[{env_file: a}]", "include[0]: path, the file that is included, is missing"),
-        ("[{path: []}]", "include[0]: path, the file that is included, is missing"),
+        ("[{env_file: a}]", "include[0]: path is missing; name the file to include"),
+        ("[{path: []}]", "include[0]: path is missing; name the file to include"),
         ("[{path: ['']}]", "include[0].path: the path is empty"),
-        ("[1]", "include[0]: must be a mapping, this is an integer"),
+        ("[1]", "include[0]: must be a mapping, got an integer"),
         ("[{path: a.yml, env_file: bad.env}]", "include[0].env_file: bad.env:1:1: expected = after the name A"),
         ("[{path: a.yml, env_file: no.env}]", "include[0].env_file: cannot read /project/no.env"),
-        ("[list.yml]", "list.yml:1:1: the file must be a mapping with services, this is a list"),
+        ("[list.yml]", "list.yml:1:1: the file must be a mapping with services, got a list"),
         ("['${NOPE:?set it}']", "include[0]: the required variable NOPE is missing a value: set it"),
     ];
     for (include, expected) in cases {
@@ -182,22 +184,22 @@ fn circles_depth_and_number_of_includes_are_bounded() {
     let memory = project(&[("/project/a.yml", "include: [b.yml]\n"), ("/project/b.yml", "include: [./a.yml]\n")]);
     let said = refused(&["include: [a.yml]\n"], &memory);
     let circle = "/project/stack.yml -> /project/a.yml -> /project/b.yml -> /project/a.yml";
-    assert_eq!(said, [format!("b.yml:1:11: include[0]: files include one another in a circle: {circle}")]);
+    assert_eq!(said, [format!("b.yml:1:11: include[0]: include cycle: {circle}")]);
     let memory = project(&[("/project/c.yml", "include: [stack.yml]\n")]);
     let said = refused(&["include: [c.yml]\n"], &memory);
-    assert!(said[0].ends_with("in a circle: /project/stack.yml -> /project/c.yml -> /project/stack.yml"), "{said:?}");
+    assert!(said[0].ends_with("include cycle: /project/stack.yml -> /project/c.yml -> /project/stack.yml"), "{said:?}");
     let chain: Vec<_> =
         (0..40).map(|n| (format!("/project/f{n}.yml"), format!("include: [f{}.yml]\n", n + 1))).collect();
     let chain: Vec<_> = chain.iter().map(|(name, text)| (name.as_str(), text.as_str())).collect();
     let said = refused(&["include: [f0.yml]\n"], &project(&chain));
     assert!(
-        said.len() == 1 && said[0].contains("f15.yml:1:11: include[0]: files include one another more than 16 deep"),
+        said.len() == 1 && said[0].contains("f15.yml:1:11: include[0]: includes are nested more than 16 deep"),
         "{said:?}"
     );
     let memory = project(&[("/project/e.yml", "services: {}\n")]);
     let many: String = (0..600).map(|_| "  - e.yml\n").collect();
     let said = refused(&[&format!("include:\n{many}")], &memory);
-    assert!(said[0].contains("extends and include bring in more than 500 files"), "{said:?}");
+    assert!(said[0].contains("extends and include load more than 500 files"), "{said:?}");
 }
 
 #[test]
@@ -205,7 +207,7 @@ fn the_name_of_an_included_file_is_not_used_and_that_is_said() {
     let memory = project(&[("/project/a.yml", "name: inner\nservices: {a: {image: a}}\n")]);
     let loaded = load(Some("shop"), &sources(&["include: [a.yml]\n"]), &environment(), &memory).unwrap();
     let said: Vec<_> = loaded.warnings.iter().map(ToString::to_string).collect();
-    assert_eq!(said, ["a.yml:1:7: name: ignored; the stack has the name of the file that includes this one"]);
+    assert_eq!(said, ["a.yml:1:7: name: ignored; the stack name comes from the including file"]);
 }
 
 #[test]

@@ -109,7 +109,7 @@ fn tags_go_with_aliases() {
 
 #[test]
 fn a_tag_where_it_means_nothing_is_refused_at_its_place() {
-    let words = "the tags !reset and !override stand before the value of a key, as in ports: !reset []";
+    let words = "the tags !reset and !override must precede the value of a key, as in ports: !reset []";
     for (text, place) in [
         (service("ports: [!reset '80:80']"), "4:13"),
         ("!override {services: {}}\n".to_owned(), "1:1"),
@@ -122,7 +122,7 @@ fn a_tag_where_it_means_nothing_is_refused_at_its_place() {
     let said = errors(&service("ports: !rest []"));
     assert!(said[0].contains("the tag !rest is not supported"), "{said:?}");
     let said = errors(&service("extra_hosts: {a: !reset null}"));
-    assert!(said[0].contains("services.web.extra_hosts.a: one host can not be reset"), "{said:?}");
+    assert!(said[0].contains("services.web.extra_hosts.a: a single host cannot be reset"), "{said:?}");
 }
 
 #[test]

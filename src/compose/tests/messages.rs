@@ -28,9 +28,9 @@ fn keys_that_begin_with_x_are_taken_without_a_word() {
 fn a_probe_that_is_none_is_an_error_at_its_place() {
     let error = |probe: &str, expected: &str| service_error(&format!("deploy: {{x-readiness: {probe}}}"), expected);
     let place = "services.web.deploy.x-readiness";
-    let unknown = "is no probe: use http://:PORT/PATH, tcp://:PORT or exec:COMMAND";
+    let unknown = "is not a valid probe: use http://:PORT/PATH, tcp://:PORT or exec:COMMAND";
     error("{test: '8080'}", &format!("34: {place}.test: \"8080\" {unknown}"));
-    let nothing = "name what to probe: http://:PORT/PATH, tcp://:PORT or exec:COMMAND";
+    let nothing = "a probe is required: http://:PORT/PATH, tcp://:PORT or exec:COMMAND";
     error("{interval: 1s}", &format!("27: {place}.test: {nothing}"));
     error(
         "{test: 'tcp://:80', port: 1}",
@@ -44,7 +44,7 @@ fn a_probe_that_is_none_is_an_error_at_its_place() {
 
 #[test]
 fn a_key_that_is_not_honoured_says_what_to_use() {
-    service_error("cpu_quota: 1000", "5: services.web.cpu_quota: not honoured: use deploy.resources.limits.cpus");
+    service_error("cpu_quota: 1000", "5: services.web.cpu_quota: not supported: use deploy.resources.limits.cpus");
 }
 
 #[test]
@@ -52,11 +52,11 @@ fn the_template_driver_is_golang_and_that_of_an_external_config_is_its_own() {
     let with = |config: &str| format!("{}configs: {{c: {config}}}\n", service("configs: [c]"));
     one_error(
         &with("{content: x, template_driver: jinja}"),
-        "stack.yml:5:44: configs.c.template_driver: template driver jinja is not known; use golang",
+        "stack.yml:5:44: configs.c.template_driver: unknown template driver jinja; use golang",
     );
     let said = warnings(&with("{external: true, template_driver: golang}"));
     assert_eq!(said.len(), 1);
-    assert!(said[0].contains("configs.c: template_driver is ignored for what is external"), "{said:?}");
+    assert!(said[0].contains("configs.c: template_driver is ignored for an external resource"), "{said:?}");
 }
 
 #[test]
@@ -80,12 +80,14 @@ fn config_warnings(text: &str) -> Vec<String> {
 fn what_docker_drops_and_a_service_needs_is_printed_with_a_warning_and_not_deployed() {
     let cases = [
         ("network_mode: 'container:db'", "19: services.web.network_mode: ", "service:NAME"),
-        ("network_mode: front", "19: services.web.network_mode: ", "below networks:"),
+        ("network_mode: front", "19: services.web.network_mode: ", "under networks:"),
         ("external_links: [other_db_1]", "21: services.web.external_links: ", "networks.*.aliases"),
     ];
     for (line, place, words) in cases {
         let (said, warned) = (errors(&service(line)), config_warnings(&service(line)));
-        for (said, verdict) in [(&said, "not honoured: "), (&warned, "not honoured, and not deployed: ")] {
+        for (said, verdict) in
+            [(&said, "not supported: "), (&warned, "not supported, so the stack cannot be deployed: ")]
+        {
             assert_eq!(said.len(), 1, "{line}: {said:?}");
             assert!(
                 said[0].starts_with(&format!("stack.yml:4:{place}{verdict}")) && said[0].ends_with(words),
@@ -102,7 +104,7 @@ fn what_docker_drops_and_a_service_needs_is_printed_with_a_warning_and_not_deplo
 fn services_that_wait_for_each_other_are_not_printed_either() {
     let text = format!("{}  db: {{image: db, depends_on: [web]}}\n", service("depends_on: [db]"));
     let said = config(&sources(&[&text]), &environment(), &memory()).expect_err("a circle");
-    assert!(said[0].to_string().ends_with("each waits for the next, so none starts: web -> db -> web"), "{said:?}");
+    assert!(said[0].to_string().ends_with("dependency cycle: web -> db -> web"), "{said:?}");
 }
 
 #[test]
@@ -114,7 +116,7 @@ fn what_a_dependency_cannot_do_is_said() {
     assert!(said[0].contains("services.web.depends_on.db.restart: ignored; tasks are not restarted"), "{said:?}");
     let completed = "{db: {condition: service_completed_successfully}}";
     let said = warnings(&with(completed, ""));
-    assert!(said[0].contains("db is restarted whenever it ends, so it never completes"), "{said:?}");
+    assert!(said[0].contains("db is restarted whenever it exits, so it never completes"), "{said:?}");
     for once in [", restart: 'no'", ", deploy: {mode: replicated-job}", ", deploy: {restart_policy: {condition: none}}"]
     {
         assert_eq!(warnings(&with(completed, once)), [""; 0]);
@@ -123,13 +125,13 @@ fn what_a_dependency_cannot_do_is_said() {
     assert!(said[0].contains("services.web.depends_on.db.condition: must be one of service_started,"), "{said:?}");
     let said = errors(&with("[db]", ", depends_on: [web]"));
     assert_eq!(said.len(), 1, "{said:?}");
-    assert!(said[0].ends_with("depends_on: each waits for the next, so none starts: web -> db -> web"), "{said:?}");
+    assert!(said[0].ends_with("depends_on: dependency cycle: web -> db -> web"), "{said:?}");
 }
 
 #[test]
 fn a_job_says_what_does_not_go_with_it() {
     let said = errors(&service("deploy: {mode: global-job, update_config: {parallelism: 1}}"));
-    assert!(said[0].contains("services.web.deploy.update_config: a job is run anew as a whole"), "{said:?}");
+    assert!(said[0].contains("services.web.deploy.update_config: jobs have no rolling updates"), "{said:?}");
 }
 
 #[test]
@@ -141,20 +143,20 @@ fn all_errors_of_a_file_are_told_at_once_in_order() {
 
 #[test]
 fn values_of_the_wrong_kind_are_refused_with_what_they_should_be() {
-    service_error("tty: 'maybe'", "10: services.web.tty: must be true or false, this is a string");
-    service_error("hostname: 12", "15: services.web.hostname: must be a string (put it in quotes), this is an integer");
+    service_error("tty: 'maybe'", "10: services.web.tty: must be true or false, got a string");
+    service_error("hostname: 12", "15: services.web.hostname: must be a string (put it in quotes), got an integer");
     service_error(
         "environment: {A: [true]}",
-        "22: services.web.environment.A: must be a string, a number, true, false or null, this is a list",
+        "22: services.web.environment.A: must be a string, a number, true, false or null, got a list",
     );
-    service_error("deploy: {replicas: -1}", "24: services.web.deploy.replicas: must be at least 0, this is -1");
+    service_error("deploy: {replicas: -1}", "24: services.web.deploy.replicas: must be at least 0, got -1");
     service_error(
         "stop_grace_period: 10 apples",
-        "24: services.web.stop_grace_period: \"10 apples\" is no duration; write it as 1m30s or 500ms",
+        "24: services.web.stop_grace_period: \"10 apples\" is not a valid duration; use a form such as 1m30s or 500ms",
     );
     service_error(
         "ports: ['80:http']",
-        "13: services.web.ports[0]: \"80:http\": \"http\" is no port; a port is a number up to 65535",
+        "13: services.web.ports[0]: \"80:http\": \"http\" is not a valid port; use a number up to 65535",
     );
 }
 
@@ -167,11 +169,11 @@ fn what_is_not_declared_is_named_with_the_nearest_name() {
     );
     service_error(
         "volumes: ['data:/data']",
-        "15: services.web.volumes[0]: data is not declared in volumes (add it below volumes: at the top of the file)",
+        "15: services.web.volumes[0]: data is not declared in volumes (add it under the top-level volumes: key)",
     );
     service_error(
         "secrets: [pw]",
-        "15: services.web.secrets[0]: pw is not declared in secrets (add it below secrets: at the top of the file)",
+        "15: services.web.secrets[0]: pw is not declared in secrets (add it under the top-level secrets: key)",
     );
 }
 
@@ -184,7 +186,7 @@ fn broken_yaml_is_refused_at_its_line() {
 
 #[test]
 fn a_key_written_twice_is_refused() {
-    one_error(&service("tty: true\ntty: false"), "stack.yml:5:5: the key \"tty\" is written twice");
+    one_error(&service("tty: true\ntty: false"), "stack.yml:5:5: duplicate key \"tty\"");
 }
 
 #[test]
@@ -233,9 +235,8 @@ fn what_the_cluster_would_refuse_is_refused_with_a_place() {
         |network: &str| errors(&format!("services: {{a: {{image: a, networks: [n]}}}}\nnetworks: {{n: {network}}}\n"));
     assert_eq!(
         with("{driver_opts: {mtu: 1400}}"),
-        [
-            "stack.yml:2:29: networks.n.driver_opts: Options.mtu: is not supported; only com.docker.network.driver.mtu is, and encrypted, which every overlay network is",
-        ]
+        ["stack.yml:2:29: networks.n.driver_opts: Options.mtu: is not supported; the supported options are \
+             com.docker.network.driver.mtu and encrypted (overlay networks are always encrypted)",]
     );
     assert!(with("{enable_ipv4: false}")[0].starts_with("stack.yml:2:29: networks.n.enable_ipv4: "));
     let said = errors(&service("networks: {default: {driver_opts: {mtu: 1400}}}"));
@@ -248,7 +249,7 @@ fn what_is_declared_and_not_used_is_told_when_it_could_not_be_made() {
     let with = |lines: &str| warnings(&format!("{}{lines}\n", service("volumes: ['used:/data']")));
     let used =
         "volumes: {used: , odd: {driver: nfs, driver_opts: {a: b}}, plain: {driver: local}, there: {external: true}}";
-    let not = "no service uses it, so it is not made";
+    let not = "no service uses it, so it is not created";
     assert_eq!(
         with(used),
         [format!("stack.yml:5:33: volumes.odd.driver: volume driver \"nfs\" is not supported, use local; {not}")]
@@ -282,10 +283,10 @@ fn a_stack_needs_a_name_services_and_images() {
     assert!(errors("networks: {a: }\n")[0].contains("services: the stack has no services"));
     one_error(
         "services:\n  web: {tty: true}\n",
-        "stack.yml:2:3: services.web: image is missing; images are not built here",
+        "stack.yml:2:3: services.web: image is missing; swarm does not build images",
     );
     let bad = load(Some("-x"), &sources(&[&service("")]), &environment(), &memory()).unwrap_err();
-    assert!(bad[0].to_string().contains("a stack's name has"));
+    assert!(bad[0].to_string().contains("a stack name must be"));
 }
 
 #[test]
@@ -331,7 +332,7 @@ fn a_service_that_is_waited_for_must_be_there() {
 fn limits_of_autoscaling_that_cannot_be_kept_are_refused_at_their_service() {
     service_error(
         "deploy: {x-autoscale: {min: 3, max: 2, cpu_percent: 70}}",
-        "13: services.web.deploy: Swarm.Autoscale.Max: must be Min (3) to 10000",
+        "13: services.web.deploy: Swarm.Autoscale.Max: must be between Min (3) and 10000",
     );
     service_error(
         "deploy: {x-autoscale: {max: 2, cpu: 70}}",

@@ -23,16 +23,16 @@ fn a_service_is_on_its_host_s_network_by_either_way_to_say_so() {
     assert_eq!(networks(&service("network_mode: none")), [("none".to_owned(), vec![])]);
     let said = errors(&(service("network_mode: host\nnetworks: [outside]") + outside));
     assert!(
-        said[0].contains("services.web.networks: a service with network_mode: host can be on no network"),
+        said[0].contains("services.web.networks: a service with network_mode: host cannot also have networks"),
         "{said:?}"
     );
     let said = errors(&service("network_mode: host\nports: ['80:80']"));
     assert!(
-        said[0].starts_with("stack.yml:5:12: services.web.ports: a service on the network host listens"),
+        said[0].starts_with("stack.yml:5:12: services.web.ports: a service on the host network listens"),
         "{said:?}"
     );
     let said = errors(&(service("networks: [outside]") + "networks: {outside: {external: true, name: bridge}}\n"));
-    assert!(said[0].contains("networks.outside: the network bridge is of one host"), "{said:?}");
+    assert!(said[0].contains("networks.outside: the bridge network is local to one host"), "{said:?}");
 }
 
 #[test]
@@ -46,10 +46,16 @@ fn a_service_is_in_the_network_of_another_of_the_stack() {
             "networks: [default]",
             "services.web.networks: a service with network_mode: service:db has no networks of its own",
         ),
-        ("ports: ['80:80']", "services.web.ports: the service is in the network of shop_db (Swarm.NetworkOf)"),
+        (
+            "ports: ['80:80']",
+            "services.web.ports: the service shares the network namespace of shop_db (Swarm.NetworkOf)",
+        ),
         ("hostname: box", "services.web.hostname: "),
-        ("extra_hosts: ['a:192.0.2.1']", "services.web.extra_hosts: the service is in the network of shop_db"),
-        ("dns: 192.0.2.1", "services.web.dns: the service is in the network of shop_db"),
+        (
+            "extra_hosts: ['a:192.0.2.1']",
+            "services.web.extra_hosts: the service shares the network namespace of shop_db",
+        ),
+        ("dns: 192.0.2.1", "services.web.dns: the service shares the network namespace of shop_db"),
         ("deploy: {placement: {constraints: [node.role==worker]}}", "services.web.deploy: TaskTemplate.Placement.Con"),
         ("deploy: {update_config: {order: start-first}}", "services.web.deploy: UpdateConfig.Order: start-first would"),
     ] {
@@ -59,10 +65,13 @@ fn a_service_is_in_the_network_of_another_of_the_stack() {
     let said = errors(&service("network_mode: service:nobody"));
     assert!(said[0].ends_with("services.web.network_mode: nobody is not a service of the stack"), "{said:?}");
     let said = errors(&(service("network_mode: service:db") + "  db: {image: db, network_mode: 'service:web'}\n"));
-    assert!(said[0].contains("each waits for the next, so none starts"), "{said:?}");
+    assert!(said[0].contains("dependency cycle"), "{said:?}");
     let third = "  db: {image: db, network_mode: 'service:dns'}\n  dns: {image: dns}\n";
     let said = errors(&(service("network_mode: service:db") + third));
-    assert!(said[0].ends_with("services.web.network_mode: db is in the network of dns itself; name dns"), "{said:?}");
+    assert!(
+        said[0].ends_with("services.web.network_mode: db itself uses the network namespace of dns; name dns instead"),
+        "{said:?}"
+    );
 }
 
 #[test]
@@ -77,9 +86,9 @@ fn an_address_is_given_to_a_service_and_kept_from_others() {
         "{said:?}"
     );
     let said = errors(&with("").replace("10.9.0.5", "10.9.0.7"));
-    assert!(said[0].contains("10.9.0.7 is kept for printer"), "{said:?}");
+    assert!(said[0].contains("10.9.0.7 is reserved for printer"), "{said:?}");
     let said = errors(&with("").replace("10.9.0.5", "db"));
-    assert!(said[0].contains("back.ipv4_address: must be an IPv4 address, this is \"db\""), "{said:?}");
+    assert!(said[0].contains("back.ipv4_address: must be an IPv4 address, got \"db\""), "{said:?}");
     // Its subnet is known to the cluster alone.
     let there = service("networks: {back: {ipv4_address: 10.9.0.5}}") + "networks: {back: {external: true}}\n";
     assert_eq!(loaded(&[&there]).stack.services[0].networks[0].address, "10.9.0.5".parse().ok());
@@ -108,11 +117,11 @@ fn a_link_is_a_name_of_the_other_service_on_the_networks_of_both() {
     assert_eq!(names("[web]"), [own("a", &[]), own("b", &[])]);
     assert_eq!(names("['web:front', 'web:front']"), [own("a", &[]), own("b", &["front"])]);
     let said = errors(&with("[db]", ""));
-    assert!(said[0].contains("services.api.links[0]: db is no service of the stack"), "{said:?}");
+    assert!(said[0].contains("services.api.links[0]: db is not a service of the stack"), "{said:?}");
     let apart = "  db: {image: db, networks: [a]}\n";
-    assert!(errors(&with("['db:sql']", apart))[0].contains("could not be found by a name"));
+    assert!(errors(&with("['db:sql']", apart))[0].contains("would not be resolvable by name"));
     let taken = "  db: {image: db, networks: [b]}\n";
-    assert!(errors(&with("['web:db']", taken))[0].contains("db is the name of shop_db on the same network"));
+    assert!(errors(&with("['web:db']", taken))[0].contains("db is already a name of shop_db on the same network"));
 }
 
 #[test]
@@ -167,13 +176,13 @@ fn what_would_not_be_enforced_or_balanced_as_it_is_written_is_refused() {
     for (lines, words) in [
         ("x-policy: {allow: [{from: []}]}", "x-policy.allow[0].from: is empty"),
         ("x-policy: {allow: [{form: [web]}]}", "x-policy.allow[0].form"),
-        ("x-policy: {allow: [{ports: [http]}]}", "\"http\" is no port"),
-        ("x-policy: {allow: [{to: [web]}]}", "about connections to that service"),
-        ("x-policy: {}\nnetwork_mode: host", "nothing would enforce it"),
-        ("deploy: {x-policy: {}}", "beside deploy"),
+        ("x-policy: {allow: [{ports: [http]}]}", "\"http\" is not a valid port"),
+        ("x-policy: {allow: [{to: [web]}]}", "always applies to that service"),
+        ("x-policy: {}\nnetwork_mode: host", "cannot be enforced"),
+        ("deploy: {x-policy: {}}", "on the service, not under deploy"),
         ("deploy: {x-balance: random}", "must be one of round-robin"),
-        ("deploy: {x-balance: source-hash, endpoint_mode: dnsrr}", "use the mode vip"),
-        ("ports: [{target: 53, protocol: udp, x-proxy-protocol: true}]", "is for tcp"),
+        ("deploy: {x-balance: source-hash, endpoint_mode: dnsrr}", "requires endpoint mode vip"),
+        ("ports: [{target: 53, protocol: udp, x-proxy-protocol: true}]", "requires tcp"),
     ] {
         let said = errors(&service(lines));
         assert!(said.len() == 1 && said[0].contains(words), "{lines}: {said:?}");

@@ -49,9 +49,8 @@ fn services_are_on_without_a_profile_or_with_one_of_theirs() {
 fn to_wait_for_a_service_that_is_off_is_an_error_with_a_remedy_unless_it_is_not_required() {
     assert_eq!(
         services(&[FILE], "debug").unwrap_err(),
-        [
-            "stack.yml:5:34: services.zot.depends_on: bar is off: it is in test; turn it on with --profile test, or write required: false"
-        ]
+        ["stack.yml:5:34: services.zot.depends_on: bar is disabled by its profiles (test); enable it with \
+             --profile test, or set required: false"]
     );
     let over = "services: {zot: {depends_on: {bar: {required: false}}}}\n";
     assert_eq!(on(&[FILE, over], "debug"), ["foo", "zot"]);
@@ -73,9 +72,12 @@ fn what_is_off_is_not_checked_but_its_profiles_are() {
     assert_eq!(on(&[&format!("{FILE}{off}")], ""), ["foo"]);
     assert_eq!(services(&[&format!("{FILE}{off}")], "never").unwrap_err().len(), 3);
     let said = services(&[&format!("{FILE}  off: {{profiles: [a, '-b']}}\n")], "").unwrap_err();
-    assert!(said[0].starts_with("stack.yml:6:23: services.off.profiles: \"-b\" is no profile"), "{said:?}");
+    assert!(
+        said[0].starts_with("stack.yml:6:23: services.off.profiles: \"-b\" is not a valid profile name"),
+        "{said:?}"
+    );
     let said = services(&[&format!("{FILE}  off: {{profiles: a}}\n")], "").unwrap_err();
-    assert!(said[0].contains("services.off.profiles: must be a list, this is a string"), "{said:?}");
+    assert!(said[0].contains("services.off.profiles: must be a list, got a string"), "{said:?}");
 }
 
 #[test]
@@ -98,6 +100,6 @@ fn profiles_reach_included_files() {
 fn a_profile_that_turns_nothing_on_is_told() {
     let loaded = load(Some("s"), &sources(&[FILE]), &with("tset"), &memory()).unwrap();
     let said: Vec<_> = loaded.warnings.iter().map(ToString::to_string).collect();
-    assert_eq!(said, ["stack.yml: no service is in the profile tset that is turned on"]);
+    assert_eq!(said, ["stack.yml: the enabled profile tset matches no service"]);
     assert_eq!(load(Some("s"), &sources(&[FILE]), &with("*"), &memory()).unwrap().warnings, []);
 }

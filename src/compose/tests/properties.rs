@@ -21,7 +21,7 @@ fn read(text: &str) -> Result<(), TestCaseError> {
     let one = load(Some("shop"), &files[..1], &environment(), &memory());
     if let Err(errors) = &one {
         prop_assert!(!errors.is_empty());
-        prop_assert!(errors.iter().all(|error| !error.to_string().contains("no reason was found")), "{errors:?}");
+        prop_assert!(errors.iter().all(|error| !error.to_string().contains("unknown error")), "{errors:?}");
     }
     // What can be deployed can be printed, and what is printed can be deployed again.
     if let Ok(loaded) = one {
@@ -97,7 +97,7 @@ proptest! {
             }
             Err(errors) => {
                 prop_assert!(!errors.is_empty());
-                prop_assert!(errors.iter().all(|error| !error.to_string().contains("no reason was found")), "{:?}", errors);
+                prop_assert!(errors.iter().all(|error| !error.to_string().contains("unknown error")), "{:?}", errors);
             }
         }
     }

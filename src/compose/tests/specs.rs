@@ -156,7 +156,7 @@ fn a_name_the_cluster_does_not_have_is_told_with_its_service() {
         }
     }
     let unknown = loaded(&[SHOP]).stack.services[0].resolve(&Nothing).unwrap_err();
-    assert!(unknown.to_string().starts_with("service shop_db: there is no network shop_back"), "{unknown}");
+    assert!(unknown.to_string().starts_with("service shop_db: network shop_back does not exist"), "{unknown}");
 }
 
 #[test]
@@ -300,7 +300,7 @@ fn canaries_are_of_updates_alone() {
     let wrong = |lines: &str| errors(&service(&format!("deploy: {{{lines}}}"))).join("; ");
     assert_eq!(
         wrong("update_config: {x-canary-promote-after: 5m}"),
-        "stack.yml:4:54: services.web.deploy.update_config.x-canary-promote-after: needs x-canary, of at least 1"
+        "stack.yml:4:54: services.web.deploy.update_config.x-canary-promote-after: requires x-canary to be at least 1"
     );
-    assert!(wrong("rollback_config: {x-canary: 1}").ends_with("a rollback has no canaries; give it in update_config"));
+    assert!(wrong("rollback_config: {x-canary: 1}").ends_with("a rollback has no canaries; set it in update_config"));
 }

@@ -29,18 +29,18 @@ pub(super) fn check(view: &View, scope: &Scope, task: &TaskSpec, before: Option<
     let on_a_host =
         |target: &&NetworkTarget| view.network(target.target).is_some_and(|network| network.spec.driver.is_exposed());
     if networks.iter().any(|target| on_a_host(&target)) {
-        return refuse(scope, "the network of the host");
+        return refuse(scope, "the host network");
     }
     // It would take the place of other stacks' tasks.
     if placement.priority > 0 {
-        return refuse(scope, "a priority above the usual one");
+        return refuse(scope, "a positive priority");
     }
     check_container(view, scope, container)
 }
 
 fn refuse(scope: &Scope, what: &str) -> Result<(), Denied> {
     let stacks = scope.stacks_in_words();
-    Err(Denied(format!("{what} is more than a token for {stacks} can give to a service: an administrator can")))
+    Err(Denied(format!("{what} is not allowed for a token scoped to {stacks}: ask an administrator")))
 }
 
 fn check_container(view: &View, scope: &Scope, container: &ContainerSpec) -> Result<(), Denied> {
@@ -91,17 +91,17 @@ fn check_container(view: &View, scope: &Scope, container: &ContainerSpec) -> Res
         return refuse(scope, "a privileged container or command");
     }
     if *seccomp != Seccomp::Default {
-        return refuse(scope, "a container without docker's filter of system calls");
+        return refuse(scope, "a container without the default seccomp profile");
     }
     if !is_apart(host) {
-        return refuse(scope, "a device or a namespace of the host");
+        return refuse(scope, "a host device or host namespace");
     }
     if !cap_add.is_empty() {
         return refuse(scope, &format!("the capability {}", cap_add.join(", ")));
     }
     // Others would be killed in its place when memory runs out.
     if *oom_score_adj < 0 {
-        return refuse(scope, "an OOM score below the usual one");
+        return refuse(scope, "a negative OOM score adjustment");
     }
     mounts.iter().try_for_each(|mount| check_mount(view, scope, &mount.source))
 }
@@ -116,10 +116,10 @@ fn is_apart(host: &HostAccess) -> bool {
 
 fn check_mount(view: &View, scope: &Scope, source: &MountSource) -> Result<(), Denied> {
     match source {
-        MountSource::Bind { path, propagation: _, create: _ } => refuse(scope, &format!("the host's {path}")),
+        MountSource::Bind { path, propagation: _, create: _ } => refuse(scope, &format!("a bind mount of {path}")),
         // With options the local driver mounts whatever they name, folders of the host among it.
         MountSource::Volume { driver_options, .. } if !driver_options.is_empty() => {
-            refuse(scope, "a volume with options of its driver")
+            refuse(scope, "a volume with driver options")
         }
         MountSource::Volume { name, driver: _, driver_options: _, labels: _, no_copy: _, subpath: _ } => {
             match name.is_empty() || is_own_volume(view, scope, name) || is_given(view, scope, source) {

@@ -54,19 +54,19 @@ impl Scope {
         }
     }
 
-    /// Denies something because it is of no stack of this scope: `service db` becomes "service db is not of the stack
-    /// shop".
+    /// Denies something because it is of no stack of this scope: `service db` becomes "service db is outside this
+    /// token's scope (stack shop)".
     pub fn outside(&self, what: &str) -> Denied {
-        Denied(format!("{what} is not of {}, which this token is for", self.stacks_in_words()))
+        Denied(format!("{what} is outside this token's scope ({})", self.stacks_in_words()))
     }
 
-    /// `the stack shop`, `the stacks blog and shop`.
+    /// `stack shop`, `stacks blog and shop`.
     pub fn stacks_in_words(&self) -> String {
         let names: Vec<&str> = self.stacks.iter().flatten().map(String::as_str).collect();
         match names.as_slice() {
-            [] => "any stack".to_owned(),
-            [one] => format!("the stack {one}"),
-            [all @ .., last] => format!("the stacks {} and {last}", all.join(", ")),
+            [] => "no stack".to_owned(),
+            [one] => format!("stack {one}"),
+            [all @ .., last] => format!("stacks {} and {last}", all.join(", ")),
         }
     }
 }

@@ -117,13 +117,13 @@ fn a_scope_writes_into_its_stack_alone() {
     assert_eq!(world.wish(&shop, service("shop_db", "shop")), Ok(()));
     for stack in ["blog", ""] {
         let denied = world.wish(&shop, service("db", stack)).unwrap_err();
-        assert!(denied.starts_with("service db is not of the stack shop, which this token is for"), "{denied}");
+        assert!(denied.starts_with("service db is outside this token's scope (stack shop)"), "{denied}");
     }
     let view = world.view();
     let remove = |id| control::remove_service(&view, ServiceId(id), NOW).unwrap();
     assert_eq!(check(&view, &shop, &remove(SHOP)), Ok(()));
     let denied = check(&view, &shop, &remove(BLOG)).unwrap_err();
-    assert_eq!(denied.0, "service blog_web is not of the stack shop, which this token is for");
+    assert_eq!(denied.0, "service blog_web is outside this token's scope (stack shop)");
     // Neither taken in nor given away by its label.
     for (id, labels) in [(BLOG, of("shop")), (SHOP, of("blog")), (SHOP, of(""))] {
         let wish = control::ContentWish { labels, ..control::ContentWish::default() };
@@ -147,7 +147,7 @@ fn a_service_takes_only_what_its_stack_has() {
         world.wish(&scope(&["shop"]), spec)
     };
     assert_eq!(with_secret(SHOP), Ok(()));
-    assert_eq!(with_secret(BLOG).unwrap_err(), "secret blogx2 is not of the stack shop, which this token is for");
+    assert_eq!(with_secret(BLOG).unwrap_err(), "secret blogx2 is outside this token's scope (stack shop)");
     assert!(with_secret(SHARED).is_err());
     let named = |name: &str, stack: &str, id| {
         let mut spec = service(name, stack);
@@ -155,7 +155,7 @@ fn a_service_takes_only_what_its_stack_has() {
         world.wish(&scope(&[stack]), spec)
     };
     let on_network = |stack: &str, id| named(&format!("{stack}_new"), stack, id);
-    assert!(named("shop_backup", "blog", SHARED).unwrap_err().ends_with("must begin with blog_"));
+    assert!(named("shop_backup", "blog", SHARED).unwrap_err().ends_with("must start with blog_"));
     assert_eq!(named("new", "shop", SHOP), Ok(()));
     assert_eq!(on_network("shop", SHOP), Ok(()));
     assert!(on_network("shop", BLOG).is_err() && on_network("shop", SHARED).is_err());
@@ -191,7 +191,7 @@ fn nothing_gives_a_stack_s_container_the_host() {
     };
     let host = MountSource::Bind { path: "/".to_owned(), propagation: String::new(), create: false };
     let denied = mounted(Mount { target: "/host".to_owned(), source: host, read_only: true }).unwrap_err();
-    assert!(denied.starts_with("the host's / is more than a token for the stack shop can give"), "{denied}");
+    assert!(denied.starts_with("a bind mount of / is not allowed for a token scoped to stack shop"), "{denied}");
     assert!(mounted(volume("shop_data", &[("device", "/"), ("o", "bind")])).is_err());
     assert!(mounted(volume("blog_data", &[])).is_err());
     assert_eq!(mounted(volume("shop_data", &[])), Ok(()));
@@ -262,8 +262,8 @@ fn two_scopes_together_allow_what_both_do() {
     let none = scope(&["shop"]).and(scope(&["blog"]));
     assert!(!none.has(Some("shop")) && !none.has(None) && !none.is_everything());
     assert!(Scope::default().and(Scope::default()).is_everything());
-    assert_eq!(scope(&["blog", "shop"]).stacks_in_words(), "the stacks blog and shop");
+    assert_eq!(scope(&["blog", "shop"]).stacks_in_words(), "stacks blog and shop");
     let world = World::new();
     let txn = control::remove_service(&world.view(), ServiceId(SHOP), NOW).unwrap();
-    assert!(check(&world.view(), &read_only, &txn).unwrap_err().0.starts_with("this token is read-only"));
+    assert!(check(&world.view(), &read_only, &txn).unwrap_err().0.starts_with("read-only token"));
 }

@@ -10,7 +10,7 @@ use crate::store::{Change, Object, ObjectRef, Store, Txn, View};
 /// Looked at where a transaction leaves the API: whatever a handler made of a request, this is what would happen.
 pub fn check(view: &View, scope: &Scope, txn: &Txn) -> Result<(), Denied> {
     if scope.is_read_only() && !txn.changes.is_empty() {
-        return Err(Denied("this token is read-only: it changes nothing".to_owned()));
+        return Err(Denied("read-only token: changes are not allowed".to_owned()));
     }
     if scope.stacks().is_none() {
         return Ok(());
@@ -63,7 +63,7 @@ fn check_change(view: &View, scope: &Scope, change: &Change) -> Result<(), Denie
         | Change::FeatureLevel { .. }
         | Change::TaskSuperseded { .. }
         | Change::TaskRevived { .. }
-        | Change::TaskPull { .. } => Err(scope.outside("what the managers write")),
+        | Change::TaskPull { .. } => Err(scope.outside("internal manager state")),
     }
 }
 
@@ -98,7 +98,7 @@ fn stays(scope: &Scope, kind: &str, name: &str, labels: &Labels) -> Result<(), D
 }
 
 fn unlabelled(scope: &Scope, what: &str) -> Denied {
-    Denied(format!("{} (its label {LABEL_NAMESPACE} says so)", scope.outside(what)))
+    Denied(format!("{} (according to its {LABEL_NAMESPACE} label)", scope.outside(what)))
 }
 
 /// An object as it would be.
@@ -115,7 +115,9 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
             let networks = task.networks.iter().map(|network| ObjectRef::Network(network.target));
             for used in secrets.chain(configs).chain(networks) {
                 if !may_use(view, scope, used) {
-                    let what = view.object(used).map_or_else(|| "what the service refers to".to_owned(), |o| name(&o));
+                    let what = view
+                        .object(used)
+                        .map_or_else(|| "an object that the service references".to_owned(), |o| name(&o));
                     return Err(scope.outside(&what));
                 }
             }
@@ -124,7 +126,7 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
             powers::check(view, scope, task, before)
         }
         Object::Network(network) if network.spec.ingress || network.spec.driver.is_exposed() => {
-            Err(scope.outside("a network of the hosts"))
+            Err(scope.outside("an ingress, host or macvlan network"))
         }
         Object::Network(_) | Object::Secret(_) | Object::Config(_) | Object::Stack(_) => Ok(()),
         Object::Cluster(_) | Object::Node(_) | Object::Task(_) | Object::Attachment(_) | Object::Volume(_) => {
@@ -140,7 +142,7 @@ fn named_as_its_own(view: &View, scope: &Scope, spec: &ServiceSpec, before: Opti
     let shares = joined.any(|one| one.spec.driver.is_of_cluster() && !is_own(scope, &Object::Network(one.clone())));
     let prefix = format!("{}_", stack_of(&spec.labels).unwrap_or_default());
     match shares && !spec.name.starts_with(&prefix) {
-        true => Err(Denied(format!("on a network of another stack, the name of a service must begin with {prefix}"))),
+        true => Err(Denied(format!("to attach to another stack's network, the service name must start with {prefix}"))),
         false => Ok(()),
     }
 }

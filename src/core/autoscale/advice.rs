@@ -68,10 +68,10 @@ pub(super) fn advise(spec: &ServiceSpec, autoscale: &Autoscale, current: u64, fi
 fn blindness(figures: &Figures) -> String {
     match (figures.measured, figures.silent, figures.deaf_nodes) {
         (_, 0, 0) => "no task has been up for the whole window".to_owned(),
-        (_, 0, 1) => "1 node tells no figures".to_owned(),
-        (_, 0, nodes) => format!("{nodes} nodes tell no figures"),
-        (_, 1, _) => "1 task gives no figures".to_owned(),
-        (_, tasks, _) => format!("{tasks} tasks give no figures"),
+        (_, 0, 1) => "no metrics from 1 node".to_owned(),
+        (_, 0, nodes) => format!("no metrics from {nodes} nodes"),
+        (_, 1, _) => "no metrics from 1 task".to_owned(),
+        (_, tasks, _) => format!("no metrics from {tasks} tasks"),
     }
 }
 
@@ -173,13 +173,13 @@ pub(super) fn settle(
         let replicas = (*wanted).min(step).min(max);
         let limit = match (*wanted > max, *wanted > step) {
             (true, _) if replicas == max => format!(", limited to max {max} ({wanted} wanted)"),
-            (true, _) | (_, true) => format!(", a first step to {wanted}"),
+            (true, _) | (_, true) => format!(", a first step towards {wanted}"),
             (false, false) => String::new(),
         };
         return match (replicas > current, may_step) {
             (false, _) => stays(Standing::AtMax, format!("stays at max {max} ({wanted} wanted)")),
             (true, false) => {
-                stays(Standing::Stepping, format!("stays at {current} until the last step has shown effect"))
+                stays(Standing::Stepping, format!("stays at {current} until the last scale-up takes effect"))
             }
             (true, true) => Verdict {
                 replicas,
@@ -206,7 +206,7 @@ pub(super) fn settle(
         let seconds = quiet.as_secs();
         return stays(
             Standing::Fewer,
-            format!("{wanted} would do, stays at {current} until that held for {seconds} s"),
+            format!("{wanted} would be enough, stays at {current} until that has held for {seconds} s"),
         );
     }
     let limit = if *wanted < min && replicas == min { format!(", limited to min {min}") } else { String::new() };

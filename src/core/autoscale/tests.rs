@@ -207,7 +207,7 @@ fn a_service_grows_with_its_load_step_by_step_and_says_why() {
     bench.load = 8 * CORE;
     bench.pass(90);
     let (first, why) = &bench.course[0];
-    assert_eq!((*first, why.as_str()), (6, "cpu 400% of 1 CPU (target 50%): 2 -> 6, a first step to 16"));
+    assert_eq!((*first, why.as_str()), (6, "cpu 400% of 1 CPU (target 50%): 2 -> 6, a first step towards 16"));
     bench.pass(300);
     assert_eq!(bench.steps(), [6, 12, 16]);
     assert_eq!(bench.wanted(), 16);
@@ -261,7 +261,7 @@ fn a_task_that_gives_no_figures_keeps_the_service_from_shrinking_but_not_from_gr
     bench.load = CORE / 10;
     bench.pass(900);
     assert_eq!(bench.wanted(), 4);
-    assert!(bench.last_reason().ends_with("stays at 4, 1 task gives no figures"), "{}", bench.last_reason());
+    assert!(bench.last_reason().ends_with("stays at 4, no metrics from 1 task"), "{}", bench.last_reason());
     bench.load = 8 * CORE;
     bench.pass(100);
     assert!(bench.wanted() > 4, "{:?}", bench.course);
@@ -377,7 +377,7 @@ fn connections_count_when_all_nodes_tell_and_never_shrink_otherwise() {
     let advice = advise(&spec, &limits, 2, &figures);
     assert_eq!((advice.wanted, advice.figure.as_str()), (5, "requests 250.0/s per task (target 100)"));
     let advice = advise(&spec, &limits, 2, &Figures { connections: 0, deaf_nodes: 1, ..figures });
-    assert_eq!((advice.wanted, advice.blind.as_deref()), (2, Some("1 node tells no figures")));
+    assert_eq!((advice.wanted, advice.blind.as_deref()), (2, Some("no metrics from 1 node")));
 }
 
 proptest! {

@@ -41,7 +41,7 @@ pub fn inherit(recovered: &Recovered, config: Config) -> Result<Inheritance, Con
                 return Err(ConsensusError::UnknownEntry { index, kind: EntryType::EntryConfChangeV2 as u64 });
             }
             EntryType::EntryConfChange => {
-                let damaged = |_| ConsensusError::Corrupt(format!("the change of members at {index} makes no sense"));
+                let damaged = |_| ConsensusError::Corrupt(format!("invalid Raft membership change at index {index}"));
                 others.push(ConfChange::parse_from_carllerche_bytes(&entry.data).map_err(damaged)?.node_id);
             }
         }

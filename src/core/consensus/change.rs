@@ -151,7 +151,7 @@ impl Consensus {
                 true
             }
             Err(error) => {
-                tracing::debug!("raft: membership change refused: {error}");
+                tracing::debug!("raft: membership change rejected: {error}");
                 out.replies.push((item.id, Outcome::Dropped(Dropped::Overloaded)));
                 false
             }
@@ -177,7 +177,7 @@ impl Consensus {
             }
             ConfChangeType::AddNode => {
                 if self.members.node(raft_id).is_none() {
-                    return Err(bad(format!("member {raft_id} gets a vote and was never added")));
+                    return Err(bad(format!("member {raft_id} is promoted to voter but was never added")));
                 }
             }
             ConfChangeType::RemoveNode => {

@@ -22,7 +22,7 @@ use raft::eraftpb::{ConfState, Entry, HardState, Message};
 
 /// Bytes that are not what they should be.
 #[derive(Debug, thiserror::Error)]
-#[error("a {what} cannot be read")]
+#[error("cannot decode {what}")]
 pub struct CodecError {
     what: &'static str,
     #[source]
@@ -122,7 +122,7 @@ fn decode_left(bytes: &Bytes) -> Result<Frame, CodecError> {
         *part = input.read_uint64()?;
         Ok(true)
     })
-    .map_err(bad("message between managers"))?;
+    .map_err(bad("manager-to-manager message"))?;
     let [raft_id, index, term] = parts;
     Ok(Frame::Left { raft_id, index, term })
 }
@@ -140,14 +140,14 @@ pub(super) fn decode_frame(bytes: &Bytes) -> Result<Frame, CodecError> {
         }
         Ok(true)
     })
-    .map_err(bad("message between managers"))?;
+    .map_err(bad("manager-to-manager message"))?;
     match (raft, other) {
         (Some(raft), None) => {
             let message = Message::parse_from_carllerche_bytes(&raft).map_err(bad("raft message"))?;
             Ok(Frame::Raft(Box::new(message)))
         }
         (None, Some(frame)) => frame,
-        (None, None) | (Some(_), Some(_)) => Err(CodecError::missing("message between managers")),
+        (None, None) | (Some(_), Some(_)) => Err(CodecError::missing("manager-to-manager message")),
     }
 }
 
@@ -159,7 +159,7 @@ pub(super) fn encode_entry(entry: &Entry) -> Bytes {
 }
 
 pub(super) fn decode_entry(bytes: &Bytes) -> Result<Entry, CodecError> {
-    Entry::parse_from_carllerche_bytes(bytes).map_err(bad("log entry"))
+    Entry::parse_from_carllerche_bytes(bytes).map_err(bad("Raft log entry"))
 }
 
 /// Index and kind of a log entry, read without raft's own parser, which refuses kinds it does not know.
@@ -244,7 +244,7 @@ pub(super) fn decode_members(bytes: &Bytes) -> Result<Members, CodecError> {
         }
         Ok(true)
     })
-    .map_err(bad("list of members"))?;
+    .map_err(bad("Raft member list"))?;
     for member in encoded {
         let (mut raft_id, mut node) = (0, None);
         read(&member, |number, wire, input| {
@@ -292,8 +292,8 @@ pub(super) fn decode_meta(bytes: &Bytes) -> Result<Meta, CodecError> {
         }
         Ok(true)
     })
-    .map_err(bad("snapshot's description"))?;
-    meta.conf_state = ConfState::parse_from_carllerche_bytes(&conf_state).map_err(bad("list of voters"))?;
+    .map_err(bad("Raft snapshot metadata"))?;
+    meta.conf_state = ConfState::parse_from_carllerche_bytes(&conf_state).map_err(bad("Raft voter list"))?;
     meta.members = decode_members(&members)?;
     Ok(meta)
 }
@@ -339,7 +339,7 @@ pub(super) fn decode_hard(bytes: &Bytes) -> Result<HardState, CodecError> {
         }
         Ok(true)
     })
-    .map_err(bad("hard state"))?;
+    .map_err(bad("Raft hard state"))?;
     Ok(hard)
 }
 
@@ -361,7 +361,7 @@ pub(super) fn decode_floor(bytes: &Bytes) -> Result<(u64, u64), CodecError> {
         }
         Ok(true)
     })
-    .map_err(bad("log's floor"))?;
+    .map_err(bad("Raft log compaction point"))?;
     Ok((index, term))
 }
 

@@ -152,13 +152,13 @@ pub enum Apply {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Dropped {
     /// Ask the leader; none is known during an election.
-    #[error("this manager does not lead the cluster")]
+    #[error("this manager is not the leader")]
     NotLeader { leader: Option<NodeId> },
     /// The leadership the proposal was meant for has ended.
     #[error("leadership changed: the term is {current} now")]
     StaleTerm { current: u64 },
     /// For a second at most.
-    #[error("leadership is being handed over; try again")]
+    #[error("a leadership transfer is in progress; try again")]
     HandingOver,
     /// Too much is waiting for the disks and the followers.
     #[error("the managers do not keep up with the writes; try again")]
@@ -186,7 +186,7 @@ pub enum Waiting {
     CatchUp { behind: u64 },
     #[error("the new manager has not been reached yet")]
     Unreached,
-    #[error("too few of the managers that stay have answered the new leader yet")]
+    #[error("the new leader has not yet heard from enough of the remaining managers")]
     Quorum,
 }
 
@@ -195,15 +195,15 @@ pub enum Waiting {
 pub enum Refusal {
     #[error("raft id {raft_id} was used before")]
     IdUsed { raft_id: u64 },
-    #[error("the node is a manager already (raft id {raft_id})")]
+    #[error("the node is already a manager (raft id {raft_id})")]
     AlreadyMember { raft_id: u64 },
-    #[error("raft id {raft_id} is no member")]
+    #[error("raft id {raft_id} is not a member")]
     NoMember { raft_id: u64 },
     #[error("the cluster has {max} managers, which is the limit")]
     TooMany { max: usize },
     #[error("the last manager cannot be removed")]
     LastVoter,
-    #[error("only {reachable} of the {voters} managers left would be reachable, and {needed} are needed to decide")]
+    #[error("only {reachable} of the {voters} remaining managers would be reachable, and quorum needs {needed}")]
     QuorumLost { reachable: usize, voters: usize, needed: usize },
 }
 
@@ -257,16 +257,16 @@ pub enum Stop {
     /// This node is no member any more. Its data is of no further use.
     #[error("this node was removed from the managers")]
     Removed,
-    #[error("log entry {index} has the unknown kind {kind}: a newer version wrote it, upgrade this node")]
+    #[error("Raft log entry {index} has unknown type {kind}: it was written by a newer version; upgrade this node")]
     UnknownEntry { index: u64, kind: u64 },
-    #[error("log entry {index} is damaged: {reason}; remove this manager and add it again")]
+    #[error("Raft log entry {index} is corrupt: {reason}; remove this manager and add it again")]
     BadEntry { index: u64, reason: String },
     #[error(
-        "this node's log ends at {last}, but it had stored {acknowledged}: its disk lost writes; \
-         remove this manager and add it again"
+        "this node's Raft log ends at {last}, but it had acknowledged {acknowledged}: its disk lost writes; remove \
+         this manager and add it again"
     )]
     LostEntries { last: u64, acknowledged: u64 },
-    #[error("a snapshot from the leader is damaged: {reason}; upgrade this node, or remove and add it again")]
+    #[error("a snapshot from the leader is corrupt: {reason}; upgrade this node, or remove and add it again")]
     BadSnapshot { reason: String },
 }
 

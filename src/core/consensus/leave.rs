@@ -59,7 +59,7 @@ impl Consensus {
         self.tick += 1;
         let waited = self.leaving.as_ref().map_or(0, |leaving| self.tick - leaving.since_tick);
         if waited >= LEAVE_TICKS {
-            tracing::warn!("raft: leaving although no majority of the other managers has answered");
+            tracing::warn!("raft: leaving without a response from a majority of the other managers");
             self.stop(Stop::Removed, out);
         } else if waited.is_multiple_of(LEAVE_TELL_TICKS) {
             self.tell_others(out);

@@ -41,19 +41,19 @@ pub struct Config {
 /// What storage held is not usable.
 #[derive(Debug, thiserror::Error)]
 pub enum ConsensusError {
-    #[error("the stored raft state is damaged: {0}; remove this manager and add it again")]
+    #[error("the stored raft state is corrupt: {0}; remove this manager and add it again")]
     Corrupt(String),
-    #[error("the stored raft state is damaged; remove this manager and add it again")]
+    #[error("the stored raft state is corrupt; remove this manager and add it again")]
     Codec(#[from] CodecError),
     #[error("the stored raft state belongs to node {found}, this is node {own}")]
     OtherNode { found: NodeId, own: NodeId },
-    #[error("log entry {index} has the unknown kind {kind}: a newer version wrote it, upgrade this node")]
+    #[error("Raft log entry {index} has unknown type {kind}: it was written by a newer version; upgrade this node")]
     UnknownEntry { index: u64, kind: u64 },
     #[error("this node was removed from the managers")]
     Removed,
     #[error("this manager has not received the state of the cluster yet")]
     Empty,
-    #[error("raft refuses its configuration")]
+    #[error("invalid Raft configuration")]
     Raft(#[source] raft::Error),
 }
 
@@ -133,7 +133,7 @@ pub(super) fn load(recovered: &Recovered, config: &Config) -> Result<(LogCache, 
     let entries = recovered.entries.iter().map(decode).collect::<Result<Vec<_>, ConsensusError>>()?;
     for (expected, (entry, record)) in (floor.0 + 1..).zip(entries.iter().zip(&recovered.entries)) {
         if entry.index != expected || record.index != expected {
-            return Err(corrupt(format!("entry {expected} is missing, {} is in its place", entry.index)));
+            return Err(corrupt(format!("entry {expected} is missing, found entry {} instead", entry.index)));
         }
     }
     let last = floor.0 + entries.len() as u64;
@@ -141,12 +141,12 @@ pub(super) fn load(recovered: &Recovered, config: &Config) -> Result<(LogCache, 
         return Err(corrupt(format!("the log covers {}..={last}, the snapshot {}", floor.0 + 1, meta.index)));
     }
     if recovered.snapshot.is_none() && !entries.is_empty() {
-        return Err(corrupt("there are entries and no snapshot they follow".to_owned()));
+        return Err(corrupt("the Raft log has entries but no preceding snapshot".to_owned()));
     }
     hard.commit = hard.commit.max(meta.index);
     hard.term = hard.term.max(entries.last().map_or(meta.term, |entry| entry.term));
     if hard.commit > last {
-        return Err(corrupt(format!("the log ends at {last}, {} were committed", hard.commit)));
+        return Err(corrupt(format!("the Raft log ends at {last}, but the commit index is {}", hard.commit)));
     }
     match meta.members.node(config.raft_id) {
         Some(found) if found != config.node => return Err(ConsensusError::OtherNode { found, own: config.node }),
@@ -289,7 +289,9 @@ impl Consensus {
         self.tick += 1;
         if self.leads() {
             if self.disk.waiting_ticks(self.tick) == Some(DISK_STALL_TICKS) {
-                tracing::warn!("raft: this node's disk has not answered for {DISK_STALL_TICKS} ticks; handing over");
+                tracing::warn!(
+                    "raft: this node's disk has been stalled for {DISK_STALL_TICKS} ticks; transferring leadership"
+                );
                 if let Some(to) = self.best_voter() {
                     self.raw.transfer_leader(to);
                 }
@@ -366,7 +368,7 @@ impl Consensus {
         match self.raw.raft.step(message) {
             Ok(()) => self.pending.extend((first..).zip(batch.iter().map(|p| (term, p.id)))),
             Err(error) => {
-                tracing::debug!("raft: {} proposals refused: {error}", batch.len());
+                tracing::debug!("raft: {} proposals rejected: {error}", batch.len());
                 out.replies.extend(batch.iter().map(|p| (p.id, Outcome::Dropped(Dropped::Overloaded))));
             }
         }

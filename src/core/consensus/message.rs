@@ -22,7 +22,9 @@ fn malformed(message: &Message) -> Option<&'static str> {
             (message.get_snapshot().get_metadata().index == 0).then_some("its snapshot is empty")
         }
         // Forwarded proposals have no reply here, and leadership is handed over by the leader alone.
-        MessageType::MsgPropose | MessageType::MsgTransferLeader => Some("only a node itself may ask this"),
+        MessageType::MsgPropose | MessageType::MsgTransferLeader => {
+            Some("this message type is local and must not come from a peer")
+        }
         // Raft refuses the local ones itself, the others carry nothing that needs a check.
         MessageType::MsgHup
         | MessageType::MsgBeat
@@ -76,7 +78,7 @@ impl Consensus {
         }
         match self.members.node(message.from) {
             Some(node) if node != from => {
-                tracing::warn!("raft: node {from} speaks as raft id {}, which is node {node}", message.from);
+                tracing::warn!("raft: node {from} claims raft id {}, which belongs to node {node}", message.from);
                 return;
             }
             Some(_) => {}
@@ -91,7 +93,7 @@ impl Consensus {
         }
         self.heard.insert(message.from, self.now);
         if let Err(error) = self.raw.step(message) {
-            tracing::trace!("raft: message from node {from} not taken: {error}");
+            tracing::trace!("raft: rejected a message from node {from}: {error}");
         }
     }
 

@@ -52,7 +52,7 @@ pub enum BadConstraint {
     NoOperator { text: String },
     #[error("constraint \"{text}\": the value is missing")]
     NoValue { text: String },
-    #[error("constraint \"{text}\": after \"in\" come values in parentheses, like (a, b)")]
+    #[error("constraint \"{text}\": \"in\" must be followed by values in parentheses, such as (a, b)")]
     NoList { text: String },
     #[error("constraint \"{text}\": a value in parentheses is empty")]
     EmptyItem { text: String },
@@ -61,9 +61,9 @@ pub enum BadConstraint {
          node.platform.os, node.platform.arch, node.labels.<label> or engine.labels.<label>"
     )]
     UnknownKey { text: String, key: String },
-    #[error("constraint \"{text}\": \"{value}\" is no address and no subnet like 10.1.0.0/16")]
+    #[error("constraint \"{text}\": \"{value}\" is not an IP address or a subnet such as 10.1.0.0/16")]
     BadAddress { text: String, value: String },
-    #[error("constraint \"{text}\": a node is a manager or a worker, never \"{value}\"")]
+    #[error("constraint \"{text}\": the role must be manager or worker, got \"{value}\"")]
     BadRole { text: String, value: String },
 }
 

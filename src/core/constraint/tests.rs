@@ -111,14 +111,14 @@ fn a_wrong_expression_says_what_is_wrong_with_it() {
         ("node.labels.==red", "unknown key \"node.labels.\""),
         ("node.labels.my zone==a", "unknown key \"node.labels.my zone\""),
         ("node.labels.zone in", "the value is missing"),
-        ("node.labels.zone in a,b", "after \"in\" come values in parentheses, like (a, b)"),
-        ("node.labels.zone in (a", "after \"in\" come values in parentheses"),
+        ("node.labels.zone in a,b", "\"in\" must be followed by values in parentheses, such as (a, b)"),
+        ("node.labels.zone in (a", "\"in\" must be followed by values in parentheses"),
         ("node.labels.zone not in ()", "a value in parentheses is empty"),
         ("node.labels.zone in (a,,b)", "a value in parentheses is empty"),
         ("node.labels.zone not (a)", "expected KEY==VALUE"),
-        ("node.ip==here", "\"here\" is no address and no subnet"),
-        ("node.ip in (10.0.0.1, 10.*)", "\"10.*\" is no address and no subnet like 10.1.0.0/16"),
-        ("node.role in (worker, boss)", "a node is a manager or a worker, never \"boss\""),
+        ("node.ip==here", "\"here\" is not an IP address or a subnet"),
+        ("node.ip in (10.0.0.1, 10.*)", "\"10.*\" is not an IP address or a subnet such as 10.1.0.0/16"),
+        ("node.role in (worker, boss)", "the role must be manager or worker, got \"boss\""),
     ] {
         let error = Constraint::parse(text).unwrap_err().to_string();
         assert!(error.contains(words) && error.contains(text), "{error}");

@@ -28,20 +28,23 @@ pub fn create_access_token(
     let old = find(view)?;
     if !name_pattern_holds(&name, b"-_.", NAME_LEN_MAX) {
         return invalid(format!(
-            "Name: up to {NAME_LEN_MAX} letters, digits, dots, dashes and underscores, with a letter or digit at both ends"
+            "Name: must be at most {NAME_LEN_MAX} letters, digits, dots, dashes and underscores, and start and end \
+             with a letter or digit"
         ));
     }
     if old.access_tokens.iter().any(|token| token.name == name) {
         return Err(Refusal::Exists(format!("access token {name} already exists")));
     }
     if old.access_tokens.len() >= ACCESS_TOKENS_MAX {
-        return Err(Refusal::NotNow(format!("there are {ACCESS_TOKENS_MAX} access tokens: remove some first")));
+        return Err(Refusal::NotNow(format!(
+            "the limit of {ACCESS_TOKENS_MAX} access tokens is reached: remove some first"
+        )));
     }
     if scope.stacks.iter().any(String::is_empty) {
-        return invalid("Stacks: the name of a stack is empty");
+        return invalid("Stacks: a stack name cannot be empty");
     }
     if expires.is_some_and(|expires| expires <= now) {
-        return invalid("Expires: lies in the past");
+        return invalid("Expires: must be in the future");
     }
     scope.stacks.sort();
     scope.stacks.dedup();

@@ -53,7 +53,7 @@ fn two_services_do_not_come_to_wait_for_each_other() {
         update_service(&world.view(), service.id, service.meta.version, spec, NOW).unwrap()
     };
     let both = (wait(&world, "web", 10, "db"), wait(&world, "db", 11, "web"));
-    assert!(second(&mut world, both.0, both.1).starts_with("Swarm.DependsOn: none of these could ever start"));
+    assert!(second(&mut world, both.0, both.1).starts_with("Swarm.DependsOn: dependency cycle"));
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn one_name_is_not_given_to_two_nodes() {
         update_node(&world.view(), node.id, node.meta.version, spec, NOW).unwrap()
     };
     let both = (name(&world, 1), name(&world, 2));
-    assert!(second(&mut world, both.0, both.1).ends_with("is already called \"host\""));
+    assert!(second(&mut world, both.0, both.1).ends_with("is already named \"host\""));
 }
 
 #[test]

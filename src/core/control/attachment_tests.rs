@@ -95,7 +95,12 @@ fn a_container_keeps_its_address_when_it_comes_to_a_further_network_or_leaves_on
     assert_eq!(put(&mut world, both).unwrap(), [(12, asked), (10, first.addr)]);
     assert_eq!(put(&mut world, vec![there]).unwrap(), [(12, asked)]);
     let outside = NetworkWish { address: Some(first.addr), ..wish("other").remove(0) };
-    assert!(put(&mut world, vec![outside]).unwrap_err().to_string().contains("network other has it not to give"));
+    assert!(
+        put(&mut world, vec![outside])
+            .unwrap_err()
+            .to_string()
+            .contains("it is reserved or outside the subnets of network other")
+    );
 }
 
 #[test]
@@ -128,7 +133,7 @@ fn a_node_speaks_for_its_own_containers_alone_unless_the_other_is_down() {
     attach(&mut world, 5, OTHER, "box");
     let ask = |world: &World, id, node| attach_container(&world.view(), (TaskId(id), node), "mine", &wish("open"), NOW);
     let refused = |asked: Result<Option<Txn>, Refusal>| asked.unwrap_err().to_string();
-    assert_eq!(refused(ask(&world, 5, NODE)), "container box is of another node, which is not down");
+    assert_eq!(refused(ask(&world, 5, NODE)), "container box belongs to another node, which is not down");
     assert_eq!(refused(ask(&world, 6, NodeId(77))), "this node is not part of the swarm any more");
     // The host left without a word, and joined again.
     let status = NodeStatus { state: NodeState::Down, ..world.view().node(OTHER).unwrap().status.clone() };

@@ -45,20 +45,22 @@ pub fn update_cluster(
     spec::cluster(&spec)?;
     fits::cluster(view, &spec)?;
     if spec.name != old.spec.name {
-        return invalid("Name: the name of a swarm can not be changed");
+        return invalid("Name: a swarm cannot be renamed");
     }
     let fixed = |spec: &ClusterSpec| (spec.address_pools.clone(), spec.subnet_size, spec.data_path_port);
     if fixed(&spec) != fixed(&old.spec) {
-        return invalid("DefaultAddrPool, SubnetSize and DataPathPort can only be set when the swarm is made");
+        return invalid("DefaultAddrPool, SubnetSize and DataPathPort can only be set when the swarm is created");
     }
     if old.ca_rotation.is_some() && rotation.authority.is_some() {
         return Err(Refusal::NotNow(
-            "the certificate authority is being changed already: this waits for every node, and nodes that are gone for good have to be removed (docker node rm)".to_owned(),
+            "a CA rotation is already in progress: it waits for every node, so remove nodes that are permanently \
+             gone (docker node rm)"
+                .to_owned(),
         ));
     }
     let new = rotated(Cluster { spec, ..(**old).clone() }, rotation);
     if new.spec.autolock && new.sealed_unlock_key.expose().is_empty() {
-        return invalid("EncryptionConfig.AutoLockManagers: managers are not locked without a key that opens them");
+        return invalid("EncryptionConfig.AutoLockManagers: autolock cannot be enabled without an unlock key");
     }
     Ok(replace(old, new, now))
 }

@@ -24,7 +24,7 @@ impl ContentWish {
         if self.name.is_empty() || self.name == name {
             return Ok(());
         }
-        invalid(format!("Name: a {kind} keeps its name; make another {kind} for \"{}\"", self.name))
+        invalid(format!("Name: a {kind} cannot be renamed; create a new {kind} named \"{}\"", self.name))
     }
 }
 

@@ -65,7 +65,8 @@ pub fn attach_container(
 ) -> Result<Option<Txn>, Refusal> {
     if wanted.is_empty() || wanted.len() > CONTAINER_NETWORKS_MAX || name.len() > CONTAINER_NAME_BYTES_MAX {
         let words = format!(
-            "a container has a name of up to {CONTAINER_NAME_BYTES_MAX} bytes, and up to {CONTAINER_NETWORKS_MAX} networks"
+            "a container is limited to a name of {CONTAINER_NAME_BYTES_MAX} bytes and to {CONTAINER_NETWORKS_MAX} \
+             networks"
         );
         return Err(Refusal::Invalid(words));
     }
@@ -110,7 +111,7 @@ fn check_owner(view: &View, id: TaskId, node: NodeId) -> Result<(), Refusal> {
     }
     let is_there = |owner: NodeId| view.node(owner).is_some_and(|node| node.status.state != NodeState::Down);
     match view.attachment(id).filter(|one| one.node != node && is_there(one.node)) {
-        Some(one) => Err(Refusal::NotNow(format!("container {} is of another node, which is not down", one.name))),
+        Some(one) => Err(Refusal::NotNow(format!("container {} belongs to another node, which is not down", one.name))),
         None => Ok(()),
     }
 }
@@ -131,7 +132,9 @@ fn container_target(
     }
     let can_be = |address: &IpAddr| network.subnet_of(*address).is_some_and(|own| !own.reserved().contains(address));
     if let Some(address) = address.iter().chain(address6).find(|address| !can_be(address)) {
-        return Err(Refusal::Invalid(format!("invalid address {address}: network {name} has it not to give")));
+        return Err(Refusal::Invalid(format!(
+            "invalid address {address}: it is reserved or outside the subnets of network {name}"
+        )));
     }
     Ok(NetworkTarget {
         aliases: aliases.clone(),

@@ -37,10 +37,13 @@ fn a_service_on_its_host_s_network_is_on_no_other_and_has_no_name_there() {
     assert_eq!(refusal(&world, on(&[HOST])), "");
     assert_eq!(refusal(&world, on(&[NONE])), "");
     let said = refusal(&world, on(&[BACK, HOST]));
-    assert!(said.starts_with("TaskTemplate.Networks[1].Target: a service on the network host can be on no"), "{said}");
+    assert!(said.starts_with("TaskTemplate.Networks[1].Target: network host cannot be combined with other"), "{said}");
     let mut named = on(&[HOST]);
     named.task.networks[0].aliases = vec!["db".to_owned()];
-    assert!(refusal(&world, named).starts_with("TaskTemplate.Networks[0].Aliases: nobody would find db"));
+    assert!(
+        refusal(&world, named)
+            .starts_with("TaskTemplate.Networks[0].Aliases: aliases are not supported on network host: remove db")
+    );
     let mut tuned = on(&[HOST]);
     tuned.task.container.sysctls.insert("net.core.somaxconn".to_owned(), "9".to_owned());
     assert!(refusal(&world, tuned).contains("sysctl 'net.core.somaxconn' not allowed in host network namespace"));
@@ -56,8 +59,8 @@ fn a_service_on_its_host_s_network_publishes_what_it_listens_at_itself() {
     };
     assert_eq!(with(HOST, PublishMode::Host, 80), "");
     assert!(with(HOST, PublishMode::Ingress, 80).starts_with("EndpointSpec.Ports[0].PublishMode: a service on the"));
-    assert!(with(HOST, PublishMode::Host, 8080).ends_with("reached at the port it listens at: use 80"));
-    assert!(with(NONE, PublishMode::Host, 80).contains("without a network can publish no port"));
+    assert!(with(HOST, PublishMode::Host, 8080).ends_with("must equal the target port on the host network: use 80"));
+    assert!(with(NONE, PublishMode::Host, 80).contains("without a network cannot publish ports"));
 }
 
 #[test]
@@ -73,8 +76,8 @@ fn an_address_of_its_own_is_one_that_nobody_else_can_have() {
     for (address, why) in [
         ("10.9.0.6", ""),
         ("10.9.0.5", "10.9.0.5 is the address of service db"),
-        ("10.9.0.7", "10.9.0.7 is kept for printer (AuxiliaryAddresses of network back)"),
-        ("10.9.0.1", "10.9.0.1 is the subnet's own or its gateway's"),
+        ("10.9.0.7", "10.9.0.7 is reserved for printer (AuxiliaryAddresses of network back)"),
+        ("10.9.0.1", "10.9.0.1 is reserved for the subnet or its gateway"),
         ("10.9.1.5", "10.9.1.5 is not in 10.9.0.0/24, the subnet of network back"),
     ] {
         let why = if why.is_empty() { String::new() } else { format!("{place}{why}") };
@@ -84,7 +87,7 @@ fn an_address_of_its_own_is_one_that_nobody_else_can_have() {
     world.commit(create_network(&world.view(), drawn, NetworkId(51), NOW).unwrap()).unwrap();
     let mut spec = with("10.9.0.6");
     spec.task.networks[0].target = NetworkId(51);
-    assert!(refusal(&world, spec).contains("network drawn has a subnet that was drawn for it"));
+    assert!(refusal(&world, spec).contains("network drawn has an automatically allocated subnet"));
 }
 
 #[test]
@@ -98,11 +101,11 @@ fn an_address_of_its_own_is_for_a_service_that_never_has_two_tasks() {
     };
     assert_eq!(with(&|_| {}), "");
     let two = with(&|spec| spec.mode = ServiceMode::Replicated { replicas: 2 });
-    assert!(two.contains("10.9.0.5 is one address, for a service of one replica"), "{two}");
+    assert!(two.contains("the static address 10.9.0.5 requires a service with one replica"), "{two}");
     assert_eq!(with(&|spec| spec.mode = ServiceMode::Global), two);
     let starts_first = UpdateConfig { order: UpdateOrder::StartFirst, ..UpdateConfig::default() };
     let said = with(&|spec| spec.update = Some(starts_first.clone()));
-    assert!(said.ends_with("start-first would have two tasks with the address 10.9.0.5, use stop-first"), "{said}");
+    assert!(said.ends_with("start-first would run two tasks with the address 10.9.0.5, use stop-first"), "{said}");
     let said = with(&|spec| spec.task.networks[0].address = "2001:db8::5".parse().ok());
     assert!(said.contains("IPv6Address: network back has no IPv6"), "{said}");
 }
@@ -119,14 +122,14 @@ fn what_is_asked_of_a_network_and_cannot_be_had_is_named() {
     let mtu = |value: &str| with(&|spec| drop(spec.driver_options.insert(MTU_OPTION.to_owned(), value.to_owned())));
     assert_eq!(mtu("1300"), "");
     for wrong in ["100", "large", ""] {
-        let said = format!("Options.{MTU_OPTION}: must be 576 to 65535 bytes, this is \"{wrong}\"");
+        let said = format!("Options.{MTU_OPTION}: must be 576 to 65535 bytes, got \"{wrong}\"");
         assert_eq!(mtu(wrong), said);
     }
     let kept =
         |addr: &str| with(&|spec| spec.ipam[0].auxiliary = [("printer".to_owned(), addr.parse().unwrap())].into());
     assert_eq!(kept("10.9.0.7"), "");
     assert_eq!(kept("10.8.0.7"), "IPAM.Config[0].AuxiliaryAddresses.printer: 10.8.0.7 is not in 10.9.0.0/24");
-    assert!(kept("10.9.0.1").contains("printer: 10.9.0.1 is the gateway's"));
+    assert!(kept("10.9.0.1").contains("printer: 10.9.0.1 is the gateway address"));
     let second = |subnet: &str, ipv6| {
         with(&|spec| {
             spec.ipam.push(IpamSubnet::of(subnet.parse().unwrap()));
@@ -135,7 +138,9 @@ fn what_is_asked_of_a_network_and_cannot_be_had_is_named() {
     };
     assert_eq!(second("10.10.0.0/24", false) + &second("fd00::/64", true), "");
     assert_eq!(second("10.9.0.0/16", false), "IPAM.Config[1].Subnet: 10.9.0.0/16 overlaps with 10.9.0.0/24");
-    assert!(second("fd00::/64", false).contains("set EnableIPv6") && second("fe80::/64", true).contains("not routed"));
+    assert!(
+        second("fd00::/64", false).contains("set EnableIPv6") && second("fe80::/64", true).contains("not routable")
+    );
     assert!(with(&|spec| spec.driver = NetworkDriver::Macvlan).starts_with("Options.parent: "));
     assert!(with(&|spec| spec.ipv6_only = true).starts_with("EnableIPv4: "));
 }

@@ -16,7 +16,8 @@ pub(super) fn buildable(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> 
     let is_in_host_mode = !ports.is_empty() && ports.iter().all(|port| port.mode == PublishMode::Host);
     if is_in_host_mode && !targets.is_empty() && targets.iter().all(is_macvlan) {
         return invalid(
-            "EndpointSpec.Ports: a task on a macvlan is reached at its own address, not by its host: leave them out",
+            "EndpointSpec.Ports: a task on a macvlan network cannot publish host-mode ports: remove them and connect \
+             to the task's own address",
         );
     }
     let has_ipv6 = view.ingress_network().is_none_or(|network| network.spec.ipv6);
@@ -28,7 +29,7 @@ pub(super) fn buildable(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> 
         }
         if addr != Ipv6Addr::LOCALHOST && !has_ipv6 && !port.proxy_protocol {
             return invalid(format!(
-                "{place}: {addr}: the ingress network has no IPv6; make it anew with --ingress --ipv6"
+                "{place}: {addr}: IPv6 is not enabled on the ingress network; recreate it with --ingress --ipv6"
             ));
         }
     }
@@ -55,7 +56,7 @@ pub(super) fn apart(view: &View, targets: &[NetworkTarget]) -> Result<(), String
             if let Some(Subnet { net, .. }) = one.subnets().find(|subnet| other.overlaps(&subnet.net)) {
                 let (one, other) = (&one.spec.name, &other.spec.name);
                 return Err(format!(
-                    "networks {other} and {one} both have addresses of {net}; a container can be on one of them"
+                    "networks {other} and {one} overlap in {net}; a container can attach to only one of them"
                 ));
             }
         }

@@ -28,13 +28,13 @@ pub fn rollback_service_to(
     let old = find(view, id, version)?;
     let name = &old.spec.name;
     if revision == old.revision {
-        return Err(Refusal::NotNow(format!("service {name} is at version {revision}")));
+        return Err(Refusal::NotNow(format!("service {name} is already at version {revision}")));
     }
     let Some(record) = old.history.iter().find(|record| record.revision == revision) else {
         let known: Vec<_> = old.history.iter().map(|record| record.revision.to_string()).collect();
         let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
         return Err(Refusal::NotNow(format!(
-            "service {name} has no version {revision} to go back to; it has: {known}"
+            "service {name} has no version {revision} to roll back to; available: {known}"
         )));
     };
     let message = format!("manually requested rollback to version {revision}");
@@ -52,7 +52,8 @@ pub(super) fn go_back(
 ) -> Result<Txn, Refusal> {
     if let Some(lacking) = view.missing(&spec.task) {
         return Err(Refusal::NotNow(format!(
-            "service {} can not go back: {lacking}, which it used then, is gone; go back to another version or update it",
+            "cannot roll back service {}: {lacking}, which that version uses, no longer exists; roll back to another \
+             version or update the service",
             old.spec.name
         )));
     }
@@ -80,7 +81,7 @@ pub fn promote_service(view: &View, id: ServiceId, now: WallTime) -> Result<Txn,
     let service = service.ok_or_else(|| Refusal::NotFound(format!("service {id} not found")))?;
     let name = &service.spec.name;
     let Some(status) = service.update_status.as_ref().filter(|_| service.canaries().is_some()) else {
-        return Err(Refusal::NotNow(format!("service {name} has no canary that waits to be promoted")));
+        return Err(Refusal::NotNow(format!("service {name} has no canary awaiting promotion")));
     };
     if status.state == UpdateState::Paused {
         return Err(Refusal::NotNow(format!(

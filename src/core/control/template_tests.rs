@@ -37,7 +37,7 @@ fn a_wrong_template_is_refused_with_the_path_of_its_field() {
     };
     assert_eq!(refused(&view("x"), &mounted("/{{.Task.Slot}}", "data-{{.Task.Slot}}")), "");
     let wrong = refused(&view("x"), &mounted("/data", "{{.Tsk}}"));
-    assert!(wrong.starts_with("TaskTemplate.ContainerSpec.Mounts[0].Source: there is no .Tsk: use"), "{wrong}");
+    assert!(wrong.starts_with("TaskTemplate.ContainerSpec.Mounts[0].Source: unknown field .Tsk: use"), "{wrong}");
     let filled = mounted("data", "vol").task.container.mounts;
     assert!(mounts(&filled, |_| false).is_err(), "what came out is looked at on the node");
 }
@@ -62,7 +62,7 @@ fn a_content_that_is_no_template_is_refused_and_a_secret_is_not_quoted() {
     let data = Sensitive::new(b"{{nope}}".to_vec());
     let secret = SecretSpec { name: "key".into(), labels: Labels::new(), data, templated: true };
     let wrong = create_secret(&view, secret.clone(), crate::SecretId(2), now).unwrap_err();
-    assert_eq!(wrong.to_string(), "Data: line 1: it is not a template that can be filled in");
+    assert_eq!(wrong.to_string(), "Data: line 1: invalid template");
     assert!(create_secret(&view, SecretSpec { templated: false, ..secret }, crate::SecretId(2), now).is_ok());
 }
 

@@ -241,7 +241,8 @@ fn what_is_wrong_in_a_spec_is_named() {
     (wrong.task.restart.max_attempts, wrong.task.restart.window) = (1001, Duration::from_secs(60));
     assert_eq!(
         refused(wrong.clone()),
-        "TaskTemplate.RestartPolicy.MaxAttempts: 1001 can not be counted within a Window, use at most 1000, or 0 to restart without end"
+        "TaskTemplate.RestartPolicy.MaxAttempts: 1001 is too large when Window is set, use at most 1000, or 0 for no \
+         limit"
     );
     for (max_attempts, window_s) in [(1001, 0), (1000, 60)] {
         let restart = &mut wrong.task.restart;
@@ -257,7 +258,8 @@ fn what_is_wrong_in_a_spec_is_named() {
     wrong.task.placement.spread = vec!["node.id".to_owned(), "node.hostname".to_owned()];
     assert_eq!(
         refused(wrong),
-        "TaskTemplate.Placement.Preferences: can not spread over \"node.hostname\", only over node.labels.<key>, engine.labels.<key> or node.id"
+        "TaskTemplate.Placement.Preferences: cannot spread over \"node.hostname\", only over node.labels.<key>, \
+         engine.labels.<key> or node.id"
     );
 
     let mut wrong = spec("web");
@@ -318,7 +320,9 @@ fn a_service_without_a_name_gets_one_that_is_free() {
 #[test]
 fn a_job_has_no_update_and_is_not_run_again_once_it_completed() {
     let job = || ServiceSpec { mode: ServiceMode::GlobalJob, update: None, rollback: None, ..spec("job") };
-    assert!(refused(job()).starts_with("TaskTemplate.RestartPolicy.Condition: a task of a job that completed"));
+    assert!(
+        refused(job()).starts_with("TaskTemplate.RestartPolicy.Condition: completed job tasks are never restarted")
+    );
     let once = || {
         let mut job = job();
         job.task.restart.condition = RestartCondition::OnFailure;
@@ -337,7 +341,8 @@ fn what_nothing_would_carry_out_is_refused() {
     wrong.endpoint.ports = vec![PortConfig { host_ip: "2001:db8::1".parse().ok(), ..port(80, PublishMode::Ingress) }];
     assert_eq!(
         refused(wrong),
-        "EndpointSpec.Ports[0].HostIP: 2001:db8::1: the ingress network has no IPv6; make it anew with --ingress --ipv6"
+        "EndpointSpec.Ports[0].HostIP: 2001:db8::1: IPv6 is not enabled on the ingress network; recreate it with \
+         --ingress --ipv6"
     );
     let with_log = |name: &str, option: &str| {
         let mut wrong = spec("web");
@@ -428,7 +433,10 @@ fn a_network_in_use_stays() {
     let mut odd = wish.clone();
     odd.driver_options.insert("mtu".to_owned(), "1400".to_owned());
     let refusal = create_network(&world.view(), odd, NetworkId(50), NOW).unwrap_err().to_string();
-    assert!(refusal.contains("Options.mtu: is not supported; only com.docker.network.driver.mtu is"), "{refusal}");
+    assert!(
+        refusal.contains("Options.mtu: is not supported; the supported options are com.docker.network.driver.mtu"),
+        "{refusal}"
+    );
     world.commit(create_network(&world.view(), wish.clone(), NetworkId(50), NOW).unwrap()).unwrap();
     assert!(matches!(create_network(&world.view(), wish, NetworkId(51), NOW), Err(Refusal::Exists(_))));
     let mut user = spec("web");
@@ -555,7 +563,7 @@ fn a_secret_in_use_stays_and_keeps_the_content_it_had_beside_the_new_one() {
         let wish = ContentWish { name: name.to_owned(), data, ..ContentWish::default() };
         update_secret(&world.view(), SecretId(5), version, wish, NOW)
     };
-    assert!(update("other", None).unwrap_err().to_string().starts_with("Name: a secret keeps its name"));
+    assert!(update("other", None).unwrap_err().to_string().starts_with("Name: a secret cannot be renamed"));
     assert!(update("key", Some(b"")).unwrap_err().to_string().starts_with("Data: secret data must be larger than 0"));
     assert!(update("key", None).is_ok());
     let txn = update("key", Some(b"y")).unwrap();
@@ -588,7 +596,7 @@ fn secrets_and_configs_together_have_a_bound_that_is_told_with_what_to_do() {
     let create = |bytes| create_config(&view, config(1000, bytes).spec, ConfigId(1000), NOW);
     create(rest).expect("it fits exactly");
     let refusal = create(rest + 1).expect_err("one byte too many").to_string();
-    assert!(refusal.contains("remove those that no service uses"), "{refusal}");
+    assert!(refusal.contains("remove unused ones"), "{refusal}");
     let secret = SecretSpec {
         name: "s".to_owned(),
         labels: Labels::new(),
@@ -599,7 +607,7 @@ fn secrets_and_configs_together_have_a_bound_that_is_told_with_what_to_do() {
     // A new content counts beside the one it takes the place of.
     let wish = ContentWish { data: Some(Sensitive::new(vec![b'y'; rest + 1])), ..ContentWish::default() };
     assert!(
-        update_config(&view, ConfigId(1), 0, wish, NOW).unwrap_err().to_string().contains("earlier contents count")
+        update_config(&view, ConfigId(1), 0, wish, NOW).unwrap_err().to_string().contains("earlier versions count")
     );
 }
 
@@ -636,7 +644,7 @@ fn an_autoscaled_service_says_what_it_may_come_to_and_by_which_load() {
     limited.endpoint.ports = vec![port(8080, PublishMode::Ingress)];
     assert!(create_service(&world.view(), limited, ServiceId(77), NOW).is_ok());
     let global = refused(ServiceSpec { mode: ServiceMode::Global, ..with(good) });
-    assert_eq!(global, "Swarm.Autoscale: only a service in replicated mode can be scaled by its load");
+    assert_eq!(global, "Swarm.Autoscale: requires replicated mode");
 }
 
 #[test]
@@ -649,6 +657,6 @@ fn no_service_asks_for_more_tasks_than_can_be_counted() {
     assert!(refused(job(u64::MAX, 1)).starts_with("Mode.ReplicatedJob.MaxConcurrent: "));
     let canary = UpdateConfig { canary: 1, ..UpdateConfig::default() };
     let with_canary = refused(ServiceSpec { update: Some(canary), ..of(ServiceMode::GlobalJob) });
-    assert_eq!(with_canary, "Swarm.Canary: a job is not updated in steps and has no canaries");
+    assert_eq!(with_canary, "Swarm.Canary: jobs have no rolling updates, so canaries are not supported");
     assert!(refused(job(0, 5)).starts_with("Mode.ReplicatedJob.MaxConcurrent: must be at least 1"));
 }

@@ -77,7 +77,7 @@ fn cannot_follow(view: &View, task: &Task, moved: &Volume, to: NodeId) -> Option
     let service = view.service(task.service).filter(|_| task.is_wanted())?;
     let name = &service.spec.name;
     if !volume::claims(view, task).iter().any(|claim| claim.id == moved.id) {
-        return Some(format!("service {name} uses it and is not placed by it; stop that service first"));
+        return Some(format!("service {name} uses it but is not pinned to it; stop that service first"));
     }
     if service.spec.task.restart.condition == RestartCondition::None && volume::is_live(task) {
         return Some(format!("service {name} has restart condition none and would not start again"));
@@ -147,8 +147,8 @@ pub fn release(view: &View, name: &str, now: WallTime) -> Result<Txn, Refusal> {
     if let Some(service) = old.forks.keys().next().filter(|_| view.tasks_of_volume(old.id).any(|task| task.is_wanted()))
     {
         return not_now(format!(
-            "cannot release volume {name}: service {service} has a separate copy, and all copies would be given up; \
-             mount a volume of another name in the service that is to start afresh"
+            "cannot release volume {name}: service {service} has a separate copy, and all copies would be released; \
+             to start one service with an empty volume, mount a volume with another name in it"
         ));
     }
     // On a node that is drained the task leaves, and on one that is down it is replaced.

@@ -92,7 +92,7 @@ impl Dispatch {
                 state: TaskState::Orphaned,
                 timestamp: wall,
                 message: "orphaned".to_owned(),
-                err: "its node is lost, and its lease has passed".to_owned(),
+                err: "its node is unreachable and its at-most-one lease has expired".to_owned(),
                 ..task.status.clone()
             };
             changes.push(Change::TaskStatus { task: task.id, status });

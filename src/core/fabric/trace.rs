@@ -97,7 +97,7 @@ fn ends<'a>(view: &'a View, name: &str) -> Result<Vec<End<'a>>, Refusal> {
         None => view.tasks().filter(|task| format!("{}.", task.name()).starts_with(&start)).collect(),
     };
     if tasks.is_empty() && view.service_by_name(name).is_none() {
-        let words = format!("{name} is no service, no task, and no container on a network of the cluster");
+        let words = format!("service, task or container {name} not found on any cluster network");
         let one = view.attachments().find(|one| one.name == name).ok_or(Refusal::NotFound(words))?;
         let (name, places) = (one.name.clone(), &one.addresses);
         return Ok(vec![End {
@@ -126,7 +126,7 @@ struct Steps<'a> {
 pub fn ping(view: &View, from: &str, to: &str, port: Option<(Protocol, u16)>) -> Result<Vec<Step>, Refusal> {
     let (sources, targets, mut steps) = (ends(view, from)?, ends(view, to)?, Steps { view, all: Vec::new() });
     let Some(source) = sources.first() else {
-        steps.say("source", Check::Fails, format!("nothing of {from} runs; swarm service ps says why"));
+        steps.say("source", Check::Fails, format!("{from} has no running task; see swarm service ps"));
         return Ok(steps.all);
     };
     steps.say("source", Check::Holds, format!("{} on {}", source.name, view.node_name(source.node)));
@@ -141,7 +141,7 @@ pub fn ping(view: &View, from: &str, to: &str, port: Option<(Protocol, u16)>) ->
     steps.node_reaches(node, if network.spec.driver == NetworkDriver::Overlay { &targets } else { &[] });
     let allowed: Vec<_> = targets.iter().filter(|target| steps.allows(network, source, target, port)).collect();
     if let Some((protocol @ (Protocol::Udp | Protocol::Sctp), _)) = port {
-        steps.say("connect", Check::Note, format!("{protocol} is not tried"));
+        steps.say("connect", Check::Note, format!("{protocol} is not tested"));
         return Ok(steps.all);
     }
     let port = port.map(|(_, port)| port);
@@ -166,19 +166,23 @@ pub fn trace(view: &View, service: &Service) -> Vec<Step> {
     for network in tasks.first().into_iter().flat_map(|task| task.networks(view)) {
         let how = match service.endpoint.vips.iter().find(|vip| vip.network == network.id) {
             Some(vip) => format!("{} ({})", listed(vip.addrs(), ""), endpoint.balance.name()),
-            None => "the addresses of its tasks".to_owned(),
+            None => "its task addresses".to_owned(),
         };
         let policies = [network.spec.policy.as_ref(), endpoint.policy.as_ref()];
         let rules = tasks[0].on(network.id).and_then(|to| rules_for(policies, to));
         let who = rules.map_or("all".to_owned(), |rules| in_words(&rules));
-        steps.say("network", Check::Note, format!("on {} it is {how}, open to {who}", network.spec.name));
+        steps.say("network", Check::Note, format!("on {} it resolves to {how}, open to {who}", network.spec.name));
     }
     let mut nodes: Vec<_> = view.nodes().filter(|node| node.status.state == NodeState::Ready).collect();
     nodes.sort_by_cached_key(|node| node.display_name());
     let nodes = steps.some_of("nodes", nodes);
     nodes.iter().for_each(|node| steps.node_reaches(node.id, &tasks));
     if service.endpoint.ports.is_empty() {
-        steps.say("port", Check::Note, "it publishes none: nobody reaches it from outside".to_owned());
+        steps.say(
+            "port",
+            Check::Note,
+            "no published ports: the service is not reachable from outside the cluster".to_owned(),
+        );
     }
     for port in steps.some_of("ports", service.endpoint.ports.iter().collect()) {
         steps.published(port, nodes.iter().map(|node| node.id), &tasks);
@@ -197,7 +201,7 @@ impl<'a> Steps<'a> {
 
     fn some_of<T>(&mut self, kind: &'static str, mut all: Vec<T>) -> Vec<T> {
         if all.len() > TRIED_MAX {
-            self.say(kind, Check::Note, format!("{TRIED_MAX} of {} are tried", all.len()));
+            self.say(kind, Check::Note, format!("testing {TRIED_MAX} of {}", all.len()));
             all.truncate(TRIED_MAX);
         }
         all
@@ -206,18 +210,16 @@ impl<'a> Steps<'a> {
     fn receiving(&mut self, name: &str, ends: Vec<End<'a>>) -> Vec<End<'a>> {
         let (receiving, others): (Vec<_>, Vec<_>) = ends.into_iter().partition(|end| end.receives);
         match receiving.len() {
-            0 => self.say(
-                "tasks",
-                Check::Fails,
-                format!("nothing of {name} takes connections; swarm service ps says why"),
-            ),
-            count => self.say("tasks", Check::Holds, format!("{name} has {count} to take connections")),
+            0 => {
+                self.say("tasks", Check::Fails, format!("no task of {name} accepts connections; see swarm service ps"))
+            }
+            count => self.say("tasks", Check::Holds, format!("{name} has {count} task(s) accepting connections")),
         }
         for End { name, .. } in others.iter().take(TRIED_MAX) {
             self.say(
                 "tasks",
                 Check::Note,
-                format!("{name} takes none: it is not ready, is to stop, or its node is down"),
+                format!("{name} accepts no connections: it is not ready, is stopping, or its node is down"),
             );
         }
         self.some_of("tasks", receiving)
@@ -230,9 +232,11 @@ impl<'a> Steps<'a> {
         let [own, other] = [source, target].map(|end| listed(end.networks(view).map(|one| &one.spec.name), "none"));
         match network {
             Some(network) => self.say("network", Check::Holds, format!("both are on {}", network.spec.name)),
-            None => {
-                self.say("network", Check::Fails, format!("one is on {own}, the other on {other}; put both on one"))
-            }
+            None => self.say(
+                "network",
+                Check::Fails,
+                format!("no shared network: the source is on {own}, the target on {other}; attach both to one network"),
+            ),
         }
         network
     }
@@ -248,9 +252,9 @@ impl<'a> Steps<'a> {
         let rules = rules_for([network.spec.policy.as_ref(), own], to).filter(|_| from != to);
         let (check, words) =
             match rules.as_ref().map(|rules| rules.iter().find(|rule| rule.admits(from, port)).ok_or(rules)) {
-                None => (Check::Holds, "none applies".to_owned()),
+                None => (Check::Holds, "no policy applies".to_owned()),
                 Some(Ok(rule)) => (Check::Holds, format!("open to {}", in_words(&[rule]))),
-                Some(Err(rules)) => (Check::Fails, format!("denied: it is open to {}", in_words(rules))),
+                Some(Err(rules)) => (Check::Fails, format!("denied: open only to {}", in_words(rules))),
             };
         self.say("policy", check.clone(), words);
         check == Check::Holds
@@ -275,7 +279,7 @@ impl<'a> Steps<'a> {
             return self.say(
                 "port",
                 Check::Note,
-                format!("{published_port}/{protocol} leads to {target_port}, and is not tried"),
+                format!("{published_port}/{protocol} forwards to {target_port} (not tested)"),
             );
         }
         for (task, place) in tasks.iter().filter_map(|task| Some((task, task.places.last()?))) {

@@ -159,7 +159,7 @@ impl Draft {
             // What changes nothing is not worth a log entry.
             Ok(events) if events.is_empty() => return,
             Ok(_) => {}
-            Err(conflict) => return tracing::debug!(%conflict, "a decision does not apply"),
+            Err(conflict) => return tracing::debug!(%conflict, "failed to apply a leader decision"),
         }
         self.changes += trial.changes.len();
         match self.txns.last_mut().filter(|_| joins_last) {

@@ -62,11 +62,11 @@ pub(super) struct HelloReply {
 /// Why a packet was dropped.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PacketError {
-    #[error("packet of gossip version {0}, this is {VERSION} (run the same version of swarm on all nodes)")]
+    #[error("packet has gossip version {0}, expected {VERSION} (run the same version of swarm on all nodes)")]
     Version(u8),
     #[error("malformed packet")]
     Malformed,
-    #[error("the generation of node {0} lies in the future (set the clocks of both hosts, e.g. with an NTP client)")]
+    #[error("the generation of node {0} is in the future (synchronize the clocks of both hosts, e.g. with NTP)")]
     Generation(NodeId),
 }
 
@@ -227,7 +227,7 @@ pub(super) enum CodecError {
     Decode(#[source] DecodeError),
     #[error("a member's name is too long")]
     Name,
-    #[error("the sender's generation lies in the future")]
+    #[error("the sender's generation is in the future")]
     Generation,
     #[error("no room left in the packet")]
     Full,

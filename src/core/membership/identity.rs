@@ -75,7 +75,7 @@ pub enum MemberInfoError {
         name: String,
     },
     /// An address nobody could send to.
-    #[error("the {which} address {address} cannot be reached by others (give one with --advertise-addr)")]
+    #[error("the {which} address {address} is not reachable from other nodes (set one with --advertise-addr)")]
     Unspecified {
         /// `gossip` or `overlay`.
         which: &'static str,

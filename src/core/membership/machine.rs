@@ -508,7 +508,7 @@ impl Membership {
         let mut collected = Collected::default();
         if let Err(error) = act(&mut self.foca, &mut collected) {
             self.counters.inputs_refused += 1;
-            debug!(%error, "gossip input refused");
+            debug!(%error, "gossip input rejected");
         }
         let round_trip = self.note_probe(now, &collected);
         out.sends.append(&mut collected.sends);
@@ -628,7 +628,7 @@ impl Membership {
         if size_class != self.size_class {
             self.size_class = size_class;
             if let Err(error) = self.foca.set_config(settings(size_class)) {
-                debug!(%error, "gossip settings not changed");
+                debug!(%error, "failed to apply gossip settings");
             }
         }
     }

@@ -11,9 +11,9 @@ const NAMES_MAX: usize = 1000;
 pub enum BadResource {
     #[error("\"{text}\" is not KIND=AMOUNT or KIND=NAME")]
     NoPair { text: String },
-    #[error("\"{text}\": an amount is 1 or more")]
+    #[error("\"{text}\": the amount must be at least 1")]
     BadAmount { text: String },
-    #[error("\"{kind}\" is given by amount and by name: use one of them for all of a kind")]
+    #[error("\"{kind}\" is given both by amount and by name: use one form per kind")]
     Mixed { kind: String },
     #[error("\"{kind}={name}\" is given twice")]
     Twice { kind: String, name: String },
@@ -95,10 +95,10 @@ mod tests {
             (&["=1"], "is not KIND=AMOUNT"),
             (&["gpu=a=b"], "is not KIND=AMOUNT"),
             (&["gpu=1,"], "\"\" is not KIND=AMOUNT"),
-            (&["gpu=0"], "\"gpu=0\": an amount is 1 or more"),
-            (&["gpu=-2"], "an amount is 1 or more"),
-            (&["gpu=2", "gpu=a"], "\"gpu\" is given by amount and by name"),
-            (&["gpu=a,gpu=2"], "\"gpu\" is given by amount and by name"),
+            (&["gpu=0"], "\"gpu=0\": the amount must be at least 1"),
+            (&["gpu=-2"], "the amount must be at least 1"),
+            (&["gpu=2", "gpu=a"], "\"gpu\" is given both by amount and by name"),
+            (&["gpu=a,gpu=2"], "\"gpu\" is given both by amount and by name"),
             (&["gpu=a", "gpu=a"], "\"gpu=a\" is given twice"),
             (&["gpu=1", "gpu=2"], "\"gpu=2\" is given twice"),
         ] {

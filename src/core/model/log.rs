@@ -27,11 +27,11 @@ impl LogDriver {
         if let Some(text) = self.options.get("max-size") {
             let size = size(text).filter(|size| *size > 0);
             limits.file_bytes_max =
-                Some(size.ok_or_else(|| format!("max-size: must be a size such as 10m, this is \"{text}\""))?);
+                Some(size.ok_or_else(|| format!("max-size: must be a size such as 10m, got \"{text}\""))?);
         }
         if let Some(text) = self.options.get("max-file") {
             let count = text.parse().ok().filter(|count| *count > 0);
-            limits.files_max = Some(count.ok_or_else(|| format!("max-file: must be at least 1, this is \"{text}\""))?);
+            limits.files_max = Some(count.ok_or_else(|| format!("max-file: must be at least 1, got \"{text}\""))?);
         }
         Ok(limits)
     }

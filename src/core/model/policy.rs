@@ -79,7 +79,7 @@ impl FromStr for Party {
         let is_name = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
         match is_name && (1..=u8::MAX.into()).contains(&text.len()) {
             true => Ok(Party::Service(text.to_owned())),
-            false => Err(format!("\"{text:.64}\" is neither the name of a service nor a subnet such as 10.1.0.0/24")),
+            false => Err(format!("\"{text:.64}\" is not a service name or a subnet such as 10.1.0.0/24")),
         }
     }
 }
@@ -101,7 +101,7 @@ impl FromStr for PortSpan {
         let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
         match (Protocol::named(protocol), first.parse(), last.parse()) {
             (Some(protocol), Ok(first @ 1..), Ok(last)) if first <= last => Ok(Self { protocol, first, last }),
-            _ => Err(format!("\"{text:.64}\" is no port such as 80, 53/udp or 8000-8100/tcp")),
+            _ => Err(format!("\"{text:.64}\" is not a valid port: use a form such as 80, 53/udp or 8000-8100/tcp")),
         }
     }
 }

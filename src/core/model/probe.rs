@@ -64,16 +64,19 @@ impl ProbeAction {
         } else if let Some(rest) = text.strip_prefix("tcp://") {
             match host_and_port(rest)? {
                 ("", Some(port)) => Ok(Self::Tcp { port }),
-                ("", None) => Err(format!("\"{text}\" names no port: use tcp://:PORT")),
-                (..) => Err(format!("\"{text}\" names a host: it is the container that is probed, use tcp://:PORT")),
+                ("", None) => Err(format!("\"{text}\" has no port: use tcp://:PORT")),
+                (..) => Err(format!(
+                    "\"{text}\" must not include a host, because probes connect to the container: use tcp://:PORT"
+                )),
             }
         } else if let Some(rest) = text.strip_prefix("exec:") {
-            let command = split(rest).ok_or_else(|| format!("\"{rest}\" is no command line"))?;
-            if command.is_empty() { Err("exec: names no command".to_owned()) } else { Ok(Self::Exec { command }) }
+            let command = split(rest).ok_or_else(|| format!("\"{rest}\" is not a valid command line"))?;
+            if command.is_empty() { Err("exec: requires a command".to_owned()) } else { Ok(Self::Exec { command }) }
         } else if text.starts_with("https://") {
-            Err("https:// is not supported: probe a port without TLS, or that it is open with tcp://:PORT".to_owned())
+            Err("https:// is not supported: probe a port without TLS, or use tcp://:PORT to check that it is open"
+                .to_owned())
         } else {
-            Err(format!("\"{text}\" is no probe: use http://:PORT/PATH, tcp://:PORT or exec:COMMAND"))
+            Err(format!("\"{text}\" is not a valid probe: use http://:PORT/PATH, tcp://:PORT or exec:COMMAND"))
         }
     }
 }
@@ -84,7 +87,7 @@ fn host_and_port(authority: &str) -> Result<(&str, Option<u16>), String> {
     let Some(at) = colon else { return Ok((authority, None)) };
     match authority[at + 1..].parse() {
         Ok(port @ 1..) => Ok((&authority[..at], Some(port))),
-        Ok(0) | Err(_) => Err(format!("\"{}\" is no port: use 1 to 65535", &authority[at + 1..])),
+        Ok(0) | Err(_) => Err(format!("\"{}\" is not a valid port: use 1 to 65535", &authority[at + 1..])),
     }
 }
 
@@ -118,17 +121,17 @@ mod tests {
         for (text, words) in [
             ("8080", "use http://:PORT/PATH, tcp://:PORT or exec:COMMAND"),
             ("https://:443/", "https:// is not supported"),
-            ("http://:0/", "\"0\" is no port"),
-            ("http://:65536/", "is no port"),
-            ("http://a:b/", "\"b\" is no port"),
-            ("tcp://", "names no port"),
-            ("tcp://db:5432", "names a host"),
-            ("exec: ", "names no command"),
+            ("http://:0/", "\"0\" is not a valid port"),
+            ("http://:65536/", "is not a valid port"),
+            ("http://a:b/", "\"b\" is not a valid port"),
+            ("tcp://", "has no port"),
+            ("tcp://db:5432", "must not include a host"),
+            ("exec: ", "requires a command"),
         ] {
             let error = parse(text).expect_err(text);
             assert!(error.contains(words), "{text}: {error}");
         }
         let unsplit = ProbeAction::parse("exec:'a", |_| None).expect_err("not closed");
-        assert!(unsplit.contains("no command line"), "{unsplit}");
+        assert!(unsplit.contains("not a valid command line"), "{unsplit}");
     }
 }

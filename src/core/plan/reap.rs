@@ -89,7 +89,7 @@ fn reap_task(view: &View, task: &Task, now: WallTime, plan: &mut Plan) {
         plan.add(vec![Change::Delete(ObjectRef::Task(task.id))]);
     } else if task.status.state.is_terminal() {
     } else if !task.is_wanted() && task.status.state < TaskState::Assigned {
-        plan.add(vec![end(task, TaskState::Shutdown, "shutdown before it was given to a node", "", now)]);
+        plan.add(vec![end(task, TaskState::Shutdown, "shut down before it was assigned to a node", "", now)]);
     } else if once::outlives_its_node(task) {
         // Dispatch says when it is over.
     } else if let Some(id) = task.node {

@@ -341,7 +341,9 @@ impl<'a> Census<'a> {
     fn carry_out(&mut self, view: &View, board: &Board, task: &Task, from: NodeId, to: NodeId) -> Shift {
         let service = task.service;
         let name = |id: NodeId| view.node_name(id);
-        let load = |id: NodeId| format!("{} has {} tasks ({} of it)", name(id), self.total(id), self.on(service, id));
+        let load = |id: NodeId| {
+            format!("{} has {} tasks ({} of this service)", name(id), self.total(id), self.on(service, id))
+        };
         let why = format!("{}, {}", load(from), load(to));
         if let Some(tasks) = self.movable.get_mut(&from) {
             tasks.retain(|other| other.id != task.id);

@@ -30,17 +30,17 @@ pub fn waiting_reason(view: &View, task: &Task, now: WallTime) -> Option<String>
     let told = Some(task.status.err.clone()).filter(|err| !err.is_empty());
     let node = task.node.and_then(|id| view.node(id));
     told.or_else(|| match task.status.state {
-        TaskState::New => Some("waits for its addresses: the managers have not come to it yet".to_owned()),
-        TaskState::Pending => Some("waits for a node: the managers have not come to it yet".to_owned()),
-        TaskState::Assigned => Some(at_node(task, node, "to take it")),
+        TaskState::New => Some("waiting for address allocation".to_owned()),
+        TaskState::Pending => Some("waiting to be scheduled".to_owned()),
+        TaskState::Assigned => Some(at_node(task, node, "to accept it")),
         TaskState::Ready if task.desired < TaskState::Running => held(view, task, now),
         TaskState::Ready => Some(at_node(task, node, "to start it")),
         TaskState::Accepted | TaskState::Preparing | TaskState::Starting => Some(at_work(task, node)),
-        TaskState::Running => Some("runs, and is not healthy or ready yet".to_owned()),
+        TaskState::Running => Some("running, but not yet healthy or ready".to_owned()),
         // A job's is done.
         TaskState::Complete if task.job_iteration.is_some() => None,
         TaskState::Complete | TaskState::Shutdown | TaskState::Failed | TaskState::Rejected => {
-            Some("ended; the managers have not come to it yet".to_owned())
+            Some("exited; waiting for the orchestrator".to_owned())
         }
         TaskState::Remove | TaskState::Orphaned => None,
     })
@@ -65,9 +65,9 @@ fn name(node: &Node) -> String {
 fn at_node(task: &Task, node: Option<&std::sync::Arc<Node>>, what: &str) -> String {
     match (node, task.node) {
         (Some(node), _) => match node.status.state {
-            NodeState::Ready => format!("waits for node {} {what}", name(node)),
+            NodeState::Ready => format!("waiting for node {} {what}", name(node)),
             NodeState::Down => format!("its node {} is down", name(node)),
-            NodeState::Unknown => format!("its node {} was not heard of yet", name(node)),
+            NodeState::Unknown => format!("its node {} has not connected yet", name(node)),
             NodeState::Disconnected => format!("its node {} is disconnected", name(node)),
         },
         (None, _) => "its node was removed".to_owned(),
@@ -79,7 +79,7 @@ fn at_work(task: &Task, node: Option<&std::sync::Arc<Node>>) -> String {
     match node.map(|node| node.status.state) {
         Some(NodeState::Ready) if !task.status.message.is_empty() => task.status.message.clone(),
         Some(NodeState::Ready | NodeState::Down | NodeState::Unknown | NodeState::Disconnected) | None => {
-            at_node(task, node, "to go on")
+            at_node(task, node, "to continue")
         }
     }
 }
@@ -95,9 +95,9 @@ fn held(view: &View, task: &Task, now: WallTime) -> Option<String> {
         Some((until, Hold::Delay)) => format!("restarts in {}", seconds(until.since(now))),
         Some((until, Hold::Stopping(other))) => {
             let left = seconds(until.since(now));
-            format!("waits for {} to stop, {left} at the most", other.name())
+            format!("waiting for {} to stop, at most {left}", other.name())
         }
-        None => "prepared; the managers have not come to it yet".to_owned(),
+        None => "prepared; waiting for the orchestrator".to_owned(),
     };
     Some(words)
 }
@@ -107,17 +107,18 @@ fn until_over(view: &View, other: &Task) -> String {
     let node = other.node.and_then(|id| view.node(id));
     match (node, crate::lease::task_over_after(other)) {
         (Some(node), _) if node.status.state == NodeState::Ready => {
-            format!("waits for {} on node {} to be over", other.name(), name(node))
+            format!("waiting for {} on node {} to terminate", other.name(), name(node))
         }
         (_, Some(after)) => {
-            let lost = node.map_or("its node was removed".to_owned(), |node| format!("node {} is lost", name(node)));
+            let lost =
+                node.map_or("its node was removed".to_owned(), |node| format!("node {} is unreachable", name(node)));
             format!(
-                "waits for {} to be over: {lost}, and it may run there for {} after that",
+                "waiting for {} to terminate: {lost}, and the task may keep running there for up to {} after that",
                 other.name(),
                 seconds(after)
             )
         }
-        (_, None) => format!("waits for {} to be over", other.name()),
+        (_, None) => format!("waiting for {} to terminate", other.name()),
     }
 }
 
@@ -161,7 +162,7 @@ fn nowhere(view: &View, service: &Service) -> Option<String> {
     let all = view.nodes().count();
     let fitting: Vec<_> = view.nodes().filter(|node| scheduler::fits(placement, node)).collect();
     if fitting.is_empty() {
-        return Some(format!("no node fits: {all} do not fulfil its constraints or platform"));
+        return Some(format!("no node fits: {all} do not match its constraints or platform"));
     }
     let takes = |node: &&&std::sync::Arc<Node>| {
         node.status.state == NodeState::Ready && node.spec.availability == Availability::Active
@@ -169,5 +170,5 @@ fn nowhere(view: &View, service: &Service) -> Option<String> {
     let has_task = slots(view, service).keys().any(|key| matches!(key, SlotKey::Node(_)));
     let away = fitting.len();
     (!has_task && fitting.iter().filter(takes).count() == 0)
-        .then(|| format!("no node fits: {away} that would are down, paused or drained"))
+        .then(|| format!("no node fits: {away} that match are down, paused or drained"))
 }

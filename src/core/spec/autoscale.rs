@@ -15,21 +15,22 @@ pub(super) fn autoscale(spec: &ServiceSpec) -> Result<(), Refusal> {
     match spec.mode {
         ServiceMode::Replicated { .. } => {}
         ServiceMode::Global | ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob => {
-            return invalid("Swarm.Autoscale: only a service in replicated mode can be scaled by its load");
+            return invalid("Swarm.Autoscale: requires replicated mode");
         }
     }
     if autoscale.min == 0 {
         return invalid(
-            "Swarm.Autoscale.Min: must be at least 1: without a task there is no load to scale up by (0 replicas stop the service)",
+            "Swarm.Autoscale.Min: must be at least 1, because load cannot be measured without a task (scale to 0 \
+             replicas to stop the service)",
         );
     }
     if autoscale.max < autoscale.min || autoscale.max > REPLICAS_MAX {
-        return invalid(format!("Swarm.Autoscale.Max: must be Min ({}) to {REPLICAS_MAX}", autoscale.min));
+        return invalid(format!("Swarm.Autoscale.Max: must be between Min ({}) and {REPLICAS_MAX}", autoscale.min));
     }
     let targets = [("CPUPercent", autoscale.cpu_percent), ("MemoryPercent", autoscale.memory_percent)];
     for (name, percent) in targets {
         if percent > PERCENT_MAX {
-            return invalid(format!("Swarm.Autoscale.{name}: must be 1 to {PERCENT_MAX}, or 0 for no such target"));
+            return invalid(format!("Swarm.Autoscale.{name}: must be 1 to {PERCENT_MAX}, or 0 to disable this target"));
         }
     }
     if autoscale.cpu_percent == 0 && autoscale.memory_percent == 0 && autoscale.requests_per_second == 0 {
@@ -38,13 +39,14 @@ pub(super) fn autoscale(spec: &ServiceSpec) -> Result<(), Refusal> {
     let published = spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Ingress);
     if autoscale.requests_per_second > 0 && !published {
         return invalid(
-            "Swarm.Autoscale.RequestsPerSecond: counts new connections to published ports, and the service publishes none in ingress mode",
+            "Swarm.Autoscale.RequestsPerSecond: requires a port published in ingress mode, because it counts new \
+             connections to those ports",
         );
     }
     let resources = &spec.task.resources;
     if autoscale.memory_percent > 0 && resources.limit_memory_bytes <= 0 && resources.reservations.memory_bytes <= 0 {
         return invalid(
-            "Swarm.Autoscale.MemoryPercent: is a part of the memory limit, set TaskTemplate.Resources.Limits.MemoryBytes",
+            "Swarm.Autoscale.MemoryPercent: requires a memory limit: set TaskTemplate.Resources.Limits.MemoryBytes",
         );
     }
     let [least, most] = [WINDOW_MIN, TIME_MAX].map(|time| time.as_secs());

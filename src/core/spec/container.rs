@@ -73,7 +73,7 @@ fn health(check: Option<&HealthConfig>) -> Result<(), Refusal> {
         None => Ok(()),
         Some("NONE") if check.test.len() == 1 => Ok(()),
         Some("CMD" | "CMD-SHELL") if check.test.len() > 1 => Ok(()),
-        Some("NONE" | "CMD" | "CMD-SHELL") => invalid(format!("{place}.Test: no command after its first word")),
+        Some("NONE" | "CMD" | "CMD-SHELL") => invalid(format!("{place}.Test: the command is missing")),
         Some(other) => invalid(format!("{place}.Test: must start with NONE, CMD or CMD-SHELL, not \"{other}\"")),
     }
 }

@@ -9,7 +9,7 @@ pub(super) fn dependencies(spec: &ServiceSpec) -> Result<(), Refusal> {
     for (index, dependency) in spec.depends_on.iter().enumerate() {
         let place = format!("Swarm.DependsOn[{index}].Service");
         if dependency.service.is_empty() {
-            return invalid(format!("{place}: name the service that comes first"));
+            return invalid(format!("{place}: the service name is required"));
         }
         if !names.insert(&dependency.service) {
             return invalid(format!("{place}: service {} is given twice", dependency.service));

@@ -26,13 +26,14 @@ pub(super) fn endpoint(endpoint: &EndpointSpec) -> Result<(), Refusal> {
         }
         if port.proxy_protocol && port.protocol != Protocol::Tcp {
             return invalid(format!(
-                "{place}.ProxyProtocol: is for tcp; a task sees the sender of {} as it is",
+                "{place}.ProxyProtocol: requires tcp; with {} the task already sees the client's address",
                 port.protocol
             ));
         }
         if port.proxy_protocol && port.mode == PublishMode::Ingress && endpoint.balance == Balance::SourceHash {
             return invalid(format!(
-                "{place}.ProxyProtocol: all its connections come from a node, so source-hash has nothing to go by; leave one of the two out"
+                "{place}.ProxyProtocol: cannot be combined with source-hash balancing, because proxied connections \
+                 have a node's source address; remove one of the two"
             ));
         }
         if endpoint.ports[..index].iter().any(|earlier| earlier.meets(port)) {
@@ -43,7 +44,7 @@ pub(super) fn endpoint(endpoint: &EndpointSpec) -> Result<(), Refusal> {
         }
     }
     if endpoint.mode == EndpointMode::Dnsrr && endpoint.balance != Balance::RoundRobin {
-        return invalid("Swarm.Balance: with dnsrr the clients choose a task themselves; use the mode vip");
+        return invalid("Swarm.Balance: requires endpoint mode vip; with dnsrr, clients choose the task");
     }
     super::policy::policy(endpoint.policy.as_ref(), true)
 }

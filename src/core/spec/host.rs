@@ -18,17 +18,21 @@ pub fn host_access(at: &str, container: &ContainerSpec) -> Result<(), Refusal> {
             let is_alone = device.target.is_empty() && device.permissions.is_empty();
             if !(is_described_name(&device.path) && is_alone) {
                 return invalid(format!(
-                    "{place}: \"{}\" is neither a path such as /dev/fuse nor a name such as nvidia.com/gpu=0 alone",
+                    "{place}: \"{}\" must be a device path such as /dev/fuse, or a CDI device name such as \
+                     nvidia.com/gpu=0 with no other fields",
                     device.path
                 ));
             }
             continue;
         }
         if !(device.target.is_empty() || device.target.starts_with('/')) {
-            return invalid(format!("{place}: paths of devices must be absolute, such as /dev/fuse"));
+            return invalid(format!("{place}: device paths must be absolute, such as /dev/fuse"));
         }
         if !is_access(&device.permissions) {
-            return invalid(format!("{place}.CgroupPermissions: \"{}\" is not of r, w and m", device.permissions));
+            return invalid(format!(
+                "{place}.CgroupPermissions: \"{}\" must be a combination of r, w and m",
+                device.permissions
+            ));
         }
     }
     if let Some(rule) = access.device_rules.iter().find(|rule| !is_device_rule(rule)) {
@@ -46,10 +50,10 @@ pub(super) fn host(container: &ContainerSpec) -> Result<(), Refusal> {
     host_access("Swarm.Host", container)?;
     for (kind, hooks) in [("PostStart", &container.post_start), ("PreStop", &container.pre_stop)] {
         if hooks.len() > HOOKS_MAX {
-            return invalid(format!("Swarm.{kind}: {} commands, at most {HOOKS_MAX} are run", hooks.len()));
+            return invalid(format!("Swarm.{kind}: {} commands given, at most {HOOKS_MAX} are allowed", hooks.len()));
         }
         if let Some(index) = hooks.iter().position(|hook| hook.command.iter().all(String::is_empty)) {
-            return invalid(format!("Swarm.{kind}[{index}].Command: must be given"));
+            return invalid(format!("Swarm.{kind}[{index}].Command: is required"));
         }
     }
     Ok(())
@@ -132,7 +136,7 @@ mod tests {
         for wrong in ["fuse", "", "a/b=", "a/b/c=d", "=x"] {
             assert!(said(&with(vec![device(wrong, "")], &[])).starts_with("Swarm.Host.Devices[0]: "), "{wrong}");
         }
-        assert!(said(&with(vec![device("nvidia.com/gpu=0", "rw")], &[])).contains("alone"));
+        assert!(said(&with(vec![device("nvidia.com/gpu=0", "rw")], &[])).contains("with no other fields"));
         assert!(said(&with(vec![device("/dev/fuse", "rx")], &[])).contains("CgroupPermissions: \"rx\""));
         for wrong in ["c 1:x r", "d 1:1 r", "c 1:1", "c 1:1 ", "c 1 rw"] {
             assert!(said(&with(Vec::new(), &[wrong])).contains(wrong), "{wrong}");

@@ -15,14 +15,14 @@ const DETAILS: [&str; 5] = ["env", "env-regex", "labels", "labels-regex", "tag"]
 /// Options that a container does without, each with why.
 pub fn unheeded_log_options(driver: &LogDriver) -> impl Iterator<Item = (&str, &'static str)> {
     let keys = driver.options.keys().map(String::as_str).filter(|key| DETAILS.contains(key));
-    keys.map(|key| (key, "ignored; lines of a log have no details of their own"))
+    keys.map(|key| (key, "ignored; per-line log attributes are not supported"))
 }
 
 /// `name` and `options` are the places of the two in the API.
 pub fn log_driver(name: &str, options: &str, driver: &LogDriver) -> Result<(), Refusal> {
     if !DRIVERS.contains(&driver.name.as_str()) {
         return invalid(format!(
-            "{name}: log driver \"{}\" is not supported, use json-file or local, or none to keep no log",
+            "{name}: log driver \"{}\" is not supported, use json-file or local, or none to disable logging",
             driver.name
         ));
     }

@@ -36,7 +36,7 @@ pub(super) fn mode(spec: &ServiceSpec) -> Result<(), Refusal> {
         canary > 0 && *update == UpdateConfig { canary, canary_promote_after, ..UpdateConfig::default() }
     });
     if canary_alone {
-        return invalid("Swarm.Canary: a job is not updated in steps and has no canaries");
+        return invalid("Swarm.Canary: jobs have no rolling updates, so canaries are not supported");
     }
     if spec.update.is_some() {
         return invalid("UpdateConfig: Jobs may not have an update config");
@@ -46,7 +46,8 @@ pub(super) fn mode(spec: &ServiceSpec) -> Result<(), Refusal> {
     }
     if spec.task.restart.condition == RestartCondition::Any {
         return invalid(
-            "TaskTemplate.RestartPolicy.Condition: a task of a job that completed is not run again, use \"on-failure\" or \"none\"",
+            "TaskTemplate.RestartPolicy.Condition: completed job tasks are never restarted, use \"on-failure\" or \
+             \"none\"",
         );
     }
     Ok(())

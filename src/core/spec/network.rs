@@ -22,7 +22,7 @@ pub fn network(spec: &NetworkSpec) -> Result<(), Refusal> {
         NetworkDriver::Macvlan => macvlan(spec)?,
         NetworkDriver::Host | NetworkDriver::None => return Err(only_one()),
         NetworkDriver::Bridge | NetworkDriver::LocalMacvlan => {
-            return invalid("Driver: a cluster has networks between hosts only, use overlay");
+            return invalid("Driver: a cluster network must span hosts, use overlay");
         }
     }
     policy(spec)?;
@@ -46,11 +46,11 @@ pub fn local_network(spec: &NetworkSpec) -> Result<(), Refusal> {
         NetworkDriver::Bridge => bridge_options(spec)?,
         NetworkDriver::LocalMacvlan => macvlan(spec)?,
         NetworkDriver::Host | NetworkDriver::None => return Err(only_one()),
-        NetworkDriver::Overlay | NetworkDriver::Macvlan => return invalid("Driver: such a network is of a cluster"),
+        NetworkDriver::Overlay | NetworkDriver::Macvlan => return invalid("Driver: this driver requires swarm scope"),
     }
     policy(spec)?;
     if spec.ingress {
-        return invalid("Ingress: the network of published ports is an overlay");
+        return invalid("Ingress: the ingress network must use the overlay driver");
     }
     ipam(spec)
 }
@@ -77,7 +77,8 @@ fn options(spec: &NetworkSpec) -> Result<(), Refusal> {
             MTU_OPTION => mtu(spec, value)?,
             _ => {
                 return invalid(format!(
-                    "Options.{option}: is not supported; only {MTU_OPTION} is, and encrypted, which every overlay network is"
+                    "Options.{option}: is not supported; the supported options are {MTU_OPTION} and encrypted \
+                     (overlay networks are always encrypted)"
                 ));
             }
         }
@@ -89,7 +90,7 @@ fn mtu(spec: &NetworkSpec, value: &str) -> Result<(), Refusal> {
     let (least, most) = (if spec.ipv6 { IPV6_MTU_MIN.into() } else { *MTU_BYTES.start() }, *MTU_BYTES.end());
     match spec.mtu_max().is_some_and(|mtu| (least..=most).contains(&mtu)) {
         true => Ok(()),
-        false => invalid(format!("Options.{MTU_OPTION}: must be {least} to {most} bytes, this is \"{value}\"")),
+        false => invalid(format!("Options.{MTU_OPTION}: must be {least} to {most} bytes, got \"{value}\"")),
     }
 }
 
@@ -109,11 +110,14 @@ fn bridge_options(spec: &NetworkSpec) -> Result<(), Refusal> {
             // Of an interface that is not there: see `unheeded_bridge_name`.
             ("name", _) => {}
             ("host_binding_ipv4", _) if spec.host_binding().is_some() => {}
-            ("host_binding_ipv4", _) => return invalid(format!("Options.{option}: \"{value}\" is no IPv4 address")),
+            ("host_binding_ipv4", _) => {
+                return invalid(format!("Options.{option}: \"{value}\" is not a valid IPv4 address"));
+            }
             _ if option == MTU_OPTION => mtu(spec, value)?,
             _ => {
                 return invalid(format!(
-                    "Options.{option}: \"{value}\" is not supported; a bridge takes {MTU_OPTION} and {HOST_BINDING_OPTION}"
+                    "Options.{option}: \"{value}\" is not supported; bridge networks support {MTU_OPTION} and \
+                     {HOST_BINDING_OPTION}"
                 ));
             }
         }
@@ -123,7 +127,7 @@ fn bridge_options(spec: &NetworkSpec) -> Result<(), Refusal> {
 
 fn policy(spec: &NetworkSpec) -> Result<(), Refusal> {
     if spec.policy.is_some() && (spec.ingress || spec.driver != NetworkDriver::Overlay) {
-        return invalid("Swarm.Policy: is for overlay networks, but for that of published ports");
+        return invalid("Swarm.Policy: is supported only on overlay networks other than the ingress network");
     }
     super::policy::policy(spec.policy.as_ref(), false)
 }
@@ -132,38 +136,40 @@ fn policy(spec: &NetworkSpec) -> Result<(), Refusal> {
 fn macvlan(spec: &NetworkSpec) -> Result<(), Refusal> {
     let is_link = |name: &String| (1..=LINK_NAME_BYTES_MAX).contains(&name.len());
     if !spec.driver_options.get(PARENT_OPTION).is_some_and(is_link) {
-        return invalid("Options.parent: name the link of the host that the macvlan is on, such as eth0");
+        return invalid("Options.parent: is required for macvlan: name a host interface, such as eth0");
     }
     let mut others = spec.driver_options.iter().filter(|(option, _)| *option != PARENT_OPTION);
     if let Some((option, value)) = others.find(|(option, value)| *option != "macvlan_mode" || *value != "bridge") {
         return invalid(format!(
-            "Options.{option}: \"{value}\" is not supported; a macvlan takes parent, and is in the mode bridge"
+            "Options.{option}: \"{value}\" is not supported; macvlan networks support only parent and bridge mode"
         ));
     }
     if let Some(family) = Family::BOTH.into_iter().find(|family| spec.draws(*family)) {
         return invalid(format!(
-            "IPAM.Config: give a macvlan the {} subnet of its link, with a range that is free there",
+            "IPAM.Config: a macvlan network requires the {} subnet of its parent interface, with an IP range that is \
+             unused there",
             family.name()
         ));
     }
-    if spec.ingress { invalid("Ingress: the network of published ports is an overlay") } else { Ok(()) }
+    if spec.ingress { invalid("Ingress: the ingress network must use the overlay driver") } else { Ok(()) }
 }
 
 fn ipam(spec: &NetworkSpec) -> Result<(), Refusal> {
     if spec.ipv6_only && (!spec.ipv6 || spec.ingress) {
-        return invalid(
-            "EnableIPv4: can be turned off where IPv6 is turned on, but not on the network of published ports",
-        );
+        return invalid("EnableIPv4: can be disabled only when IPv6 is enabled, and not on the ingress network");
     }
     if spec.ipam.len() >= SUBNETS_MAX {
-        return invalid(format!("IPAM.Config: a network can be given {} subnets; use larger ones", SUBNETS_MAX - 1));
+        return invalid(format!(
+            "IPAM.Config: a network can have at most {} subnets; use larger ones",
+            SUBNETS_MAX - 1
+        ));
     }
     for (at, wanted) in spec.ipam.iter().enumerate() {
         let (place, net, family) = (format!("IPAM.Config[{at}]"), wanted.subnet, wanted.given().family());
         if !spec.has(family) {
             let name = family.name();
             return invalid(format!(
-                "{place}.Subnet: {net} is of {name}, which is not enabled; set Enable{name}, or leave it out"
+                "{place}.Subnet: {net} is {name}, which is not enabled; set Enable{name}, or remove the subnet"
             ));
         }
         if let Some(other) = spec.ipam[..at].iter().find(|other| overlap(&other.subnet, &net)) {
@@ -186,7 +192,7 @@ fn subnet(wanted: &IpamSubnet, place: &str) -> Result<(), Refusal> {
     // Global and unique local addresses: the others are not routed.
     let is_routed = |addr: std::net::Ipv6Addr| matches!(addr.octets()[0], 0x20..=0x3f | 0xfc | 0xfd);
     if matches!(subnet, ipnet::IpNet::V6(net) if !is_routed(net.network()) || !is_routed(net.broadcast())) {
-        return invalid(format!("{place}.Subnet: {subnet} is not routed; use a part of fd00::/8 or 2000::/3"));
+        return invalid(format!("{place}.Subnet: {subnet} is not routable; use a subnet of fd00::/8 or 2000::/3"));
     }
     if let Some(gateway) = wanted.gateway.filter(|gateway| !subnet.contains(gateway)) {
         return invalid(format!("{place}.Gateway: {gateway} is not in {subnet}"));
@@ -199,7 +205,8 @@ fn subnet(wanted: &IpamSubnet, place: &str) -> Result<(), Refusal> {
     }
     if let Some((name, addr)) = wanted.auxiliary.iter().find(|(_, addr)| **addr == wanted.given().gateway) {
         return invalid(format!(
-            "{place}.AuxiliaryAddresses.{name}: {addr} is the gateway's, which is in use on every node; give it another with Gateway"
+            "{place}.AuxiliaryAddresses.{name}: {addr} is the gateway address, which is in use on every node; set \
+             Gateway to another address"
         ));
     }
     Ok(())

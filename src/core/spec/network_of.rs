@@ -10,7 +10,9 @@ pub(super) fn network_of(spec: &ServiceSpec) -> Result<(), Refusal> {
         return Ok(());
     }
     if *name == spec.name {
-        return invalid("Swarm.NetworkOf: names the service itself: name another, or leave it out");
+        return invalid(
+            "Swarm.NetworkOf: a service cannot join its own network namespace: name another service, or remove it",
+        );
     }
     let own = [
         ("TaskTemplate.Networks[0]", !spec.task.networks.is_empty()),
@@ -24,12 +26,12 @@ pub(super) fn network_of(spec: &ServiceSpec) -> Result<(), Refusal> {
     ];
     if let Some((place, _)) = own.iter().find(|(_, given)| *given) {
         return invalid(format!(
-            "{place}: the service is in the network of {name} (Swarm.NetworkOf): say it of {name}"
+            "{place}: the service shares the network namespace of {name} (Swarm.NetworkOf): set this on {name} instead"
         ));
     }
     if let Some(place) = start_first(spec) {
         return invalid(format!(
-            "{place}.Order: start-first would have two tasks in one network (Swarm.NetworkOf), use stop-first"
+            "{place}.Order: start-first would run two tasks in one network namespace (Swarm.NetworkOf), use stop-first"
         ));
     }
     Ok(())

@@ -15,15 +15,15 @@ pub(super) fn at_most_one(spec: &ServiceSpec) -> Result<(), Refusal> {
             ));
         }
         ServiceMode::Global | ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob => {
-            return invalid("Swarm.AtMostOne: only for services in replicated mode, with one replica");
+            return invalid("Swarm.AtMostOne: requires replicated mode with one replica");
         }
     }
     if spec.autoscale.is_some() {
-        return invalid("Swarm.AtMostOne: a service that scales has more than one task, remove Swarm.Autoscale");
+        return invalid("Swarm.AtMostOne: cannot be combined with autoscaling, remove Swarm.Autoscale");
     }
     if let Some(place) = start_first(spec) {
         return invalid(format!(
-            "{place}.Order: start-first would have two tasks of a service with Swarm.AtMostOne, use stop-first"
+            "{place}.Order: start-first would run two tasks of a service with Swarm.AtMostOne, use stop-first"
         ));
     }
     if lease < LEASE_MIN || lease > LEASE_MAX {

@@ -11,7 +11,8 @@ pub(super) fn policy(policy: Option<&Policy>, of_service: bool) -> Result<(), Re
     for (at, rule) in policy.iter().flat_map(|policy| &policy.allow).enumerate() {
         if of_service && !rule.to.is_empty() {
             return invalid(format!(
-                "Swarm.Policy.Allow[{at}].To: the policy of a service is about connections to that service; leave it out"
+                "Swarm.Policy.Allow[{at}].To: is not allowed in a service's policy, which always applies to that \
+                 service; remove it"
             ));
         }
         let lists = [rule.from.len(), rule.to.len(), rule.ports.len()];
@@ -19,7 +20,8 @@ pub(super) fn policy(policy: Option<&Policy>, of_service: bool) -> Result<(), Re
     }
     if combinations > COMBINATIONS_MAX {
         return invalid(format!(
-            "Swarm.Policy: it allows {combinations} combinations of parties and ports, at most {COMBINATIONS_MAX} can be; use subnets and ranges of ports"
+            "Swarm.Policy: expands to {combinations} combinations of peers and ports, and the limit is \
+             {COMBINATIONS_MAX}; use subnets and port ranges"
         ));
     }
     Ok(())

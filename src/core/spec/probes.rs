@@ -21,7 +21,9 @@ pub(super) fn probes(container: &ContainerSpec) -> Result<(), Refusal> {
     if let Some(liveness) = &container.liveness {
         probe("Swarm.Liveness", liveness)?;
         if liveness.successes != 1 {
-            return invalid("Swarm.Liveness.Successes: must be 1: what was found not to live is replaced");
+            return invalid(
+                "Swarm.Liveness.Successes: must be 1, because a task that fails its liveness probe is replaced",
+            );
         }
     }
     Ok(())
@@ -32,7 +34,7 @@ fn probe(place: &str, probe: &Probe) -> Result<(), Refusal> {
         ProbeAction::Http { port, path, host } => http(&format!("{place}.HTTP"), *port, path, host)?,
         ProbeAction::Tcp { port } => self::port(&format!("{place}.TCP"), *port)?,
         ProbeAction::Exec { command } if command.first().is_none_or(String::is_empty) => {
-            return invalid(format!("{place}.Exec.Command: name the program to run"));
+            return invalid(format!("{place}.Exec.Command: is required"));
         }
         ProbeAction::Exec { .. } => {}
     }
@@ -56,7 +58,7 @@ fn probe(place: &str, probe: &Probe) -> Result<(), Refusal> {
 
 fn port(place: &str, port: u16) -> Result<(), Refusal> {
     match port {
-        0 => invalid(format!("{place}.Port: must be a port of the container, 1 to 65535")),
+        0 => invalid(format!("{place}.Port: must be a container port, 1 to 65535")),
         1.. => Ok(()),
     }
 }
@@ -70,7 +72,7 @@ fn http(place: &str, port: u16, path: &str, host: &str) -> Result<(), Refusal> {
     let odd = |byte: u8| !byte.is_ascii_graphic() || br##""<>\^`{|}#"##.contains(&byte);
     if path.bytes().any(odd) || path.len() > TEXT_BYTES_MAX {
         return invalid(format!(
-            "{place}.Path: must be up to {TEXT_BYTES_MAX} characters of a URL; write others as %XX"
+            "{place}.Path: must be at most {TEXT_BYTES_MAX} URL characters; percent-encode others as %XX"
         ));
     }
     if host.bytes().any(|byte| odd(byte) || b"/?@".contains(&byte)) || host.len() > TEXT_BYTES_MAX {
@@ -108,21 +110,24 @@ mod tests {
     #[test]
     fn a_probe_that_could_never_succeed_is_refused_by_the_name_of_its_field() {
         let readiness = |probe: Probe| refused(|container| container.readiness = Some(probe));
-        let none = "Swarm.Readiness.HTTP.Port: must be a port of the container, 1 to 65535";
+        let none = "Swarm.Readiness.HTTP.Port: must be a container port, 1 to 65535";
         assert_eq!(readiness(http(0, "/", "")), none);
         assert_eq!(readiness(http(80, "ready", "")), "Swarm.Readiness.HTTP.Path: \"ready\" must begin with /");
         for path in ["/a b", "/a\r\nX: y", "/a#b", "/\u{e4}", &format!("/{}", "a".repeat(1024))] {
-            assert!(readiness(http(80, path, "")).starts_with("Swarm.Readiness.HTTP.Path: must be up to"), "{path:?}");
+            assert!(
+                readiness(http(80, path, "")).starts_with("Swarm.Readiness.HTTP.Path: must be at most"),
+                "{path:?}"
+            );
         }
         for host in ["a b", "a/b", "a\r\nX: y", "u@a"] {
             assert!(readiness(http(80, "/", host)).starts_with("Swarm.Readiness.HTTP.Host: "), "{host:?}");
         }
         let tcp = Probe::of(ProbeAction::Tcp { port: 0 });
         let words = refused(|container| container.liveness = Some(tcp));
-        assert_eq!(words, "Swarm.Liveness.TCP.Port: must be a port of the container, 1 to 65535");
+        assert_eq!(words, "Swarm.Liveness.TCP.Port: must be a container port, 1 to 65535");
         for command in [vec![], vec![String::new()]] {
             let words = readiness(Probe::of(ProbeAction::Exec { command }));
-            assert_eq!(words, "Swarm.Readiness.Exec.Command: name the program to run");
+            assert_eq!(words, "Swarm.Readiness.Exec.Command: is required");
         }
     }
 

@@ -15,10 +15,10 @@ fn files<'a>(kind: &str, items: impl Iterator<Item = (&'a str, &'a str)>) -> Res
     for (at, (name, file)) in items.enumerate() {
         let place = format!("TaskTemplate.ContainerSpec.{kind}s[{at}]");
         if name.is_empty() {
-            return invalid(format!("{place}.{kind}Name: name the {} to use", kind.to_lowercase()));
+            return invalid(format!("{place}.{kind}Name: the {} name is required", kind.to_lowercase()));
         }
         if file.is_empty() {
-            return invalid(format!("{place}.File.Name: say where the container finds {name}"));
+            return invalid(format!("{place}.File.Name: a target file name is required for {name}"));
         }
         if let Some(other) = targets.insert(file, name) {
             let kind = kind.to_lowercase();

@@ -71,13 +71,14 @@ fn own_address(spec: &ServiceSpec) -> Result<(), Refusal> {
         | ServiceMode::ReplicatedJob { .. }
         | ServiceMode::GlobalJob => {
             return invalid(format!(
-                "{place}: {address} is one address, for a service of one replica; others find the tasks of a service by its name"
+                "{place}: the static address {address} requires a service with one replica; use the service name to \
+                 reach several tasks"
             ));
         }
     }
     if let Some(order) = start_first(spec) {
         return invalid(format!(
-            "{place}: {order}.Order start-first would have two tasks with the address {address}, use stop-first"
+            "{place}: {order}.Order start-first would run two tasks with the address {address}, use stop-first"
         ));
     }
     Ok(())
@@ -99,8 +100,8 @@ fn service_name(name: &str) -> Result<(), Refusal> {
 fn restart(policy: &RestartPolicy) -> Result<(), Refusal> {
     if !policy.window.is_zero() && policy.max_attempts > WINDOW_ATTEMPTS_MAX as u64 {
         return invalid(format!(
-            "TaskTemplate.RestartPolicy.MaxAttempts: {} can not be counted within a Window, use at most \
-             {WINDOW_ATTEMPTS_MAX}, or 0 to restart without end",
+            "TaskTemplate.RestartPolicy.MaxAttempts: {} is too large when Window is set, use at most \
+             {WINDOW_ATTEMPTS_MAX}, or 0 for no limit",
             policy.max_attempts
         ));
     }
@@ -108,7 +109,7 @@ fn restart(policy: &RestartPolicy) -> Result<(), Refusal> {
         return Ok(());
     }
     invalid(format!(
-        "Swarm.RestartBackoffMax: {:?} is less than TaskTemplate.RestartPolicy.Delay, {:?}, from which it doubles",
+        "Swarm.RestartBackoffMax: {:?} is less than the initial delay, TaskTemplate.RestartPolicy.Delay ({:?})",
         policy.backoff_max, policy.delay
     ))
 }
@@ -122,7 +123,7 @@ fn update_config(place: &str, config: &UpdateConfig) -> Result<(), Refusal> {
     }
     if place == "RollbackConfig" && config.failure_action == FailureAction::Rollback {
         return invalid(
-            "RollbackConfig.FailureAction: a rollback can not be rolled back, use \"pause\" or \"continue\"",
+            "RollbackConfig.FailureAction: a rollback cannot be rolled back, use \"pause\" or \"continue\"",
         );
     }
     Ok(())
@@ -130,7 +131,9 @@ fn update_config(place: &str, config: &UpdateConfig) -> Result<(), Refusal> {
 
 fn canary(update: &UpdateConfig) -> Result<(), Refusal> {
     match update.canary_promote_after {
-        Some(_) if update.canary == 0 => invalid("Swarm.Canary.PromoteAfter: needs Swarm.Canary.Tasks, of at least 1"),
+        Some(_) if update.canary == 0 => {
+            invalid("Swarm.Canary.PromoteAfter: requires Swarm.Canary.Tasks to be at least 1")
+        }
         Some(_) | None => Ok(()),
     }
 }
@@ -179,7 +182,8 @@ fn placement(spec: &ServiceSpec) -> Result<(), Refusal> {
         let label = spread.strip_prefix("node.labels.").or_else(|| spread.strip_prefix("engine.labels."));
         if spread != SPREAD_NODES && label.is_none_or(str::is_empty) {
             return invalid(format!(
-                "TaskTemplate.Placement.Preferences: can not spread over \"{spread}\", only over node.labels.<key>, engine.labels.<key> or node.id"
+                "TaskTemplate.Placement.Preferences: cannot spread over \"{spread}\", only over node.labels.<key>, \
+                 engine.labels.<key> or node.id"
             ));
         }
     }

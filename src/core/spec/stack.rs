@@ -13,6 +13,7 @@ pub fn stack_name(name: &str) -> Result<(), Refusal> {
         return Ok(());
     }
     invalid(format!(
-        "a stack's name has 1 to {STACK_NAME_LEN_MAX} letters, digits, dots, dashes and underscores, and begins with a letter or digit"
+        "a stack name must be 1 to {STACK_NAME_LEN_MAX} letters, digits, dots, dashes and underscores, and start \
+         with a letter or digit"
     ))
 }

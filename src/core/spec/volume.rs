@@ -14,7 +14,7 @@ pub fn volume_options(driver: &str, options: &BTreeMap<String, String>) -> Resul
         return Err("quota size requested but no quota support".to_owned());
     }
     if let Some(option) = options.keys().find(|option| !KNOWN.contains(&option.as_str())) {
-        return Err(format!("invalid option: \"{option}\"; a volume has type, device and o"));
+        return Err(format!("invalid option: \"{option}\"; the supported options are type, device and o"));
     }
     let is_given = |option: &str| options.get(option).is_some_and(|value| !value.is_empty());
     match ["device", "type"].into_iter().find(|option| !options.is_empty() && !is_given(option)) {

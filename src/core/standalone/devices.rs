@@ -17,7 +17,7 @@ pub fn check(request: &DeviceRequest) -> Result<(), String> {
     }
     match request.driver.as_str() {
         "cdi" => match request.ids.iter().find(|id| !id.contains('=')) {
-            Some(id) => Err(format!("\"{id}\" is not a name such as nvidia.com/gpu=0")),
+            Some(id) => Err(format!("\"{id}\" is not a CDI device name such as nvidia.com/gpu=0")),
             None => Ok(()),
         },
         "" | "nvidia" => {
@@ -47,7 +47,8 @@ pub fn choose(request: &DeviceRequest, described: &[String]) -> Result<Vec<Strin
     let mut kinds: Vec<&str> = kinds.filter(|kind| kind.ends_with("/gpu")).collect();
     // One vendor's: drivers of two do not go together in one container.
     kinds.sort_by_key(|kind| (!kind.starts_with("nvidia."), *kind));
-    let kind = *kinds.first().ok_or_else(|| format!("{}: no GPU is described on this host", no_driver(request)))?;
+    let kind =
+        *kinds.first().ok_or_else(|| format!("{}: no CDI spec on this host defines a GPU", no_driver(request)))?;
     let names: Vec<&str> = described.iter().filter_map(|name| name.strip_prefix(kind)?.strip_prefix('=')).collect();
     let full = |name: &str| format!("{kind}={name}");
     if !request.ids.is_empty() {
@@ -59,7 +60,7 @@ pub fn choose(request: &DeviceRequest, described: &[String]) -> Result<Vec<Strin
     let units = units(&names);
     let count = usize::try_from(request.count).unwrap_or(units.len());
     if count > units.len() {
-        return Err(format!("{count} GPUs are asked for, and this host has {}", units.len()));
+        return Err(format!("{count} GPUs requested, but this host has {}", units.len()));
     }
     Ok(units[..count].iter().map(|name| full(name)).collect())
 }

@@ -90,7 +90,7 @@ pub fn create(
         networks.values().filter_map(|other| Some(other.allocation.as_ref()?.overlay_id)).collect();
     let free_number = (1..).find(|number| !numbers.contains(number)).unwrap_or_default();
     let made = network(id, spec, drawn, free_number, now);
-    made.ok_or_else(|| Refusal::Invalid("IPAM.Config: it has no addresses".to_owned()))
+    made.ok_or_else(|| Refusal::Invalid("IPAM.Config: the network has no subnet".to_owned()))
 }
 
 /// The network that is meant: by id, by name, or by the start of its id.

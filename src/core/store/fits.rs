@@ -120,11 +120,7 @@ fn no_cycle(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {
     };
     let place = if spec.depends_on.is_empty() { "Swarm.NetworkOf" } else { "Swarm.DependsOn" };
     match spec::cycle(&spec.name, of) {
-        Some(path) => invalid(format!(
-            "{place}: none of these could ever start, each waits for the next: {} -> {}",
-            path.join(" -> "),
-            spec.name
-        )),
+        Some(path) => invalid(format!("{place}: dependency cycle: {} -> {}", path.join(" -> "), spec.name)),
         None => Ok(()),
     }
 }
@@ -196,7 +192,7 @@ pub fn node(view: &View, spec: &NodeSpec, id: NodeId) -> Result<(), Refusal> {
     let Some(name) = spec.name.as_deref().filter(|name| !name.is_empty()) else { return Ok(()) };
     let taken = |node: &&Arc<Node>| node.id != id && node.spec.name.as_deref() == Some(name);
     match view.nodes().find(taken) {
-        Some(other) => Err(Refusal::Exists(format!("Name: node {} is already called \"{name}\"", other.id))),
+        Some(other) => Err(Refusal::Exists(format!("Name: node {} is already named \"{name}\"", other.id))),
         None => Ok(()),
     }
 }
@@ -212,8 +208,8 @@ pub fn cluster(view: &View, spec: &ClusterSpec) -> Result<(), Refusal> {
     let fits = |service: &&Arc<Service>| spec::outlasts_heartbeats(&service.spec, spec.heartbeat_period).is_ok();
     match view.services().find(|service| !fits(service)) {
         Some(service) => invalid(format!(
-            "Dispatcher.HeartbeatPeriod: the lease of service {} (Swarm.AtMostOne) is too short for heartbeats every \
-             {:?}: give it a longer one first",
+            "Dispatcher.HeartbeatPeriod: the lease of service {} (Swarm.AtMostOne) is too short for a heartbeat \
+             period of {:?}: increase the lease first",
             service.spec.name, spec.heartbeat_period
         )),
         None => Ok(()),
@@ -240,6 +236,8 @@ pub fn new_content(view: &View, more: usize) -> Result<(), Refusal> {
         return Ok(());
     }
     invalid(format!(
-        "Data: the secrets and configs of the swarm hold {held} bytes, and with these {more} they would hold more than the {CONTENTS_BYTES_MAX} they may: remove those that no service uses (earlier contents count for as long as a service or stack can go back to them)"
+        "Data: secrets and configs use {held} bytes, and {more} more would exceed the cluster's limit of \
+         {CONTENTS_BYTES_MAX}: remove unused ones (earlier versions count while a service or stack can roll back to \
+         them)"
     ))
 }

@@ -185,7 +185,7 @@ pub struct Txn {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Conflict {
     /// The leader that decided this is no longer the leader.
-    #[error("decided in term {decided}, arrived in term {current}")]
+    #[error("leadership changed: the write was prepared in term {decided} and arrived in term {current}")]
     Fenced { decided: u64, current: u64 },
     /// Someone else wrote the object in between.
     #[error("update out of sequence")]

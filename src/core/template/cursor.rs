@@ -205,7 +205,7 @@ impl<'a> Cursor<'a> {
     fn group(&mut self) -> Result<Pipeline, String> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(format!("more than {DEPTH_MAX} parentheses within one another"));
+            return Err(format!("parentheses nested more than {DEPTH_MAX} deep"));
         }
         let pipeline = self.pipeline()?;
         if self.peek() != Some(&Token::Close) {

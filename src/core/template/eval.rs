@@ -81,7 +81,7 @@ impl<'a> Scope<'a> {
         let variables = self.variables.len();
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(Fault::new(format!("more than {DEPTH_MAX} blocks and templates within one another")));
+            return Err(Fault::new(format!("blocks and templates nested more than {DEPTH_MAX} deep")));
         }
         let mut flow = Flow::Next;
         for node in nodes {
@@ -107,7 +107,7 @@ impl<'a> Scope<'a> {
     fn spend(&self, bytes: usize) -> Result<(), Fault> {
         self.made.set(self.made.get().saturating_add(bytes));
         if self.made.get() > self.limits.work_bytes {
-            return Err(Fault::new("the template does too much"));
+            return Err(Fault::new("the template exceeds the evaluation limit"));
         }
         Ok(())
     }
@@ -245,7 +245,7 @@ impl<'a> Scope<'a> {
             return self.compute(function, args).map_err(Fault::from);
         };
         let (Some(lookup), [Item { value: Some(Value::String(name)), .. }]) = (self.lookup, args) else {
-            return Err(Fault::new("it takes one name"));
+            return Err(Fault::new("expected one string argument"));
         };
         lookup(named, name).map(|text| Item::plain(Value::from(text))).map_err(Fault::missing)
     }

@@ -22,7 +22,7 @@ struct Verb {
 /// The format is the first argument. Verbs: `v s q d t T x X o b c U e f g %`.
 pub(super) fn printf<'t>(args: &[Item<'t>], printed: impl Fn(&Item<'t>) -> String) -> Result<String, String> {
     let Some(Item { value: Some(Value::String(format)), .. }) = args.first() else {
-        return Err("printf wants a format".to_owned());
+        return Err("printf requires a format string".to_owned());
     };
     let mut args = args.iter().skip(1);
     let mut out = String::new();
@@ -77,7 +77,10 @@ fn number(text: &str, at: &mut usize) -> Result<usize, String> {
     let found = &text[*at..*at + digits];
     *at += digits;
     let number = if found.is_empty() { Ok(0) } else { found.parse().map_err(|_| ()) };
-    number.ok().filter(|number| *number <= WIDTH_MAX).ok_or_else(|| format!("printf: more than {WIDTH_MAX}"))
+    number
+        .ok()
+        .filter(|number| *number <= WIDTH_MAX)
+        .ok_or_else(|| format!("printf: width or precision exceeds {WIDTH_MAX}"))
 }
 
 impl Verb {

@@ -185,12 +185,12 @@ fn text(args: Args<'_>, at: usize, name: &str) -> Result<String, String> {
         Value::String(text) => Ok(text.clone()),
         Value::Null => Ok(String::new()),
         other @ (Value::Bool(_) | Value::Number(_)) => Ok(print(Some(other))),
-        Value::Array(_) | Value::Object(_) => Err(format!("{name} wants a string")),
+        Value::Array(_) | Value::Object(_) => Err(format!("{name} requires a string")),
     }
 }
 
 fn count(args: Args<'_>, at: usize, name: &str) -> Result<usize, String> {
-    let number = arg(args, at, name)?.as_u64().ok_or_else(|| format!("{name} wants a number"))?;
+    let number = arg(args, at, name)?.as_u64().ok_or_else(|| format!("{name} requires a number"))?;
     usize::try_from(number).map_err(|_| format!("{name}: the number is too large"))
 }
 
@@ -247,7 +247,7 @@ pub(super) fn call(function: Function, args: Args<'_>, mode: Mode<'_>) -> Result
             Value::Array(items) => items.len(),
             Value::Object(fields) => fields.len(),
             Value::Null => 0,
-            Value::Bool(_) | Value::Number(_) => return Err("len of a value that has none".to_owned()),
+            Value::Bool(_) | Value::Number(_) => return Err("len of a value that has no length".to_owned()),
         }),
         F::Eq => {
             let first = arg(args, 0, "eq")?;
@@ -259,7 +259,7 @@ pub(super) fn call(function: Function, args: Args<'_>, mode: Mode<'_>) -> Result
         F::Le => Value::Bool(order(args, "le")?.is_le()),
         F::Gt => Value::Bool(order(args, "gt")?.is_gt()),
         F::Ge => Value::Bool(order(args, "ge")?.is_ge()),
-        F::Env | F::Secret | F::Config | F::Label => return Err("there is nothing to ask".to_owned()),
+        F::Env | F::Secret | F::Config | F::Label => return Err("this function is not available here".to_owned()),
         F::Print | F::Println | F::Printf | F::Html | F::Js | F::Urlquery | F::Index | F::And | F::Or | F::Not => {
             return Err("wrong number of args".to_owned());
         }
@@ -288,7 +288,7 @@ fn join(args: Args<'_>) -> Result<Value, String> {
         Value::Array(items) => (text(args, 1, "join")?, items.iter().map(|item| print(Some(item))).collect()),
         Value::Null => (String::new(), Vec::new()),
         Value::String(separator) => (separator.clone(), args[1..].iter().map(|item| print(item.as_ref())).collect()),
-        Value::Bool(_) | Value::Number(_) | Value::Object(_) => return Err("join wants a list".to_owned()),
+        Value::Bool(_) | Value::Number(_) | Value::Object(_) => return Err("join requires a list".to_owned()),
     };
     let between = separator.len().saturating_mul(items.len());
     if between > JOIN_BYTES_MAX {
@@ -300,7 +300,7 @@ fn join(args: Args<'_>) -> Result<Value, String> {
 fn pad(args: Args<'_>) -> Result<Value, String> {
     let (left, right) = (count(args, 1, "pad")?, count(args, 2, "pad")?);
     if left > PAD_MAX || right > PAD_MAX {
-        return Err(format!("pad: more than {PAD_MAX}"));
+        return Err(format!("pad: width exceeds {PAD_MAX}"));
     }
     let text = text(args, 0, "pad")?;
     // Docker pads nothing to nothing.

@@ -95,7 +95,7 @@ impl Fault {
     /// Without the name of what is missing.
     fn unnamed(self) -> Self {
         match self.is_missing {
-            true => Self { words: "the task has nothing of that name".to_owned(), ..self },
+            true => Self { words: "not found in this task".to_owned(), ..self },
             false => self,
         }
     }
@@ -140,8 +140,8 @@ impl Fault {
     /// The line alone, and whether it is that something is not there.
     pub fn discreet(&self) -> impl fmt::Display {
         let what = match self.is_missing {
-            true => "it names what is not there",
-            false => "it is not a template that can be filled in",
+            true => "reference to something that does not exist",
+            false => "invalid template",
         };
         match self.line {
             Some(line) => format!("line {line}: {what}"),

@@ -202,7 +202,7 @@ impl Parser {
     /// One more block within the others.
     fn deeper(&mut self) -> Result<(), String> {
         self.depth += 1;
-        if self.depth > DEPTH_MAX { Err(format!("more than {DEPTH_MAX} blocks within one another")) } else { Ok(()) }
+        if self.depth > DEPTH_MAX { Err(format!("blocks nested more than {DEPTH_MAX} deep")) } else { Ok(()) }
     }
 
     /// A block that has no `else`.

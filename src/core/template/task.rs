@@ -129,7 +129,7 @@ pub fn check_container(spec: &ContainerSpec, service_labels: &Labels) -> Result<
 
 /// Whether a content is a template at all; `spec` and labels are of a service that uses it.
 pub fn check_content(data: &[u8], of: Option<(&ContainerSpec, &Labels)>) -> Result<(), Fault> {
-    let text = std::str::from_utf8(data).map_err(|_| Fault::new("a template is text in UTF-8, and this is not"))?;
+    let text = std::str::from_utf8(data).map_err(|_| Fault::new("the template is not valid UTF-8"))?;
     let (spec, labels) = (of.map(|(spec, _)| spec), of.map(|(_, labels)| labels));
     Template::parse(text, Uses::Contents)?.check(&|mention| known(mention, labels, spec))
 }
@@ -146,7 +146,8 @@ fn known(mention: Mention<'_>, labels: Option<&Labels>, spec: Option<&ContainerS
                 ["Service", "Labels", key] if labels.is_none_or(|labels| labels.contains_key(*key)) => Ok(()),
                 ["Service", "Labels", key] => Err(format!("the service has no label {key}")),
                 path => Err(format!(
-                    "there is no .{}: use .Service.ID, .Service.Name, .Service.Labels, .Node.ID, .Node.Hostname, .Node.Platform.OS, .Node.Platform.Architecture, .Task.ID, .Task.Name or .Task.Slot",
+                    "unknown field .{}: use .Service.ID, .Service.Name, .Service.Labels, .Node.ID, .Node.Hostname, \
+                     .Node.Platform.OS, .Node.Platform.Architecture, .Task.ID, .Task.Name or .Task.Slot",
                     path.join(".")
                 )),
             }
@@ -171,7 +172,7 @@ fn referred(spec: &ContainerSpec, named: Named, name: &str) -> Result<(ContentId
             let all = spec.configs.iter();
             ("config", all.map(|r| (&r.file.name, &r.name, ContentId::Config(r.id), r.version)).collect())
         }
-        Named::Env | Named::Label => return Err("it is no file".to_owned()),
+        Named::Env | Named::Label => return Err("not a secret or config".to_owned()),
     };
     let by_file = all.iter().find(|(file, ..)| *file == name);
     let found = by_file.or_else(|| all.iter().find(|(_, own, ..)| *own == name));
@@ -199,7 +200,7 @@ pub fn fill_content(
     node: &NodeFacts,
     contents: Contents<'_>,
 ) -> Result<Filled, Fault> {
-    let text = std::str::from_utf8(data).map_err(|_| Fault::new("a template is text in UTF-8, and this is not"))?;
+    let text = std::str::from_utf8(data).map_err(|_| Fault::new("the template is not valid UTF-8"))?;
     let (own_secret, bytes_max) = match kind {
         ContentId::Secret(_) => (true, SECRET_BYTES_MAX),
         ContentId::Config(_) => (false, CONFIG_BYTES_MAX),
@@ -210,12 +211,13 @@ pub fn fill_content(
             let mut entries = spec.env.iter().filter_map(|entry| entry.split_once('='));
             Ok(entries.rfind(|(key, _)| *key == name).map_or(String::new(), |(_, value)| value.to_owned()))
         }
-        Named::Label => Err("there is no row to ask".to_owned()),
+        Named::Label => Err("this function is not available in secret and config templates".to_owned()),
         Named::Secret | Named::Config => {
             let (content, version) = referred(spec, named, name)?;
             is_secret.set(is_secret.get() || named == Named::Secret);
-            let data = contents(content, version).ok_or_else(|| format!("\"{name}\" has not arrived here"))?;
-            let text = std::str::from_utf8(data).map_err(|_| format!("\"{name}\" is not text in UTF-8"))?;
+            let data =
+                contents(content, version).ok_or_else(|| format!("\"{name}\" has not been received by this node"))?;
+            let text = std::str::from_utf8(data).map_err(|_| format!("\"{name}\" is not valid UTF-8"))?;
             Ok(text.to_owned())
         }
     };

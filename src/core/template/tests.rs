@@ -106,9 +106,9 @@ fn a_wrong_template_in_a_service_is_told_with_its_place() {
     assert_eq!(check("{{secret \"key\"}}"), "Env[1]: function \"secret\" not defined");
     assert_eq!(check("{{.Service.Labels.zone}}"), "Env[1]: the service has no label zone");
     assert!(
-        check("{{if eq .Node.Name \"a\"}}b{{end}}").starts_with("Env[1]: there is no .Node.Name: use .Service.ID,")
+        check("{{if eq .Node.Name \"a\"}}b{{end}}").starts_with("Env[1]: unknown field .Node.Name: use .Service.ID,")
     );
-    assert!(check("{{with .Service}}{{.Name}}{{$.Task.Nmae}}{{end}}").contains("no .Task.Nmae"));
+    assert!(check("{{with .Service}}{{.Name}}{{$.Task.Nmae}}{{end}}").contains("unknown field .Task.Nmae"));
     let spec = ContainerSpec { hostname: "{{nope}}".into(), ..ContainerSpec::default() };
     assert_eq!(check_container(&spec, &labels).unwrap_err(), "Hostname: function \"nope\" not defined");
 }
@@ -119,14 +119,14 @@ fn what_comes_out_is_bounded() {
     assert_eq!(long("{{printf \"%s%s\" .Task.Name .Task.Name}}{{.Task.Name}}"), "Hostname: the output is too long");
     // Each doubles the one before.
     let doubling = "{{$a := \"xxxxxxxxxxxxxxxx\"}}".to_owned() + &"{{$a := print $a $a}}".repeat(60);
-    assert_eq!(config(&doubling).unwrap_err(), "line 1: the template does too much");
+    assert_eq!(config(&doubling).unwrap_err(), "line 1: the template exceeds the evaluation limit");
     let range = "{{range .Service.Labels}}".to_owned();
     let many =
         r#"{{$l := split "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx" ""}}"#;
     let endless = r#"{{define "a"}}{{template "a" .}}{{template "a" .}}{{end}}{{template "a" .}}"#;
-    assert!(config(endless).unwrap_err().contains("within one another"));
+    assert!(config(endless).unwrap_err().contains("nested more than"));
     let nested = range.replace(".Service.Labels", "$l").repeat(8) + &"{{end}}".repeat(8);
-    assert_eq!(config(&format!("{many}{nested}")).unwrap_err(), "line 1: the template does too much");
+    assert_eq!(config(&format!("{many}{nested}")).unwrap_err(), "line 1: the template exceeds the evaluation limit");
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn a_content_is_checked_alone_and_with_a_service_that_uses_it() {
     let used = check_content(b"{{secret \"key\"}}{{secret \"other\"}}", Some((&task.spec.container, &labels)));
     let fault = used.unwrap_err();
     assert_eq!(fault.placed().to_string(), "line 1: the service has no secret \"other\"");
-    assert_eq!(fault.discreet().to_string(), "line 1: it names what is not there");
+    assert_eq!(fault.discreet().to_string(), "line 1: reference to something that does not exist");
 }
 
 proptest! {

@@ -63,11 +63,15 @@ impl Credential {
 pub enum AccessRefusal {
     /// Mistyped, or removed. Which of the two is nobody's business.
     #[error(
-        "the access token is not valid: it was mistyped or removed (make a new one on a manager with: swarm token create)"
+        "the access token is not valid: it was mistyped or removed (create a new one on a manager with: swarm token \
+         create)"
     )]
     Unknown,
     /// It was right once.
-    #[error("the access token {name} expired {} s ago (make a new one on a manager with: swarm token create)", ago.as_secs())]
+    #[error(
+        "the access token {name} expired {} s ago (create a new one on a manager with: swarm token create)",
+        ago.as_secs()
+    )]
     Expired { name: String, ago: Duration },
 }
 

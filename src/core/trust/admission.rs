@@ -18,7 +18,7 @@ pub enum JoinRefusal {
     Unknown,
     /// It was right once.
     #[error(
-        "the join token expired {} s ago (make a new one on a manager with: swarm join-token --rotate worker)",
+        "the join token expired {} s ago (create a new one on a manager with: swarm join-token --rotate worker)",
         ago.as_secs()
     )]
     Expired {

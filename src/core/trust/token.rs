@@ -122,7 +122,8 @@ pub enum TokenError {
     WrongPrefix,
     /// A later format than this binary knows.
     #[error(
-        "join token format {version} is not known to this version of swarm, which knows 1 (install the version the cluster runs)"
+        "join token format {version} is not supported by this version of swarm, which supports format 1 (install the \
+         version the cluster runs)"
     )]
     UnknownVersion {
         /// What stood between `SWMTKN-` and the next dash.
@@ -130,7 +131,7 @@ pub enum TokenError {
     },
     /// Not two parts after the prefix.
     #[error(
-        "join token is incomplete: after {TOKEN_PREFIX} it has a digest, a dash and a secret (copy the whole token)"
+        "join token is incomplete: expected a digest, a dash and a secret after {TOKEN_PREFIX} (copy the whole token)"
     )]
     WrongShape,
     /// A part has the wrong number of digits.
@@ -145,7 +146,8 @@ pub enum TokenError {
     },
     /// A character that no token contains.
     #[error(
-        "mistyped join token: character {position} of its {part} is {found:?}, but only 0-9 and a-z occur (copy the token instead of typing it)"
+        "mistyped join token: character {position} of its {part} is {found:?}, but only 0-9 and a-z are valid (copy \
+         the token instead of typing it)"
     )]
     BadCharacter {
         /// `digest` or `secret`.
@@ -156,7 +158,7 @@ pub enum TokenError {
         found: char,
     },
     /// Legal characters, but a value no token has.
-    #[error("mistyped join token: its {part} is not a possible value (copy the token instead of typing it)")]
+    #[error("mistyped join token: its {part} is out of range (copy the token instead of typing it)")]
     Impossible {
         /// `digest` or `secret`.
         part: &'static str,

@@ -501,7 +501,10 @@ fn a_task_that_needs_a_lease_starts_with_it_and_is_stopped_without_drain_when_it
     let out = bench.see(1, exited(143));
     let (_, status) = &out.statuses[0];
     assert_eq!(status.state, TaskState::Failed);
-    assert_eq!(status.err, "no manager was heard of for 30s: it may run elsewhere (at-most-one)");
+    assert_eq!(
+        status.err,
+        "no contact with a manager for 30s: stopped because it may be started elsewhere (at-most-one)"
+    );
 }
 
 #[test]

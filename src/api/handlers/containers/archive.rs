@@ -54,7 +54,8 @@ fn header(stat: &PathStat) -> Result<HeaderValue, ApiError> {
         "linkTarget": stat.link_target,
     });
     let text = STANDARD.encode(written.to_string());
-    HeaderValue::from_str(&text).map_err(|_| ApiError::from(Failure::Internal("base64 is no header".to_owned())))
+    HeaderValue::from_str(&text)
+        .map_err(|_| ApiError::from(Failure::Internal("cannot encode the path stat header".to_owned())))
 }
 
 /// The container, and the path that must be there.

@@ -11,7 +11,7 @@ use crate::server::request::{Call, Outcome, created};
 pub async fn commit(mut call: Call) -> Outcome {
     let container = call.query.text("container").to_owned();
     if container.is_empty() {
-        return Err(ApiError::bad("container: must be given"));
+        return Err(ApiError::bad("container: is required"));
     }
     if let Some(there) = proxy::locate(&call, &container).await? {
         // An image is of the host that has it: made elsewhere it would be missed here.

@@ -193,7 +193,7 @@ async fn made_at(call: &Call, filters: &Filters, key: &str) -> Result<Option<i64
     match filters.values(key) {
         [] => Ok(None),
         [name] => Ok(Some(find(call, name).await?.created_ns)),
-        _ => Err(ApiError::bad(format!("invalid filter '{key}': it takes one container"))),
+        _ => Err(ApiError::bad(format!("invalid filter '{key}': expected one container"))),
     }
 }
 

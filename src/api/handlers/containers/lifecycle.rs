@@ -73,7 +73,8 @@ pub async fn restart(call: Call, id: &str) -> Outcome {
     }
     if !is_active(&container) {
         let message = format!(
-            "cannot restart container {}: it is of a task that does not run, and a task runs once: update its service with force",
+            "cannot restart container {}: its task is not running, and tasks run only once; use \"swarm service \
+             update --force\" on its service",
             container.id
         );
         return Err(ApiError::new(StatusCode::CONFLICT, message));

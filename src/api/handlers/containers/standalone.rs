@@ -81,7 +81,7 @@ async fn check_platform(call: &Call) -> Result<(), ApiError> {
 fn own(container: &ContainerRecord, act: &str) -> Result<Arc<StandaloneSpec>, ApiError> {
     container.own.clone().ok_or_else(|| {
         let id = &container.id;
-        let words = format!("cannot {act} container {id}: it is of a task, and its service decides on it");
+        let words = format!("cannot {act} container {id}: it belongs to a task and is managed by its service");
         ApiError::new(StatusCode::CONFLICT, words)
     })
 }

@@ -53,7 +53,7 @@ pub async fn stats(call: Call, id: &str) -> Outcome {
                     // The container is gone.
                     Err(Failure::NotFound(_)) => return None,
                     Err(failure) => {
-                        tracing::warn!(container = %sampler.id, %failure, "the figures of a container end");
+                        tracing::warn!(container = %sampler.id, %failure, "container stats stream failed");
                         return None;
                     }
                 }

@@ -62,7 +62,7 @@ fn columns(args: &str) -> Result<Vec<Column>, ApiError> {
     let list = if chosen.is_empty() { format.to_owned() } else { chosen.join(",") };
     let named: Result<Vec<Column>, ApiError> = list
         .split(',')
-        .map(|name| column(name).ok_or_else(|| ApiError::bad(format!("ps_args: there is no column {name:?}"))))
+        .map(|name| column(name).ok_or_else(|| ApiError::bad(format!("ps_args: unknown column {name:?}"))))
         .collect();
     let named = named?;
     if !named.iter().any(|column| column.title == "PID") {
@@ -174,7 +174,7 @@ mod tests {
         assert_eq!(titles("-opid"), ["PID"]);
         let refused = |args: &str| columns(args).err().map(|error| error.message).unwrap_or_default();
         assert!(refused("--forest").contains("\"--forest\" is not supported"));
-        assert!(refused("-o pid,wchan").contains("no column \"wchan\""));
+        assert!(refused("-o pid,wchan").contains("unknown column \"wchan\""));
         assert_eq!(refused("-o comm"), "Couldn't find PID field in ps output");
     }
 

@@ -34,7 +34,7 @@ pub fn is_used(network: &Network, containers: &[ContainerRecord]) -> bool {
 
 pub async fn create(call: Call, spec: NetworkSpec) -> Outcome {
     if call.scope.stacks().is_some() {
-        return Err(call.scope.outside(&format!("a network of this host ({})", spec.name)).into());
+        return Err(call.scope.outside(&format!("the local network {}", spec.name)).into());
     }
     let mut taken = Taken::default();
     if let Some(view) = call.ports.cluster.known() {

@@ -28,12 +28,12 @@ pub(super) async fn ask(call: &Call, view: &View, node: NodeId, question: &str, 
         if call.ports.cluster.status().node != Some(node) {
             return fan_out::read(call, &there, &path).await;
         }
-        let uri = path.parse().map_err(|_| ApiError::bad("the question is too long"))?;
+        let uri = path.parse().map_err(|_| ApiError::bad("the query is too long"))?;
         answer(call, question, &Query::parse(&uri)?).await
     };
     let answered = tokio::time::timeout(ANSWER, asked).await;
-    let answered = answered.map_err(|_| format!("node {} does not answer", there.name))?;
-    answered.map_err(|error| format!("node {} cannot tell: {}", there.name, error.message))
+    let answered = answered.map_err(|_| format!("node {} did not respond", there.name))?;
+    answered.map_err(|error| format!("query to node {} failed: {}", there.name, error.message))
 }
 
 async fn answer(call: &Call, question: &str, query: &Query) -> Result<Value, ApiError> {
@@ -43,7 +43,8 @@ async fn answer(call: &Call, question: &str, query: &Query) -> Result<Value, Api
     let local = &call.ports.local;
     Ok(match question {
         "status" => {
-            let status = local.data_path().await?.ok_or_else(|| ApiError::unavailable("its network is busy"))?;
+            let status =
+                local.data_path().await?.ok_or_else(|| ApiError::unavailable("the data path is busy; try again"))?;
             write_network_data_path(&status, NetworkId(0)).into()
         }
         "name" => json!(local.resolve(given(query, "from")?, given(query, "name")?).await?),
@@ -51,7 +52,7 @@ async fn answer(call: &Call, question: &str, query: &Query) -> Result<Value, Api
             match local.probe(given(query, "from").ok(), given(query, "addr")?, given(query, "port").ok()).await? {
                 Ok(time) => json!({ "Milliseconds": time.as_secs_f64() * 1e3 }),
                 Err(error) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-                    json!({ "Error": "refused; nothing listens there, or only at localhost" })
+                    json!({ "Error": "connection refused; nothing listens there, or only on localhost" })
                 }
                 Err(error) => json!({ "Error": error.to_string() }),
             }

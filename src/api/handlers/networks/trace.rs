@@ -20,7 +20,9 @@ pub async fn ping(call: Call) -> Outcome {
         "" => None,
         text => {
             let one = text.parse::<PortSpan>().ok().filter(|span| span.first == span.last);
-            Some(one.ok_or_else(|| ApiError::bad(format!("\"{text}\" is no port such as 80 or 53/udp")))?)
+            Some(one.ok_or_else(|| {
+                ApiError::bad(format!("\"{text}\" is not a valid port: use a form such as 80 or 53/udp"))
+            })?)
         }
     };
     let (view, port) = (call.view().await?, port.map(|span| (span.protocol, span.first)));
@@ -55,15 +57,18 @@ async fn find_out(call: &Call, view: &View, check: &Check) -> Result<String, Str
             let answer = ask(call, view, *node, "name", &query).await?;
             match texts(&answer) {
                 found if found.contains(&expected.to_string().as_str()) => Ok(found.join(", ")),
-                found if found.is_empty() => Err("it is not found; the node may not have heard of it yet".to_owned()),
-                found => Err(format!("it is {}, not {expected}; is it also an alias of another?", found.join(", "))),
+                found if found.is_empty() => Err("name not found; the node may not have received it yet".to_owned()),
+                found => Err(format!(
+                    "resolves to {}, not {expected}; check whether it is also an alias of another service",
+                    found.join(", ")
+                )),
             }
         }
         Check::Probe { node, from, addr, port } => {
             let from = from.map_or(String::new(), |from| format!("&from={from}"));
             let port = port.map_or(String::new(), |port| format!("&port={port}"));
             let answer = ask(call, view, *node, "probe", &format!("addr={addr}{from}{port}")).await?;
-            let answered = answer["Milliseconds"].as_f64().map(|ms| format!("answered in {ms:.1} ms"));
+            let answered = answer["Milliseconds"].as_f64().map(|ms| format!("responded in {ms:.1} ms"));
             answered.ok_or_else(|| answer["Error"].as_str().unwrap_or_default().to_owned())
         }
     }
@@ -81,10 +86,10 @@ fn sessions(view: &View, status: &Value, wanted: &BTreeSet<NodeId>) -> Result<St
     for id in wanted {
         let (name, id) = (view.node_name(*id), id.to_string());
         let peer = status["Peers"].as_array().into_iter().flatten().find(|peer| peer["NodeID"] == id);
-        let peer = peer.ok_or_else(|| format!("it has not heard of {name}"))?;
+        let peer = peer.ok_or_else(|| format!("{name} is not a known peer"))?;
         if peer["Session"] == "none" {
             return Err(format!(
-                "no session with {name}; let UDP pass to {}",
+                "no session with {name}; allow UDP traffic to {}",
                 peer["Endpoint"].as_str().unwrap_or("it")
             ));
         }
@@ -92,7 +97,7 @@ fn sessions(view: &View, status: &Value, wanted: &BTreeSet<NodeId>) -> Result<St
     }
     reached.sort();
     Ok(if reached.is_empty() {
-        "needs no tunnel".to_owned()
+        "no tunnel needed".to_owned()
     } else {
         format!("has a session with {}", reached.join(", "))
     })

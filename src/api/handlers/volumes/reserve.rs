@@ -54,8 +54,12 @@ pub async fn run(ports: Ports) {
                 // A move that has just ended may begin one more pass before it notices.
                 Ok(Ok(())) if previous.is_some_and(|list| !list.incoming.is_empty()) => Some(RETRY_DELAY),
                 Ok(Ok(())) => expected.is_some().then_some(REFRESH_INTERVAL),
-                Ok(Err(_)) | Err(_) => {
-                    tracing::debug!(%node, ?result, "failed to send a node its list of volumes");
+                Ok(Err(error)) => {
+                    tracing::debug!(%node, %error, "failed to send a node its list of volumes");
+                    Some(RETRY_DELAY)
+                }
+                Err(_) => {
+                    tracing::debug!(%node, "timed out sending a node its list of volumes");
                     Some(RETRY_DELAY)
                 }
             };

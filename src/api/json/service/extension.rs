@@ -67,7 +67,7 @@ fn read_probe(mut object: Object) -> Read<Probe> {
     }
     let (Some(action), true) = (actions.pop(), actions.is_empty()) else {
         let place = object.path("HTTP");
-        return Err(ApiError::bad(format!("{place}: a probe has exactly one of HTTP, TCP and Exec")));
+        return Err(ApiError::bad(format!("{place}: a probe must have exactly one of HTTP, TCP and Exec")));
     };
     let default = Probe::of(action);
     let filled = |time: Option<Duration>, default| time.filter(|time| !time.is_zero()).unwrap_or(default);

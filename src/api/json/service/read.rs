@@ -37,7 +37,7 @@ pub fn read_service_spec(mut object: Object, view: &View) -> Read<ServiceReading
     if task.networks.is_empty() {
         task.networks = networks;
     } else if !networks.is_empty() {
-        return Err(ApiError::bad("Networks: given in TaskTemplate.Networks, too; use that one alone"));
+        return Err(ApiError::bad("Networks: cannot be combined with TaskTemplate.Networks; use only the latter"));
     }
     let mut spec = ServiceSpec {
         name: object.string("Name")?,
@@ -132,7 +132,7 @@ fn read_resources(mut object: Object) -> Read<ResourceRequirements> {
             let all = resources.reservations.generic.entry(kind).or_default();
             // The same kind may be given in parts.
             *all = all.checked_add(amount).ok_or_else(|| {
-                ApiError::bad(format!("{place}: the amounts of its kind add up to more than {}", i64::MAX))
+                ApiError::bad(format!("{place}: the total for this resource kind exceeds {}", i64::MAX))
             })?;
         }
         reserved.finish()?;
@@ -156,12 +156,12 @@ fn read_generic(mut object: Object) -> Read<(String, i64)> {
     if let Some(mut named) = object.object("NamedResourceSpec")? {
         let kind = named.string("Kind")?;
         return Err(ApiError::bad(format!(
-            "{}: units of {kind} cannot be asked for by name, use DiscreteResourceSpec with a number",
+            "{}: units of {kind} cannot be requested by name, use DiscreteResourceSpec with a number",
             object.path("NamedResourceSpec")
         )));
     }
     let Some(mut discrete) = object.object("DiscreteResourceSpec")? else {
-        return Err(ApiError::bad(format!("{}: must be given", object.path("DiscreteResourceSpec"))));
+        return Err(ApiError::bad(format!("{}: is required", object.path("DiscreteResourceSpec"))));
     };
     let kind = discrete.string("Kind")?;
     // A part below nothing would hide in the sum.

@@ -83,7 +83,7 @@ fn write_scaled(service: &Service) -> Fields {
     let scaled = service.scaled.as_ref();
     Fields::new().set("Replicas", service.wanted_replicas()).opt("At", scaled.map(|scaled| rfc3339_ms(scaled.at))).set(
         "Reason",
-        scaled.map_or("no decision yet: the load of a whole window is needed", |scaled| scaled.reason.as_str()),
+        scaled.map_or("no decision yet: collecting metrics for a full window", |scaled| scaled.reason.as_str()),
     )
 }
 

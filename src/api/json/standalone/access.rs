@@ -60,7 +60,7 @@ pub(super) fn read_access(host: &mut Object) -> Read<HostAccess> {
     };
     let (masked, read_only) = (open("MaskedPaths")?, open("ReadonlyPaths")?);
     if masked != read_only {
-        return Err(ApiError::bad("HostConfig: MaskedPaths and ReadonlyPaths are supported empty together only"));
+        return Err(ApiError::bad("HostConfig: MaskedPaths and ReadonlyPaths must be both empty or both default"));
     }
     Ok(HostAccess {
         devices: devices.collect::<Read<_>>()?,
@@ -99,7 +99,7 @@ pub(super) fn read_device_requests(host: &mut Object) -> Read<Vec<DeviceRequest>
 pub(super) fn check_access(container: &ContainerSpec) -> Read<()> {
     let part = container.host.devices.iter().find(|device| device.is_described() && !device.path.contains('='));
     if let Some(Device { path, .. }) = part.filter(|device| device.path.contains('/')) {
-        let words = format!("HostConfig.Devices: {path} names no device: write {path}=NAME, or ask for GPUs by number");
+        let words = format!("HostConfig.Devices: {path} has no device name: use {path}=NAME, or request GPUs by count");
         return Err(ApiError::bad(words));
     }
     Ok(host_access("HostConfig", container)?)

@@ -60,7 +60,7 @@ fn read_rates(host: &mut Object) -> Read<Option<Vec<BlockRate>>> {
         for mut rate in host.objects(field)? {
             let (place, path) = (rate.path("Path"), rate.string("Path")?);
             if !path.starts_with('/') {
-                return Err(ApiError::bad(format!("{place}: must be a path such as /dev/sda, this is \"{path}\"")));
+                return Err(ApiError::bad(format!("{place}: must be a path such as /dev/sda, got \"{path}\"")));
             }
             rates.push(BlockRate { path, of, per_second: rate.u64("Rate")? });
             rate.finish()?;
@@ -105,7 +105,7 @@ fn read_resources(host: &mut Object, old: &ResourceRequirements) -> Read<Resourc
     };
     let ResourceRequirements { limit_nano_cpus: cpus, limit_memory_bytes: memory, reservations, .. } = &resources;
     if *cpus < 0 || *memory < 0 || reservations.memory_bytes < 0 {
-        return Err(ApiError::bad("limits of memory and CPUs cannot be negative"));
+        return Err(ApiError::bad("memory and CPU limits cannot be negative"));
     }
     if (1..MEMORY_BYTES_MIN).contains(memory) {
         return Err(ApiError::bad("Minimum memory limit allowed is 6MB"));

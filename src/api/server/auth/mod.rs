@@ -141,7 +141,9 @@ pub async fn check_exec(call: &mut Call, method: &str, path: &[&str]) -> Result<
     let body = call.value().await?;
     if Object::root(body.clone())?.bool("Privileged")? {
         let stacks = call.scope.stacks_in_words();
-        return Err(Denied(format!("Privileged: a token for {stacks} does not give a process the host")).into());
+        return Err(
+            Denied(format!("Privileged: a privileged exec is not allowed for a token scoped to {stacks}")).into()
+        );
     }
     call.body = Body::from(body.to_string()).into();
     Ok(())

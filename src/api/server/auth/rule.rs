@@ -31,14 +31,14 @@ pub fn check(scope: &Scope, access: Access, method: &str, path: &[&str]) -> Resu
     let method = if method == "HEAD" { "GET" } else { method };
     let asked = format!("{method} /{}", path.join("/"));
     let (Access::Read(level) | Access::Write(level)) = access else {
-        return Err(Denied(format!("{asked} is only for those who may do everything: this token is for less")));
+        return Err(Denied(format!("scoped token: {asked} requires full access")));
     };
     if scope.is_read_only() && matches!(access, Access::Write(_)) {
-        return Err(Denied(format!("this token is read-only: it has not {asked}")));
+        return Err(Denied(format!("read-only token: {asked} is not allowed")));
     }
     if scope.stacks().is_some() && level == Level::Cluster {
         let stacks = scope.stacks_in_words();
-        return Err(Denied(format!("this token is for {stacks} only: it has not {asked}")));
+        return Err(Denied(format!("token scoped to {stacks}: {asked} is not allowed")));
     }
     Ok(())
 }

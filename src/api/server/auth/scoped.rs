@@ -22,7 +22,7 @@ pub struct Narrowed {
 
 /// No route that a scoped token may use leads here; if one is added, this is the answer until somebody has thought about it.
 fn denied<T: Send + 'static>() -> Answer<'static, T> {
-    let words = "this is only for those who may do everything: this token is for less";
+    let words = "scoped token: this operation requires full access";
     Box::pin(async move { Err(Failure::Forbidden(words.to_owned())) })
 }
 

@@ -19,7 +19,7 @@ pub fn find_stack<'a>(view: &'a View, name: &str) -> Result<&'a Arc<Stack>, Refu
     view.stack_by_name(name).ok_or_else(|| {
         Refusal::NotFound(match present(view, name).is_empty() {
             true => format!("stack {name} not found"),
-            false => format!("the stack {name} has no history yet: it begins with \"swarm stack deploy\""),
+            false => format!("stack {name} has no history yet: it is recorded from the first \"swarm stack deploy\""),
         })
     })
 }
@@ -79,11 +79,11 @@ pub(super) fn check_seen(view: &View, name: &str, expected: u64) -> Result<(), R
     let by = newest.map(|newest| newest.author.as_str()).filter(|author| !author.is_empty());
     let by = by.map(|author| format!(" by {author}")).unwrap_or_default();
     let became = match newest {
-        Some(newest) => format!("revision {} of it was deployed{by}", newest.number),
+        Some(newest) => format!("revision {} was deployed{by}", newest.number),
         None => "it was removed".to_owned(),
     };
     Err(Refusal::Overtaken(format!(
-        "the stack {name} is not what it was when this deployment began: {became}; nothing was changed, look at it and deploy again"
+        "stack {name} changed during this deploy: {became}; nothing was applied, review the stack and deploy again"
     )))
 }
 

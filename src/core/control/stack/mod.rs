@@ -155,7 +155,7 @@ impl Deployment {
         }
         let remedy = if kind == "service" { "" } else { "declare it with external: true, or " };
         Err(Refusal::Exists(format!(
-            "{kind} {name} exists, and does not belong to the stack {}: {remedy}give it another name",
+            "{kind} {name} already exists and does not belong to stack {}: {remedy}give it another name",
             self.name
         ))
         .into())
@@ -292,7 +292,7 @@ impl Deployment {
 
     fn end(mut self, author: &str, restores: Option<u64>, id: crate::StackId) -> Result<Deployed, Refused> {
         if author.len() > AUTHOR_BYTES_MAX || author.chars().any(char::is_control) {
-            let words = format!("Author: at most {AUTHOR_BYTES_MAX} bytes without control characters");
+            let words = format!("Author: must be at most {AUTHOR_BYTES_MAX} bytes, without control characters");
             return Err(Refusal::Invalid(words).into());
         }
         let after = StackRevision {

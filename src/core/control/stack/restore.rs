@@ -57,13 +57,14 @@ impl Deployment {
         };
         let Some(to) = to else {
             let Some(last) = earlier.first() else {
-                return Err(Refusal::NotNow(format!("the stack {name} has no revision before the present one")));
+                return Err(Refusal::NotNow(format!("stack {name} has no previous revision")));
             };
             return match present.filter(|present| !present.is_like(&self.before)) {
                 None => Ok(last.clone()),
                 // Whether that is to be undone, or what was deployed before it, only a person can say.
                 Some(present) => Err(Refusal::NotNow(format!(
-                    "the stack {name} was changed since revision {} was deployed: say which one to go back to, {} to undo that, {} for what was before it",
+                    "stack {name} was modified after revision {} was deployed: specify the revision to roll back to, \
+                     {} to undo the modification or {} for the previous deploy",
                     present.number, present.number, last.number
                 ))),
             };
@@ -71,7 +72,7 @@ impl Deployment {
         let found = stack.revisions.iter().find(|revision| revision.number == to);
         found.cloned().ok_or_else(|| {
             Refusal::NotNow(format!(
-                "the stack {name} has no revision {to} to go back to; it has: {}",
+                "stack {name} has no revision {to} to roll back to; available: {}",
                 list(&stack.revisions)
             ))
         })
@@ -117,7 +118,10 @@ impl Deployment {
         let name = spec.name.clone();
         let Some(old) = view.service_by_name(&name) else {
             if let Some(lacking) = view.missing(&spec.task) {
-                let words = format!("{lacking}, which it used then, is gone; go back to another revision or deploy");
+                let words = format!(
+                    "{lacking}, which that revision uses, no longer exists; roll back to another revision or deploy \
+                     again"
+                );
                 return Err(of("create", "service", &name, Refusal::NotNow(words)));
             }
             return self.service((*spec).clone(), id);
@@ -162,6 +166,8 @@ impl Renamed {
 }
 
 fn gone(kind: &str, name: &str) -> Refused {
-    let words = format!("{kind} {name}, which the stack had then, is gone: go back to another revision, or deploy");
+    let words = format!(
+        "{kind} {name}, which that revision uses, no longer exists: roll back to another revision or deploy again"
+    );
     Refusal::NotNow(words).into()
 }

@@ -165,7 +165,7 @@ fn a_network_that_is_gone_is_made_anew_and_a_secret_that_is_gone_is_named() {
     let key = view.secret_by_name("shop_key").unwrap().id;
     shop.world.commit(crate::control::remove_secret(&shop.world.view(), key, NOW).unwrap()).unwrap();
     let refused = shop.restore(Some(1)).unwrap_err().to_string();
-    assert!(refused.starts_with("secret shop_key, which the stack had then, is gone"), "{refused}");
+    assert!(refused.starts_with("secret shop_key, which that revision uses, no longer exists"), "{refused}");
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn what_was_made_or_changed_otherwise_is_kept_as_a_revision_of_its_own() {
     by_hand.mode = ServiceMode::Replicated { replicas: 9 };
     shop.world.update(10, by_hand);
     let refused = shop.restore(None).unwrap_err().to_string();
-    assert!(refused.contains("was changed since revision 2 was deployed"), "{refused}");
+    assert!(refused.contains("was modified after revision 2 was deployed"), "{refused}");
     shop.deploy("one", vec![service("shop_web", "web:2")]);
     assert_eq!(found(&shop), [false, true, false, true]);
     let back = shop.restore(None).unwrap();
@@ -217,13 +217,13 @@ fn what_is_not_the_stack_s_is_not_taken_for_it() {
     let mut shop = Shop::new();
     shop.world.service(10, spec("shop_web"));
     let refused = shop.wish("one", vec![service("shop_web", "web:1")]).unwrap_err();
-    let words = "service shop_web exists, and does not belong to the stack shop: give it another name";
+    let words = "service shop_web already exists and does not belong to stack shop: give it another name";
     assert_eq!(refused.to_string(), words);
     let other =
         create_secret(&shop.world.view(), SecretSpec { labels: Labels::new(), ..secret("x") }, SecretId(1), NOW);
     shop.world.commit(other.unwrap()).unwrap();
     let refused = shop.wish("one", Vec::new()).unwrap_err().to_string();
-    assert!(refused.starts_with("secret shop_key exists, and does not belong to the stack shop"), "{refused}");
+    assert!(refused.starts_with("secret shop_key already exists and does not belong to stack shop"), "{refused}");
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn of_two_that_deploy_at_once_the_second_is_told_who_was_first() {
     let conflict = shop.world.commit(second.txns[0].clone()).unwrap_err();
     assert!(matches!(conflict, Conflict::NameTaken { .. }), "{conflict}");
     let refused = Deployment::begin(&shop.world.view(), "shop", Some(before), NOW).unwrap_err();
-    assert!(matches!(&refused, Refusal::Overtaken(words) if words.contains("revision 1 of it was deployed by me")));
+    assert!(matches!(&refused, Refusal::Overtaken(words) if words.contains("revision 1 was deployed by me")));
     assert!(Deployment::begin(&shop.world.view(), "shop", Some(seen(&shop)), NOW).is_ok());
 }
 
@@ -280,5 +280,5 @@ fn as_many_revisions_are_kept_as_the_cluster_keeps_of_a_service() {
     assert_eq!(shop.revisions(), (5..=15).rev().collect::<Vec<u64>>());
     assert_eq!(shop.deploy("one", vec![service("shop_web", "web:14")]), 15, "what changes nothing is no revision");
     let refused = shop.restore(Some(3)).unwrap_err().to_string();
-    assert!(refused.contains("has no revision 3 to go back to; it has: 15, 14"), "{refused}");
+    assert!(refused.contains("has no revision 3 to roll back to; available: 15, 14"), "{refused}");
 }

@@ -361,7 +361,7 @@ fn two_networks_have_one_subnet_and_no_service_is_on_both() {
     let refused = crate::control::create_service(&world.view(), both, crate::ServiceId(1), crate::WallTime(0))
         .unwrap_err()
         .to_string();
-    assert!(refused.contains("networks a and b both have addresses of 10.9.0.0/24"), "{refused}");
+    assert!(refused.contains("networks a and b overlap in 10.9.0.0/24"), "{refused}");
     let third = |subnet, rules| {
         crate::store::fits::network(&world.view(), &overlay("c", Some(subnet)), NetworkId(u128::MAX), rules)
     };

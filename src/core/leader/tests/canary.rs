@@ -73,7 +73,7 @@ fn canaries_are_updated_and_the_rest_waits_for_a_person() {
     world.pass(20 * SECOND);
     assert_eq!(images(&world, web), [("web:2".into(), 5)].into());
     assert_eq!(world.update_state(web), Some((UpdateState::Completed, "update completed".into())));
-    assert_eq!(world.promote(web), Err("service web has no canary that waits to be promoted".into()));
+    assert_eq!(world.promote(web), Err("service web has no canary awaiting promotion".into()));
 }
 
 #[test]

@@ -140,10 +140,7 @@ fn services_that_wait_for_each_other_are_refused_with_the_way_around() {
     world.create(named("b", "c"));
     let refused =
         |spec| control::create_service(&world.view(), spec, ServiceId(99), world.now).unwrap_err().to_string();
-    assert_eq!(
-        refused(named("c", "a")),
-        "Swarm.DependsOn: none of these could ever start, each waits for the next: c -> a -> b -> c"
-    );
+    assert_eq!(refused(named("c", "a")), "Swarm.DependsOn: dependency cycle: c -> a -> b -> c");
     let twice = vec![on("x", DependencyCondition::Started), on("x", DependencyCondition::Healthy)];
     assert_eq!(refused(web(twice)), "Swarm.DependsOn[1].Service: service x is given twice");
 }

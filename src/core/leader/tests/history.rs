@@ -62,8 +62,8 @@ fn a_version_that_is_not_there_is_refused_with_those_that_are() {
     let mut world = World::new(1);
     let web = four_versions(&mut world);
     let refused = world.rollback_to(web, 9).expect_err("no such version");
-    assert_eq!(refused, "service web has no version 9 to go back to; it has: 3, 2, 1");
-    assert_eq!(world.rollback_to(web, 4), Err("service web is at version 4".to_owned()));
+    assert_eq!(refused, "service web has no version 9 to roll back to; available: 3, 2, 1");
+    assert_eq!(world.rollback_to(web, 4), Err("service web is already at version 4".to_owned()));
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn a_version_whose_secret_is_gone_is_refused_by_its_name() {
     let before = world.service(web);
     let refused = world.rollback_to(web, 5).expect_err("its secret is gone");
     assert!(
-        refused.starts_with("service web can not go back: secret \"tls\", which it used then, is gone"),
+        refused.starts_with("cannot roll back service web: secret \"tls\", which that version uses, no longer exists"),
         "{refused}"
     );
     assert_eq!(world.service(web), before);

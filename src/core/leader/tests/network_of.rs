@@ -164,8 +164,11 @@ fn what_belongs_to_a_network_is_said_of_the_service_that_has_it() {
         edit(&mut spec);
         control::create_service(&world.view(), spec, ServiceId(9), world.now).expect_err("refused").to_string()
     };
-    assert!(refused(|spec| spec.name = "web".into()).starts_with("Swarm.NetworkOf: names the service itself"));
-    assert!(refused(|spec| spec.task.placement.max_replicas_per_node = 1).ends_with("say it of web"));
+    assert!(
+        refused(|spec| spec.name = "web".into())
+            .starts_with("Swarm.NetworkOf: a service cannot join its own network namespace")
+    );
+    assert!(refused(|spec| spec.task.placement.max_replicas_per_node = 1).ends_with("set this on web instead"));
     let order = refused(|spec| {
         spec.update = Some(UpdateConfig { order: UpdateOrder::StartFirst, ..UpdateConfig::default() });
     });
@@ -173,7 +176,8 @@ fn what_belongs_to_a_network_is_said_of_the_service_that_has_it() {
     let hostname = refused(|spec| spec.task.container.hostname = "box".into());
     assert_eq!(
         hostname,
-        "TaskTemplate.ContainerSpec.Hostname: the service is in the network of web (Swarm.NetworkOf): say it of web"
+        "TaskTemplate.ContainerSpec.Hostname: the service shares the network namespace of web (Swarm.NetworkOf): set \
+         this on web instead"
     );
 }
 
@@ -187,15 +191,12 @@ fn services_that_wait_for_each_other_s_network_are_refused() {
         control::create_service(&world.view(), web, ServiceId(9), world.now).expect_err("refused").to_string()
     };
     let network = circle(|web| web.task.network_of = "beside".into());
-    assert_eq!(
-        network,
-        "Swarm.NetworkOf: none of these could ever start, each waits for the next: web -> beside -> web"
-    );
+    assert_eq!(network, "Swarm.NetworkOf: dependency cycle: web -> beside -> web");
     let condition = DependencyCondition::Started;
     let gate = Dependency { service: "beside".into(), condition, optional: false };
     let spec = ServiceSpec { depends_on: vec![gate], ..replicated("web", "web:1", 1) };
     let refused = control::create_service(&world.view(), spec, ServiceId(9), world.now).expect_err("refused");
-    assert!(refused.to_string().starts_with("Swarm.DependsOn: none of these"), "{refused}");
+    assert!(refused.to_string().starts_with("Swarm.DependsOn: dependency cycle"), "{refused}");
 }
 
 #[test]

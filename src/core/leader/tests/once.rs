@@ -55,7 +55,8 @@ fn a_task_of_a_lost_node_is_followed_by_one_that_is_prepared_and_waits_until_it_
     assert_eq!(
         said,
         [format!(
-            "waits for {} to be over: node host{} is lost, and it may run there for 46 s after that",
+            "waiting for {} to terminate: node host{} is unreachable, and the task may keep running there for up to \
+             46 s after that",
             first.name(),
             first.node.expect("a node").0
         )]
@@ -77,7 +78,8 @@ fn a_node_that_was_removed_is_waited_for_like_one_that_is_lost() {
     world.settle();
     assert_eq!(world.view().task(first.id).expect("still known").status.state, TaskState::Running);
     assert!(
-        reasons(&world, id)[0].contains("its node was removed, and it may run there for 46 s after that"),
+        reasons(&world, id)[0]
+            .contains("its node was removed, and the task may keep running there for up to 46 s after that"),
         "{:?}",
         reasons(&world, id)
     );
@@ -106,7 +108,7 @@ fn drain_update_and_scaling_each_wait_until_the_last_task_says_that_it_is_over()
         step(&mut world, id, before.node.expect("a node").0);
         world.pass(Duration::from_secs(500));
         let said = reasons(&world, id);
-        assert!(said[0].ends_with("to be over") && said[0].contains(" on node host"), "{said:?}");
+        assert!(said[0].ends_with("to terminate") && said[0].contains(" on node host"), "{said:?}");
         world.pass(Duration::from_secs(110));
         let now = only(&world, id);
         assert_ne!(now.id, before.id);
@@ -140,11 +142,11 @@ fn what_would_have_two_tasks_is_refused() {
         refused(|spec| spec.mode = ServiceMode::Replicated { replicas: 2 }),
         "Swarm.AtMostOne: the service has 2 replicas: set Mode.Replicated.Replicas to 1"
     );
-    assert!(refused(|spec| spec.mode = ServiceMode::Global).starts_with("Swarm.AtMostOne: only for services in"));
+    assert!(refused(|spec| spec.mode = ServiceMode::Global).starts_with("Swarm.AtMostOne: requires replicated mode"));
     let order = |spec: &mut ServiceSpec| {
         spec.update = Some(UpdateConfig { order: UpdateOrder::StartFirst, ..UpdateConfig::default() });
     };
-    assert!(refused(order).starts_with("UpdateConfig.Order: start-first would have two tasks"));
+    assert!(refused(order).starts_with("UpdateConfig.Order: start-first would run two tasks"));
     assert_eq!(
         refused(|spec| spec.task.at_most_one = Some(SECOND)),
         "Swarm.AtMostOne: a lease of 1s is out of range, use 5s to 3600s"

@@ -107,7 +107,7 @@ fn single_tasks_of_many_services_go_from_the_fullest_node_to_the_emptiest() {
     let services: Vec<ServiceId> = (0..6).map(|n| up(&mut world, start_first(&format!("s{n}"), 1))).collect();
     join(&mut world, 2);
     let why = &shifts(&world)[0].why;
-    assert_eq!(why, "host1 has 6 tasks (1 of it), host2 has 0 tasks (0 of it)");
+    assert_eq!(why, "host1 has 6 tasks (1 of this service), host2 has 0 tasks (0 of this service)");
     world.settle();
     let on_2 = services.iter().filter(|id| world.spread(**id).contains_key(&2)).count();
     assert_eq!(on_2, 3);

@@ -40,7 +40,7 @@ fn a_task_the_managers_have_not_come_to_says_so() {
     let first = step(&world.view(), world.now, &Scope::All, &mut world.rng).txns.remove(0);
     let task = first.changes.into_iter().filter(|change| matches!(change, Change::Create(_))).collect();
     world.apply(&Txn { changes: task, ..Txn::default() });
-    assert_says(&world, web, "waits for its addresses: the managers have not come to it");
+    assert_says(&world, web, "waiting for address allocation");
     let task = world.tasks(web)[0].id;
     world.change(vec![Change::TaskAllocated {
         task,
@@ -48,7 +48,7 @@ fn a_task_the_managers_have_not_come_to_says_so() {
         network_of: None,
         reason: String::new(),
     }]);
-    assert_says(&world, web, "waits for a node: the managers have not come to it");
+    assert_says(&world, web, "waiting to be scheduled");
 }
 
 #[test]
@@ -95,8 +95,8 @@ fn a_task_that_fits_nowhere_says_what_each_node_lacks() {
 #[test]
 fn a_task_whose_node_does_not_answer_names_the_node_and_its_state() {
     for (state, words) in [
-        (NodeState::Ready, "waits for node"),
-        (NodeState::Unknown, "was not heard of yet"),
+        (NodeState::Ready, "waiting for node"),
+        (NodeState::Unknown, "has not connected yet"),
         (NodeState::Disconnected, "is disconnected"),
     ] {
         let mut world = World::new(1);
@@ -139,7 +139,7 @@ fn a_task_that_is_ready_waits_for_its_node_to_start_it() {
     let web = world.create(replicated("web", "web:1", 1));
     world.lead();
     report(&mut world, web, TaskState::Ready, "ready");
-    assert_says(&world, web, "waits for node");
+    assert_says(&world, web, "waiting for node");
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn a_task_that_runs_and_is_not_ready_says_so() {
     let container = ContainerStatus { ready: Some(false), ..ContainerStatus::default() };
     let status = TaskStatus { state: TaskState::Running, container: Some(container), ..TaskStatus::default() };
     world.change(vec![Change::TaskStatus { task, status }]);
-    assert_says(&world, web, "not healthy or ready");
+    assert_says(&world, web, "not yet healthy or ready");
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn a_restart_says_when_it_comes_or_what_it_waits_for() {
     let old = world.tasks(web)[0].name();
     world.update(web, |spec| spec.task.container.image = "web:2".into());
     world.settle();
-    assert_says(&world, web, &format!("waits for {old} to stop"));
+    assert_says(&world, web, &format!("waiting for {old} to stop"));
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn an_ended_task_that_nobody_looked_at_says_so() {
     let web = world.create(replicated("web", "web:1", 1));
     world.settle();
     report(&mut world, web, TaskState::Complete, "finished");
-    assert_says(&world, web, "ended; the managers have not come to it");
+    assert_says(&world, web, "exited; waiting for the orchestrator");
 }
 
 #[test]
@@ -368,13 +368,13 @@ fn a_global_service_without_a_node_says_why_it_has_no_task() {
     let web = world.create(spec);
     world.settle();
     let reason = |world: &World| service_reason(&world.view(), world.view().service(web).unwrap());
-    assert!(reason(&world).unwrap().contains("no node fits: 2 do not fulfil"));
+    assert!(reason(&world).unwrap().contains("no node fits: 2 do not match its constraints"));
     world.edit_node(1, |node| {
         node.spec.labels = [("disk".to_owned(), "ssd".to_owned())].into();
         node.spec.availability = Availability::Pause;
     });
     world.settle();
-    assert!(reason(&world).unwrap().contains("1 that would are down, paused or drained"));
+    assert!(reason(&world).unwrap().contains("1 that match are down, paused or drained"));
     world.edit_node(1, |node| node.spec.availability = Availability::Active);
     world.settle();
     assert_eq!(reason(&world), None);

@@ -26,7 +26,7 @@ pub(super) fn networks(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result
         }
         if spec.endpoint.policy.is_some() && network.spec.driver.is_exposed() {
             return invalid(format!(
-                "Swarm.Policy: nothing would enforce it on the network {name}, which is no overlay"
+                "Swarm.Policy: cannot be enforced on network {name}, which is not an overlay network"
             ));
         }
         match network.spec.driver {
@@ -39,7 +39,7 @@ pub(super) fn networks(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result
             NetworkDriver::Host | NetworkDriver::None | NetworkDriver::Bridge | NetworkDriver::LocalMacvlan => {
                 if spec.task.networks.len() > 1 {
                     return invalid(format!(
-                        "{place}: a service on the network {name} can be on no other: remove it, or the others"
+                        "{place}: network {name} cannot be combined with other networks: remove it, or the others"
                     ));
                 }
                 without_own(network, at, attachment)?;
@@ -49,7 +49,10 @@ pub(super) fn networks(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result
         }
     }
     if spec.endpoint.policy.is_some() && !spec.task.network_of.is_empty() {
-        return invalid(format!("Swarm.Policy: give it to {}, whose network this service is in", spec.task.network_of));
+        return invalid(format!(
+            "Swarm.Policy: set it on {}, whose network namespace this service shares",
+            spec.task.network_of
+        ));
     }
     Ok(())
 }
@@ -59,12 +62,13 @@ fn without_own(network: &Network, at: usize, attachment: &NetworkTarget) -> Resu
     let name = &network.spec.name;
     if let Some(alias) = attachment.aliases.first() {
         return invalid(format!(
-            "TaskTemplate.Networks[{at}].Aliases: nobody would find {alias} on the network {name}: leave it out"
+            "TaskTemplate.Networks[{at}].Aliases: aliases are not supported on network {name}: remove {alias}"
         ));
     }
     match attachment.asked().next() {
         Some(address) => invalid(format!(
-            "TaskTemplate.Networks[{at}].IPAMConfig: no address is given on the network {name}: leave {address} out"
+            "TaskTemplate.Networks[{at}].IPAMConfig: static addresses are not supported on network {name}: remove \
+             {address}"
         )),
         None => Ok(()),
     }
@@ -77,22 +81,20 @@ fn ports(driver: NetworkDriver, endpoint: &EndpointSpec) -> Result<(), Refusal> 
         let place = format!("EndpointSpec.Ports[{at}]");
         let target = port.target_port;
         if driver != NetworkDriver::Host {
-            return invalid(format!("{place}: a service without a network can publish no port: leave {target} out"));
+            return invalid(format!("{place}: a service without a network cannot publish ports: remove port {target}"));
         }
         if port.mode == PublishMode::Ingress {
             return invalid(format!(
-                "{place}.PublishMode: a service on the network host listens at port {target} of its nodes by itself: leave \
-                 it out, or use mode host, which keeps two such tasks on different nodes"
+                "{place}.PublishMode: a service on the host network listens directly on port {target} of its nodes: \
+                 remove the port, or use mode host, which keeps two such tasks on different nodes"
             ));
         }
         if port.proxy_protocol {
-            return invalid(format!(
-                "{place}.ProxyProtocol: nothing stands before a service on the network host: leave it out"
-            ));
+            return invalid(format!("{place}.ProxyProtocol: is not supported on the host network: remove it"));
         }
         if port.published_port != target {
             return invalid(format!(
-                "{place}.PublishedPort: a service on the network host is reached at the port it listens at: use {target}"
+                "{place}.PublishedPort: must equal the target port on the host network: use {target}"
             ));
         }
     }
@@ -114,21 +116,27 @@ fn own_address(view: &View, network: &Network, address: IpAddr, id: ServiceId) -
     let name = &network.spec.name;
     let family = Family::of(address);
     if !network.spec.has(family) {
-        return Err(format!("network {name} has no {}: make it with a subnet that {address} is in", family.name()));
+        return Err(format!(
+            "network {name} has no {} subnet: recreate it with a subnet that contains {address}",
+            family.name()
+        ));
     }
     // As in Docker: one that is drawn may be another when the network is made anew.
     if network.spec.draws(family) {
-        return Err(format!("network {name} has a subnet that was drawn for it: make it with one to choose addresses"));
+        return Err(format!(
+            "network {name} has an automatically allocated subnet: recreate it with an explicit subnet to use static \
+             addresses"
+        ));
     }
     let Some(ipam) = network.spec.ipam_of(address) else {
         let subnets: Vec<String> = network.spec.ipam.iter().map(|ipam| ipam.subnet.to_string()).collect();
         return Err(format!("{address} is not in {}, the subnet of network {name}", subnets.join(" or ")));
     };
     if ipam.given().reserved().contains(&address) {
-        return Err(format!("{address} is the subnet's own or its gateway's"));
+        return Err(format!("{address} is reserved for the subnet or its gateway"));
     }
     if let Some((other, _)) = ipam.auxiliary.iter().find(|(_, addr)| **addr == address) {
-        return Err(format!("{address} is kept for {other} (AuxiliaryAddresses of network {name})"));
+        return Err(format!("{address} is reserved for {other} (AuxiliaryAddresses of network {name})"));
     }
     let asks = |other: &ServiceSpec| {
         other.task.networks.iter().any(|to| to.target == network.id && to.asked().any(|asked| asked == address))
