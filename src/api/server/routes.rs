@@ -38,6 +38,9 @@ pub struct Route {
     pub proxy: Proxy,
     /// Its last argument is what the first wildcard matched.
     pub handler: for<'a> fn(Call, &'a Server, &'a str) -> BoxFuture<'a, Outcome>,
+    /// The handler's expression, from which the API reference tells the unsupported routes.
+    #[cfg(test)]
+    pub handler_source: &'static str,
 }
 
 macro_rules! routes {
@@ -48,6 +51,8 @@ macro_rules! routes {
             access: $access,
             proxy: Proxy::$proxy,
             handler: |$call, $server, $name| Box::pin($handler),
+            #[cfg(test)]
+            handler_source: stringify!($handler),
         }),*]
     };
 }

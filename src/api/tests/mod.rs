@@ -20,6 +20,7 @@ mod limits;
 mod lists;
 mod networks;
 mod recorded;
+mod reference;
 mod roundtrip;
 mod stacks;
 mod standalone;

@@ -13,6 +13,7 @@ mod networks;
 mod parsing;
 mod profiles;
 mod properties;
+mod reference;
 mod specs;
 
 use super::*;

@@ -1,0 +1,212 @@
+//! Generates `docs/compose.md` from the schema, and fails when the page is stale.
+
+use crate::schema::{self, Key, Kind, Standing};
+use std::collections::BTreeSet;
+
+const HEAD: &str = "\
+# Compose file reference
+<!-- Generated from src/compose/schema.rs: REGENERATE=1 cargo test -p compose reference -->
+
+Every key that `swarm stack deploy` and `swarm stack config` know. See [Deploying stacks](stacks.md) for merging,
+variables and examples. An unknown key is an error, unless its name starts with `x-`: those are skipped.
+";
+
+/// Paths are relative to a service, unless they start with `<volume>` or `<network>`.
+const EXTENSIONS: &[(&str, &str)] = &[
+    (
+        "deploy.x-readiness",
+        "[Readiness probe](services.md#health-checks-and-probes): a task gets no traffic while it fails.",
+    ),
+    ("deploy.x-liveness", "[Liveness probe](services.md#health-checks-and-probes): a task that fails it is replaced."),
+    ("deploy.x-autoscale", "[Scales](services.md#autoscaling) the replicas by CPU, memory or connection rate."),
+    ("deploy.x-at-most-one", "`true` or a lease duration: [never runs two copies](services.md#at-most-one-task)."),
+    (
+        "deploy.x-priority",
+        "An integer: tasks may [preempt](scheduling.md#priority-and-preemption) those of a lower priority.",
+    ),
+    (
+        "deploy.x-balance",
+        "[Load balancing](networks.md#load-balancing): `round-robin` (default), `source-hash` or `least-connections`.",
+    ),
+    (
+        "deploy.x-placement",
+        "`pinned` (default) or `any`: whether [volumes bind a task](volumes.md#which-volumes-bind-a-task) to a node.",
+    ),
+    (
+        "deploy.x-replace-after",
+        "A duration or `never`: the delay before replacing a task whose [node is \
+         down](volumes.md#when-a-node-is-down).",
+    ),
+    ("deploy.restart_policy.x-backoff-max", "Doubles the [restart delay](services.md#restarts) up to this duration."),
+    (
+        "deploy.update_config.x-canary",
+        "Updates this many [canary tasks](updates.md#canaries), then waits for promotion.",
+    ),
+    ("deploy.update_config.x-canary-promote-after", "Promotes the canaries once they have been up for this duration."),
+    ("ports[].x-proxy-protocol", "`true`: sends the client's address in a [PROXY header](networks.md#proxy-protocol)."),
+    ("x-policy", "[Network policy](networks.md#policies): which connections the service accepts."),
+    ("<network>.x-policy", "[Network policy](networks.md#policies) for every service on the network."),
+    ("<volume>.x-placement", "Like `deploy.x-placement`, for one volume."),
+];
+
+/// Keys that the schema accepts, but of which later stages reject some or all values.
+const RESTRICTED: &[(&str, &str)] = &[
+    ("external_links", "Rejected by `stack deploy`. Use an external network and `aliases`."),
+    ("network_mode", "Only `bridge`, `default`, `host`, `none` and `service:NAME`."),
+    ("ipc", "Not `service:NAME` or `container:NAME`."),
+    ("pid", "Not `service:NAME` or `container:NAME`."),
+    ("pull_policy", "Not `build`, `daily`, `weekly` or `every_*`."),
+    ("security_opt", "No custom seccomp profiles, AppArmor profiles or SELinux labels."),
+    ("logging.driver", "Only `json-file`, `local` and `none`."),
+    ("volumes[].type", "Only `volume`, `bind` and `tmpfs`."),
+    ("depends_on.<name>.restart", "`true` is ignored with a warning."),
+    ("networks.<name>.driver_opts", "Rejected unless empty."),
+    ("gpus[].options", "Rejected unless empty."),
+    ("deploy.resources.reservations.devices[].options", "Rejected unless empty."),
+    ("<network>.driver", "Only `overlay` and `macvlan`. `bridge` creates an overlay network, with a warning."),
+    ("<volume>.driver", "Only `local`."),
+    ("<secret>.driver", "Rejected unless empty."),
+    ("<secret>.driver_opts", "Rejected unless empty."),
+];
+
+/// The keys of the mappings inside a value, and what their path adds to the value's.
+fn nested(kind: &Kind) -> Option<(String, &'static [Key])> {
+    let (suffix, keys) = match kind {
+        Kind::Object(keys) | Kind::TextOr(keys) | Kind::ObjectOrNull(keys) => ("", *keys),
+        Kind::TextOrList(keys) => ("[]", *keys),
+        Kind::List(item) => ("[]", nested(item)?.1),
+        Kind::Members(member) => (".<name>", nested(member)?.1),
+        Kind::DependsOn => (".<name>", schema::DEPENDENCY),
+        Kind::ServiceNetworks => (".<name>", schema::ATTACHMENT),
+        Kind::Ulimits => (".<name>", schema::ULIMIT),
+        Kind::EnvFile => ("[]", schema::ENV_FILE),
+        Kind::Ports => ("[]", schema::PORT),
+        Kind::Volumes => ("[]", schema::MOUNT),
+        Kind::FileReferences => ("[]", schema::FILE_REFERENCE),
+        Kind::External => ("", schema::EXTERNAL),
+        Kind::Text
+        | Kind::TextOrNull
+        | Kind::Scalar
+        | Kind::Bool
+        | Kind::Int
+        | Kind::Count
+        | Kind::Number
+        | Kind::Duration
+        | Kind::Bytes
+        | Kind::Size
+        | Kind::Choice(_)
+        | Kind::Words
+        | Kind::Test
+        | Kind::Texts
+        | Kind::TextOrTexts
+        | Kind::Scalars
+        | Kind::Pairs { .. }
+        | Kind::Options
+        | Kind::Hosts
+        | Kind::Build
+        | Kind::FileMode
+        | Kind::Anything => return None,
+    };
+    Some((suffix.to_owned(), keys))
+}
+
+/// Every mapping of the schema with its path, parents first.
+fn mappings(path: &str, keys: &'static [Key], all: &mut Vec<(String, &'static [Key])>) {
+    all.push((path.to_owned(), keys));
+    for key in keys.iter().filter(|key| matches!(key.standing, Standing::Honoured)) {
+        // These two are checked before the schema is applied.
+        let inner = match key.name {
+            "extends" => Some((String::new(), schema::EXTENDS)),
+            "include" => Some(("[]".to_owned(), schema::INCLUDE)),
+            _ => nested(&key.kind),
+        };
+        let Some((suffix, keys)) = inner else { continue };
+        let inner_path = match (path, key.name.strip_suffix('s')) {
+            ("<file>", Some(object)) => format!("<{object}>"),
+            _ => format!("{}{suffix}", join(path, key.name)),
+        };
+        mappings(&inner_path, keys, all);
+    }
+}
+
+fn join(path: &str, name: &str) -> String {
+    if path == "<service>" { name.to_owned() } else { format!("{path}.{name}") }
+}
+
+fn code(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    names.into_iter().map(|name| format!("`{}`", name.as_ref())).collect::<Vec<_>>().join(", ")
+}
+
+fn table(head: &str, rows: impl IntoIterator<Item = (String, String)>) -> String {
+    let rows: String = rows.into_iter().map(|(left, right)| format!("| {left} | {right} |\n")).collect();
+    format!("| {head} |\n|---|---|\n{rows}")
+}
+
+/// One row per message, with all keys that share it.
+fn by_message(keys: Vec<(String, &str)>) -> Vec<(String, String)> {
+    let mut seen = BTreeSet::new();
+    let messages = keys.iter().map(|(_, message)| *message).filter(|message| seen.insert(*message));
+    let paths = |message| keys.iter().filter(move |(_, own)| *own == message).map(|(path, _)| path);
+    messages.map(|message| (code(paths(message)), message.replace('*', "\\*"))).collect()
+}
+
+fn page() -> String {
+    let mut all = Vec::new();
+    mappings("<file>", schema::TOP, &mut all);
+    let (mut supported, mut ignored, mut rejected) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut known, mut extensions, mut harmless) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    for (parent, keys) in all {
+        let mut names = Vec::new();
+        for key in keys {
+            let path = join(&parent, key.name);
+            harmless.extend(key.fine.iter().map(|value| format!("{path}: {value}")));
+            match key.standing {
+                Standing::Ignored(message) => ignored.push((path, message.trim_start_matches("ignored; "))),
+                Standing::Refused(message) => rejected.push((path, message)),
+                Standing::Honoured => {
+                    let is_restricted = RESTRICTED.iter().any(|(restricted, _)| *restricted == path);
+                    names.push(format!("`{}`{}", key.name, if is_restricted { "†" } else { "" }));
+                    extensions.extend(key.name.starts_with("x-").then(|| path.clone()));
+                    known.insert(path);
+                }
+            }
+        }
+        names.sort();
+        supported.push((code([parent]), names.join(", ")));
+    }
+    let described: BTreeSet<String> = EXTENSIONS.iter().map(|(path, _)| (*path).to_owned()).collect();
+    assert_eq!(extensions, described, "EXTENSIONS must describe exactly the schema's x- keys");
+    for (path, _) in RESTRICTED {
+        assert!(known.contains(*path), "{path} is in RESTRICTED but not in the schema");
+    }
+    let rows = |list: &[(&str, &str)]| -> Vec<_> {
+        list.iter().map(|(path, text)| (code([path]), (*text).to_owned())).collect()
+    };
+    [
+        HEAD,
+        "\nPaths are relative to a service, unless they start with `<file>` (the top level) or with a top-level \
+         `<network>`,\n`<volume>`, `<secret>` or `<config>`. `[]` is a list item in the long syntax.\n",
+        "\n## Extensions\n`docker stack deploy` drops these keys, so deploy files that use them with `swarm`.\n\n",
+        &table("Key | Effect", rows(EXTENSIONS)),
+        "\n## Supported keys\nKeys marked † are [restricted](#restricted-keys).\n\n",
+        &table("Under | Keys", supported),
+        "\n## Restricted keys\n",
+        &table("Key | Restriction", rows(RESTRICTED)),
+        &format!("\n## Ignored with a warning\nThese values cause no warning: {}.\n\n", code(harmless)),
+        &table("Key | Reason", by_message(ignored)),
+        "\n## Rejected\n",
+        &table("Key | What to do", by_message(rejected)),
+    ]
+    .concat()
+}
+
+#[test]
+#[allow(clippy::disallowed_methods, reason = "the page is read, and regenerated on demand")]
+fn the_compose_reference_is_up_to_date() {
+    let (path, page) = (concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/compose.md"), page());
+    if std::env::var_os("REGENERATE").is_some() {
+        std::fs::write(path, &page).expect("the page is written");
+    }
+    let stored = std::fs::read_to_string(path).unwrap_or_default();
+    assert!(stored == page, "docs/compose.md is stale: run this test with REGENERATE=1");
+}
