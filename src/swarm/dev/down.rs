@@ -248,7 +248,7 @@ fn remove_cgroups(folders: &BTreeSet<PathBuf>, left: &mut Vec<String>) {
                 break;
             }
             if Instant::now() > until {
-                left.push(format!("control group {}", folder.display()));
+                left.push(format!("cgroup {}", folder.display()));
                 break;
             }
             std::thread::sleep(END_POLL);

@@ -5,9 +5,11 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsRawFd as _;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use futures_util::TryStreamExt as _;
 use ipnet::Ipv4Net;
+use nix::net::if_::if_nametoindex;
 use rtnetlink::packet_route::link::{InfoData, InfoVeth};
 use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute};
 use rtnetlink::{Handle, LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder};
@@ -25,6 +27,9 @@ const MACHINE_PORT: &str = "machine";
 /// Where free subnets are looked for: 2048 networks of 256 addresses, rarely used by others.
 const POOL: [u8; 2] = [10, 240];
 const POOL_NETS: u32 = 2048;
+/// The kernel destroys namespaces in a work queue, which lags on a busy machine.
+const UPLINK_TIMEOUT: Duration = Duration::from_secs(10);
+const UPLINK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 fn port(index: u8) -> String {
     format!("host{index}")
@@ -44,7 +49,7 @@ fn netlink<T: Send, F: Future<Output = Result<T, DevError>>>(
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
-            .map_err(DevError::io("cannot start a runtime"))?;
+            .map_err(DevError::io("cannot start the async runtime"))?;
         runtime.block_on(async {
             let (connection, handle, _) =
                 rtnetlink::new_connection().map_err(DevError::io("cannot open a netlink socket"))?;
@@ -62,9 +67,9 @@ fn netlink<T: Send, F: Future<Output = Result<T, DevError>>>(
 
 async fn index_of(handle: &Handle, link: &str) -> Result<u32, DevError> {
     let found = handle.link().get().match_name(link.to_owned()).execute().try_next().await;
-    let found = found.map_err(failed(format!("interface {link} is not there")))?;
+    let found = found.map_err(failed(format!("cannot find interface {link}")))?;
     found.map(|l| l.header.index).ok_or_else(|| DevError::Io {
-        what: format!("interface {link} is not there"),
+        what: format!("cannot find interface {link}"),
         source: std::io::ErrorKind::NotFound.into(),
     })
 }
@@ -77,7 +82,7 @@ async fn set_up(handle: &Handle, link: &str) -> Result<(), DevError> {
 async fn give_address(handle: &Handle, link: &str, address: Ipv4Addr, net: Ipv4Net) -> Result<(), DevError> {
     let index = index_of(handle, link).await?;
     let add = handle.address().add(index, IpAddr::V4(address), net.prefix_len());
-    add.execute().await.map_err(failed(format!("cannot give {link} the address {address}")))
+    add.execute().await.map_err(failed(format!("cannot assign the address {address} to {link}")))
 }
 
 /// A veth pair: `near` in the namespace of `handle`, as a port of its bridge, and `far` in the namespace `fd`.
@@ -85,10 +90,15 @@ async fn plug(handle: &Handle, near: &str, far: &str, fd: &fs::File) -> Result<(
     let mut pair = LinkVeth::new(near, far);
     let peer = LinkMessageBuilder::<LinkUnspec>::new().name(far.to_owned()).setns_by_fd(fd.as_raw_fd()).build();
     pair = pair.set_info_data(InfoData::Veth(InfoVeth::Peer(peer)));
-    handle.link().add(pair.build()).execute().await.map_err(failed(format!("cannot make the link {near} to {far}")))?;
+    handle
+        .link()
+        .add(pair.build())
+        .execute()
+        .await
+        .map_err(failed(format!("cannot create the veth pair {near} and {far}")))?;
     let bridge = index_of(handle, BRIDGE).await?;
     let message = LinkUnspec::new_with_index(index_of(handle, near).await?).controller(bridge).up().build();
-    handle.link().set(message).execute().await.map_err(failed(format!("cannot plug {near} into the switch")))
+    handle.link().set(message).execute().await.map_err(failed(format!("cannot attach {near} to the bridge")))
 }
 
 /// The switch, and the machine's address on it.
@@ -99,7 +109,7 @@ pub(super) fn make_switch(cluster: &Cluster) -> Result<(), DevError> {
     let machine = netns::open(Path::new("/proc/thread-self/ns/net"))?;
     netlink(Some(&netns::path(&name)), async |handle| {
         let bridge = LinkBridge::new(BRIDGE).build();
-        handle.link().add(bridge).execute().await.map_err(failed("cannot make the bridge"))?;
+        handle.link().add(bridge).execute().await.map_err(failed("cannot create the bridge"))?;
         plug(&handle, MACHINE_PORT, &uplink, &machine).await
     })?;
     netlink(None, async |handle| {
@@ -109,7 +119,7 @@ pub(super) fn make_switch(cluster: &Cluster) -> Result<(), DevError> {
     // What comes from the hosts ends at the machine, even where it forwards for others. The setting
     // belongs to the interface and goes with it.
     let forwarding = format!("/proc/sys/net/ipv4/conf/{uplink}/forwarding");
-    fs::write(&forwarding, "0").map_err(DevError::io(forwarding.clone()))
+    fs::write(&forwarding, "0").map_err(DevError::io(format!("cannot write {forwarding}")))
 }
 
 /// The namespace of a host, its loopback and its link to the switch.
@@ -142,7 +152,7 @@ pub(super) fn set_cut(cluster: &mut Cluster, index: u8, cut: bool) -> Result<(),
         let message = LinkUnspec::new_with_index(index_of(&handle, &port(index)).await?);
         let message = if cut { message.nocontroller() } else { message.controller(index_of(&handle, BRIDGE).await?) };
         let done = handle.link().set(message.build()).execute().await;
-        done.map_err(failed(format!("host {index}: cannot change its port on the switch")))
+        done.map_err(failed(format!("host {index}: cannot change its bridge port")))
     })?;
     if !cut {
         cluster.host_mut(index)?.cut = false;
@@ -151,16 +161,32 @@ pub(super) fn set_cut(cluster: &mut Cluster, index: u8, cut: bool) -> Result<(),
     Ok(())
 }
 
-/// Removes the machine's end of the switch at once; with its namespace it would go a little later.
+/// Removes the machine's end of the switch and waits until it is gone. Left to its namespace, it would be removed
+/// asynchronously, and the next `up` could find its name taken.
 pub(super) fn remove_uplink(name: &ClusterName) -> Result<(), DevError> {
     let uplink = name.uplink();
-    if !Path::new("/sys/class/net").join(&uplink).exists() {
+    let Ok(index) = if_nametoindex(uplink.as_str()) else { return Ok(()) };
+    let removed = netlink(None, async |handle| {
+        handle.link().del(index).execute().await.map_err(failed(format!("cannot remove {uplink}")))
+    });
+    // The request fails if the kernel is already removing the interface.
+    if wait_uplink_gone(name) {
         return Ok(());
     }
-    netlink(None, async |handle| {
-        let Ok(index) = index_of(&handle, &uplink).await else { return Ok(()) };
-        handle.link().del(index).execute().await.map_err(failed(format!("cannot remove {uplink}")))
-    })
+    removed?;
+    Err(DevError::Left { name: name.as_str().to_owned(), left: format!("interface {uplink}") })
+}
+
+/// Waits for the kernel to remove the uplink of a deleted switch. Returns whether it is gone.
+pub(super) fn wait_uplink_gone(name: &ClusterName) -> bool {
+    let until = Instant::now() + UPLINK_TIMEOUT;
+    while has_uplink(name) {
+        if Instant::now() > until {
+            return false;
+        }
+        std::thread::sleep(UPLINK_POLL_INTERVAL);
+    }
+    true
 }
 
 /// The subnet asked for, checked, or a free one: a network no route of the machine leads to.
@@ -176,7 +202,7 @@ pub(super) fn choose_subnet(args: &UpArgs) -> Result<Ipv4Net, DevError> {
             return refuse(format!("too small for {} hosts and this machine", args.nodes));
         }
         return match overlaps(&net) {
-            Some(other) => refuse(format!("this machine has a route to {other} already")),
+            Some(other) => refuse(format!("this machine already has a route to {other}")),
             None => Ok(net),
         };
     }
@@ -211,7 +237,8 @@ fn used_networks() -> Result<Vec<Ipv4Net>, DevError> {
     })
 }
 
-/// Whether an interface of that name is on the machine.
+/// Whether an interface of that name is on the machine. `/sys/class/net` cannot tell: it shows the network namespace
+/// in which sysfs was mounted, which may not be ours.
 pub(super) fn has_uplink(name: &ClusterName) -> bool {
-    Path::new("/sys/class/net").join(name.uplink()).exists()
+    if_nametoindex(name.uplink().as_str()).is_ok()
 }

@@ -21,8 +21,10 @@ const READY_LIMIT: Duration = Duration::from_secs(30);
 const READY_POLL: Duration = Duration::from_millis(20);
 /// A killed process is gone at once, unless the kernel is busy for it.
 const KILL_LIMIT: Duration = Duration::from_secs(10);
-/// How much of the end of a log is read for the last line.
-const LOG_TAIL_BYTES: u64 = 4096;
+/// How much of the end of a log is read for the reason of an exit.
+const LOG_TAIL_BYTES: u64 = 64 << 10;
+/// Written to the log before each start, so that an earlier run's error is not reported again.
+pub(super) const START_MARKER: &str = "--- swarm dev: starting the daemon ---";
 
 /// Starts the daemon of host `index` and records it, with other options when some are given. Does not wait for it to
 /// answer.
@@ -36,9 +38,10 @@ pub(super) fn start(cluster: &mut Cluster, index: u8, options: Option<Vec<String
     let host = cluster.host(index)?;
     let failed = || format!("host {index}: cannot start its daemon");
     for dir in [&host.run_dir, &host.data_dir] {
-        fs::create_dir_all(dir).map_err(DevError::io(dir.display().to_string()))?;
+        fs::create_dir_all(dir).map_err(DevError::io(format!("cannot create {}", dir.display())))?;
     }
     let log = fs::File::options().create(true).append(true).open(host.log()).map_err(DevError::io(failed()))?;
+    writeln!(&log, "{START_MARKER}").map_err(DevError::io(failed()))?;
     let namespace = netns::open(&netns::path(&host.namespace))?;
     let mut command = Command::new(&cluster.state.swarm);
     command
@@ -95,9 +98,9 @@ pub(super) fn wait_ready(host: &Host) -> Result<(), DevError> {
             return Ok(());
         }
         let what = if !host.daemon.is_some_and(Process::is_alive) {
-            format!("its daemon ended: {}", last_line(&host.log()))
+            format!("its daemon exited: {}", exit_reason(&log_tail(&host.log())))
         } else if Instant::now() > until {
-            format!("its daemon does not answer on {} after {} s", host.socket.display(), READY_LIMIT.as_secs())
+            format!("its daemon is not responding on {} after {} s", host.socket.display(), READY_LIMIT.as_secs())
         } else {
             std::thread::sleep(READY_POLL);
             continue;
@@ -116,7 +119,7 @@ pub(super) fn kill(host: &Host, cluster: &str) -> Result<(), DevError> {
     }
     Err(DevError::Daemon {
         index: host.index,
-        what: format!("process {} did not end within {} s of SIGKILL", p.pid, KILL_LIMIT.as_secs()),
+        what: format!("process {} did not exit within {} s of SIGKILL", p.pid, KILL_LIMIT.as_secs()),
         log: host.log().display().to_string(),
     })
 }
@@ -134,8 +137,7 @@ fn ping(socket: &Path) -> bool {
     ask().unwrap_or(false)
 }
 
-/// The last line of a log that says something.
-fn last_line(path: &Path) -> String {
+fn log_tail(path: &Path) -> String {
     let read = || -> std::io::Result<String> {
         use std::io::Seek as _;
         let mut file = fs::File::open(path)?;
@@ -145,6 +147,15 @@ fn last_line(path: &Path) -> String {
         file.read_to_end(&mut bytes)?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     };
-    let text = read().unwrap_or_default();
-    text.lines().rev().find(|l| !l.trim().is_empty()).unwrap_or("it wrote nothing").trim().to_owned()
+    read().unwrap_or_default()
+}
+
+/// The error with which the daemon exited. Its other threads may log after it, so it need not be the last line.
+pub(super) fn exit_reason(log: &str) -> String {
+    let last_run = log.rsplit(START_MARKER).next().unwrap_or(log);
+    let lines = || last_run.lines().map(str::trim).filter(|line| !line.is_empty());
+    let fatal = lines().rev().find_map(|line| line.strip_prefix("swarm daemon: ").or(line.strip_prefix("error: ")));
+    let is_routine = |line: &str| matches!(line.split_whitespace().nth(1), Some("TRACE" | "DEBUG" | "INFO" | "WARN"));
+    let other = || lines().rfind(|line| !is_routine(line) && !line.starts_with("note: "));
+    fatal.or_else(other).unwrap_or("it logged no error").to_owned()
 }

@@ -46,27 +46,27 @@ pub struct DevArgs {
 
 #[derive(Debug, Subcommand)]
 enum DevCommand {
-    /// Bring up hosts on this machine and join them to one cluster
+    /// Create hosts as network namespaces on this machine and join them into a cluster
     Up(UpArgs),
     /// List the hosts
     Ls(LsArgs),
-    /// Take the hosts down and remove all that was theirs
+    /// Stop the hosts and delete all their data
     Down(NameArg),
-    /// Run a command in the network of a host, with DOCKER_HOST set to its socket
+    /// Run a command in a host's network namespace, with DOCKER_HOST set to its socket
     Exec(ExecArgs),
-    /// Kill the daemon of a host (SIGKILL); its containers go on
+    /// Kill a host's daemon with SIGKILL; its containers keep running
     Kill(HostArgs),
-    /// Start the daemon of a host again
+    /// Start a host's daemon again
     Start(StartArgs),
-    /// Cut a host off from the others
+    /// Disconnect a host from the others (network partition)
     Partition(HostArgs),
-    /// Mend every cut
+    /// Reconnect all partitioned hosts
     Heal(NameArg),
 }
 
 #[derive(Debug, Args)]
 struct NameArg {
-    /// Name of the cluster
+    /// Cluster name
     #[arg(long, default_value = "dev")]
     name: ClusterName,
 }
@@ -75,22 +75,22 @@ struct NameArg {
 struct UpArgs {
     #[command(flatten)]
     name: NameArg,
-    /// How many hosts
+    /// Number of hosts
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=i64::from(NODES_MAX)))]
     nodes: u8,
-    /// Addresses of the hosts, for example 10.240.7.0/24 [default: a free one]
+    /// Subnet for the hosts' addresses, such as 10.240.7.0/24 [default: a free one]
     #[arg(long)]
     subnet: Option<ipnet::Ipv4Net>,
-    /// Where the hosts keep their data
+    /// Directory for the hosts' data
     #[arg(long, default_value = state::DATA_ROOT)]
     data_root: PathBuf,
-    /// Start the daemons, and leave the joining to be done by hand
+    /// Start the daemons without forming a cluster
     #[arg(long)]
     no_join: bool,
     /// The swarm binary that the hosts run [default: this one]
     #[arg(long, hide = true)]
     swarm: Option<PathBuf>,
-    /// Options of every host's daemon, for example --node-generic-resource gpu=2
+    /// Options for every host's daemon, such as --node-generic-resource gpu=2
     #[arg(last = true, value_name = "DAEMON-OPTION")]
     daemon: Vec<String>,
 }
@@ -99,7 +99,7 @@ struct UpArgs {
 struct LsArgs {
     #[command(flatten)]
     name: NameArg,
-    /// Form of the list; json gives one object a line
+    /// Output format; json prints one object per line
     #[arg(long, value_enum, default_value_t = Format::Table)]
     format: Format,
 }
@@ -114,7 +114,7 @@ enum Format {
 struct HostArgs {
     #[command(flatten)]
     name: NameArg,
-    /// Index of the host, from 1
+    /// Host number, starting at 1
     #[arg(value_name = "HOST")]
     index: u8,
 }
@@ -123,7 +123,7 @@ struct HostArgs {
 struct StartArgs {
     #[command(flatten)]
     host: HostArgs,
-    /// Options of its daemon from now on, instead of those it had
+    /// Options that replace the daemon's previous ones, for this and later starts
     #[arg(last = true, value_name = "DAEMON-OPTION")]
     daemon: Vec<String>,
 }
@@ -141,31 +141,31 @@ struct ExecArgs {
 #[derive(Debug, thiserror::Error)]
 pub enum DevError {
     /// Namespaces and mounts are root's.
-    #[error("swarm dev makes network namespaces, which takes root: run it with sudo")]
+    #[error("creating network namespaces requires root: run it with sudo")]
     NotRoot,
     /// A name that cannot be part of a path, a namespace and an interface. Nothing was changed.
     #[error("cluster name '{0}': use 1 to {max} of a-z, 0-9 and '-', starting with a letter or digit", max = state::NAME_BYTES_MAX)]
     Name(String),
     /// Nothing was changed.
-    #[error("no cluster '{0}' on this machine; bring it up with: swarm dev up --name {0}")]
+    #[error("no cluster '{0}' on this machine; create it with: swarm dev up --name {0}")]
     NoCluster(String),
     /// Nothing was changed.
-    #[error("cluster '{name}' is {how}; take it down first: swarm dev down --name {name}")]
+    #[error("cluster '{name}' is {how}; remove it first: swarm dev down --name {name}")]
     Exists { name: String, how: &'static str },
     /// Nothing was changed.
     #[error("cluster '{name}' has no host {index}; it has 1 to {count}")]
     NoHost { name: String, index: u8, count: usize },
     /// Nothing was changed.
-    #[error("host {0}: its daemon runs already (process {1})")]
+    #[error("host {0}: its daemon is already running (process {1})")]
     Running(u8, i32),
     /// Nothing was changed.
-    #[error("host {0}: its daemon does not run; start it with: swarm dev start {0} --name {1}")]
+    #[error("host {0}: its daemon is not running; start it with: swarm dev start {0} --name {1}")]
     NotRunning(u8, String),
     /// Nothing was changed.
     #[error("subnet {subnet}: {why}")]
     Subnet { subnet: ipnet::Ipv4Net, why: String },
     /// Nothing was changed.
-    #[error("no free subnet in 10.240.0.0/13 is left; name one with --subnet")]
+    #[error("no free subnet left in 10.240.0.0/13; specify one with --subnet")]
     NoSubnet,
     /// A system call or a file operation on `what` failed; the cluster may be half made.
     #[error("{what}")]
@@ -182,7 +182,7 @@ pub enum DevError {
         source: Box<rtnetlink::Error>,
     },
     /// The record of a cluster cannot be read. `down` works without it.
-    #[error("{path}: not a record of a cluster; remove what is left with: swarm dev down --name {name}")]
+    #[error("{path}: invalid cluster state file (clean up with: swarm dev down --name {name})")]
     BadState {
         path: PathBuf,
         name: String,
@@ -196,7 +196,7 @@ pub enum DevError {
     #[error("host {index}: `swarm {command}` failed: {stderr}")]
     Command { index: u8, command: String, stderr: String },
     /// What `down` could not remove.
-    #[error("cluster '{name}' is not wholly removed, run down again; left: {left}")]
+    #[error("cluster '{name}' was only partly removed, run \"swarm dev down\" again; remaining: {left}")]
     Left { name: String, left: String },
 }
 

@@ -25,7 +25,7 @@ pub(super) fn path(name: &str) -> PathBuf {
 pub(super) fn create(name: &str) -> Result<(), DevError> {
     share_dir()?;
     let path = path(name);
-    let failed = || format!("{}: cannot make the network namespace", path.display());
+    let failed = || format!("{}: cannot create the network namespace", path.display());
     fs::File::options().write(true).create_new(true).open(&path).map_err(DevError::io(failed()))?;
     on_thread(|| {
         unshare(CloneFlags::CLONE_NEWNET).map_err(DevError::sys(failed()))?;

@@ -160,7 +160,7 @@ impl Cluster {
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
                 return Err(DevError::NoCluster(name.as_str().to_owned()));
             }
-            Err(e) => return Err(DevError::io(path.display().to_string())(e)),
+            Err(e) => return Err(DevError::io(format!("cannot read {}", path.display()))(e)),
         };
         let state = serde_json::from_slice(&text).map_err(|source| DevError::BadState {
             path,
@@ -173,7 +173,7 @@ impl Cluster {
     /// Writes the record: the old one or the new one is there, never half of one.
     pub(super) fn save(&self) -> Result<(), DevError> {
         let path = Self::path(&self.state.name);
-        let failed = || format!("{}: cannot write the record of the cluster", path.display());
+        let failed = || format!("{}: cannot write the cluster state file", path.display());
         let text = serde_json::to_vec_pretty(&self.state).map_err(|e| DevError::io(failed())(e.into()))?;
         let tmp = path.with_extension("tmp");
         let write = || {

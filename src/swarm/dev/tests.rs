@@ -232,7 +232,7 @@ fn kernel_down_removes_a_cluster_whose_record_is_lost() {
     rig.data_root = state::DATA_ROOT.into();
     rig.up(2).expect("up works");
     fs::remove_file(rig.name.run_dir().join("state.json")).expect("the record is there");
-    assert!(matches!(rig.up(2), Err(DevError::Exists { how: "half removed", .. })));
+    assert!(matches!(rig.up(2), Err(DevError::Exists { how: "partly removed", .. })));
     rig.down().expect("down works");
     assert_eq!(rig.traces(), Vec::<String>::new());
 }
@@ -262,7 +262,7 @@ fn kernel_down_removes_what_is_there_after_any_step_of_up() {
         if steps >= 4 {
             host::start(&mut cluster, 1, None).expect("a daemon starts");
         }
-        assert!(matches!(rig.up(2), Err(DevError::Exists { how: "half made", .. })), "step {steps}");
+        assert!(matches!(rig.up(2), Err(DevError::Exists { how: "partly created", .. })), "step {steps}");
         rig.down().expect("down works");
         assert_eq!(rig.traces(), Vec::<String>::new(), "step {steps}");
     }
@@ -319,6 +319,33 @@ fn kernel_a_daemon_that_ends_is_reported_with_its_last_line() {
         }
         other => panic!("{other:?}"),
     }
+}
+
+#[test]
+fn the_exit_reason_is_the_error_of_the_last_run_not_the_last_log_line() {
+    let info = "2024-05-01T10:00:00.5Z  INFO node: became a follower";
+    let start = host::START_MARKER;
+    let failed = format!("{start}\n{info}\nswarm daemon: cannot listen on x: in use\n{info}\n");
+    assert_eq!(host::exit_reason(&failed), "cannot listen on x: in use");
+    assert_eq!(host::exit_reason(&format!("{failed}{start}\n{info}\n")), "it logged no error");
+    let usage = "error: unexpected argument '--x' found\n\nFor more information, try '--help'.\n";
+    assert_eq!(host::exit_reason(usage), "unexpected argument '--x' found");
+}
+
+#[test]
+fn kernel_up_works_right_after_down_while_the_old_switch_lingers() {
+    // In a network namespace of its own, whose interfaces /sys/class/net does not show.
+    netns::on_thread(|| {
+        nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).expect("root may create namespaces");
+        let rig = Rig::new("t-again");
+        rig.up(1)?;
+        // Keeps the namespace alive, as a kernel that is slow to destroy it does.
+        let _switch = netns::open(&netns::path(&rig.name.switch()))?;
+        rig.down()?;
+        fs::remove_file(rig.calls()).expect("the stand-in counts hosts by these calls");
+        rig.up(1).map(drop)
+    })
+    .expect("up, down and up work");
 }
 
 #[test]

@@ -47,11 +47,11 @@ pub(super) fn up(args: &UpArgs) -> Result<Cluster, DevError> {
 fn refuse_existing(name: &ClusterName) -> Result<(), DevError> {
     let exists = |how| Err(DevError::Exists { name: name.as_str().to_owned(), how });
     match Cluster::load(name) {
-        Ok(c) if c.state.complete => exists("up already"),
-        Ok(_) => exists("half made"),
+        Ok(c) if c.state.complete => exists("already up"),
+        Ok(_) => exists("partly created"),
         Err(DevError::NoCluster(_)) => {
-            let left = !netns::names(|n| name.owns_namespace(n)).is_empty() || fabric::has_uplink(name);
-            if left { exists("half removed") } else { Ok(()) }
+            let left = !netns::names(|n| name.owns_namespace(n)).is_empty() || !fabric::wait_uplink_gone(name);
+            if left { exists("partly removed") } else { Ok(()) }
         }
         Err(e) => Err(e),
     }
@@ -63,7 +63,7 @@ pub(super) fn plan(args: &UpArgs) -> Result<Cluster, DevError> {
     let data = args.data_root.join(name.as_str());
     let swarm = match &args.swarm {
         Some(path) => path.clone(),
-        None => std::env::current_exe().map_err(DevError::io("cannot tell where this binary is"))?,
+        None => std::env::current_exe().map_err(DevError::io("cannot find the swarm executable"))?,
     };
     let hosts = (1..=args.nodes)
         .map(|index| {
