@@ -33,11 +33,6 @@ impl Board {
         self.bars.is_some()
     }
 
-    /// Whether there is a line of that name.
-    pub fn has(&self, name: &str) -> bool {
-        self.lines.contains_key(name)
-    }
-
     /// Sets the line of that name; a new one comes below the others.
     pub fn set(&mut self, name: &str, text: &str) {
         let text = &*crate::output::escape::line(text);

@@ -1,8 +1,9 @@
-//! Waiting until a service is as wanted, with docker's lines of progress on standard error.
+//! Waiting until a service is as wanted, with progress on standard error (see `report.rs`).
 
 use super::canary;
 use super::list::{mode, replicas};
 use super::options::WaitOptions;
+use super::report::{Report, Snapshot};
 use super::stall::{Stall, TimeoutOption};
 use crate::client::filter;
 use crate::client::{Client, segment};
@@ -10,7 +11,8 @@ use crate::commands::common::tell;
 use crate::commands::{node, tasks};
 use crate::error::{CliError, Result};
 use crate::json::{int, object, text};
-use crate::output::progress::{Board, bar};
+use crate::output::progress::Board;
+use crate::units::go_duration;
 use serde_json::Value;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,11 +22,8 @@ use std::time::{Duration, Instant};
 const LOOK_PERIOD: Duration = Duration::from_millis(200);
 /// How long new tasks are watched when the service does not say (docker's default of `Monitor`).
 const MONITOR_DEFAULT: Duration = Duration::from_secs(5);
-/// With more tasks than this only the sum is shown (docker's).
-const TASKS_SHOWN_MAX: usize = 20;
 /// How a service's `Waiting` begins while a node pulls the image of an update.
 const PULLING: &str = "pulling ";
-const BAR_WIDTH: usize = 50;
 /// States of a task on its way to running, in order (API `TaskState`).
 const STATES: [&str; 9] =
     ["new", "pending", "assigned", "accepted", "preparing", "ready", "starting", "running", "complete"];
@@ -47,9 +46,9 @@ async fn watch(client: &Client, id: &str, options: WaitOptions, asked: bool) -> 
         return Ok(());
     }
     let board = (!options.quiet).then(|| RefCell::new(Board::new()));
-    let view = View { board: board.as_ref(), name: None };
+    let report = Report::new(board.as_ref(), None);
     let stall = Stall::new(options.timeout, Instant::now());
-    let result = Watch::new(client, id, view, asked, &stall).run().await;
+    let result = Watch::new(client, id, report, asked, &stall).run().await;
     if let Some(board) = board {
         board.into_inner().finish();
     }
@@ -75,9 +74,9 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
     let stall = &Stall::new(timeout, Instant::now());
     let board = (!quiet).then(|| RefCell::new(Board::new()));
     let watches = services.iter().map(|Waited { id, name, asked, kept }| {
-        let view = View { board: board.as_ref(), name: Some(name) };
+        let report = Report::new(board.as_ref(), Some(name));
         async move {
-            let watch = Watch::new(client, id, view, *asked || *kept, stall);
+            let watch = Watch::new(client, id, report, *asked || *kept, stall);
             let result = Watch { rollback: *asked, ..watch }.run().await;
             result.map_err(|error| CliError::usage(format!("{name}: {error}")))
         }
@@ -89,49 +88,10 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
     tell(results.into_iter().filter_map(Result::err).collect())
 }
 
-/// Where the progress of one service is shown.
-#[derive(Clone, Copy)]
-struct View<'a> {
-    board: Option<&'a RefCell<Board>>,
-    /// Given when several services share the board: then each has few lines, with its name in front.
-    name: Option<&'a str>,
-}
-
-impl View<'_> {
-    fn is_live(&self) -> bool {
-        self.board.is_some_and(|board| board.borrow().is_live())
-    }
-
-    /// As `set`, when there is such a line.
-    fn replace(&self, line: &str, text: &str) {
-        let (Some(board), Some(name)) = (self.board, self.name) else { return };
-        if board.borrow().has(&format!("{name} {line}")) {
-            self.set(line, text);
-        }
-    }
-
-    fn set(&self, line: &str, text: &str) {
-        self.with(line, text, Board::set);
-    }
-
-    /// What may count down.
-    fn set_words(&self, line: &str, text: &str) {
-        self.with(line, text, Board::set_words);
-    }
-
-    fn with(&self, line: &str, text: &str, set: impl Fn(&mut Board, &str, &str)) {
-        let Some(board) = self.board else { return };
-        match self.name {
-            Some(name) => set(&mut board.borrow_mut(), &format!("{name} {line}"), &format!("{name}: {text}")),
-            None => set(&mut board.borrow_mut(), line, text),
-        }
-    }
-}
-
 struct Watch<'a> {
     client: &'a Client,
     id: &'a str,
-    view: View<'a>,
+    report: Report<'a>,
     /// Whether a rollback was asked for.
     asked: bool,
     /// Since when everything runs.
@@ -160,8 +120,8 @@ struct Progress {
 }
 
 impl<'a> Watch<'a> {
-    fn new(client: &'a Client, id: &'a str, view: View<'a>, asked: bool, stall: &'a Stall) -> Self {
-        Self { client, id, view, asked, since: None, rollback: asked, failed: None, stall, last_error: String::new() }
+    fn new(client: &'a Client, id: &'a str, report: Report<'a>, asked: bool, stall: &'a Stall) -> Self {
+        Self { client, id, report, asked, since: None, rollback: asked, failed: None, stall, last_error: String::new() }
     }
 
     async fn run(mut self) -> Result<()> {
@@ -181,41 +141,37 @@ impl<'a> Watch<'a> {
             let monitor = self.monitor(&service);
             self.note_update(&service)?;
             let progress = self.look(&service).await?;
-            show(&self.view, &progress, self.rollback);
+            let verifying = self.since.map(|since| monitor.saturating_sub(since.elapsed()));
+            let now = snapshot(&service, &progress, self.rollback, verifying);
+            self.report.progress(&now);
             if let Some(error) = &progress.failed {
                 return Err(CliError::hinted(
                     format!("the job failed, {} of {} completed: {error}", progress.running, progress.wanted),
-                    "\"swarm service logs\" shows what its tasks said; \"swarm service update --force\" runs it again",
+                    "\"swarm service logs\" shows its tasks' output; \"swarm service update --force\" runs it again",
                 ));
             }
-            let verify = |words: &str| self.view.set("~verify", &format!("verify: {words}"));
             match (progress.running >= progress.wanted, self.since) {
                 // The rest follows when someone says so: nothing is left to wait for.
                 (true, _) if !canary::waits_since(&service).is_empty() => {
-                    verify(text(&service, "/UpdateStatus/Message"));
+                    let message = text(&service, "/UpdateStatus/Message");
+                    self.report.finish(&now, message, message);
                     return Ok(());
                 }
                 // A job that is done stays so.
                 (true, None) if mode(&service).ends_with("job") => {
-                    verify("job complete");
+                    self.report.finish(&now, "job complete", "job complete");
                     return Ok(());
                 }
                 (true, None) => self.since = Some(Instant::now()),
                 (true, Some(since)) if since.elapsed() >= monitor => {
-                    verify(&format!("Service {} converged", self.id));
+                    self.report.finish(&now, "converged", &format!("Service {} converged", self.id));
                     return Ok(());
                 }
                 (true, Some(_)) | (false, None) => {}
                 (false, Some(_)) => {
-                    verify("Detected task failure");
+                    self.report.event("verify: Detected task failure");
                     self.since = None;
                 }
-            }
-            if let Some(since) = self.since {
-                // Where lines pile up, the first one says it all.
-                let elapsed = if self.view.is_live() { since.elapsed() } else { Duration::ZERO };
-                let left = monitor.saturating_sub(elapsed).as_secs_f64().ceil();
-                self.view.set("~verify", &format!("verify: Waiting {left} seconds to verify that tasks are stable..."));
             }
             self.check_progress(&service, progress)?;
             tokio::time::sleep(LOOK_PERIOD).await;
@@ -225,9 +181,6 @@ impl<'a> Watch<'a> {
     /// Fails with the reason once `--timeout` has passed without progress.
     fn check_progress(&self, service: &Value, progress: Progress) -> Result<()> {
         let (now, waiting) = (Instant::now(), text(service, "/Waiting"));
-        if text(service, "/UpdateStatus/State") == "updating" && !waiting.is_empty() {
-            self.view.set_words("~state", waiting);
-        }
         let duration = |path: &str| Duration::from_nanos(int(service, path).unsigned_abs());
         let section = if self.rollback { "RollbackConfig" } else { "UpdateConfig" };
         let extra = match text(service, "/UpdateStatus/State") {
@@ -253,10 +206,11 @@ impl<'a> Watch<'a> {
         };
         let reasons = [waiting].into_iter().chain(errors(&["new", "pending", "running"]));
         let reason = reasons.chain([self.last_error.as_str()]).chain(errors(&STATES)).find(|reason| !reason.is_empty());
+        let limit = go_duration(i64::try_from(limit.as_nanos()).unwrap_or(i64::MAX));
         let (running, wanted, name) = (progress.running, progress.wanted, text(service, "/Spec/Name"));
         Err(CliError::hinted(
             format!(
-                "no progress for {limit:?}, {running} of {wanted} tasks are running: {}",
+                "no progress for {limit}, {running} of {wanted} tasks are running: {}",
                 reason.unwrap_or("the others are still starting")
             ),
             format!(
@@ -283,12 +237,12 @@ impl<'a> Watch<'a> {
             "paused" => return Err(CliError::usage(format!("service update paused: {message}"))),
             "rollback_paused" => return Err(CliError::usage(format!("service rollback paused: {message}"))),
             "rollback_started" if !self.rollback => {
-                self.view.set("~state", &format!("service rollback: {message}"));
+                self.report.event(&format!("service rollback: {message}"));
                 (self.rollback, self.since) = (true, None);
                 self.failed = Some(message.to_owned());
             }
             "rollback_completed" if self.since.is_none() => {
-                self.view.set("~state", &format!("service rolled back: {message}"));
+                self.report.event(&format!("service rolled back: {message}"));
                 self.rollback = true;
                 self.failed = Some(message.to_owned());
             }
@@ -366,22 +320,26 @@ fn progress(service: &Value, all: &[Value], nodes: &BTreeSet<String>) -> Progres
     progress
 }
 
-fn show(view: &View<'_>, progress: &Progress, rollback: bool) {
-    let what = if rollback { "rolling back update" } else { "overall progress" };
-    view.set(" overall", &format!("{what}: {} out of {} tasks", progress.running, progress.wanted));
-    if progress.wanted > TASKS_SHOWN_MAX {
-        return;
-    }
-    let last = STATES.iter().position(|state| *state == "running").unwrap_or(1) as u64;
-    for (name, (state, error)) in &progress.places {
-        let reached = STATES.iter().position(|known| known == state).unwrap_or(0) as u64;
-        match (error.is_empty(), view.name, view.is_live()) {
-            (false, _, _) => view.set_words(name, &format!("{name}: {error}")),
-            // Only to take an error back that stands there.
-            (true, Some(_), _) => view.replace(name, &format!("{name}: {state}")),
-            (true, None, true) => view.set(name, &format!("{name}: {state:<9} {}", bar(reached, last, BAR_WIDTH))),
-            (true, None, false) => view.set(name, &format!("{name}: {state}")),
-        }
+/// `verifying`: what is left of the time for which the tasks must stay up.
+fn snapshot<'a>(
+    service: &'a Value,
+    progress: &'a Progress,
+    rollback: bool,
+    verifying: Option<Duration>,
+) -> Snapshot<'a> {
+    let is_updating = text(service, "/UpdateStatus/State") == "updating";
+    let is_reached = |state: &&str| progress.places.values().any(|(reached, _)| reached == state);
+    let errors = progress.places.iter().map(|(slot, (_, error))| (slot.as_str(), error.as_str()));
+    Snapshot {
+        name: text(service, "/Spec/Name"),
+        is_job: mode(service).ends_with("job"),
+        is_rollback: rollback,
+        done: progress.running,
+        wanted: progress.wanted,
+        slowest: STATES.into_iter().take_while(|state| *state != "running").find(is_reached),
+        errors: errors.filter(|(_, error)| !error.is_empty()).collect(),
+        waiting: Some(text(service, "/Waiting")).filter(|waiting| is_updating && !waiting.is_empty()),
+        verifying: verifying.map(|left| left.as_secs() + u64::from(left.subsec_nanos() > 0)),
     }
 }
 

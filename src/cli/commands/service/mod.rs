@@ -15,6 +15,7 @@ pub mod parse;
 pub mod pin;
 mod placement;
 mod probes;
+mod report;
 pub mod stall;
 pub mod update;
 
@@ -33,29 +34,29 @@ use serde_json::Value;
 pub enum ServiceCommand {
     /// Create a service
     Create(Box<create::CreateArgs>),
-    /// List the services
+    /// List services
     #[command(visible_alias = "list")]
     Ls(ListArgs),
     /// List the tasks of services
     Ps(PsArgs),
-    /// Print what is known of services
+    /// Show details of services
     Inspect(inspect::ServiceInspectArgs),
-    /// Change a service
+    /// Change a service with a rolling update
     Update(Box<update::UpdateArgs>),
-    /// Set the number of tasks of services
+    /// Set the number of replicas of services
     Scale(update::ScaleArgs),
-    /// Go back to the specification before the last update, or to an earlier version
+    /// Roll a service back to its previous spec, or to an earlier version
     Rollback(update::RollbackArgs),
-    /// List the versions of a service
+    /// List a service's versions
     History(history::HistoryArgs),
-    /// Let an update go on that waits with its canaries
+    /// Promote a canary update to the remaining tasks
     Promote(canary::PromoteArgs),
-    /// Print the log of a service or of a task
+    /// Show the logs of a service or task
     Logs(logs::LogsArgs),
     /// Remove services
     #[command(visible_alias = "remove")]
     Rm(Names),
-    /// Run a program in a running task, wherever it is
+    /// Run a command in one of a service's running tasks, on any node
     Exec(Box<exec::ServiceExecArgs>),
 }
 
