@@ -25,7 +25,7 @@ pub enum CliError {
     #[error("permission denied while trying to connect to the swarm daemon at {host}")]
     Denied { host: String, remedy: String },
     /// The connection broke; whether the daemon carried the request out is not known.
-    #[error("the connection to the daemon at {host} broke: {cause}")]
+    #[error("lost the connection to the daemon at {host}: {cause}")]
     Broken { host: String, cause: String },
     /// What the user gave is not understood; nothing was changed.
     #[error("{0}")]
@@ -90,13 +90,14 @@ impl CliError {
         match self {
             Self::Hinted { hint, .. } => Some(hint.clone()),
             Self::Connect { .. } => {
-                let hint = "start one with \"swarm init\", \"swarm join\" or \"swarm daemon\", or name another with -H";
+                let hint =
+                    "start one with \"swarm init\", \"swarm join\" or \"swarm daemon\", or connect to another with -H";
                 Some(hint.to_owned())
             }
             Self::Denied { remedy, .. } => Some(remedy.clone()),
             Self::Daemon { message, .. } => daemon_hint(message).map(str::to_owned),
             Self::Broken { cause, .. } if cause.contains("CertificateRequired") => {
-                let hint = "the daemon asks for a certificate: --tlscert and --tlskey, or DOCKER_CERT_PATH";
+                let hint = "the daemon requires a client certificate: use --tlscert and --tlskey, or DOCKER_CERT_PATH";
                 Some(hint.to_owned())
             }
             Self::Broken { .. } | Self::Usage(_) | Self::Coded { .. } | Self::Exit(_) => None,
@@ -109,16 +110,16 @@ fn daemon_hint(message: &str) -> Option<&'static str> {
         return Some("run the command on a manager (\"swarm node ls\" there lists them)");
     }
     if message.starts_with("This node is not a swarm manager") {
-        return Some("\"swarm init\" makes a cluster, \"swarm join\" joins one");
+        return Some("create a cluster with \"swarm init\", or join one with \"swarm join\"");
     }
     if message.starts_with("This node is already part of a swarm") {
-        return Some("\"swarm leave\" first, to join another one");
+        return Some("run \"swarm leave\" before joining another cluster");
     }
     if message.contains("does not have a leader") {
-        return Some("start the managers that are down; running containers go on meanwhile");
+        return Some("start the managers that are down; running containers are not affected");
     }
     if message.contains("update out of sequence") {
-        return Some("somebody else changed it at the same time: run the command again");
+        return Some("the object was modified concurrently: run the command again");
     }
     None
 }

@@ -20,9 +20,9 @@ pub const ALPN: &[u8] = b"http/1.1";
 pub enum TlsError {
     #[error("cannot read {}: {source}", path.display())]
     Read { path: PathBuf, source: std::io::Error },
-    #[error("{} holds no {what} in PEM form: {source}", path.display())]
+    #[error("{} contains no {what} in PEM format: {source}", path.display())]
     Content { path: PathBuf, what: &'static str, source: pem::Error },
-    #[error("{} holds no {what} in PEM form", path.display())]
+    #[error("{} contains no {what} in PEM format", path.display())]
     Empty { path: PathBuf, what: &'static str },
     /// The files can be read and are not of a piece, or of a kind that is not served.
     #[error("{} cannot be used: {reason}", path.display())]

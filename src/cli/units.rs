@@ -8,7 +8,7 @@ use time::macros::format_description;
 
 /// Reads a number of things.
 pub fn parse_count(text: &str) -> std::result::Result<u64, String> {
-    text.parse().map_err(|_| "not a whole number of 0 or more".to_owned())
+    text.parse().map_err(|_| "not a non-negative integer".to_owned())
 }
 
 /// Reads a duration as Go does (`time.ParseDuration`): `1h30m`, `1.5s`, `500ms`. Nanoseconds.

@@ -3,7 +3,7 @@
 
 use crate::completion;
 use crate::tree::{self, Command};
-use crate::{daemon, dev};
+use crate::{daemon, dev, help};
 use clap::builder::{TypedValueParser as _, ValueParser};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches as _, Parser};
@@ -20,18 +20,23 @@ use std::process::ExitCode;
 const LEVELS: [&str; 5] = ["debug", "info", "warn", "error", "fatal"];
 
 #[derive(Debug, Parser)]
-#[command(name = "swarm", version, about = "A container cluster: the hosts are one machine", max_term_width = 100)]
+#[command(
+    name = "swarm",
+    version,
+    about = "Run containers on a cluster of hosts, compatible with Docker Swarm",
+    max_term_width = 100
+)]
 #[command(subcommand_required = true, arg_required_else_help = true, disable_version_flag = true)]
 struct Cli {
     #[command(flatten)]
     endpoint: EndpointArgs,
-    /// Folder of the client's configuration [env: DOCKER_CONFIG] [default: ~/.docker]
+    /// Directory of the client configuration [env: DOCKER_CONFIG] [default: ~/.docker]
     #[arg(long, value_name = "DIR")]
     config: Option<PathBuf>,
-    /// Tell what the client does
+    /// Print the client's debug log
     #[arg(short = 'D', long)]
     debug: bool,
-    /// How much the client tells of what it does: debug, info, warn, error, fatal
+    /// Log level of the client
     #[arg(short = 'l', long, value_name = "LEVEL", default_value = "info", value_parser = LEVELS)]
     log_level: String,
     /// Print version
@@ -57,7 +62,7 @@ pub fn run() -> ExitCode {
         Command::Dev(args) => match dev::run(args) {
             Ok(code) => code,
             Err(error) => {
-                eprintln!("swarm dev: {error}");
+                eprintln!("swarm dev: {}", swarm_core::error::chain(&error));
                 ExitCode::FAILURE
             }
         },
@@ -82,7 +87,7 @@ fn start_log() {
 
 /// All commands, as help, completions and man pages show them.
 pub fn command() -> clap::Command {
-    as_docker_reads(Cli::command(), |arg| arg)
+    help::lay_out(as_docker_reads(Cli::command(), |arg| arg))
 }
 
 /// Reads a command line as docker does.
@@ -158,7 +163,7 @@ fn open(asked: &Command, command: String, args: &EndpointArgs) -> Result<Context
 
 fn block_on(command: Command, context: Context) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| CliError::usage(format!("cannot start: {error}")))?;
+    let runtime = runtime.map_err(|error| CliError::usage(format!("cannot start the async runtime: {error}")))?;
     let result = runtime.block_on(tree::dispatch(command, &context));
     // A read of the terminal cannot be cancelled; nothing waits for it.
     runtime.shutdown_background();

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub struct ManArgs {
-    /// Folder that the pages are written to, one for each command; it is made when it is not there
+    /// Directory to write the pages to; created if it does not exist
     #[arg(long, value_name = "DIR", default_value = ".")]
     dir: PathBuf,
 }

@@ -19,7 +19,7 @@ use cli::error::Result;
 pub enum Command {
     #[command(flatten)]
     Cluster(SwarmCommand),
-    /// The same, by docker's name for the group
+    /// Cluster commands under their Docker names ("docker swarm ...")
     #[command(subcommand, hide = true)]
     Swarm(SwarmCommand),
     /// Manage nodes
@@ -31,7 +31,7 @@ pub enum Command {
     /// Manage stacks
     #[command(subcommand)]
     Stack(stack::StackCommand),
-    /// Look at tasks
+    /// Inspect tasks, show their logs and run commands in them
     #[command(subcommand)]
     Task(task::TaskCommand),
     /// Manage networks
@@ -43,61 +43,61 @@ pub enum Command {
     /// Manage configs
     #[command(subcommand)]
     Config(content::ConfigCommand),
-    /// Manage access tokens: who may use the API from elsewhere, or for less than everything
+    /// Manage API access tokens for remote, read-only or per-stack access
     #[command(subcommand)]
     Token(token::TokenCommand),
-    /// Manage volumes of this host
+    /// Manage volumes
     #[command(subcommand)]
     Volume(volume::VolumeCommand),
-    /// Manage images of this host
+    /// Manage images on this host
     #[command(subcommand)]
     Image(ImageCommand),
     /// Manage containers
     #[command(subcommand)]
     Container(ContainerCommand),
-    /// Look at this host and its cluster
+    /// Show disk usage, events and host information, or remove unused data
     #[command(subcommand)]
     System(SystemCommand),
-    /// Manage contexts: names of daemons
+    /// Manage contexts (named daemon endpoints)
     #[command(subcommand, hide = true)]
     Context(ContextCommand),
-    /// List the containers: at a manager those of all nodes
+    /// List containers (on a manager, those of all nodes)
     Ps(containers::list::PsArgs),
     #[command(flatten)]
     TopContainer(TopContainerCommand),
-    /// List the images of this host
+    /// List images on this host
     Images(image::list::LsArgs),
-    /// Remove images of this host
+    /// Remove images from this host
     Rmi(image::RemoveArgs),
     #[command(flatten)]
     TopImage(TopImageCommand),
-    /// Print what is known of anything, by its name
+    /// Show details of any object by name or ID
     Inspect(inspect::InspectAnyArgs),
-    /// Print what happens, as it happens
+    /// Stream events as they happen
     Events(events::EventsArgs),
-    /// Print what this host and its cluster are
+    /// Show information about this host and its cluster
     Info(info::InfoArgs),
-    /// Print the versions of this program and of the daemon
+    /// Show the client and daemon versions
     Version(version::VersionArgs),
     /// Log in to a registry
     Login(login::LoginArgs),
-    /// Forget the credentials for a registry
+    /// Remove the stored credentials for a registry
     Logout(login::LogoutArgs),
     #[command(flatten)]
     Elsewhere(Elsewhere),
-    /// Run the node of this host
+    /// Run the daemon for this host
     Daemon(daemon::DaemonArgs),
-    /// A cluster of several hosts on this machine
+    /// Run a multi-host test cluster on this machine
     Dev(dev::DevArgs),
-    /// Print the completions of a shell
+    /// Print a shell completion script
     Completion {
-        /// Which shell
+        /// Shell to print the script for
         #[arg(value_enum)]
         shell: clap_complete::Shell,
     },
-    /// Write the manual pages, one for each command
+    /// Generate man pages, one per command
     Man(man::ManArgs),
-    /// Print what can be typed next, for the scripts of "completion"
+    /// Print completion candidates, for the scripts of "swarm completion"
     #[command(name = "__complete", hide = true)]
     Complete(completion::CompleteArgs),
 }

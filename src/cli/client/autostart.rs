@@ -34,19 +34,20 @@ pub async fn connect_or_start(endpoint: Endpoint) -> Result<Client> {
     }
     let log = run_dir().join("daemon.log");
     let mut child = spawn(host, &log)?;
-    eprintln!("No node runs here: started one (swarm daemon, process {}, log in {})", child.id(), log.display());
+    eprintln!("No daemon was running: started \"swarm daemon\" (process {}, log in {})", child.id(), log.display());
     let began = Instant::now();
     loop {
         match Client::connect(endpoint.clone()).await {
             Err(CliError::Connect { .. }) => {}
             other => return other,
         }
-        let ended = child.try_wait().map_err(|error| CliError::usage(format!("cannot watch the daemon: {error}")))?;
+        let ended =
+            child.try_wait().map_err(|error| CliError::usage(format!("cannot check the daemon's status: {error}")))?;
         if let Some(status) = ended {
-            return Err(failed(&format!("the node did not start ({status})"), &log));
+            return Err(failed(&format!("the daemon failed to start ({status})"), &log));
         }
         if began.elapsed() > START_TIME_MAX {
-            return Err(failed(&format!("the node does not answer after {} s", START_TIME_MAX.as_secs()), &log));
+            return Err(failed(&format!("the daemon is not responding after {} s", START_TIME_MAX.as_secs()), &log));
         }
         tokio::time::sleep(LOOK_PERIOD).await;
     }
@@ -59,11 +60,12 @@ fn run_dir() -> PathBuf {
 
 fn spawn(host: &Host, log: &Path) -> Result<Child> {
     let dir = run_dir();
-    std::fs::create_dir_all(&dir).map_err(|error| CliError::file("make", &dir, &error))?;
+    std::fs::create_dir_all(&dir).map_err(|error| CliError::file("create", &dir, &error))?;
     let file = File::options().create(true).append(true).open(log);
     let file = file.map_err(|error| CliError::file("open", log, &error))?;
     let again = file.try_clone().map_err(|error| CliError::file("open", log, &error))?;
-    let exe = std::env::current_exe().map_err(|error| CliError::usage(format!("cannot find this program: {error}")))?;
+    let exe = std::env::current_exe()
+        .map_err(|error| CliError::usage(format!("cannot find the swarm executable: {error}")))?;
     let mut command = Command::new(exe);
     command.args(["daemon", "-H", &host.to_string()]).current_dir("/");
     command.env_remove(crate::commands::backup::PASSPHRASE_VARIABLE);
@@ -72,13 +74,13 @@ fn spawn(host: &Host, log: &Path) -> Result<Child> {
     unsafe {
         command.pre_exec(|| nix::unistd::setsid().map(drop).map_err(std::io::Error::from));
     }
-    command.spawn().map_err(|error| CliError::usage(format!("cannot start the node: {error}")))
+    command.spawn().map_err(|error| CliError::usage(format!("cannot start the daemon: {error}")))
 }
 
 fn failed(what: &str, log: &Path) -> CliError {
     let last = last_line(log).unwrap_or_default();
     let message = if last.is_empty() { what.to_owned() } else { format!("{what}: {last}") };
-    CliError::hinted(message, format!("its log is in {}", log.display()))
+    CliError::hinted(message, format!("see its log in {}", log.display()))
 }
 
 fn last_line(log: &Path) -> std::io::Result<String> {

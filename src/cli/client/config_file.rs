@@ -21,7 +21,7 @@ pub fn read() -> Result<Option<(PathBuf, Value)>> {
         Err(error) => return Err(CliError::file("read", &path, &error)),
     };
     let config = serde_json::from_str(&text)
-        .map_err(|error| CliError::usage(format!("{} is not docker's configuration: {error}", path.display())))?;
+        .map_err(|error| CliError::usage(format!("{} is not a valid Docker config file: {error}", path.display())))?;
     Ok(Some((path, config)))
 }
 
@@ -52,11 +52,13 @@ fn proxies_of(proxies: &Value, host: &str, given: &[String]) -> Vec<String> {
 pub fn change(change: impl FnOnce(&mut Map<String, Value>)) -> Result<PathBuf> {
     let config = match read()? {
         Some((_, Value::Object(config))) => config,
-        Some((path, _)) => return Err(CliError::usage(format!("{} is not docker's configuration", path.display()))),
+        Some((path, _)) => {
+            return Err(CliError::usage(format!("{} is not a valid Docker config file", path.display())));
+        }
         None => Map::new(),
     };
-    let path =
-        path().ok_or_else(|| CliError::usage("no home directory to keep credentials in: set HOME or DOCKER_CONFIG"))?;
+    let path = path()
+        .ok_or_else(|| CliError::usage("no home directory to store credentials in: set HOME or DOCKER_CONFIG"))?;
     // A link stays, and what it leads to changes.
     let path = path.canonicalize().unwrap_or(path);
     let mut config = config;

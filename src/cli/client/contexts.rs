@@ -35,7 +35,7 @@ pub struct Stored {
 }
 
 fn absent(name: &str) -> CliError {
-    CliError::hinted(format!("context \"{name}\" does not exist"), "\"swarm context ls\" lists those there are")
+    CliError::hinted(format!("context \"{name}\" does not exist"), "\"swarm context ls\" lists the available contexts")
 }
 
 impl Stored {
@@ -71,7 +71,7 @@ pub struct Store {
 impl Store {
     pub fn open() -> Result<Self> {
         let home = std::env::var_os("HOME").filter(|home| !home.is_empty());
-        let home = home.ok_or_else(|| CliError::usage("HOME is not set: contexts are kept in ~/.swarm"))?;
+        let home = home.ok_or_else(|| CliError::usage("HOME is not set: contexts are stored in ~/.swarm"))?;
         Ok(Self { folder: PathBuf::from(home).join(".swarm") })
     }
 
@@ -116,7 +116,7 @@ impl Store {
         let path = self.place(name).join(META);
         let meta = read(&path)?.ok_or_else(|| absent(name))?;
         let meta: Value = serde_json::from_slice(&meta)
-            .map_err(|error| CliError::usage(format!("{} is not a context: {error}", path.display())))?;
+            .map_err(|error| CliError::usage(format!("{} is not a valid context file: {error}", path.display())))?;
         let mut found = Stored { name: name.to_owned(), ..Stored::from_meta(&meta) };
         for file in TLS_FILES {
             if let Some(contents) = read(&self.tls_place(name).join(file))? {
@@ -168,7 +168,10 @@ impl Store {
         let ca = file("ca.pem").filter(|_| !context.skip_verify);
         if ca.is_none() && !context.skip_verify {
             let hint = format!("swarm context update --docker host={},ca=ca.pem {name}", context.host);
-            return Err(CliError::hinted(format!("context \"{name}\" has no ca.pem to know the daemon by"), hint));
+            return Err(CliError::hinted(
+                format!("context \"{name}\" has no CA certificate (ca.pem) to verify the daemon with"),
+                hint,
+            ));
         }
         let tls = tls::client(ca.as_deref(), own.as_ref()).map_err(|error| CliError::usage(error.to_string()))?;
         Ok((host, Some(tls)))
@@ -211,7 +214,7 @@ pub fn pack(context: &Stored, out: impl Write) -> std::io::Result<()> {
 
 /// A context from docker's archive of it, under a name of one's own.
 pub fn unpack(name: &str, archive: impl Read) -> Result<Stored> {
-    let broken = |error: std::io::Error| CliError::usage(format!("this is not an exported context: {error}"));
+    let broken = |error: std::io::Error| CliError::usage(format!("invalid context archive: {error}"));
     let mut archive = tar::Archive::new(archive.take(BYTES_MAX));
     let (mut meta, mut tls) = (None, BTreeMap::new());
     for entry in archive.entries().map_err(broken)? {
@@ -228,7 +231,7 @@ pub fn unpack(name: &str, archive: impl Read) -> Result<Stored> {
             Some(_) | None => return Err(CliError::usage(format!("{path}: unexpected context file"))),
         }
     }
-    let meta = meta.ok_or_else(|| CliError::usage("this is not an exported context: it has no meta.json"))?;
+    let meta = meta.ok_or_else(|| CliError::usage("invalid context archive: meta.json is missing"))?;
     Ok(Stored { name: name.to_owned(), tls, ..Stored::from_meta(&meta) })
 }
 
@@ -249,7 +252,7 @@ fn write(path: &Path, contents: &[u8]) -> Result<()> {
 
 fn make(folder: &Path) -> Result<()> {
     let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    made.map_err(|error| CliError::file("make", folder, &error))
+    made.map_err(|error| CliError::file("create", folder, &error))
 }
 
 fn remove(folder: &Path) -> Result<()> {

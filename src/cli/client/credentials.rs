@@ -71,7 +71,7 @@ fn of_file(config: &Value, key: &str) -> std::result::Result<Option<Value>, &'st
         return Ok(None);
     }
     let decoded = STANDARD.decode(text(entry, "/auth")).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-    let decoded = decoded.ok_or("not in base64")?;
+    let decoded = decoded.ok_or("invalid base64")?;
     let (username, password) = decoded.split_once(':').ok_or("not USER:PASSWORD")?;
     let password = password.trim_end_matches('\0');
     Ok(Some(json!({ "username": username, "password": password, "serveraddress": key })))
@@ -137,7 +137,9 @@ impl Helper {
     fn named(name: &str) -> Result<Self> {
         match name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.')) {
             true => Ok(Self(format!("docker-credential-{name}"))),
-            false => Err(CliError::usage(format!("the credential helper {name:?} is no name of a program"))),
+            false => Err(CliError::usage(format!(
+                "invalid credential helper name \"{name}\": use only letters, digits, '-', '_' and '.'"
+            ))),
         }
     }
 
@@ -161,7 +163,7 @@ impl Helper {
             Ok::<_, std::io::Error>((answer, child.wait().await?))
         };
         let talked = tokio::time::timeout(HELPER_TIME_MAX, talk).await;
-        let talked = talked.map_err(|_| failed(format!("no answer within {} s", HELPER_TIME_MAX.as_secs())))?;
+        let talked = talked.map_err(|_| failed(format!("no response within {} s", HELPER_TIME_MAX.as_secs())))?;
         let (answer, status) = talked.map_err(|error| failed(error.to_string()))?;
         if !status.success() {
             let words = String::from_utf8_lossy(&answer).trim().to_owned();
@@ -173,7 +175,7 @@ impl Helper {
         if action != "get" {
             return Ok(None);
         }
-        serde_json::from_slice(&answer).map(Some).map_err(|_| failed("its answer is no JSON".to_owned()))
+        serde_json::from_slice(&answer).map(Some).map_err(|_| failed("its output is not valid JSON".to_owned()))
     }
 }
 

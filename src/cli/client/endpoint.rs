@@ -117,21 +117,20 @@ impl Endpoint {
         let Some(ClientTls(settings)) = &self.tls else { return Ok(Box::new(stream)) };
         let name = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
         let name = ServerName::try_from(name.trim_matches(['[', ']']).to_owned())
-            .map_err(|_| CliError::usage(format!("{name} is no name that a certificate can have")))?;
+            .map_err(|_| CliError::usage(format!("{name} is not a valid TLS server name")))?;
         let secured = TlsConnector::from(settings.clone()).connect(name, stream).await;
         Ok(Box::new(secured.map_err(|error| self.distrusted(&error))?))
     }
 
     fn distrusted(&self, error: &std::io::Error) -> CliError {
-        let message = format!("no TLS with the daemon at {}: {error}", self.host);
+        let message = format!("TLS handshake with the daemon at {} failed: {error}", self.host);
         match error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>()) {
-            Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => CliError::hinted(
-                message,
-                "ca.pem (--tlscacert) is not of the authority that made the daemon's certificate",
-            ),
+            Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+                CliError::hinted(message, "the daemon's certificate is not signed by the CA in ca.pem (--tlscacert)")
+            }
             Some(rustls::Error::InvalidMessage(_)) => CliError::hinted(
                 message,
-                "the daemon there seems to speak without TLS: leave --tlsverify and DOCKER_TLS_VERIFY out",
+                "the daemon does not seem to use TLS: omit --tlsverify and unset DOCKER_TLS_VERIFY",
             ),
             Some(_) | None => CliError::usage(message),
         }
@@ -154,25 +153,26 @@ fn remedy(socket: &Path) -> String {
 /// The flags before the command.
 #[derive(Clone, Debug, Default, Args)]
 pub struct EndpointArgs {
-    /// Daemon to talk to [env: SWARM_HOST, DOCKER_HOST] [default: unix:///run/swarm/swarm.sock]
+    /// Address of the daemon: unix://PATH, tcp://HOST:PORT or ssh://USER@HOST [env: SWARM_HOST, DOCKER_HOST] [default:
+    /// unix:///run/swarm/swarm.sock]
     #[arg(short = 'H', long = "host", value_name = "HOST")]
     pub host: Option<String>,
-    /// Context that names the daemon [env: SWARM_CONTEXT] [default: that of "swarm context use"]
+    /// Connect to the daemon of this context [env: SWARM_CONTEXT] [default: the one set by "swarm context use"]
     #[arg(short = 'c', long, value_name = "CONTEXT")]
     context: Option<String>,
-    /// Use TLS; implied by --tlsverify
+    /// Connect over TLS (--tlsverify turns this on)
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     tls: Option<bool>,
-    /// Use TLS and verify the daemon [env: DOCKER_TLS_VERIFY]
+    /// Connect over TLS and verify the daemon's certificate [env: DOCKER_TLS_VERIFY]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     tlsverify: Option<bool>,
-    /// Trust daemons with a certificate of this authority [default: ca.pem in $DOCKER_CERT_PATH or ~/.docker]
+    /// CA certificate used to verify the daemon [default: ca.pem in $DOCKER_CERT_PATH or ~/.docker]
     #[arg(long, value_name = "FILE")]
     tlscacert: Option<PathBuf>,
-    /// This user's certificate [default: cert.pem, likewise]
+    /// Client certificate [default: cert.pem in $DOCKER_CERT_PATH or ~/.docker]
     #[arg(long, value_name = "FILE")]
     tlscert: Option<PathBuf>,
-    /// Its key [default: key.pem, likewise]
+    /// Private key of the client certificate [default: key.pem in $DOCKER_CERT_PATH or ~/.docker]
     #[arg(long, value_name = "FILE")]
     tlskey: Option<PathBuf>,
 }
@@ -215,7 +215,7 @@ impl EndpointArgs {
         endpoint.token = env("SWARM_TOKEN").map(Sensitive::new);
         if endpoint.token.is_some() && endpoint.tls.is_none() && endpoint.host.is_open() {
             return Err(CliError::hinted(
-                format!("SWARM_TOKEN is not sent to {}: everybody on the way could read it", endpoint.host),
+                format!("refusing to send SWARM_TOKEN to {} over an unencrypted connection", endpoint.host),
                 "use TLS: --tlsverify or DOCKER_TLS_VERIFY=1, with ca.pem in DOCKER_CERT_PATH",
             ));
         }
@@ -250,14 +250,14 @@ impl EndpointArgs {
         };
         let ca = self.tlscacert.clone().unwrap_or_else(|| folder.join("ca.pem"));
         tls::client(verifies.then_some(ca.as_path()), own.as_ref()).map_err(|error| {
-            let hint = "DOCKER_CERT_PATH names a folder with ca.pem, cert.pem and key.pem";
+            let hint = "set DOCKER_CERT_PATH to a directory with ca.pem, cert.pem and key.pem";
             CliError::hinted(error.to_string(), hint)
         })
     }
 }
 
 fn without(found: &Path, what: &str, flag: &str) -> CliError {
-    CliError::usage(format!("{} is there without its {what}: name it with {flag}", found.display()))
+    CliError::usage(format!("found {} but not its {what}: specify it with {flag}", found.display()))
 }
 
 #[cfg(test)]

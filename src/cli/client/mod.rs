@@ -115,7 +115,7 @@ impl Client {
             Value::Array(items) => Ok(items),
             Value::Null => Ok(Vec::new()),
             Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Object(_) => {
-                Err(self.broken(format!("GET {path} did not answer with a list")))
+                Err(self.broken(format!("the response to GET {path} is not a list")))
             }
         }
     }
@@ -159,7 +159,8 @@ impl Client {
         if bytes.iter().all(u8::is_ascii_whitespace) {
             return Ok(Value::Null);
         }
-        serde_json::from_slice(&bytes).map_err(|error| self.broken(format!("the answer to {path} is no JSON: {error}")))
+        serde_json::from_slice(&bytes)
+            .map_err(|error| self.broken(format!("the response to {path} is not valid JSON: {error}")))
     }
 
     /// A stream of bytes: logs.
@@ -290,7 +291,7 @@ fn objects(chunks: BoxStream<'static, Result<Bytes>>, client: Client) -> impl St
                 None if ended && !buffer.is_empty() => buffer.split(),
                 None if ended => return None,
                 None if buffer.len() > LINE_BYTES_MAX => {
-                    let error = client.broken("a line of the answer is too long".to_owned());
+                    let error = client.broken("a line of the response is too long".to_owned());
                     return Some((Err(error), (futures_util::stream::empty().boxed(), BytesMut::new(), true, client)));
                 }
                 None => {
@@ -306,7 +307,7 @@ fn objects(chunks: BoxStream<'static, Result<Bytes>>, client: Client) -> impl St
                 continue;
             }
             let object = serde_json::from_slice(&line)
-                .map_err(|error| client.broken(format!("a line of the answer is no JSON: {error}")));
+                .map_err(|error| client.broken(format!("a line of the response is not valid JSON: {error}")));
             return Some((object, (chunks, buffer, ended, client)));
         }
     })

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE;
 /// helper that it names, cannot be read, that is told, and there are none: public images need none.
 pub async fn auth_header(image: &str) -> Vec<(&'static str, String)> {
     let auth = credentials::find(registry(image)).await.unwrap_or_else(|error| {
-        eprintln!("WARNING: {image} is asked for without credentials: {error}");
+        eprintln!("WARNING: continuing without registry credentials for {image}: {error}");
         None
     });
     auth.into_iter().map(|auth| ("x-registry-auth", URL_SAFE.encode(auth.to_string()))).collect()

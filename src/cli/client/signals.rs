@@ -37,7 +37,7 @@ pub async fn proxied<T>(
         .iter()
         .map(listen)
         .collect::<std::io::Result<_>>()
-        .map_err(|error| CliError::usage(format!("cannot wait for signals: {error}")))?;
+        .map_err(|error| CliError::usage(format!("cannot install signal handlers: {error}")))?;
     tokio::select! {
         done = work => done,
         lost = pass(client, container, signals) => Err(lost),

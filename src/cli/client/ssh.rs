@@ -24,16 +24,16 @@ impl Target {
         let (place, path) = text.split_once('/').map_or((text, ""), |(place, path)| (place, path));
         let (user, place) = place.rsplit_once('@').map_or((None, place), |(user, place)| (Some(user), place));
         if user.is_some_and(|user| user.contains(':')) {
-            return Err(wrong("a password is not taken from an address; ssh asks for it, or takes a key"));
+            return Err(wrong("a password is not allowed in the URL; use a key, or let ssh prompt for it"));
         }
         let (host, port) = match place.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             Some((host, port)) => (host, port.strip_prefix(':')),
             None => place.split_once(':').map_or((place, None), |(host, port)| (host, Some(port))),
         };
-        let port = port.map(str::parse).transpose().map_err(|_| wrong("the port is no number"))?;
+        let port = port.map(str::parse).transpose().map_err(|_| wrong("the port is not a valid number"))?;
         // A word that begins with a dash would be an option to ssh.
         if host.is_empty() || [Some(host), user].into_iter().flatten().any(|word| word.starts_with('-')) {
-            return Err(wrong("it names no host"));
+            return Err(wrong("the host is missing"));
         }
         let socket = (!path.is_empty()).then(|| format!("/{path}"));
         Ok(Self { user: user.map(str::to_owned), host: host.to_owned(), port, socket })
@@ -55,7 +55,7 @@ impl Target {
         let mut ssh = Command::new("ssh");
         ssh.args(self.command()).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut ssh = ssh.spawn()?;
-        let gone = || std::io::Error::other("ssh has no streams");
+        let gone = || std::io::Error::other("cannot open pipes to ssh");
         let (input, output) = (ssh.stdin.take(), ssh.stdout.take().ok_or_else(gone)?);
         Ok(Connection { input, output, _ssh: ssh })
     }

@@ -49,7 +49,10 @@ pub fn keys(given: Option<&str>) -> Result<(String, DetachKeys)> {
         Some(_) | None => config_file::setting("detachKeys").unwrap_or_default(),
     };
     let keys = DetachKeys::parse(&text).map_err(|error| {
-        CliError::hinted(format!("invalid detach keys ({text}): {}", error.message), "such as ctrl-p,ctrl-q")
+        CliError::hinted(
+            format!("invalid detach keys ({text}): {}", error.message),
+            "use a key sequence such as ctrl-p,ctrl-q",
+        )
     })?;
     Ok((text, keys))
 }

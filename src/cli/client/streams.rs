@@ -41,7 +41,7 @@ impl Client {
         let body = body.map_or_else(empty, |body| full(Bytes::from(body.to_string())));
         let response = self.send(Method::POST, path, query, &headers, body).await?;
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-            return Err(self.broken(format!("{path} was answered without its streams")));
+            return Err(self.broken(format!("the daemon did not upgrade the connection for {path}")));
         }
         let framed = is_framed(&response);
         let upgraded = hyper::upgrade::on(response).await.map_err(|error| self.broken(super::chain(&error)))?;

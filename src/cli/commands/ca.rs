@@ -16,31 +16,30 @@ use tokio::time::sleep;
 /// Between looks at how far the nodes are.
 const LOOK: Duration = Duration::from_millis(200);
 /// Said at the end of a rotation: those of before are refused from then on.
-const CLIENTS: &str =
-    "Certificates of API clients are of the old CA and have to be made anew: swarm token cert NAME FOLDER";
+const CLIENTS: &str = "API client certificates were issued by the old CA. Reissue them with: swarm token cert NAME DIR";
 const TRUST: &str = "/Description/TLSInfo/TrustRoot";
 
 #[derive(Debug, Args)]
 pub struct CaArgs {
-    /// Make a new CA: all nodes get new certificates, and join tokens change
+    /// Replace the CA: every node gets a new certificate, and the join tokens change
     #[arg(long)]
     rotate: bool,
-    /// Certificate of the new CA, a PEM file; with --rotate
+    /// With --rotate: certificate of the new CA, in PEM format
     #[arg(long, value_name = "FILE")]
     ca_cert: Option<PathBuf>,
-    /// Key of the new CA, a PEM file; with --rotate
+    /// With --rotate: private key of the new CA, in PEM format
     #[arg(long, value_name = "FILE")]
     ca_key: Option<PathBuf>,
-    /// How long the certificates of nodes are valid; with --rotate
+    /// With --rotate: lifetime of node certificates
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     cert_expiry: Option<i64>,
-    /// Signing service of the new CA; with --rotate
+    /// External CA, protocol=PROTOCOL,url=URL (not supported)
     #[arg(long = "external-ca", value_name = "CA")]
     external_cas: Vec<String>,
     /// Do not wait until all nodes trust the new CA
     #[arg(short, long)]
     detach: bool,
-    /// No progress
+    /// Do not print progress
     #[arg(short, long)]
     quiet: bool,
 }
@@ -89,7 +88,7 @@ async fn rotate(context: &Context, args: CaArgs) -> Result<()> {
     }
     set_some(spec, "/CAConfig/NodeCertExpiry", args.cert_expiry);
     if !args.external_cas.is_empty() {
-        return Err(CliError::usage("--external-ca: signing services outside the cluster are not supported"));
+        return Err(CliError::usage("--external-ca: external CAs are not supported"));
     }
     let asked = int(spec, "/CAConfig/ForceRotate") + 1;
     set(spec, "/CAConfig/ForceRotate", asked);
@@ -134,9 +133,9 @@ fn progress(root: &str, nodes: &[Value]) -> String {
     let away: Vec<_> = away.map(|node| text(node, "/Description/Hostname")).collect();
     let total = nodes.len();
     match away.as_slice() {
-        [] => format!("{renewed} of {total} nodes have a certificate of the new CA"),
+        [] => format!("{renewed} of {total} nodes have a certificate from the new CA"),
         away => format!(
-            "{renewed} of {total} nodes have a certificate of the new CA; it waits for {}, until they are back or removed (swarm node rm)",
+            "{renewed} of {total} nodes have a certificate from the new CA; waiting for {} to come back or be removed (swarm node rm)",
             away.join(", ")
         ),
     }
@@ -151,8 +150,8 @@ mod tests {
     fn progress_counts_new_certificates_and_names_who_is_away() {
         let node = |state: &str, trust: &str| json!({ "Status": { "State": state }, "Description": { "Hostname": "h1", "TLSInfo": { "TrustRoot": trust } } });
         let here = [node("ready", "NEW OLD"), node("ready", "OLD NEW")];
-        assert_eq!(progress("NEW", &here), "1 of 2 nodes have a certificate of the new CA");
+        assert_eq!(progress("NEW", &here), "1 of 2 nodes have a certificate from the new CA");
         let away = progress("NEW", &[node("down", "OLD")]);
-        assert!(away.starts_with("0 of 1 ") && away.contains("it waits for h1, until"), "{away}");
+        assert!(away.starts_with("0 of 1 ") && away.contains("waiting for h1 to come back or be removed"), "{away}");
     }
 }

@@ -19,28 +19,28 @@ const MASK_LENGTH: u8 = 24;
 
 #[derive(Debug, Subcommand)]
 pub enum SwarmCommand {
-    /// Make a cluster with this host as its first manager
+    /// Create a cluster with this host as its first manager
     Init(InitArgs),
-    /// Join this host to a cluster
+    /// Join a cluster as a worker or manager
     Join(JoinArgs),
     /// Leave the cluster
     ///
-    /// The tasks that run here are started on other nodes once it has left. To move them without a gap, drain it first
-    /// ("swarm node update --availability drain NODE").
+    /// This node's tasks are rescheduled on the remaining nodes only after it has left. To avoid downtime, drain it
+    /// first ("swarm node update --availability drain NODE").
     Leave(LeaveArgs),
-    /// Change the settings of the cluster
+    /// Change cluster settings
     Update(settings::UpdateArgs),
     /// Print or rotate a join token
     JoinToken(JoinTokenArgs),
-    /// Print the certificate of the cluster's CA
+    /// Print or rotate the cluster's CA certificate
     Ca(ca::CaArgs),
-    /// Unlock a manager that was locked when it restarted
+    /// Unlock a manager after a restart (with autolock)
     Unlock,
-    /// Print or rotate the key that unlocks managers
+    /// Print or rotate the autolock key
     UnlockKey(unlock::UnlockKeyArgs),
-    /// Even out what runs where, once
+    /// Move tasks once to balance the load across nodes
     Rebalance(rebalance::RebalanceArgs),
-    /// Show the health of the cluster; exit with 2 if something needs attention
+    /// Show cluster health; exit with 2 if something needs attention
     Status(status::StatusArgs),
     /// Back up the cluster's state, or verify a backup
     #[command(subcommand)]
@@ -66,16 +66,16 @@ pub async fn run(context: &Context, command: SwarmCommand) -> Result<()> {
 /// Where this node is reached.
 #[derive(Debug, Args)]
 pub struct Addresses {
-    /// Address the other nodes reach this one at (ADDRESS[:PORT] or an interface)
+    /// Address that other nodes use to reach this node: IP[:PORT] or an interface name
     #[arg(long, value_name = "ADDR")]
     advertise_addr: Option<String>,
-    /// Address to listen at
+    /// Address to listen on for cluster traffic: IP[:PORT] or an interface name
     #[arg(long, value_name = "ADDR", default_value = "0.0.0.0:2377")]
     listen_addr: String,
-    /// Address for the traffic of containers, if another than the advertised one
+    /// Address or interface for overlay network traffic [default: the advertised address]
     #[arg(long, value_name = "ADDR")]
     data_path_addr: Option<String>,
-    /// Whether this node gets tasks
+    /// Whether tasks can be scheduled on this node
     #[arg(long, value_enum, default_value_t = Availability::Active)]
     availability: Availability,
 }
@@ -111,36 +111,36 @@ impl Addresses {
 pub struct InitArgs {
     #[command(flatten)]
     addresses: Addresses,
-    /// Pool of addresses the networks are drawn from, in CIDR form (may be repeated)
+    /// Address pool from which network subnets are allocated, in CIDR notation (repeatable)
     #[arg(long, value_name = "CIDR", value_delimiter = ',')]
     default_addr_pool: Vec<String>,
-    /// Prefix length of the networks drawn from the pools
+    /// Prefix length of the subnets allocated from the address pools
     #[arg(long, value_name = "LENGTH", default_value_t = MASK_LENGTH)]
     default_addr_pool_mask_length: u8,
-    /// UDP port for the traffic of containers on every node (default: 4789)
+    /// UDP port for overlay network traffic on every node [default: 4789]
     #[arg(long, value_name = "PORT")]
     data_path_port: Option<u16>,
     #[command(flatten)]
     settings: ClusterSettings,
-    /// Lock the managers after a restart, until someone gives the key
+    /// Require the unlock key whenever a manager restarts
     #[arg(long)]
     autolock: bool,
-    /// Go on with this manager alone, and all it knows, after the others were lost for good
+    /// Recover from lost quorum: keep this manager's state and make it the only manager
     #[arg(long)]
     force_new_cluster: bool,
-    /// Rebuild a cluster, with its settings, from a file of "swarm backup create"
+    /// Restore a cluster and its settings from a file written by "swarm backup create"
     #[arg(long, value_name = "FILE")]
     restore: Option<PathBuf>,
     #[command(flatten)]
     passphrase: backup::PassphraseArgs,
-    /// With --restore: go ahead although containers that are newer than the backup will be stopped
+    /// With --restore: proceed even if containers newer than the backup will be stopped
     #[arg(long)]
     discard_newer: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct JoinArgs {
-    /// Token that admits to the cluster ("swarm join-token worker" on a manager prints it)
+    /// Join token, as printed by "swarm join-token worker" or "swarm join-token manager"
     #[arg(long, value_name = "TOKEN", hide_env_values = true)]
     token: String,
     #[command(flatten)]
@@ -152,7 +152,7 @@ pub struct JoinArgs {
 
 #[derive(Debug, Args)]
 pub struct LeaveArgs {
-    /// Leave although this node is a manager, or the cluster cannot be told
+    /// Leave even if this node is a manager or cannot notify the cluster
     #[arg(short, long)]
     force: bool,
 }
@@ -174,10 +174,10 @@ impl Role {
 
 #[derive(Debug, Args)]
 pub struct JoinTokenArgs {
-    /// Print the token only
+    /// Print only the token
     #[arg(short, long)]
     quiet: bool,
-    /// Make a new token; the old one admits nobody any more
+    /// Replace the token; the old one can no longer be used to join
     #[arg(long)]
     rotate: bool,
     #[arg(value_enum)]
@@ -239,7 +239,7 @@ fn hint_address(error: CliError) -> CliError {
         CliError::Daemon { status, message }
             if message.contains("advertise") && !message.contains("--advertise-addr") =>
         {
-            let hint = "name the address the other hosts reach this one at with --advertise-addr";
+            let hint = "use --advertise-addr to set the address that other hosts use to reach this one";
             CliError::hinted(CliError::Daemon { status, message }.to_string(), hint)
         }
         other => other,
@@ -293,25 +293,38 @@ pub async fn leave(context: &Context, args: LeaveArgs) -> Result<()> {
     let client = context.client().await?;
     // Asked before: afterwards there are none. Leaving does not depend on the answer.
     let containers = client.list("/containers/json", &[]).await.unwrap_or_default();
+    let info = client.get("/info").await.unwrap_or_default();
     client.post("/swarm/leave", &[("force", args.force.then_some("1"))], None).await?;
     write_out("Node left the swarm.\n");
-    if let Some(words) = left_behind(&containers) {
+    if let Some(words) = left_behind(&containers, &info) {
         eprintln!("{words}");
     }
     Ok(())
 }
 
-/// What became of the tasks that ran here.
-fn left_behind(containers: &[Value]) -> Option<String> {
+/// What became of the tasks that ran here. `info` is the daemon's from before it left.
+fn left_behind(containers: &[Value], info: &Value) -> Option<String> {
     let is_task = |container: &&Value| !text(container, "/Labels/com.docker.swarm.task.id").is_empty();
-    let whose = match containers.iter().filter(is_task).count() {
-        0 => return None,
-        1 => "The task that ran here is".to_owned(),
-        tasks => format!("The {tasks} tasks that ran here are"),
+    let node = text(info, "/Swarm/NodeID");
+    // A manager lists the containers of all nodes.
+    let is_local = |container: &&Value| {
+        let owner = text(container, "/Labels/com.docker.swarm.node.id");
+        node.is_empty() || owner.is_empty() || owner == node
     };
-    Some(format!(
-        "{whose} started on other nodes only now.\nTo move tasks without a gap, drain a node before it leaves: swarm node update --availability drain NODE"
-    ))
+    let tasks = match containers.iter().filter(is_task).filter(is_local).count() {
+        0 => return None,
+        1 => "The task that ran here".to_owned(),
+        tasks => format!("The {tasks} tasks that ran here"),
+    };
+    // A manager without quorum does not report the number of managers.
+    let managers = crate::json::int(info, "/Swarm/Managers");
+    Some(match (flag(info, "/Swarm/ControlAvailable"), managers) {
+        (true, 1) => format!("{tasks} will not be rescheduled: this node was the cluster's last manager."),
+        (true, 0 | 2) => format!("{tasks} will be rescheduled only if the remaining managers have a quorum."),
+        _ => format!(
+            "{tasks} will now be rescheduled on other nodes.\nTo avoid downtime, drain a node before it leaves: swarm node update --availability drain NODE"
+        ),
+    })
 }
 
 pub async fn join_token(context: &Context, args: JoinTokenArgs) -> Result<()> {
@@ -347,11 +360,31 @@ mod tests {
             let task = json!({ "Labels": { "com.docker.swarm.task.id": "t" } });
             [vec![json!({ "Labels": {} })], vec![task; tasks]].concat()
         };
-        assert_eq!(left_behind(&containers(0)), None);
-        let one = left_behind(&containers(1)).expect("one task");
-        assert!(one.starts_with("The task that ran here is started on other nodes only now.\n"), "{one}");
+        let worker = json!({ "Swarm": { "ControlAvailable": false } });
+        assert_eq!(left_behind(&containers(0), &worker), None);
+        let one = left_behind(&containers(1), &worker).expect("one task");
+        assert!(one.starts_with("The task that ran here will now be rescheduled on other nodes.\n"), "{one}");
         assert!(one.ends_with("swarm node update --availability drain NODE"), "{one}");
-        assert!(left_behind(&containers(3)).expect("tasks").starts_with("The 3 tasks that ran here are started"));
+        assert!(
+            left_behind(&containers(3), &worker)
+                .expect("tasks")
+                .starts_with("The 3 tasks that ran here will now be rescheduled")
+        );
+    }
+
+    #[test]
+    fn a_manager_promises_rescheduling_only_if_a_quorum_remains() {
+        let task =
+            |node: &str| json!({ "Labels": { "com.docker.swarm.task.id": "t", "com.docker.swarm.node.id": node } });
+        let message = |managers: Option<u8>| {
+            let info = json!({ "Swarm": { "NodeID": "a", "ControlAvailable": true, "Managers": managers } });
+            left_behind(&[task("a"), task("b")], &info).expect("one task is local")
+        };
+        let last = "The task that ran here will not be rescheduled: this node was the cluster's last manager.";
+        assert_eq!(message(Some(1)), last);
+        assert!(message(Some(2)).ends_with("only if the remaining managers have a quorum."));
+        assert_eq!(message(None), message(Some(2)));
+        assert!(message(Some(3)).contains("will now be rescheduled on other nodes"));
     }
 
     #[test]

@@ -15,13 +15,13 @@ use std::future::Future;
 /// Options of every list.
 #[derive(Debug, Args)]
 pub struct ListArgs {
-    /// Only what matches, KEY=VALUE (may be repeated)
+    /// Show only entries that match a filter, KEY=VALUE (repeatable)
     #[arg(short = 'f', long = "filter", value_name = "FILTER")]
     pub filters: Vec<String>,
-    /// Form of the output: table, "table TEMPLATE", json, or a Go template
+    /// Output format: table, "table TEMPLATE", json, or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     pub format: Option<String>,
-    /// Only the ids
+    /// Print only IDs
     #[arg(short, long)]
     pub quiet: bool,
 }
@@ -41,7 +41,7 @@ impl ListArgs {
 /// Names to inspect, and how.
 #[derive(Debug, Args)]
 pub struct InspectArgs {
-    /// Form of the output: json or a Go template
+    /// Output format: json or a Go template
     #[arg(short = 'f', long, value_name = "TEMPLATE")]
     pub format: Option<String>,
     #[arg(required = true, value_name = "NAME")]

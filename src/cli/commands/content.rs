@@ -55,14 +55,14 @@ const CONFIGS: Table = Table {
 
 #[derive(Debug, Subcommand)]
 pub enum SecretCommand {
-    /// Make a secret from a file or standard input (-)
+    /// Create a secret from a file or standard input (-)
     Create(SecretCreateArgs),
-    /// Give a secret a new content; the services that use it are updated by their own update settings
+    /// Replace a secret's content and start a rolling update of the services that use it
     Update(UpdateArgs),
-    /// List the secrets
+    /// List secrets
     #[command(visible_alias = "list")]
     Ls(ListArgs),
-    /// Print what is known of secrets, without their content
+    /// Show details of secrets, without their content
     Inspect(ContentInspectArgs),
     /// Remove secrets
     #[command(visible_alias = "remove")]
@@ -71,14 +71,14 @@ pub enum SecretCommand {
 
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
-    /// Make a config from a file or standard input (-)
+    /// Create a config from a file or standard input (-)
     Create(CreateArgs),
-    /// Give a config a new content; the services that use it are updated by their own update settings
+    /// Replace a config's content and start a rolling update of the services that use it
     Update(UpdateArgs),
-    /// List the configs
+    /// List configs
     #[command(visible_alias = "list")]
     Ls(ListArgs),
-    /// Print what is known of configs
+    /// Show details of configs
     Inspect(ContentInspectArgs),
     /// Remove configs
     #[command(visible_alias = "remove")]
@@ -87,10 +87,10 @@ pub enum ConfigCommand {
 
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Label, KEY=VALUE (may be repeated)
+    /// Set a label, KEY=VALUE (repeatable)
     #[arg(short, long = "label", value_name = "LABEL")]
     labels: Vec<String>,
-    /// What fills the content in for each task: golang (Go templates, such as {{.Node.Hostname}})
+    /// Render the content as a template for each task: golang (Go templates, such as {{.Node.Hostname}})
     #[arg(long, value_name = "DRIVER")]
     template_driver: Option<String>,
     #[arg(value_name = "NAME")]
@@ -101,13 +101,13 @@ pub struct CreateArgs {
 
 #[derive(Debug, Args)]
 pub struct SecretCreateArgs {
-    /// Driver that keeps the content, instead of a file (the daemon has none)
+    /// External secret driver to use instead of a file (not supported)
     #[arg(short, long, value_name = "DRIVER")]
     driver: Option<String>,
-    /// Label, KEY=VALUE (may be repeated)
+    /// Set a label, KEY=VALUE (repeatable)
     #[arg(short, long = "label", value_name = "LABEL")]
     labels: Vec<String>,
-    /// What fills the content in for each task: golang (Go templates, such as {{.Node.Hostname}})
+    /// Render the content as a template for each task: golang (Go templates, such as {{.Node.Hostname}})
     #[arg(long, value_name = "DRIVER")]
     template_driver: Option<String>,
     #[arg(value_name = "NAME")]
@@ -118,13 +118,13 @@ pub struct SecretCreateArgs {
 
 #[derive(Debug, Args)]
 pub struct UpdateArgs {
-    /// Add or change a label, KEY=VALUE (may be repeated)
+    /// Add or change a label, KEY=VALUE (repeatable)
     #[arg(long = "label-add", value_name = "LABEL")]
     labels_add: Vec<String>,
-    /// Remove a label by its key (may be repeated)
+    /// Remove a label by key (repeatable)
     #[arg(long = "label-rm", value_name = "KEY")]
     labels_rm: Vec<String>,
-    /// What fills the content in for each task: golang, or none; as it was when not given
+    /// Render the content as a template for each task [default: keep the current setting]
     #[arg(long, value_name = "DRIVER", value_parser = ["golang", "none"])]
     template_driver: Option<String>,
     #[arg(value_name = "NAME")]
@@ -137,7 +137,7 @@ pub struct UpdateArgs {
 pub struct ContentInspectArgs {
     #[command(flatten)]
     inspect: InspectArgs,
-    /// In words; of a config, with the content
+    /// Print in a human-readable format, including the content of a config
     #[arg(long, conflicts_with = "format")]
     pretty: bool,
 }
@@ -237,7 +237,7 @@ fn read(path: &Path) -> Result<Vec<u8>> {
         file.map_err(|error| CliError::file("read", path, &error))?;
     }
     if content.len() as u64 > CONTENT_BYTES_MAX {
-        return Err(CliError::usage(format!("{} holds more than {} kB", path.display(), CONTENT_BYTES_MAX / 1024)));
+        return Err(CliError::usage(format!("{} is larger than {} kB", path.display(), CONTENT_BYTES_MAX / 1024)));
     }
     Ok(content)
 }

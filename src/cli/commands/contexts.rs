@@ -27,25 +27,25 @@ const CONTEXTS: Table = Table {
 
 #[derive(Debug, Subcommand)]
 pub enum ContextCommand {
-    /// Give a daemon a name
+    /// Create a context
     Create(CreateArgs),
-    /// Write a context to a file, or to standard output (-)
+    /// Export a context to a file or standard output (-)
     Export(ExportArgs),
-    /// Read a context from a file, or from standard input (-)
+    /// Import a context from a file or standard input (-)
     Import(ImportArgs),
-    /// Print what is known of contexts
+    /// Show details of contexts
     Inspect(InspectArgs),
-    /// List the contexts
+    /// List contexts
     #[command(visible_alias = "list")]
     Ls(LsArgs),
     /// Remove contexts
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
-    /// Print the name of the context in use
+    /// Print the name of the current context
     Show,
     /// Change a context
     Update(UpdateArgs),
-    /// Use a context where no other is named
+    /// Set the default context
     Use {
         #[arg(value_name = "CONTEXT")]
         name: String,
@@ -54,13 +54,13 @@ pub enum ContextCommand {
 
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// What it is
+    /// Description of the context
     #[arg(long, value_name = "TEXT", default_value = "")]
     description: String,
-    /// The daemon: host=ADDRESS, and ca=FILE, cert=FILE, key=FILE, skip-tls-verify=BOOL, with commas between
+    /// Daemon endpoint: host=ADDRESS[,ca=FILE][,cert=FILE][,key=FILE][,skip-tls-verify=BOOL]
     #[arg(long, value_name = "KEY=VALUE,...")]
     docker: Option<String>,
-    /// Begin with what that context has
+    /// Copy the settings of this context
     #[arg(long, value_name = "CONTEXT", conflicts_with = "docker")]
     from: Option<String>,
     #[arg(value_name = "CONTEXT")]
@@ -69,10 +69,10 @@ pub struct CreateArgs {
 
 #[derive(Debug, Args)]
 pub struct UpdateArgs {
-    /// What it is
+    /// Description of the context
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
-    /// The daemon, as for create
+    /// Daemon endpoint: host=ADDRESS[,ca=FILE][,cert=FILE][,key=FILE][,skip-tls-verify=BOOL]
     #[arg(long, value_name = "KEY=VALUE,...")]
     docker: Option<String>,
     #[arg(value_name = "CONTEXT")]
@@ -97,7 +97,7 @@ pub struct ImportArgs {
 
 #[derive(Debug, Args)]
 pub struct InspectArgs {
-    /// Form of the output: a Go template
+    /// Output format: a Go template
     #[arg(short, long, value_name = "TEMPLATE")]
     format: Option<String>,
     #[arg(value_name = "CONTEXT")]
@@ -106,17 +106,17 @@ pub struct InspectArgs {
 
 #[derive(Debug, Args)]
 pub struct LsArgs {
-    /// Form of the output: table, "table TEMPLATE", json, or a Go template
+    /// Output format: table, "table TEMPLATE", json, or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
-    /// Only the names
+    /// Print only names
     #[arg(short, long)]
     quiet: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// Also the one in use
+    /// Remove the context even if it is the current one
     #[arg(short, long)]
     force: bool,
     #[arg(required = true, value_name = "CONTEXT")]
@@ -198,7 +198,7 @@ fn apply(context: &mut Stored, settings: &str) -> Result<()> {
             }
             other => {
                 let words = format!("--docker: unrecognized config key: {other}");
-                return Err(CliError::hinted(words, "there are host, ca, cert, key and skip-tls-verify"));
+                return Err(CliError::hinted(words, "valid keys are host, ca, cert, key and skip-tls-verify"));
             }
         }
     }
@@ -245,7 +245,8 @@ fn export(store: &Store, args: ExportArgs) -> Result<()> {
     let context = store.get(&args.name)?;
     let file = args.file.unwrap_or_else(|| format!("{}.dockercontext", args.name).into());
     let mut archive = Vec::new();
-    contexts::pack(&context, &mut archive).map_err(|error| CliError::usage(format!("cannot pack it: {error}")))?;
+    contexts::pack(&context, &mut archive)
+        .map_err(|error| CliError::usage(format!("cannot create the context archive: {error}")))?;
     if file == Path::new("-") {
         if std::io::stdout().is_terminal() {
             return Err(CliError::usage("cowardly refusing to export to a terminal, specify a file path"));
@@ -254,7 +255,7 @@ fn export(store: &Store, args: ExportArgs) -> Result<()> {
         return std::io::stdout().write_all(&archive).map_err(|error| CliError::file("write", &file, &error));
     }
     if file.exists() {
-        return Err(CliError::usage(format!("{} exists already: name another file", file.display())));
+        return Err(CliError::usage(format!("{} already exists: choose another file name", file.display())));
     }
     // There may be a key in it.
     let file = std::path::absolute(&file).map_err(|error| CliError::file("find", &file, &error))?;

@@ -8,7 +8,7 @@ use tokio::io::{AsyncWriteExt as _, copy, split};
 pub async fn run(context: &Context) -> Result<()> {
     let (mut from_daemon, mut to_daemon) = split(context.endpoint.dial().await?);
     let (mut from_client, mut to_client) = (own(&std::io::stdin())?, own(&std::io::stdout())?);
-    let failed = |error: std::io::Error| CliError::usage(format!("the connection to the daemon broke: {error}"));
+    let failed = |error: std::io::Error| CliError::usage(format!("lost the connection to the daemon: {error}"));
     let input = async {
         copy(&mut from_client, &mut to_daemon).await?;
         // The daemon may go on talking.

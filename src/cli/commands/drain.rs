@@ -18,10 +18,10 @@ const TASKS_SHOWN_MAX: usize = 19;
 
 #[derive(Debug, Args)]
 pub struct DrainArgs {
-    /// With drain, move the node's volumes to other nodes, and their tasks with them
+    /// With drain: move the node's volumes, and the tasks that use them, to other nodes
     #[arg(long)]
     pub move_volumes: bool,
-    /// With drain, fail after this long without progress (0 for no limit)
+    /// With drain: fail after this long without progress (0 for no limit)
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = crate::units::parse_duration_ns)]
     timeout: i64,
 }
@@ -70,7 +70,7 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
             volumes.iter().partition(|volume| object(volume, "/Move").is_some());
         let stuck = || tasks.iter().filter_map(|task| Some((names.task(task), volume_of(task, &held)?))).collect();
         if text(&node, "/Status/State") == "down" {
-            board.set("", &format!("node {name} is down: its tasks run elsewhere or wait"));
+            board.set("", &format!("node {name} is down: its tasks are running elsewhere or pending"));
             return check_none_stuck(name, &stuck());
         }
         board.set("", &headline(name, left.len()));
@@ -85,7 +85,7 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
             board.set(task, &format!("{task}: {why}"));
         }
         for gone in shown.keys().filter(|task| !lines.contains_key(*task)) {
-            board.set(gone, &format!("{gone}: gone"));
+            board.set(gone, &format!("{gone}: stopped"));
         }
         if left.iter().all(|task| volume_of(task, &held).is_some()) {
             return check_none_stuck(name, &stuck());
@@ -98,7 +98,7 @@ async fn watch(client: &Client, id: &str, name: &str, timeout: Duration, board: 
                 format!("no progress in draining {name} for {}: {task}: {why}", humantime::format_duration(timeout));
             return Err(CliError::hinted(
                 message,
-                format!("the drain goes on; check it with \"swarm node ps {name}\""),
+                format!("the drain continues; check it with \"swarm node ps {name}\""),
             ));
         }
         shown = lines;
@@ -158,10 +158,10 @@ fn why(task: &Value, tasks: &[Value]) -> String {
         Some(next)
             if matches!(text(next, "/Status/State"), "new" | "pending") && !text(next, "/Status/Err").is_empty() =>
         {
-            format!("stays: {}", text(next, "/Status/Err"))
+            format!("blocked: {}", text(next, "/Status/Err"))
         }
-        Some(next) => format!("moves: the new one is {}", text(next, "/Status/State")),
-        None => "waits for its turn".to_owned(),
+        Some(next) => format!("moving: its replacement is {}", text(next, "/Status/State")),
+        None => "waiting to be moved".to_owned(),
     }
 }
 
@@ -191,7 +191,12 @@ mod tests {
         let whys: Vec<String> = left.iter().map(|task| why(task, &tasks)).collect();
         assert_eq!(
             whys,
-            ["stays: no node fits: 1 drained", "stops", "moves: the new one is preparing", "waits for its turn"]
+            [
+                "blocked: no node fits: 1 drained",
+                "stops",
+                "moving: its replacement is preparing",
+                "waiting to be moved"
+            ]
         );
         assert_eq!(headline("n", 1), "draining n: 1 task left");
     }

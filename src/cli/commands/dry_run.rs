@@ -24,14 +24,14 @@ const ACTIONS: Table = Table {
 /// How the end of a dry run is told.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct EndOptions {
-    /// With a dry run: exit with code 2 when there is something to do, 0 when there is not
+    /// In a dry run, exit with 2 if there are changes and 0 if there are none
     #[arg(long)]
     detailed_exitcode: bool,
 }
 
 #[derive(Clone, Copy, Debug, Args)]
 pub struct DryRunOptions {
-    /// Print what would be done, and do nothing
+    /// Show what would change without changing anything
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]
@@ -73,7 +73,7 @@ fn page(told: &Value) -> Result<String> {
         out += &ACTIONS.render(&rows, &Output::default())?;
     }
     if !flag(told, "/Whole") {
-        out += "and so on: more steps follow in the same way\n";
+        out += "more steps of the same kind follow\n";
     }
     if out.is_empty() {
         return Ok("nothing would change\n".to_owned());

@@ -17,16 +17,16 @@ use time::OffsetDateTime;
 
 #[derive(Debug, Args)]
 pub struct EventsArgs {
-    /// Only what matches, KEY=VALUE (may be repeated)
+    /// Show only entries that match a filter, KEY=VALUE (repeatable)
     #[arg(short = 'f', long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
-    /// Form of the output: json or a Go template
+    /// Output format: json or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
-    /// Also what happened from that time on
+    /// Include past events from this timestamp or relative time
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// End at that time
+    /// Stop at this timestamp or relative time
     #[arg(long, value_name = "TIME")]
     until: Option<String>,
 }

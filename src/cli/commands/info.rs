@@ -14,7 +14,7 @@ use swarm_core::template::Fault;
 
 #[derive(Debug, Args)]
 pub struct InfoArgs {
-    /// Form of the output: json or a Go template
+    /// Output format: json or a Go template
     #[arg(short, long, value_name = "TEMPLATE")]
     format: Option<String>,
 }

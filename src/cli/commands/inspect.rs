@@ -10,13 +10,13 @@ use serde_json::Value;
 
 #[derive(Debug, Args)]
 pub struct InspectAnyArgs {
-    /// Form of the output: json or a Go template
+    /// Output format: json or a Go template
     #[arg(short, long, value_name = "TEMPLATE")]
     format: Option<String>,
-    /// Also how much containers have written
+    /// Include the size of each container's writable layer
     #[arg(short, long)]
     size: bool,
-    /// Only of that kind
+    /// Look only for objects of this type
     #[arg(long = "type", value_enum, value_name = "KIND")]
     kind: Option<Kind>,
     #[arg(required = true, value_name = "NAME")]

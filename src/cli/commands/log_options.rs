@@ -13,19 +13,19 @@ use time::OffsetDateTime;
 
 #[derive(Debug, Args)]
 pub struct LogOptions {
-    /// Go on with what is logged from now on
+    /// Keep streaming new log lines
     #[arg(short, long)]
     pub follow: bool,
-    /// Print the time of each line
+    /// Prefix each line with its timestamp
     #[arg(short, long)]
     pub timestamps: bool,
-    /// Print extra attributes of each line
+    /// Include each line's extra attributes
     #[arg(long)]
     pub details: bool,
-    /// Only lines from that time on (2024-01-02T13:23:37Z) or of the last so much time (42m)
+    /// Show only lines since this timestamp (2024-01-02T13:23:37Z) or relative time (42m)
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
-    /// Only so many of the last lines
+    /// Show only the last N lines
     #[arg(short = 'n', long, value_name = "N", default_value = "all")]
     pub tail: String,
 }
@@ -62,16 +62,16 @@ impl LogOptions {
 pub struct TaskLogOptions {
     #[command(flatten)]
     log: LogOptions,
-    /// Lines alone, without the task in front
+    /// Print lines without the task prefix
     #[arg(long)]
     raw: bool,
-    /// Ids instead of names
+    /// Show IDs instead of names
     #[arg(long)]
     no_resolve: bool,
-    /// Whole ids
+    /// Do not truncate IDs
     #[arg(long)]
     no_trunc: bool,
-    /// Without the ids of tasks
+    /// Omit task IDs
     #[arg(long)]
     no_task_ids: bool,
 }
@@ -162,7 +162,7 @@ impl Lines<'_> {
 
 /// Parts `[TIME ]KEY=VALUE,... MESSAGE`.
 fn split(record: &[u8], timestamps: bool) -> Result<Line<'_>> {
-    let bad = || CliError::usage("invalid context in log message: a line without the task it is of");
+    let bad = || CliError::usage("invalid context in log message: the line has no task ID");
     let word = |bytes: &'_ [u8]| bytes.iter().position(|byte| *byte == b' ');
     let (mut rest, mut time) = (record, "");
     if timestamps {

@@ -15,23 +15,23 @@ const PASSWORD_BYTES_MAX: u64 = 64 << 10;
 
 #[derive(Debug, Args)]
 pub struct LoginArgs {
-    /// Password; seen by everybody on this host while the command runs
+    /// Password (visible to other users of this host; prefer --password-stdin)
     #[arg(short, long, value_name = "PASSWORD")]
     password: Option<String>,
     /// Read the password from standard input
     #[arg(long)]
     password_stdin: bool,
-    /// Name of the user
+    /// Registry username
     #[arg(short, long, value_name = "USER")]
     username: Option<String>,
-    /// The registry [default: docker.io]
+    /// Registry [default: docker.io]
     #[arg(value_name = "SERVER")]
     server: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub struct LogoutArgs {
-    /// The registry [default: docker.io]
+    /// Registry [default: docker.io]
     #[arg(value_name = "SERVER")]
     server: Option<String>,
 }
@@ -59,7 +59,7 @@ pub async fn login(client: &Client, args: LoginArgs) -> Result<()> {
     if (username.is_none() || password.is_none()) && !std::io::stdin().is_terminal() {
         return Err(CliError::hinted(
             "Error: Cannot perform an interactive login from a non TTY device",
-            "give --username and --password-stdin",
+            "use --username and --password-stdin",
         ));
     }
     let username = match username {
@@ -113,7 +113,7 @@ async fn check(client: &Client, server: &str, auth: &Value) -> Result<String> {
     }
     if let Some(file) = credentials::keep(server, &auth).await? {
         eprintln!(
-            "the password is kept unencrypted in {}; a credential helper (credsStore) keeps it safe",
+            "the password is stored unencrypted in {}; configure a credential helper (credsStore) to protect it",
             file.display()
         );
     }

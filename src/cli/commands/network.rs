@@ -42,27 +42,27 @@ const NETWORKS: Table = Table {
 
 #[derive(Debug, Subcommand)]
 pub enum NetworkCommand {
-    /// List the networks
+    /// List networks
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Make a network
+    /// Create a network
     Create(CreateArgs),
-    /// Print what is known of networks
+    /// Show details of networks
     Inspect(NetworkInspectArgs),
     /// Remove networks
     #[command(visible_alias = "remove")]
     Rm(RemoveArgs),
-    /// Put a container on a network
+    /// Attach a container to a network
     Connect(ConnectArgs),
-    /// Take a container off a network
+    /// Detach a container from a network
     Disconnect(DisconnectArgs),
-    /// Remove all networks that nothing uses
+    /// Remove networks that no service or container uses
     Prune(PruneArgs),
-    /// Try step by step whether one service reaches another
+    /// Diagnose connectivity from one service to another, step by step
     Ping(diagnose::PingArgs),
-    /// Try step by step how a service is reached, by its name and by its ports
+    /// Diagnose access to a service by its DNS name and published ports, step by step
     Trace(diagnose::TraceArgs),
-    /// List what the policies on a network have refused
+    /// List the traffic denied by a network's policies
     Denied(diagnose::DeniedArgs),
 }
 
@@ -70,62 +70,62 @@ pub enum NetworkCommand {
 pub struct LsArgs {
     #[command(flatten)]
     list: ListArgs,
-    /// Whole ids
+    /// Do not truncate IDs
     #[arg(long)]
     no_trunc: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Driver of the network
+    /// Network driver
     #[arg(short, long, default_value = "overlay")]
     driver: String,
-    /// Option of the driver, KEY=VALUE (may be repeated)
+    /// Driver option, KEY=VALUE (repeatable)
     #[arg(short, long = "opt", value_name = "OPTION")]
     options: Vec<String>,
-    /// Label, KEY=VALUE (may be repeated)
+    /// Set a label, KEY=VALUE (repeatable)
     #[arg(long = "label", value_name = "LABEL")]
     labels: Vec<String>,
-    /// Subnet in CIDR form (may be repeated)
+    /// Subnet, in CIDR notation (repeatable)
     #[arg(long = "subnet", value_name = "CIDR", value_delimiter = ',')]
     subnets: Vec<IpNet>,
-    /// Gateway of the subnet that it is in (may be repeated)
+    /// Gateway address of a subnet (repeatable)
     #[arg(long = "gateway", value_name = "ADDRESS", value_delimiter = ',')]
     gateways: Vec<IpAddr>,
-    /// Part that addresses are drawn from, of the subnet that it is in (may be repeated)
+    /// Allocate container addresses only from this part of a subnet (repeatable)
     #[arg(long = "ip-range", value_name = "CIDR", value_delimiter = ',')]
     ranges: Vec<IpNet>,
-    /// Address that containers do not get, NAME=ADDRESS (may be repeated)
+    /// Reserve an address so that no container gets it, NAME=ADDRESS (repeatable)
     #[arg(long = "aux-address", value_name = "ADDRESS")]
     auxiliary: Vec<String>,
-    /// What manages the addresses
+    /// IPAM (IP address management) driver
     #[arg(long, value_name = "DRIVER", default_value = "default")]
     ipam_driver: String,
-    /// Option of what manages the addresses, KEY=VALUE (may be repeated)
+    /// IPAM driver option, KEY=VALUE (repeatable)
     #[arg(long = "ipam-opt", value_name = "OPTION")]
     ipam_options: Vec<String>,
-    /// Whether the network has IPv4 addresses
+    /// Assign IPv4 addresses
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     ipv4: Option<bool>,
-    /// Whether the network has IPv6 addresses
+    /// Assign IPv6 addresses
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     ipv6: Option<bool>,
-    /// The network of published ports
+    /// Create the ingress network, which carries traffic from published ports (routing mesh)
     #[arg(long)]
     ingress: bool,
-    /// Only settings, for other networks to take
+    /// Create a network that only holds settings for --config-from (not supported)
     #[arg(long)]
     config_only: bool,
-    /// Network whose settings are taken
+    /// Copy the settings of a config-only network (not supported)
     #[arg(long, value_name = "NETWORK")]
     config_from: Option<String>,
-    /// Where the network is known: swarm
+    /// Scope of the network, which must match the driver: swarm for overlay, local for bridge
     #[arg(long, value_name = "SCOPE")]
     scope: Option<String>,
-    /// No way out of the network
+    /// Block traffic from this network to external networks
     #[arg(long)]
     internal: bool,
-    /// Let containers be attached by hand
+    /// Allow standalone containers to connect to the network
     #[arg(long)]
     attachable: bool,
     #[command(flatten)]
@@ -138,14 +138,14 @@ pub struct CreateArgs {
 pub struct NetworkInspectArgs {
     #[command(flatten)]
     inspect: InspectArgs,
-    /// Also the services and tasks on it
+    /// Include the services and tasks on the network
     #[arg(short, long)]
     verbose: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct RemoveArgs {
-    /// No error when a network is not there
+    /// Ignore networks that do not exist
     #[arg(short, long)]
     force: bool,
     #[arg(required = true, value_name = "NETWORK")]
@@ -154,10 +154,10 @@ pub struct RemoveArgs {
 
 #[derive(Debug, Args)]
 pub struct PruneArgs {
-    /// Only what matches, such as label=KEY=VALUE (may be repeated)
+    /// Remove only what matches a filter, such as label=KEY=VALUE (repeatable)
     #[arg(long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     force: bool,
 }
@@ -246,7 +246,7 @@ async fn create(client: &Client, args: CreateArgs) -> Result<()> {
 
 async fn prune(context: &Context, args: PruneArgs) -> Result<()> {
     filter::encode(&args.filters)?;
-    if args.force || confirm("All networks that neither a service nor a container uses are removed. Go on?")? {
+    if args.force || confirm("This removes all networks that no service or container uses. Continue?")? {
         prune::networks(&context.client().await?, &args.filters).await?.tell_names();
     }
     Ok(())
@@ -276,8 +276,8 @@ impl CreateArgs {
         }
         for (name, address) in self.auxiliary.iter().map(|word| word.split_once('=').unwrap_or((word, ""))) {
             let inside = address.parse::<IpAddr>();
-            let inside =
-                inside.map_err(|_| CliError::flag(format!("--aux-address: {name}={address} is no NAME=ADDRESS")))?;
+            let inside = inside
+                .map_err(|_| CliError::flag(format!("--aux-address: {name}={address} is not a valid NAME=ADDRESS")))?;
             let place = self.subnets.iter().position(|subnet| subnet.contains(&inside));
             let at = place.ok_or_else(|| CliError::usage(format!("no matching subnet for aux-address {address}")))?;
             out[at]["AuxiliaryAddresses"][name] = Value::from(address);
@@ -318,7 +318,7 @@ mod tests {
             ("--gateway 10.1.0.1", "every ip-range or gateway must have a corresponding subnet"),
             ("--subnet 10.1.0.0/16 --gateway 10.2.0.1", "no matching subnet for gateway 10.2.0.1"),
             ("--subnet 10.1.0.0/16,10.2.0.0/16 --gateway 10.1.0.1,10.1.0.2", "10.1.0.0/16 has more than one gateway"),
-            ("--subnet 10.1.0.0/16 --aux-address a", "is no NAME=ADDRESS"),
+            ("--subnet 10.1.0.0/16 --aux-address a", "is not a valid NAME=ADDRESS"),
         ] {
             assert!(subnets(line).expect_err(line).contains(words), "{line}");
         }

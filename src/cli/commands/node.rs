@@ -40,18 +40,18 @@ const WRITE_TRIES: usize = 8;
 
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
-    /// List the nodes
+    /// List nodes
     #[command(visible_alias = "list")]
     Ls(ListArgs),
-    /// Print what is known of nodes
+    /// Show details of nodes
     Inspect(NodeInspectArgs),
-    /// List the tasks of nodes (this one by default)
+    /// List the tasks on nodes (this node by default)
     Ps(NodePsArgs),
-    /// Change a node
+    /// Change a node's availability, role or labels
     Update(UpdateArgs),
-    /// Make nodes managers
+    /// Promote workers to managers
     Promote(Names),
-    /// Make managers workers
+    /// Demote managers to workers
     Demote(Names),
     /// Remove nodes that are down or have left
     #[command(visible_alias = "remove")]
@@ -62,7 +62,7 @@ pub enum NodeCommand {
 pub struct NodeInspectArgs {
     #[command(flatten)]
     inspect: InspectArgs,
-    /// In words
+    /// Print the information in a human-readable format
     #[arg(long, conflicts_with = "format")]
     pretty: bool,
 }
@@ -98,21 +98,21 @@ impl Role {
 
 #[derive(Debug, Args)]
 pub struct UpdateArgs {
-    /// Whether the node gets tasks; with drain, waits until it has none left
+    /// Whether tasks can be scheduled on the node; drain also moves its tasks away and waits for that
     #[arg(long, value_enum)]
     availability: Option<Availability>,
-    /// Do not wait until a drained node has no tasks left
+    /// With drain: do not wait for the node's tasks to move
     #[arg(short, long)]
     detach: bool,
     #[command(flatten)]
     drain: drain::DrainArgs,
-    /// Add or change a label, KEY=VALUE (may be repeated)
+    /// Add or change a label, KEY=VALUE (repeatable)
     #[arg(long, value_name = "LABEL")]
     label_add: Vec<String>,
-    /// Remove a label (may be repeated)
+    /// Remove a label by key (repeatable)
     #[arg(long, value_name = "KEY")]
     label_rm: Vec<String>,
-    /// Manager or worker
+    /// New role for the node
     #[arg(long, value_enum)]
     role: Option<Role>,
     #[arg(value_name = "NODE")]
@@ -121,7 +121,7 @@ pub struct UpdateArgs {
 
 #[derive(Debug, Args)]
 pub struct RemoveArgs {
-    /// Remove nodes that are not down (drain them first to move their tasks without a gap)
+    /// Remove a node even if it is not down (drain it first to avoid downtime)
     #[arg(short, long)]
     force: bool,
     #[arg(required = true, value_name = "NODE")]

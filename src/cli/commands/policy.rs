@@ -11,8 +11,9 @@ const FIELDS: [(&str, &str); 3] = [("from", "/From"), ("to", "/To"), ("port", "/
 
 #[derive(Debug, Args)]
 pub struct PolicyOptions {
-    /// Take only such connections from other containers: from=SERVICE|SUBNET,port=PORT[/udp], of a network also to=...
-    /// (fields and flag may be repeated; replaces all before; "none": no connections; "": no policy)
+    /// Network policy: accept connections from other containers only if they match a rule,
+    /// from=SERVICE|SUBNET,port=PORT[/udp], plus to=... for a network. Fields and the flag are repeatable, and replace
+    /// all existing rules; "none" denies everything, "" removes the policy
     #[arg(long = "allow", value_name = "RULE")]
     allow: Vec<String>,
 }

@@ -78,16 +78,16 @@ fn given<'a>((name, value): &'a (&'a str, Option<String>)) -> (&'a str, Option<&
 
 #[derive(Debug, Args)]
 pub struct PruneArgs {
-    /// All images that no container uses, not only those without a name
+    /// Remove all unused images, not only untagged ones
     #[arg(short, long)]
     all: bool,
-    /// Only what matches, such as until=24h or label=KEY (may be repeated)
+    /// Remove only what matches a filter, such as until=24h or label=KEY (repeatable)
     #[arg(long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     force: bool,
-    /// Also volumes without a name that no container uses
+    /// Also remove unused anonymous volumes
     #[arg(long)]
     volumes: bool,
 }

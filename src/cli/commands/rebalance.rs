@@ -16,10 +16,10 @@ const MOVES: Table = Table {
 
 #[derive(Debug, Args)]
 pub struct RebalanceArgs {
-    /// Only print what would be moved, and why
+    /// Show which tasks would move and why, without moving them
     #[arg(long)]
     dry_run: bool,
-    /// Form of the output: table, "table TEMPLATE", json, or a Go template
+    /// Output format: table, "table TEMPLATE", json, or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
 }
@@ -32,19 +32,17 @@ pub async fn run(context: &Context, args: RebalanceArgs) -> Result<()> {
     };
     let moves = moves.as_array().map_or(&[][..], Vec::as_slice);
     if moves.is_empty() && args.format.is_none() {
-        eprintln!("nothing to move: what can be moved is spread evenly");
+        eprintln!("nothing to move: the movable tasks are already balanced");
         eprintln!(
-            "hint: only tasks of services with --update-order start-first are moved, not while their service is being \
-             updated, and none while nodes are packed"
+            "hint: only tasks of services with --update-order start-first are moved, and not during an update \
+             or with --placement binpack"
         );
         return Ok(());
     }
     MOVES
         .print(&moves.iter().map(row).collect::<Vec<_>>(), &Output { quiet: false, format: args.format.as_deref() })?;
     if args.format.is_none() {
-        eprintln!(
-            "hint: a service moves as many tasks at once as its update replaces: more may be left to move after these"
-        );
+        eprintln!("hint: each run moves at most --update-parallelism tasks of a service; run it again to move more");
     }
     Ok(())
 }

@@ -12,31 +12,31 @@ use std::path::Path;
 /// Settings that a cluster is made with, and that can be changed later. The daemon says which of them it can take.
 #[derive(Debug, Args)]
 pub struct ClusterSettings {
-    /// How long the certificates of nodes are valid
+    /// Lifetime of node certificates
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     cert_expiry: Option<i64>,
-    /// What seals the traffic of containers; aes-256-gcm is faster, and used between hosts whose processors have it
+    /// Cipher for overlay network traffic; aes-256-gcm is faster, and is used between hosts whose CPUs accelerate it
     #[arg(long, value_name = "CIPHER", value_parser = ["chacha20-poly1305", "aes-256-gcm"])]
     data_path_cipher: Option<String>,
-    /// How often nodes tell the managers that they are there
+    /// Interval between a node's heartbeats to the managers
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     dispatcher_heartbeat: Option<i64>,
-    /// How long tasks stay on a node that is down before they are replaced, unless their service sets it (default 0s)
+    /// How long to wait before replacing tasks whose node is down, unless their service overrides it [default: 0s]
     #[arg(long, value_name = "DURATION|never", value_parser = parse_replace_after)]
     replace_after: Option<i64>,
-    /// How long a node whose daemon was stopped cleanly keeps its tasks (default 60s)
+    /// How long a node keeps its tasks after its daemon is stopped cleanly [default: 60s]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     restart_grace: Option<i64>,
-    /// Signing service outside the cluster, protocol=PROTOCOL,url=URL (may be repeated)
+    /// External CA, protocol=PROTOCOL,url=URL (not supported)
     #[arg(long = "external-ca", value_name = "CA")]
     external_cas: Vec<String>,
-    /// Snapshots kept beside the newest one
+    /// Number of Raft snapshots to keep besides the newest
     #[arg(long, value_name = "N")]
     max_snapshots: Option<u64>,
-    /// Entries of the log between two snapshots
+    /// Number of Raft log entries between snapshots
     #[arg(long, value_name = "N")]
     snapshot_interval: Option<u64>,
-    /// Ended tasks kept for each place of a service
+    /// Number of finished tasks to keep per slot
     #[arg(long, value_name = "N")]
     task_history_limit: Option<i64>,
 }
@@ -99,22 +99,22 @@ fn external_ca(text: &str) -> Result<Value> {
 pub struct UpdateArgs {
     #[command(flatten)]
     settings: ClusterSettings,
-    /// Whether managers are locked after a restart
+    /// Require the unlock key whenever a manager restarts
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     autolock: Option<bool>,
-    /// Versions kept of each service, to go back to
+    /// Number of versions of each service to keep for rollback
     #[arg(long, value_name = "N")]
     spec_history_limit: Option<u32>,
-    /// Whether tasks are spread over the nodes, or nodes are filled before emptier ones are used
-    #[arg(long, value_name = "HOW", value_parser = ["spread", "binpack"])]
+    /// Placement strategy: spread tasks across nodes, or fill the busiest nodes first (binpack)
+    #[arg(long, value_name = "STRATEGY", value_parser = ["spread", "binpack"])]
     placement: Option<String>,
-    /// Whether tasks make room for those of higher priority
+    /// Let higher-priority tasks evict lower-priority ones
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     preemption: Option<bool>,
-    /// Tasks moved per minute to even out what runs where (0: none)
+    /// Maximum tasks moved per minute by automatic rebalancing (0 turns it off)
     #[arg(long, value_name = "MOVES")]
     rebalance: Option<u32>,
-    /// Taken for the command of docker with this name, to say what it is called here
+    /// Accepted only to point users of "docker update" to "swarm container update"
     #[arg(hide = true, value_name = "CONTAINER")]
     containers: Vec<String>,
 }
@@ -135,7 +135,7 @@ impl UpdateArgs {
         }
         match changed {
             true => Ok(()),
-            false => Err(CliError::hinted("nothing to change was given", "\"swarm update --help\" lists the settings")),
+            false => Err(CliError::hinted("no settings specified", "\"swarm update --help\" lists the settings")),
         }
     }
 }
@@ -143,8 +143,8 @@ impl UpdateArgs {
 pub async fn update(context: &Context, args: UpdateArgs) -> Result<()> {
     if let Some(container) = args.containers.first() {
         return Err(CliError::hinted(
-            format!("swarm update changes the cluster, and takes no name such as {container}"),
-            "a container is changed by \"swarm container update\", a service by \"swarm service update\"",
+            format!("swarm update changes cluster settings and takes no name such as {container}"),
+            "use \"swarm container update\" for a container, or \"swarm service update\" for a service",
         ));
     }
     let client = context.client().await?;

@@ -7,15 +7,15 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub enum SystemCommand {
-    /// Print the space that is used on this host
+    /// Show disk usage on this host
     Df(usage::UsageArgs),
-    /// Print what happens, as it happens
+    /// Stream events as they happen
     Events(events::EventsArgs),
-    /// Print what this host and its cluster are
+    /// Show information about this host and its cluster
     Info(info::InfoArgs),
-    /// Remove all that nobody uses: containers, networks, images
+    /// Remove unused containers, networks and images
     Prune(prune::PruneArgs),
-    /// Connect to the daemon by standard input and output, for clients that come over ssh
+    /// Proxy standard input and output to the daemon, for clients that connect over ssh
     #[command(hide = true)]
     DialStdio,
 }

@@ -13,11 +13,11 @@ use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub enum TaskCommand {
-    /// Print what is known of tasks
+    /// Show details of tasks
     Inspect(InspectArgs),
-    /// Run a program in the container of a task
+    /// Run a command in a task's container
     Exec(Box<exec::TaskExecArgs>),
-    /// Print the log of a task
+    /// Show a task's logs
     Logs(LogsArgs),
 }
 

@@ -41,19 +41,19 @@ const TASKS: Table = Table {
 /// Options of lists of tasks.
 #[derive(Debug, Args)]
 pub struct TaskListArgs {
-    /// Only what matches, KEY=VALUE (may be repeated)
+    /// Show only entries that match a filter, KEY=VALUE (repeatable)
     #[arg(short = 'f', long = "filter", value_name = "FILTER")]
     pub filters: Vec<String>,
-    /// Form of the output: table, "table TEMPLATE", json, or a Go template
+    /// Output format: table, "table TEMPLATE", json, or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     pub format: Option<String>,
-    /// Only the ids
+    /// Print only IDs
     #[arg(short, long)]
     pub quiet: bool,
-    /// Whole ids, images and errors
+    /// Do not truncate IDs, images and errors
     #[arg(long)]
     pub no_trunc: bool,
-    /// Ids instead of names
+    /// Show IDs instead of names
     #[arg(long)]
     pub no_resolve: bool,
 }

@@ -35,31 +35,31 @@ const FILES: [&str; 3] = ["ca.pem", "cert.pem", "key.pem"];
 
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {
-    /// Make a token and print it: it is not shown again
+    /// Create an access token and print it (it is shown only once)
     Create(CreateArgs),
-    /// Write a certificate for a token, for tools that know TLS and no tokens, such as docker
+    /// Write a client certificate for a token, for tools such as docker that authenticate with TLS
     Cert(CertArgs),
-    /// List the tokens
+    /// List access tokens
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Remove tokens: from now on nobody is let in with them
+    /// Revoke access tokens
     #[command(visible_alias = "remove")]
     Rm(Names),
 }
 
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Its bearer looks, and changes nothing
+    /// Allow only read requests
     #[arg(long)]
     read_only: bool,
-    /// Only for what is of this stack (may be repeated); without, for everything
+    /// Restrict the token to this stack (repeatable) [default: the whole cluster]
     #[arg(long = "stack", value_name = "STACK")]
     stacks: Vec<String>,
-    /// Valid for this long, such as 30d or 12h; without, until it is removed
+    /// Lifetime of the token, such as 30d or 12h [default: valid until removed]
     #[arg(long, value_name = "DURATION", value_parser = lifetime)]
     expires: Option<i64>,
-    /// Instead of printing the token, write a certificate for it: ca.pem, cert.pem and key.pem in this folder
-    #[arg(long, value_name = "FOLDER")]
+    /// Write a client certificate (ca.pem, cert.pem, key.pem) to this directory instead of printing the token
+    #[arg(long, value_name = "DIR")]
     cert: Option<PathBuf>,
     #[arg(value_name = "NAME")]
     name: String,
@@ -69,17 +69,17 @@ pub struct CreateArgs {
 pub struct CertArgs {
     #[arg(value_name = "NAME")]
     name: String,
-    /// Where ca.pem, cert.pem and key.pem are written
-    #[arg(value_name = "FOLDER")]
+    /// Directory to write ca.pem, cert.pem and key.pem to
+    #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
 
 #[derive(Debug, Args)]
 pub struct LsArgs {
-    /// Form of the output: table, "table TEMPLATE", json, or a Go template
+    /// Output format: table, "table TEMPLATE", json, or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
-    /// Only the names
+    /// Print only names
     #[arg(short, long)]
     quiet: bool,
 }
@@ -94,10 +94,10 @@ pub struct Names {
 fn lifetime(text: &str) -> std::result::Result<i64, String> {
     let days = text.strip_suffix('d').and_then(|days| days.parse::<i64>().ok());
     let found = match days {
-        Some(days) => days.checked_mul(24 * 3600 * 1_000_000_000).ok_or("it is too long")?,
+        Some(days) => days.checked_mul(24 * 3600 * 1_000_000_000).ok_or("the duration is too long")?,
         None => parse_duration_ns(text)?,
     };
-    if found > 0 { Ok(found) } else { Err("it must be longer than nothing".to_owned()) }
+    if found > 0 { Ok(found) } else { Err("the duration must be greater than zero".to_owned()) }
 }
 
 pub async fn run(context: &Context, command: TokenCommand) -> Result<()> {
@@ -138,11 +138,11 @@ async fn create(client: &Client, args: CreateArgs) -> Result<()> {
 /// Makes the folder. What is in it already may be what another daemon is reached with.
 fn prepare(folder: &Path) -> Result<()> {
     let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    made.map_err(|error| CliError::file("make", folder, &error))?;
+    made.map_err(|error| CliError::file("create", folder, &error))?;
     match FILES.iter().map(|name| folder.join(name)).find(|path| path.exists()) {
         Some(path) => Err(CliError::hinted(
-            format!("{} is there already", path.display()),
-            "name another folder, or remove the file if nobody needs it any more",
+            format!("{} already exists", path.display()),
+            "choose another directory, or remove the file if it is no longer needed",
         )),
         None => Ok(()),
     }
@@ -160,7 +160,7 @@ async fn write_certificate(client: &Client, token: &str, folder: &Path) -> Resul
         write_private_file(&path, contents.as_bytes()).map_err(|error| CliError::file("write", &path, &error))?;
     }
     eprintln!(
-        "Valid until {}. To use it, where the daemon of a manager has -H tcp://0.0.0.0:2376:",
+        "Valid until {}. To use it with a manager whose daemon runs with -H tcp://0.0.0.0:2376:",
         text(&issued, "/ExpiresAt")
     );
     eprintln!();
@@ -213,7 +213,7 @@ mod tests {
         prepare(&folder).unwrap();
         prepare(&folder).unwrap();
         std::fs::write(folder.join("key.pem"), "mine").unwrap();
-        assert!(prepare(&folder).unwrap_err().to_string().ends_with("key.pem is there already"));
+        assert!(prepare(&folder).unwrap_err().to_string().ends_with("key.pem already exists"));
         assert_eq!(shell_word(Path::new("/a/b-c.d")), "/a/b-c.d");
         assert_eq!(shell_word(Path::new("/a b")), "'/a b'");
     }

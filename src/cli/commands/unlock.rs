@@ -12,10 +12,10 @@ use std::io::{BufRead as _, IsTerminal as _};
 
 #[derive(Debug, Args)]
 pub struct UnlockKeyArgs {
-    /// Print the key only
+    /// Print only the key
     #[arg(short, long)]
     quiet: bool,
-    /// Make a new key; the old one unlocks nothing any more
+    /// Replace the unlock key; the old one stops working
     #[arg(long)]
     rotate: bool,
 }
@@ -55,8 +55,7 @@ pub async fn tell(client: &Client) -> Result<()> {
 
 fn advice(key: &str) -> String {
     format!(
-        "A manager that restarts is unlocked by \"swarm unlock\" with this key:\n\n    {key}\n\n\
-         Keep it where you keep passwords: without it the manager cannot be started again.\n"
+        "To unlock a manager after it restarts, run \"swarm unlock\" and enter this key:\n\n    {key}\n\nStore the key safely: without it, a restarted manager cannot be unlocked.\n"
     )
 }
 
@@ -80,14 +79,14 @@ fn read_key() -> Result<String> {
         eprint!("Enter unlock key: ");
         hidden.local_flags.remove(LocalFlags::ECHO);
         tcsetattr(&input, SetArg::TCSANOW, &hidden)
-            .map_err(|error| CliError::usage(format!("cannot hide what is typed: {error}")))?;
+            .map_err(|error| CliError::usage(format!("cannot turn off terminal echo: {error}")))?;
     }
     let mut key = String::new();
     let read = input.lock().read_line(&mut key);
     if let Some(before) = before {
         eprintln!();
         tcsetattr(&input, SetArg::TCSANOW, &before)
-            .map_err(|error| CliError::usage(format!("the terminal cannot be set back: {error}")))?;
+            .map_err(|error| CliError::usage(format!("cannot restore the terminal settings: {error}")))?;
     }
     read.map_err(|error| CliError::usage(format!("cannot read the key: {error}")))?;
     Ok(key.trim().to_owned())

@@ -4,19 +4,19 @@ use crate::Context;
 use crate::error::{CliError, Result};
 use clap::Args;
 
-const NO_BUILDER: &str = "there is no builder here: build elsewhere, then pull the image or load an archive of it";
+const NO_BUILDER: &str = "building images is not supported: build elsewhere, then use \"swarm pull\" or \"swarm load\"";
 
 /// What to do instead, by the command without its group.
 const INSTEAD: [(&str, &str); 9] = [
     ("build", NO_BUILDER),
     ("builder", NO_BUILDER),
     ("buildx", NO_BUILDER),
-    ("checkpoint", "containers cannot be frozen to disk"),
-    ("compose", "\"swarm stack deploy\" runs compose files"),
-    ("manifest", "lists of platforms are made where images are built"),
-    ("plugin", "there are no plugins"),
-    ("search", "registries are not searched"),
-    ("trust", "signatures are not checked: name images by their digest"),
+    ("checkpoint", "checkpoint and restore are not supported"),
+    ("compose", "use \"swarm stack deploy\" to run compose files"),
+    ("manifest", "create manifest lists with the tool that builds your images"),
+    ("plugin", "plugins are not supported"),
+    ("search", "registry search is not supported"),
+    ("trust", "image signatures are not supported: pin images by digest instead"),
 ];
 
 /// The arguments of a command that is not served.

@@ -32,10 +32,10 @@ const CACHE: &str = "CACHE ID   CACHE TYPE   SIZE      CREATED   LAST USED   USA
 
 #[derive(Debug, Args)]
 pub struct UsageArgs {
-    /// Form of the output: table, "table TEMPLATE", json, or a Go template
+    /// Output format: table, "table TEMPLATE", json, or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
-    /// Each image, container and volume
+    /// List each image, container and volume
     #[arg(short, long)]
     verbose: bool,
 }

@@ -15,7 +15,7 @@ pub const CONTEXT: &str = "default";
 
 #[derive(Debug, Args)]
 pub struct VersionArgs {
-    /// Form of the output: json or a Go template
+    /// Output format: json or a Go template
     #[arg(short, long, value_name = "TEMPLATE")]
     format: Option<String>,
 }

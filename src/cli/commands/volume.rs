@@ -41,23 +41,23 @@ pub const VOLUMES: Table = Table {
 
 #[derive(Debug, Subcommand)]
 pub enum VolumeCommand {
-    /// List the volumes
+    /// List volumes
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Make a volume
+    /// Create a volume
     Create(CreateArgs),
-    /// Print what is known of volumes
+    /// Show details of volumes
     Inspect(InspectArgs),
     /// Remove volumes
     #[command(visible_alias = "remove")]
     Rm(RemoveArgs),
-    /// Remove the volumes that no container uses
+    /// Remove volumes that no container uses
     Prune(PruneArgs),
     /// Move a volume and its tasks to another node
     Move(moving::MoveArgs),
-    /// Give up a volume's data, so that its tasks can start on any node
+    /// Unpin a volume from its node, abandoning its data, so that its tasks can start on any node
     Release(cluster::ReleaseArgs),
-    /// Write a volume's content as a tar archive
+    /// Write a volume's content to a tar archive
     Export(archive::ExportArgs),
     /// Fill a new or empty volume from a tar archive
     Import(archive::ImportArgs),
@@ -75,13 +75,13 @@ pub struct LsArgs {
 
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Driver of the volume
+    /// Volume driver
     #[arg(short, long, default_value = "local")]
     driver: String,
-    /// Option of the driver, KEY=VALUE (may be repeated)
+    /// Driver option, KEY=VALUE (repeatable)
     #[arg(short, long = "opt", value_name = "OPTION")]
     options: Vec<String>,
-    /// Label, KEY=VALUE (may be repeated)
+    /// Set a label, KEY=VALUE (repeatable)
     #[arg(long = "label", value_name = "LABEL")]
     labels: Vec<String>,
     #[arg(value_name = "VOLUME")]
@@ -90,7 +90,7 @@ pub struct CreateArgs {
 
 #[derive(Debug, Args)]
 pub struct RemoveArgs {
-    /// No error when a volume is not there
+    /// Ignore volumes that do not exist
     #[arg(short, long)]
     force: bool,
     #[arg(required = true, value_name = "VOLUME")]
@@ -99,13 +99,13 @@ pub struct RemoveArgs {
 
 #[derive(Debug, Args)]
 pub struct PruneArgs {
-    /// Also those that have a name
+    /// Remove unused named volumes too, not only anonymous ones
     #[arg(short, long)]
     all: bool,
-    /// Only what matches, such as label=KEY=VALUE (may be repeated)
+    /// Remove only what matches a filter, such as label=KEY=VALUE (repeatable)
     #[arg(long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     force: bool,
 }
@@ -163,8 +163,8 @@ pub fn row(volume: &Value) -> Value {
 
 async fn prune(context: &Context, args: PruneArgs) -> Result<()> {
     filter::encode(&args.filters)?;
-    let which = if args.all { "All volumes" } else { "All volumes without a name of their own" };
-    let question = format!("{which} that no container of this host uses are removed, with what is in them. Go on?");
+    let which = if args.all { "all volumes" } else { "all anonymous volumes" };
+    let question = format!("This removes {which} that no container on this host uses, and their data. Continue?");
     if args.force || confirm(&question)? {
         prune::volumes(&context.client().await?, args.all, &args.filters).await?.tell();
     }

@@ -11,7 +11,7 @@ use std::path::Path;
 /// Refuses what would spill an archive over the terminal.
 pub fn check(output: Option<&Path>) -> Result<()> {
     if output.is_none() && std::io::stdout().is_terminal() {
-        return Err(CliError::hinted("standard output is a terminal, and this is an archive", "use -o FILE or > FILE"));
+        return Err(CliError::hinted("refusing to write an archive to a terminal", "use -o FILE or > FILE"));
     }
     Ok(())
 }

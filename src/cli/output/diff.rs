@@ -105,7 +105,7 @@ fn describe(path: &[String], before: &Value, after: &Value) -> String {
 fn images(name: &str, before: &str, after: &str) -> String {
     match (image_name(before), image_name(after)) {
         (old, new) if old != new => format!("{name} {old} -> {new}"),
-        (same, _) => format!("{name} {same}, another content"),
+        (same, _) => format!("{name} {same}, digest changed"),
     }
 }
 
@@ -133,7 +133,7 @@ fn lists(name: &str, field: &str, before: &Value, after: &Value) -> String {
     words.extend(
         new.iter().filter(|(key, item)| old.get(*key).is_some_and(|old| old != *item)).map(|(key, _)| key.clone()),
     );
-    if words.is_empty() { format!("{name} in another order") } else { format!("{name} {}", words.join(" ")) }
+    if words.is_empty() { format!("{name} reordered") } else { format!("{name} {}", words.join(" ")) }
 }
 
 fn key(field: &str, item: &Value) -> String {

@@ -9,7 +9,7 @@ pub fn confirm(question: &str) -> Result<bool> {
     eprint!("{question} [y/N] ");
     let mut answer = String::new();
     let read = std::io::stdin().lock().read_line(&mut answer);
-    read.map_err(|error| CliError::usage(format!("cannot read the answer: {error}")))?;
+    read.map_err(|error| CliError::usage(format!("cannot read from standard input: {error}")))?;
     Ok(is_yes(&answer))
 }
 
@@ -21,14 +21,15 @@ pub fn line(question: &str) -> Result<String> {
     eprint!("{question}");
     let mut answer = String::new();
     let read = std::io::stdin().lock().take(LINE_BYTES_MAX).read_line(&mut answer);
-    read.map_err(|error| CliError::usage(format!("cannot read the answer: {error}")))?;
+    read.map_err(|error| CliError::usage(format!("cannot read from standard input: {error}")))?;
     Ok(answer.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 /// Asks for a line that the terminal does not show.
 pub fn secret(question: &str) -> Result<String> {
     let stdin = std::io::stdin();
-    let fault = |error: nix::errno::Errno| CliError::usage(format!("the terminal cannot hide a password: {error}"));
+    let fault =
+        |error: nix::errno::Errno| CliError::usage(format!("cannot turn off terminal echo for the password: {error}"));
     let before = tcgetattr(&stdin).map_err(fault)?;
     let mut hidden = before.clone();
     hidden.local_flags.remove(LocalFlags::ECHO);

@@ -7,7 +7,7 @@ use swarm_core::template::{Fault, Limits, Lookup, Mode, Uses};
 
 /// Of a command's output: far more than a person reads.
 const LIMITS: Limits = Limits { output_bytes: 256 << 20, work_bytes: 1 << 30 };
-const HINT: &str = "templates are Go's, such as '{{.ID}}: {{.Name}}', 'table {{.Name}}' or 'json'";
+const HINT: &str = "use a Go template such as '{{.ID}}: {{.Name}}' or 'table {{.Name}}', or 'json'";
 
 /// A parsed template.
 #[derive(Clone, Debug)]
@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(render(r#"{{define "a"}}<{{.}}>{{end}}{{template "a" .Name}}{{template "a" .N}}"#), "<web><3>");
         assert_eq!(render(r#"{{block "b" .Name}}[{{.}}]{{end}}"#), "[web]");
         assert_eq!(render(r#"{{template "x"}}"#), "template parsing error: template: :1: template \"x\" not defined");
-        assert!(render(r#"{{define "a"}}{{template "a" .}}{{end}}{{template "a" .}}"#).contains("within one another"));
+        assert!(render(r#"{{define "a"}}{{template "a" .}}{{end}}{{template "a" .}}"#).contains("nested more than"));
     }
 
     #[test]

@@ -24,17 +24,14 @@ pub struct Size {
 /// When there are no descriptors left.
 pub fn own(stream: &impl AsFd) -> Result<tokio::fs::File> {
     let owned = stream.as_fd().try_clone_to_owned();
-    let owned = owned.map_err(|error| CliError::usage(format!("cannot open one's own streams: {error}")))?;
+    let owned = owned.map_err(|error| CliError::usage(format!("cannot duplicate a standard stream: {error}")))?;
     Ok(tokio::fs::File::from_std(owned.into()))
 }
 
 /// A program can have the terminal only when this one's input is it.
 pub fn check_input(stdin: bool, tty: bool) -> Result<()> {
     if tty && stdin && !std::io::stdin().is_terminal() {
-        return Err(CliError::hinted(
-            "the input device is not a TTY",
-            "leave -t out when the input is a file or a pipe",
-        ));
+        return Err(CliError::hinted("the input device is not a TTY", "omit -t when the input is a file or a pipe"));
     }
     Ok(())
 }
@@ -65,7 +62,8 @@ impl Raw {
         if !stdin.is_terminal() {
             return Ok(None);
         }
-        let failed = |error: &dyn std::fmt::Display| CliError::usage(format!("cannot take over the terminal: {error}"));
+        let failed =
+            |error: &dyn std::fmt::Display| CliError::usage(format!("cannot put the terminal in raw mode: {error}"));
         let before = tcgetattr(&stdin).map_err(|error| failed(&error))?;
         // First: between the two a signal would leave the terminal raw.
         let ending = if is_proxied { &[][..] } else { &ENDING };

@@ -22,7 +22,7 @@ const ASK_TIME_MAX: Duration = Duration::from_secs(1);
 pub struct CompleteArgs {
     #[arg(value_enum)]
     shell: Shell,
-    /// What was typed after the program's name, the last word also when it is empty; for bash the whole line
+    /// The words after "swarm", including an empty last word; for bash, the whole line
     words: Vec<String>,
 }
 

@@ -34,13 +34,13 @@ use tracing_subscriber::EnvFilter;
 /// Arguments of the daemon.
 #[derive(Clone, Debug, Args)]
 pub struct DaemonArgs {
-    /// Where state is kept
+    /// Directory for persistent state
     #[arg(long, value_name = "DIR", default_value = "/var/lib/swarm", env = "SWARM_DATA_DIR")]
     pub data_dir: PathBuf,
-    /// Where runtime files are kept (gone after a reboot)
+    /// Directory for runtime files, which do not survive a reboot
     #[arg(long, value_name = "DIR", default_value = "/run/swarm", env = "SWARM_RUN_DIR")]
     pub run_dir: PathBuf,
-    /// Where the API is served: unix://PATH, tcp://HOST:PORT or fd:// (may be repeated)
+    /// Address to serve the API on: unix://PATH, tcp://HOST:PORT or fd:// (repeatable)
     #[arg(
         short = 'H',
         long = "host",
@@ -49,30 +49,32 @@ pub struct DaemonArgs {
         default_value = "unix:///run/swarm/swarm.sock"
     )]
     pub hosts: Vec<String>,
-    /// Group whose members may use the unix socket [default: swarm, where there is one]
+    /// Group whose members may use the Unix socket [default: swarm, if that group exists]
     #[arg(short = 'G', long, value_name = "GROUP")]
     pub group: Option<String>,
     #[command(flatten)]
     pub tls: TlsArgs,
-    /// Registry that is spoken to over plain HTTP (may be repeated)
+    /// Allow plain HTTP for this registry (repeatable)
     #[arg(long = "insecure-registry", value_name = "HOST[:PORT]")]
     pub insecure_registries: Vec<String>,
-    /// Label of this engine, KEY=VALUE (may be repeated)
+    /// Set an engine label on this node (repeatable)
     #[arg(long = "label", value_name = "KEY=VALUE")]
     pub labels: Vec<String>,
-    /// Generic resource of this host, KIND=AMOUNT or KIND=NAME (may be repeated)
+    /// Advertise a generic resource of this node, KIND=AMOUNT or KIND=NAME (repeatable)
     #[arg(long = "node-generic-resource", value_name = "KIND=VALUE")]
     pub generic_resources: Vec<String>,
-    /// Threads that carry the packets between hosts [default: one for two cores, 2 to 8; 1 on a single core]
+    /// Number of threads that encrypt and forward overlay traffic [default: half the cores, from 2 to 8; 1 on a single
+    /// core]
     #[arg(long, value_name = "N", env = "SWARM_DATA_PATH_SHARDS", value_parser = clap::value_parser!(u8).range(1..=i64::from(overlay::SHARDS_MAX)))]
     pub data_path_shards: Option<u8>,
-    /// Take no frames over 64 KiB from containers: slower, but each network has its queue to other hosts to itself
+    /// Disable BIG TCP (GSO packets over 64 KiB) from containers: slower, but each network gets its own queue to other
+    /// hosts
     #[arg(long, env = "SWARM_NO_BIG_TSO")]
     pub no_big_tso: bool,
-    /// How much is logged: error, warn, info, debug, trace
+    /// Log level: error, warn, info, debug or trace
     #[arg(short = 'l', long = "log-level", default_value = "info", env = "SWARM_LOG")]
     pub log_level: String,
-    /// Form of the log
+    /// Log format
     #[arg(long = "log-format", default_value = "text", value_parser = ["text", "json"])]
     pub log_format: String,
 }
@@ -80,20 +82,20 @@ pub struct DaemonArgs {
 /// How the API is served over TCP: always with TLS, and to those alone who show who they are.
 #[derive(Clone, Debug, Args)]
 pub struct TlsArgs {
-    /// Who has a certificate of this authority may do everything over TCP [default: the cluster's own, for access tokens]
+    /// Give full API access over TCP to clients with a certificate from this CA [default: the cluster's CA, with access
+    /// tokens]
     #[arg(long, value_name = "FILE", requires_all = ["tlscert", "tlskey"])]
     pub tlscacert: Option<PathBuf>,
-    /// This daemon's certificate towards clients over TCP
+    /// Server certificate for the TCP listener
     #[arg(long, value_name = "FILE", requires_all = ["tlscacert", "tlskey"])]
     pub tlscert: Option<PathBuf>,
-    /// Its key
+    /// Private key of the server certificate
     #[arg(long, value_name = "FILE", requires_all = ["tlscacert", "tlscert"])]
     pub tlskey: Option<PathBuf>,
-    /// Name or address that clients use for this host, beside its own; for the certificate that the cluster makes (may be
-    /// repeated)
+    /// Additional DNS name or IP address for the server certificate that the cluster issues (repeatable)
     #[arg(long = "tls-san", value_name = "NAME", conflicts_with = "tlscert")]
     pub names: Vec<String>,
-    /// As docker's daemon has it; here it cannot be turned off
+    /// Accepted for compatibility with dockerd; client verification cannot be turned off
     #[arg(long, hide = true)]
     pub tlsverify: bool,
 }
@@ -120,7 +122,7 @@ pub fn run(args: DaemonArgs) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("swarm daemon: cannot start its threads: {error}");
+            eprintln!("swarm daemon: cannot start the async runtime: {error}");
             return ExitCode::FAILURE;
         }
     };
@@ -150,7 +152,7 @@ fn close_inherited() -> Vec<OwnedFd> {
 
 fn start_log(args: &DaemonArgs) -> Result<(), String> {
     let filter = EnvFilter::try_new(&args.log_level)
-        .map_err(|error| format!("log level \"{}\" is not understood: {error}", args.log_level))?;
+        .map_err(|error| format!("invalid log level \"{}\": {error}", args.log_level))?;
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| cli::output::escape::LogLines(std::io::stderr()))
@@ -168,13 +170,13 @@ fn line(what: &str, error: &dyn std::error::Error) -> String {
 
 async fn serve(args: DaemonArgs, sockets: Vec<OwnedFd>) -> Result<(), String> {
     if !nix::unistd::geteuid().is_root() {
-        return Err("it must run as root: it makes namespaces, mounts and cgroups".to_owned());
+        return Err("must run as root to create namespaces, mounts and cgroups".to_owned());
     }
     let addresses = args.hosts.iter().map(|text| Address::parse(text)).collect::<Result<Vec<_>, _>>()?;
     let group = Group::find(args.group.as_deref())?;
     let given = args.tls.given()?;
     for dir in [&args.data_dir, &args.run_dir] {
-        std::fs::create_dir_all(dir).map_err(|error| format!("cannot make {}: {error}", dir.display()))?;
+        std::fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
     }
     let labels = parse_labels(&args.labels)?;
     let clock = Clock::new();
@@ -186,7 +188,7 @@ async fn serve(args: DaemonArgs, sockets: Vec<OwnedFd>) -> Result<(), String> {
     let inner_door = listener::listen(own_api.socket.path(), group)?;
     let (engine, description) = start_engine(&args, labels.clone(), own_api).await?;
     if let Err(error) = engine.own_api.socket.replace(|path| is_mounted(&engine, path)) {
-        tracing::warn!(%error, "containers that have the socket of the API cannot use it until they are started again");
+        tracing::warn!(%error, "containers that mount the API socket cannot use it until they are restarted");
     }
     let (carrier, carried) = node::carry::carrier(api::ApiVersion::MAX.to_string());
     let options = NodeOptions {
@@ -208,7 +210,7 @@ async fn serve(args: DaemonArgs, sockets: Vec<OwnedFd>) -> Result<(), String> {
         instance: instance(&args.data_dir),
     };
     let standalone = Standalone::start(standalone, stop.clone()).await;
-    let standalone = standalone.map_err(|error| line("containers that belong to no task", &error))?;
+    let standalone = standalone.map_err(|error| line("cannot load standalone containers", &error))?;
     let settings = match given {
         Some(given) => watch::Sender::new(Some(given)).subscribe(),
         None if addresses.iter().any(Address::may_be_tcp) => certificate::keep(&node, args.tls.names.clone()),
@@ -220,15 +222,15 @@ async fn serve(args: DaemonArgs, sockets: Vec<OwnedFd>) -> Result<(), String> {
     };
     let mut doors = open_doors(&addresses, sockets, group, &settings).await?;
     doors.add_socket(inner_door);
-    tracing::info!(at = args.hosts.join(", "), version = crate::VERSION, "the API is served");
+    tracing::info!(at = args.hosts.join(", "), version = crate::VERSION, "API is listening");
     tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_volume_mover(ports.clone())));
     let api = tokio::spawn(api::serve(doors, connections(carried), ports, stop.clone()));
     wait_for_end().await?;
-    tracing::info!("stopping; containers go on");
+    tracing::info!("shutting down; containers keep running");
     stop.cancel();
     done.wait().await;
     if let Err(error) = api.await {
-        tracing::error!(%error, "the API failed");
+        tracing::error!(%error, "API server failed");
     }
     close_doors(addresses, &engine);
     drop(run_lock);
@@ -244,13 +246,13 @@ fn close_doors(addresses: Vec<Address>, engine: &LocalEngine) {
         }
     }
     if let Err(error) = engine.own_api.socket.close(|path| is_mounted(engine, path)) {
-        tracing::debug!(%error, "the folder of the API's socket for containers is left");
+        tracing::debug!(%error, "failed to remove the directory of the API socket for containers");
     }
 }
 
 fn own_api(args: &DaemonArgs, addresses: &[Address]) -> Result<OwnApi, String> {
     let socket = Renewed::open(args.run_dir.join("api"));
-    let socket = socket.map_err(|error| line("cannot make a socket for containers", &error))?;
+    let socket = socket.map_err(|error| line("cannot create the API socket for containers", &error))?;
     let paths = addresses.iter().filter_map(|address| match address {
         Address::Unix(path) => Some(path.clone()),
         Address::Tcp(_) | Address::Inherited => None,
@@ -275,7 +277,9 @@ async fn open_doors(
             Address::Unix(path) => doors.add_socket(listener::listen(path, group)?),
             Address::Tcp(address) => doors.add_tls(listener::listen_tcp(address).await?, settings.clone()),
             Address::Inherited if sockets.is_empty() => {
-                return Err("-H fd://: systemd has given no sockets (start the unit through its .socket)".to_owned());
+                return Err(
+                    "-H fd://: systemd passed no sockets (start the service through its .socket unit)".to_owned()
+                );
             }
             Address::Inherited => {
                 for socket in sockets.drain(..) {
@@ -291,7 +295,7 @@ async fn open_doors(
 }
 
 async fn wait_for_end() -> Result<(), String> {
-    let handler = |kind| signal(kind).map_err(|error| format!("cannot take signals: {error}"));
+    let handler = |kind| signal(kind).map_err(|error| format!("cannot install signal handlers: {error}"));
     let (mut term, mut int) = (handler(SignalKind::terminate())?, handler(SignalKind::interrupt())?);
     tokio::select! {
         _ = term.recv() => {}
@@ -311,24 +315,27 @@ async fn start_engine(
     let images = data.join("images");
     let images = tokio::task::spawn_blocking(move || ImageStore::open(&images, store))
         .await
-        .map_err(|error| line("images", &error))?
-        .map_err(|error| format!("images: {}", error.one_line()))?;
-    let exe = std::env::current_exe().map_err(|error| line("cannot find this program", &error))?;
+        .map_err(|error| line("cannot open the image store", &error))?
+        .map_err(|error| format!("cannot open the image store: {}", error.one_line()))?;
+    let exe = std::env::current_exe().map_err(|error| line("cannot find the swarm executable", &error))?;
     let containers = Containers::open(ContainersOptions {
         state_dir: data.join("containers"),
         run_dir: args.run_dir.join("containers"),
         shim_command: vec![exe.into_os_string(), OsString::from("shim")],
         cgroup_parent: cgroup_parent(&instance),
     });
-    let containers = containers.await.map_err(|error| line("containers", &error))?;
-    let held = containers.let_go_all().await.map_err(|error| line("containers that stand still", &error))?;
+    let containers = containers.await.map_err(|error| line("cannot open the container store", &error))?;
+    let held =
+        containers.let_go_all().await.map_err(|error| line("cannot resume containers paused for a commit", &error))?;
     for id in held {
-        tracing::warn!(container = id, "it stood still for an image that was not finished, and goes on");
+        tracing::warn!(container = id, "resumed a container that was paused for an unfinished commit");
     }
-    let volumes = Volumes::open(data.join("volumes")).await.map_err(|error| line("volumes", &error))?;
+    let volumes =
+        Volumes::open(data.join("volumes")).await.map_err(|error| line("cannot open the volume store", &error))?;
     let network = data.join("network");
-    std::fs::create_dir_all(&network).map_err(|error| line("cannot make the network's folder", &error))?;
-    let keys = overlay::keys::Keys::open(&network).map_err(|error| line("key of the overlay", &error))?;
+    std::fs::create_dir_all(&network).map_err(|error| line("cannot create the network state directory", &error))?;
+    let keys =
+        overlay::keys::Keys::open(&network).map_err(|error| line("cannot load the overlay network key", &error))?;
     let mut description = host::description(labels);
     for text in &args.generic_resources {
         let added = description.resources.add_generic(text);

@@ -29,8 +29,8 @@ const HEAD_BYTES: u64 = 64;
 pub enum BackupCommand {
     /// Write the cluster's state to an encrypted file (volumes and images are not included)
     ///
-    /// The file has all services, stacks, networks, secrets, configs, nodes and tokens, and the CA. With its
-    /// passphrase, it is all that "swarm init --restore" needs.
+    /// The file contains all services, stacks, networks, secrets, configs, nodes and tokens, and the CA. "swarm init
+    /// --restore" needs only this file and its passphrase.
     Create(BackupArgs),
     /// Check that a backup is complete and can be restored; needs no daemon
     Verify(BackupArgs),
@@ -77,7 +77,8 @@ async fn create(context: &Context, BackupArgs { passphrase, file: path }: &Backu
 fn check_private(context: &Context) -> Result<()> {
     let endpoint = &context.endpoint;
     if endpoint.tls.is_none() && endpoint.host.is_open() {
-        let message = format!("the connection to {} is not encrypted, and a backup has every secret", endpoint.host);
+        let message =
+            format!("the connection to {} is not encrypted, and a backup contains every secret", endpoint.host);
         return Err(CliError::hinted(message, "use TLS or ssh://, or run the command on the host"));
     }
     Ok(())
@@ -163,7 +164,7 @@ fn report(answer: &Value) -> String {
     let mut out = format!("Swarm restored: current node ({}) is now its only manager.\n", text(answer, "/NodeID"));
     for (field, label) in [
         ("/Survivors", "Rejoining"),
-        ("/Unreachable", "Not answering (they rejoin when they return; remove lost ones with \"swarm node rm\")"),
+        ("/Unreachable", "Not responding (they rejoin when they return; remove lost ones with \"swarm node rm\")"),
         ("/Unknown", "Not in the backup (run \"swarm leave --force\" there and join again)"),
     ] {
         let names = texts(answer, field);
@@ -181,7 +182,10 @@ fn report(answer: &Value) -> String {
 /// A daemon of an older version answers 404 to a route that it does not have.
 pub fn hint_upgrade(error: CliError) -> CliError {
     match error.is_not_found() {
-        true => CliError::hinted("this daemon does not support the command", "upgrade it, or ask an upgraded manager"),
+        true => CliError::hinted(
+            "this daemon does not support the command",
+            "upgrade it, or connect to an upgraded manager",
+        ),
         false => error,
     }
 }

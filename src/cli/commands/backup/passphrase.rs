@@ -65,7 +65,7 @@ fn read(path: &Path) -> Result<Vec<u8>> {
 fn ask(question: &str) -> Result<Vec<u8>> {
     if !std::io::stdin().is_terminal() {
         let hint = format!("pass --passphrase-file FILE, or set {PASSPHRASE_VARIABLE}");
-        return Err(CliError::hinted("a backup needs a passphrase, and there is no terminal to ask for it", hint));
+        return Err(CliError::hinted("a backup needs a passphrase, and there is no terminal to prompt for it", hint));
     }
     prompt::secret(question).map(String::into_bytes)
 }

@@ -18,13 +18,13 @@ const EXIT_UNKNOWN: u8 = 125;
 
 #[derive(Debug, Args)]
 pub struct AttachArgs {
-    /// Keys that leave the container running and end this command [default: ctrl-p,ctrl-q]
+    /// Key sequence that detaches and leaves the container running [default: ctrl-p,ctrl-q]
     #[arg(long, value_name = "KEYS")]
     detach_keys: Option<String>,
-    /// Do not send it what is typed or piped in here
+    /// Do not forward standard input to the container
     #[arg(long)]
     no_stdin: bool,
-    /// Pass signals on to it instead of ending
+    /// Forward received signals to the container
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = true, action = clap::ArgAction::Set)]
     sig_proxy: bool,
     #[arg(value_name = "CONTAINER")]
@@ -69,7 +69,7 @@ impl Waiting {
         let ended = match self.0.next().await {
             Some(Ok(ended)) => ended,
             Some(Err(error)) => return Err(unknown(&error.to_string())),
-            None => return Err(unknown("the daemon ended first")),
+            None => return Err(unknown("the daemon closed the connection before the container exited")),
         };
         match (text(&ended, "/Error/Message"), int(&ended, "/StatusCode")) {
             ("", 0) => Ok(()),
@@ -121,13 +121,13 @@ pub async fn attach(client: &Client, args: AttachArgs) -> Result<()> {
 
 #[derive(Debug, Args)]
 pub struct StartArgs {
-    /// Print what it writes, and pass signals on to it
+    /// Attach to the container's output and forward signals to it
     #[arg(short, long)]
     attach: bool,
-    /// Keys that leave the container running and end this command [default: ctrl-p,ctrl-q]
+    /// Key sequence that detaches and leaves the container running [default: ctrl-p,ctrl-q]
     #[arg(long, value_name = "KEYS")]
     detach_keys: Option<String>,
-    /// Let it read what is typed or piped in here
+    /// Forward standard input to the container
     #[arg(short, long)]
     interactive: bool,
     #[arg(required = true, value_name = "CONTAINER")]

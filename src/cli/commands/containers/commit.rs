@@ -9,16 +9,16 @@ use clap::Args;
 
 #[derive(Debug, Args)]
 pub struct CommitArgs {
-    /// Who made it, such as "Ann <ann@host.example>"
+    /// Author of the image, such as "Ann <ann@host.example>"
     #[arg(short, long, value_name = "AUTHOR")]
     author: Option<String>,
-    /// Setting of the image, as a line of a Dockerfile (may be repeated)
+    /// Dockerfile instruction to apply to the new image, such as "ENV A=b" (repeatable)
     #[arg(short, long = "change", value_name = "CHANGE")]
     changes: Vec<String>,
-    /// Message of the image's history
+    /// Comment to record in the image's history
     #[arg(short, long, value_name = "MESSAGE")]
     message: Option<String>,
-    /// The container stands still meanwhile
+    /// Pause the container while the image is created
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = true,
         action = clap::ArgAction::Set)]
     pause: bool,

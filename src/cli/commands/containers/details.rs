@@ -15,7 +15,7 @@ const PROCESS_WIDTH_MIN: usize = 20;
 
 #[derive(Debug, Args)]
 pub struct TopArgs {
-    /// The container, then options of ps(1) that choose the columns: -ef, aux, -o pid,comm
+    /// Container, followed by ps(1) options that select the columns: -ef, aux, -o pid,comm
     #[arg(required = true, num_args = 1.., trailing_var_arg = true, value_names = ["CONTAINER", "OPTION"])]
     words: Vec<String>,
 }
@@ -24,7 +24,7 @@ pub struct TopArgs {
 pub struct PortArgs {
     #[arg(value_name = "CONTAINER")]
     container: String,
-    /// Only where this port of the container is reached
+    /// Show only the mapping of this container port
     #[arg(value_name = "PORT[/PROTOCOL]")]
     port: Option<String>,
 }
@@ -37,7 +37,7 @@ pub struct DiffArgs {
 
 #[derive(Debug, Args)]
 pub struct ExportArgs {
-    /// File to write [default: standard output]
+    /// Write the archive to this file [default: standard output]
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
     #[arg(value_name = "CONTAINER")]

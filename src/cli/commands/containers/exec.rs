@@ -15,31 +15,31 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub struct ExecOptions {
-    /// Run it in the background
+    /// Run the command in the background
     #[arg(short, long)]
     detach: bool,
-    /// Keys that leave it running and end this command [default: ctrl-p,ctrl-q]
+    /// Key sequence that detaches and leaves the command running [default: ctrl-p,ctrl-q]
     #[arg(long, value_name = "KEYS")]
     detach_keys: Option<String>,
-    /// Environment variable, KEY=VALUE, or KEY with the value it has here (may be repeated)
+    /// Set an environment variable, KEY=VALUE; KEY alone copies the value from your environment (repeatable)
     #[arg(short, long, value_name = "VARIABLE")]
     env: Vec<String>,
-    /// File of environment variables (may be repeated)
+    /// Read environment variables from a file (repeatable)
     #[arg(long, value_name = "FILE")]
     env_file: Vec<PathBuf>,
-    /// Let it read what is typed or piped in here
+    /// Keep standard input open and forward it
     #[arg(short, long)]
     interactive: bool,
-    /// Give it all capabilities
+    /// Grant the command all capabilities
     #[arg(long)]
     privileged: bool,
-    /// Give it a terminal
+    /// Allocate a terminal (TTY)
     #[arg(short, long)]
     tty: bool,
-    /// User it runs as, NAME|UID[:GROUP|GID]
+    /// User to run as, NAME|UID[:GROUP|GID]
     #[arg(short, long, value_name = "USER")]
     user: Option<String>,
-    /// Its working directory in the container
+    /// Working directory in the container
     #[arg(short, long, value_name = "DIR")]
     workdir: Option<String>,
 }
@@ -48,7 +48,7 @@ pub struct ExecOptions {
 pub struct ExecArgs {
     #[command(flatten)]
     options: ExecOptions,
-    /// The container, then the program and its arguments
+    /// Container, followed by the command and its arguments
     #[arg(required = true, num_args = 2.., trailing_var_arg = true, value_names = ["CONTAINER", "COMMAND"])]
     words: Vec<String>,
 }
@@ -57,7 +57,7 @@ pub struct ExecArgs {
 pub struct ServiceExecArgs {
     #[command(flatten)]
     options: ExecOptions,
-    /// The service, or one of its tasks by slot (web.2) or by node; then the program and its arguments
+    /// Service, or one of its tasks by slot (web.2) or by node, followed by the command and its arguments
     #[arg(required = true, num_args = 2.., trailing_var_arg = true, value_names = ["SERVICE[.SLOT]", "COMMAND"])]
     words: Vec<String>,
 }
@@ -66,7 +66,7 @@ pub struct ServiceExecArgs {
 pub struct TaskExecArgs {
     #[command(flatten)]
     options: ExecOptions,
-    /// The task, then the program and its arguments
+    /// Task, followed by the command and its arguments
     #[arg(required = true, num_args = 2.., trailing_var_arg = true, value_names = ["TASK", "COMMAND"])]
     words: Vec<String>,
 }
@@ -92,8 +92,8 @@ pub async fn in_service(client: &Client, args: ServiceExecArgs) -> Result<()> {
     let task = choose(&tasks, &names, slot).ok_or_else(|| {
         let name = text(&service, "/Spec/Name");
         CliError::hinted(
-            format!("no task of {} runs", slot.map_or_else(|| name.to_owned(), |slot| format!("{name}.{slot}"))),
-            format!("\"swarm service ps {name}\" says why"),
+            format!("{} has no running task", slot.map_or_else(|| name.to_owned(), |slot| format!("{name}.{slot}"))),
+            format!("\"swarm service ps {name}\" shows why"),
         )
     })?;
     let (container, node) = (container_of(task)?, names.node(text(task, "/NodeID")));
@@ -110,7 +110,7 @@ pub async fn in_task(client: &Client, args: TaskExecArgs) -> Result<()> {
 fn parted(words: &[String]) -> Result<(&str, &[String])> {
     match words {
         [name, command @ ..] if !command.is_empty() => Ok((name, command)),
-        [..] => Err(CliError::usage("there is no command to run")),
+        [..] => Err(CliError::usage("no command specified")),
     }
 }
 

@@ -19,7 +19,7 @@ pub struct Names {
 
 #[derive(Debug, Args)]
 pub struct KillArgs {
-    /// Signal to send instead of KILL
+    /// Signal to send [default: KILL]
     #[arg(short, long, value_name = "SIGNAL")]
     signal: Option<String>,
     #[command(flatten)]
@@ -29,10 +29,10 @@ pub struct KillArgs {
 /// How containers are stopped.
 #[derive(Debug, Args)]
 pub struct StopArgs {
-    /// Signal to stop it with, instead of the container's own
+    /// Stop signal to send [default: the container's stop signal]
     #[arg(short, long, value_name = "SIGNAL")]
     signal: Option<String>,
-    /// Seconds it has before it is killed (-1: no end)
+    /// Seconds to wait before killing the container (-1 waits forever)
     #[arg(short, long, alias = "time", value_name = "SECONDS")]
     timeout: Option<i64>,
     #[command(flatten)]
@@ -41,13 +41,13 @@ pub struct StopArgs {
 
 #[derive(Debug, Args)]
 pub struct RemoveArgs {
-    /// Also when it runs: it is killed
+    /// Kill and remove a running container
     #[arg(short, long)]
     force: bool,
-    /// Remove a link instead (refused: there are no links)
+    /// Remove a link instead of the container (not supported)
     #[arg(short, long)]
     link: bool,
-    /// Remove its volumes without a name as well
+    /// Also remove the container's anonymous volumes
     #[arg(short, long)]
     volumes: bool,
     #[command(flatten)]

@@ -53,19 +53,19 @@ const WITH_SIZES: Table = Table {
 pub struct PsArgs {
     #[command(flatten)]
     list: ListArgs,
-    /// Also those that do not run
+    /// Include stopped containers
     #[arg(short, long)]
     all: bool,
-    /// Only the newest N, also when they do not run
+    /// Show only the N newest containers, including stopped ones
     #[arg(short = 'n', long, value_name = "N")]
     last: Option<u32>,
-    /// Only the newest, also when it does not run
+    /// Show only the newest container, even if it is stopped
     #[arg(short, long)]
     latest: bool,
-    /// Whole ids and commands
+    /// Do not truncate IDs and commands
     #[arg(long)]
     no_trunc: bool,
-    /// Also how much they have written
+    /// Include the size of each container's writable layer
     #[arg(short, long)]
     size: bool,
 }
@@ -74,7 +74,7 @@ pub struct PsArgs {
 pub struct LogsArgs {
     #[command(flatten)]
     log: LogOptions,
-    /// Only lines before that time
+    /// Show only lines before this timestamp (2024-01-02T13:23:37Z) or relative time (42m)
     #[arg(long, value_name = "TIME")]
     until: Option<String>,
     #[arg(value_name = "CONTAINER")]

@@ -21,14 +21,14 @@ use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub enum ContainerCommand {
-    /// List the containers
+    /// List containers
     #[command(visible_aliases = ["list", "ps"])]
     Ls(list::PsArgs),
-    /// Print what is known of containers
+    /// Show details of containers
     Inspect(ContainerInspectArgs),
-    /// Remove all containers that are stopped
+    /// Remove every stopped container
     Prune(update::PruneArgs),
-    /// Change what containers may use
+    /// Change the resource limits or restart policy of containers
     Update(Box<update::UpdateArgs>),
     #[command(flatten)]
     Top(TopContainerCommand),
@@ -36,7 +36,7 @@ pub enum ContainerCommand {
 
 #[derive(Debug, Args)]
 pub struct ContainerInspectArgs {
-    /// Also how much they have written
+    /// Include the size of each container's writable layer
     #[arg(short, long)]
     size: bool,
     #[command(flatten)]
@@ -46,50 +46,50 @@ pub struct ContainerInspectArgs {
 /// Those that docker also has at the top.
 #[derive(Debug, Subcommand)]
 pub enum TopContainerCommand {
-    /// Print the log of a container
+    /// Show a container's logs
     Logs(list::LogsArgs),
-    /// Join the input and output of a running container to those of this program
+    /// Attach this terminal to a running container
     Attach(attach::AttachArgs),
-    /// Make an image of a container
+    /// Create an image from a container
     Commit(commit::CommitArgs),
     /// Copy files between a container and this host
     Cp(copy::CopyArgs),
-    /// Make a container without starting it
+    /// Create a container without starting it
     #[command(disable_help_flag = true)]
     Create(Box<create::CreateArgs>),
-    /// List what a container has changed in the files of its image
+    /// List the files a container has added, changed or deleted
     Diff(details::DiffArgs),
-    /// Run a program in a running container, on any node
+    /// Run a command in a running container, on any node
     Exec(Box<exec::ExecArgs>),
-    /// Write all files of a container as a tar archive
+    /// Write a container's filesystem to a tar archive
     Export(details::ExportArgs),
-    /// Send containers a signal, KILL unless another is named
+    /// Send a signal to containers (KILL by default)
     Kill(lifecycle::KillArgs),
-    /// Halt all processes of containers
+    /// Freeze all processes in containers
     Pause(lifecycle::Names),
-    /// List the ports at which a container is reached
+    /// List a container's published ports
     Port(details::PortArgs),
-    /// Give a container another name
+    /// Change a container's name
     Rename(lifecycle::RenameArgs),
-    /// Stop containers and start them again
+    /// Restart containers
     Restart(lifecycle::StopArgs),
     /// Remove containers
     #[command(alias = "remove")]
     Rm(lifecycle::RemoveArgs),
-    /// Make a container of an image and start it
+    /// Create and start a container
     #[command(disable_help_flag = true)]
     Run(Box<run::RunArgs>),
-    /// Start containers that are stopped
+    /// Start stopped containers
     Start(attach::StartArgs),
-    /// Show what containers use, as it changes
+    /// Show live resource usage of containers
     Stats(stats::StatsArgs),
     /// Stop containers
     Stop(lifecycle::StopArgs),
-    /// List the processes of a container
+    /// List a container's processes
     Top(details::TopArgs),
-    /// Let paused containers go on
+    /// Resume paused containers
     Unpause(lifecycle::Names),
-    /// Wait until containers stop, and print their exit codes
+    /// Wait for containers to exit and print their exit codes
     Wait(lifecycle::Names),
 }
 

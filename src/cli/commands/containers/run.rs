@@ -17,18 +17,18 @@ const EXIT_NOT_FOUND: u8 = 127;
 
 #[derive(Debug, Args)]
 pub struct RunArgs {
-    /// Start it in the background and print its id
+    /// Start the container in the background and print its ID
     #[arg(short, long)]
     detach: bool,
-    /// Keys that leave the container running and end this command [default: ctrl-p,ctrl-q]
+    /// Key sequence that detaches and leaves the container running [default: ctrl-p,ctrl-q]
     #[arg(long, value_name = "KEYS")]
     detach_keys: Option<String>,
-    /// Pass signals on to it instead of ending
+    /// Forward received signals to the container
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = true, action = clap::ArgAction::Set)]
     sig_proxy: bool,
     #[command(flatten)]
     options: CreateOptions,
-    /// The image, then the program and its arguments
+    /// Image, followed by an optional command and its arguments
     #[arg(required = true, num_args = 1.., trailing_var_arg = true, value_names = ["IMAGE", "COMMAND"])]
     words: Vec<String>,
 }

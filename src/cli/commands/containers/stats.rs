@@ -47,19 +47,19 @@ const STATS: Table = Table {
 
 #[derive(Debug, Args)]
 pub struct StatsArgs {
-    /// Also containers that do not run
+    /// Include stopped containers
     #[arg(short, long)]
     all: bool,
-    /// Form of the output: table, "table TEMPLATE", json, or a Go template
+    /// Output format: table, "table TEMPLATE", json, or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
-    /// Print it once and end
+    /// Print one sample and exit
     #[arg(long)]
     no_stream: bool,
-    /// Whole ids
+    /// Do not truncate IDs
     #[arg(long)]
     no_trunc: bool,
-    /// Containers [default: all that run]
+    /// Containers to show [default: all running containers]
     #[arg(value_name = "CONTAINER")]
     containers: Vec<String>,
 }

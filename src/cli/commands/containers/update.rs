@@ -15,7 +15,7 @@ use serde_json::json;
 
 #[derive(Debug, Args)]
 pub struct UpdateArgs {
-    /// What happens when it ends: no, on-failure[:N], always, unless-stopped
+    /// Restart policy: no, on-failure[:N], always or unless-stopped
     #[arg(long, value_name = "POLICY")]
     restart: Option<String>,
     #[command(flatten)]
@@ -26,10 +26,10 @@ pub struct UpdateArgs {
 
 #[derive(Debug, Args)]
 pub struct PruneArgs {
-    /// Only what matches, such as until=24h or label=KEY (may be repeated)
+    /// Remove only what matches a filter, such as until=24h or label=KEY (repeatable)
     #[arg(long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     force: bool,
 }
@@ -61,7 +61,7 @@ pub async fn update(client: &Client, args: UpdateArgs) -> Result<()> {
 
 pub async fn prune(client: &Client, args: PruneArgs) -> Result<()> {
     filter::encode(&args.filters)?;
-    if args.force || confirm("All containers that are stopped are removed. Go on?")? {
+    if args.force || confirm("This removes all stopped containers. Continue?")? {
         prune::containers(client, &args.filters).await?.tell();
     }
     Ok(())

@@ -33,20 +33,20 @@ const EXACT: Table = Table { template: "{{.ID}}\t{{.CreatedAt}}\t{{.CreatedBy}}\
 
 #[derive(Debug, Args)]
 pub struct HistoryArgs {
-    /// Form of the output: table, "table TEMPLATE", json, or a Go template
+    /// Output format: table, "table TEMPLATE", json, or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
-    /// Sizes and times in words
+    /// Print sizes and times in human-readable units
     #[arg(short = 'H', long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
         default_value_t = true, action = clap::ArgAction::Set)]
     human: bool,
-    /// Whole ids and commands
+    /// Do not truncate IDs and commands
     #[arg(long)]
     no_trunc: bool,
-    /// An error if it is not for this platform, such as linux/arm64
+    /// Fail unless the image is for this platform, such as linux/arm64
     #[arg(long, value_name = "PLATFORM")]
     platform: Option<String>,
-    /// Only the ids
+    /// Print only IDs
     #[arg(short, long)]
     quiet: bool,
     #[arg(value_name = "IMAGE")]

@@ -16,19 +16,19 @@ use time::OffsetDateTime;
 pub struct LsArgs {
     #[command(flatten)]
     pub(super) list: ListArgs,
-    /// Also images without a name
+    /// Include untagged images
     #[arg(short, long)]
     pub(super) all: bool,
-    /// Print digests
+    /// Include image digests
     #[arg(long)]
     pub(super) digests: bool,
-    /// Whole ids
+    /// Do not truncate IDs
     #[arg(long)]
     pub(super) no_trunc: bool,
-    /// With the platforms of each image
+    /// Show each image's platforms as a tree
     #[arg(long)]
     tree: bool,
-    /// Only that name, with or without a tag
+    /// Show only images with this name and, if given, tag
     #[arg(value_name = "REPOSITORY[:TAG]")]
     pub(super) name: Option<String>,
 }

@@ -19,12 +19,12 @@ use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub enum ImageCommand {
-    /// List the images
+    /// List images on this host
     #[command(visible_alias = "list")]
     Ls(list::LsArgs),
-    /// Print what is known of images
+    /// Show details of images
     Inspect(ImageInspectArgs),
-    /// Remove images
+    /// Remove images from this host
     #[command(visible_alias = "remove")]
     Rm(RemoveArgs),
     /// Remove images that no container uses
@@ -36,20 +36,20 @@ pub enum ImageCommand {
 /// Those that docker also has at the top.
 #[derive(Debug, Subcommand)]
 pub enum TopImageCommand {
-    /// Fetch an image from its registry
+    /// Pull an image from a registry
     Pull(transfer::PullArgs),
-    /// Load images from an archive of "docker save" or an OCI archive
+    /// Load images from a "docker save" or OCI archive
     Load(transfer::LoadArgs),
-    /// Make an image from an archive of a root file system
+    /// Create an image from a tar archive of a root filesystem
     Import(transfer::ImportArgs),
-    /// Give an image another name
+    /// Add a name and tag to an image
     Tag(TagArgs),
     Build(Unserved),
-    /// Print how an image came to be
+    /// Show the layers of an image and how they were built
     History(history::HistoryArgs),
-    /// Send an image to its registry
+    /// Push an image to a registry
     Push(transfer::PushArgs),
-    /// Write images as an archive, for "load" here or in docker
+    /// Write images to an archive for "swarm load" or "docker load"
     Save(save::SaveArgs),
 }
 
@@ -63,7 +63,7 @@ pub struct TagArgs {
 
 #[derive(Debug, Args)]
 pub struct ImageInspectArgs {
-    /// An error if it is not for this platform, such as linux/arm64
+    /// Fail unless the image is for this platform, such as linux/arm64
     #[arg(long, value_name = "PLATFORM")]
     platform: Option<String>,
     #[command(flatten)]
@@ -72,13 +72,13 @@ pub struct ImageInspectArgs {
 
 #[derive(Debug, Args)]
 pub struct RemoveArgs {
-    /// Also images that are in use
+    /// Remove images even if they are in use
     #[arg(short, long)]
     force: bool,
-    /// As docker's: keeps images that others were made of, which are never removed here
+    /// Accepted for compatibility; parent images are never removed
     #[arg(long)]
     no_prune: bool,
-    /// Only if it is for this platform, such as linux/arm64 (may be repeated)
+    /// Remove the image only if it is for this platform, such as linux/arm64 (repeatable)
     #[arg(long = "platform", value_name = "PLATFORM", value_delimiter = ',')]
     platforms: Vec<String>,
     #[arg(required = true, value_name = "IMAGE")]

@@ -9,13 +9,13 @@ use clap::Args;
 
 #[derive(Debug, Args)]
 pub struct PruneArgs {
-    /// All that no container uses, not only those without a name
+    /// Remove all unused images, not only untagged ones
     #[arg(short, long)]
     all: bool,
-    /// Only what matches, KEY=VALUE (may be repeated)
+    /// Remove only what matches a filter, KEY=VALUE (repeatable)
     #[arg(long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     force: bool,
 }
@@ -23,8 +23,8 @@ pub struct PruneArgs {
 pub async fn run(context: &Context, args: PruneArgs) -> Result<()> {
     filter::encode(&args.filters)?;
     let question = match args.all {
-        true => "All images that no container uses are removed. Go on?",
-        false => "All images without a name that no container uses are removed. Go on?",
+        true => "This removes all images that no container uses. Continue?",
+        false => "This removes all untagged images that no container uses. Continue?",
     };
     if args.force || confirm(question)? {
         prune::images(&context.client().await?, args.all, &args.filters).await?.tell();

@@ -9,10 +9,10 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub struct SaveArgs {
-    /// The archive [default: standard output]
+    /// Write the archive to this file [default: standard output]
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Only of this platform, such as linux/arm64
+    /// Save only this platform, such as linux/arm64
     #[arg(long, value_name = "PLATFORM")]
     platform: Option<String>,
     #[arg(required = true, value_name = "IMAGE")]

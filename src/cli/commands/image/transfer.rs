@@ -24,13 +24,13 @@ const BAR_WIDTH: usize = 50;
 
 #[derive(Debug, Args)]
 pub struct PullArgs {
-    /// All tags of the name
+    /// Pull every tag of the repository
     #[arg(short, long)]
     all_tags: bool,
-    /// Platform, such as linux/arm64
+    /// Image platform, such as linux/arm64
     #[arg(long, value_name = "PLATFORM")]
     platform: Option<String>,
-    /// Print only the image's name
+    /// Print only the image name
     #[arg(short, long)]
     quiet: bool,
     #[arg(value_name = "NAME[:TAG|@DIGEST]")]
@@ -39,13 +39,13 @@ pub struct PullArgs {
 
 #[derive(Debug, Args)]
 pub struct PushArgs {
-    /// All tags of the name
+    /// Push every tag of the repository
     #[arg(short, long)]
     all_tags: bool,
-    /// Only if it is for this platform, such as linux/arm64
+    /// Push the image only if it is for this platform, such as linux/arm64
     #[arg(long, value_name = "PLATFORM")]
     platform: Option<String>,
-    /// Print only the image's name
+    /// Print only the image name
     #[arg(short, long)]
     quiet: bool,
     #[arg(value_name = "IMAGE[:TAG]")]
@@ -54,29 +54,29 @@ pub struct PushArgs {
 
 #[derive(Debug, Args)]
 pub struct LoadArgs {
-    /// The archive [default: standard input]
+    /// Read the archive from this file [default: standard input]
     #[arg(short, long, value_name = "FILE")]
     input: Option<PathBuf>,
-    /// Only of this platform, such as linux/arm64
+    /// Load only this platform, such as linux/arm64
     #[arg(long, value_name = "PLATFORM")]
     platform: Option<String>,
-    /// Print only what was loaded
+    /// Print only the loaded images
     #[arg(short, long)]
     quiet: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct ImportArgs {
-    /// Setting of the image, as a line of a Dockerfile (may be repeated)
+    /// Dockerfile instruction to apply to the new image, such as "ENV A=b" (repeatable)
     #[arg(short, long = "change", value_name = "CHANGE")]
     changes: Vec<String>,
-    /// Message of the image's history
+    /// Comment to record in the image's history
     #[arg(short, long, value_name = "MESSAGE")]
     message: Option<String>,
-    /// Platform, such as linux/arm64
+    /// Image platform, such as linux/arm64
     #[arg(long, value_name = "PLATFORM")]
     platform: Option<String>,
-    /// The archive; - is standard input, and an http or https address is read by the daemon
+    /// Archive file, - for standard input, or an HTTP(S) URL that the daemon downloads
     #[arg(value_name = "FILE")]
     file: PathBuf,
     #[arg(value_name = "NAME[:TAG]")]
@@ -225,7 +225,7 @@ pub fn upload(path: Option<&Path>) -> Result<Upload> {
             if std::io::IsTerminal::is_terminal(&std::io::stdin()) {
                 return Err(CliError::hinted(
                     "no archive: standard input is a terminal",
-                    "name a file with -i, or use < FILE",
+                    "specify a file with -i, or use < FILE",
                 ));
             }
             let owned = std::io::stdin().as_fd().try_clone_to_owned();

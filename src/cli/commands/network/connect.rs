@@ -9,25 +9,25 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 #[derive(Debug, Args)]
 pub struct ConnectArgs {
-    /// Further name of the container there (may be repeated)
+    /// Additional DNS name for the container on the network (repeatable)
     #[arg(long = "alias", value_name = "NAME", value_delimiter = ',')]
     aliases: Vec<String>,
-    /// Option of the network's driver, KEY=VALUE (may be repeated)
+    /// Driver option, KEY=VALUE (repeatable)
     #[arg(long = "driver-opt", value_name = "OPTION", value_delimiter = ',')]
     options: Vec<String>,
-    /// The network with the highest number is the way out
+    /// Gateway priority: the network with the highest value provides the default route
     #[arg(long, value_name = "NUMBER", allow_hyphen_values = true)]
     gw_priority: Option<i64>,
-    /// Address there
+    /// IPv4 address on the network
     #[arg(long, value_name = "ADDRESS")]
     ip: Option<Ipv4Addr>,
-    /// IPv6 address there
+    /// IPv6 address on the network
     #[arg(long, value_name = "ADDRESS")]
     ip6: Option<Ipv6Addr>,
-    /// Other container that it finds by name, NAME[:ALIAS] (may be repeated)
+    /// Make another container resolvable by name, NAME[:ALIAS] (repeatable)
     #[arg(long = "link", value_name = "CONTAINER")]
     links: Vec<String>,
-    /// Link-local address (may be repeated)
+    /// Link-local IP address (repeatable)
     #[arg(long = "link-local-ip", value_name = "ADDRESS", value_delimiter = ',')]
     link_local: Vec<IpAddr>,
     #[arg(value_name = "NETWORK")]
@@ -38,7 +38,7 @@ pub struct ConnectArgs {
 
 #[derive(Debug, Args)]
 pub struct DisconnectArgs {
-    /// Also when the container does not answer
+    /// Disconnect even if the container does not respond
     #[arg(short, long)]
     force: bool,
     #[arg(value_name = "NETWORK")]
@@ -59,7 +59,7 @@ pub async fn connect(client: &Client, args: ConnectArgs) -> Result<()> {
     set_some(&mut endpoint, "/IPAMConfig/LinkLocalIPs", words(&addresses));
     for option in &args.options {
         let pair =
-            option.split_once('=').ok_or_else(|| CliError::flag(format!("--driver-opt: {option} is no KEY=VALUE")));
+            option.split_once('=').ok_or_else(|| CliError::flag(format!("--driver-opt: {option} is not KEY=VALUE")));
         let (key, value) = pair?;
         object_mut(&mut endpoint, "/DriverOpts").insert(key.to_owned(), value.into());
     }

@@ -9,10 +9,10 @@ use clap::Args;
 
 #[derive(Debug, Args)]
 pub struct PingArgs {
-    /// Service, task or container that calls
+    /// Source service, task or container
     #[arg(value_name = "FROM")]
     from: String,
-    /// Service, task or container that is called; with a port, such as db:5432, that is tried in place of a ping
+    /// Destination service, task or container; with a port, such as db:5432, test that port instead of sending a ping
     #[arg(value_name = "TO[:PORT]")]
     to: String,
 }
@@ -64,7 +64,7 @@ pub async fn denied(client: &Client, args: DeniedArgs) -> Result<()> {
     let unlisted =
         int(&answer, "/Packets") - list(&answer, "/Flows").iter().map(|flow| int(flow, "/Packets")).sum::<i64>();
     if unlisted > 0 {
-        eprintln!("{unlisted} more packets were denied, over an hour ago or of too many flows to list");
+        eprintln!("{unlisted} more packets were denied, over an hour ago or in too many flows to list");
     }
     texts(&answer, "/Warnings").iter().for_each(|warning| eprintln!("warning: {warning}"));
     Ok(())

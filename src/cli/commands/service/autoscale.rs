@@ -27,7 +27,7 @@ pub fn apply(text: &str, spec: &mut Value) -> Result<()> {
             "requests" => ("RequestsPerSecond", count(text, value)?),
             "window" => ("Window", duration(text, value)?),
             "scale-down-delay" => ("ScaleDownDelay", duration(text, value)?),
-            _ => return Err(bad(text, &format!("there is no \"{key}\""))),
+            _ => return Err(bad(text, &format!("unknown key \"{key}\""))),
         };
         set(spec, &format!("{AT}/{field}"), value);
     }
@@ -37,7 +37,7 @@ pub fn apply(text: &str, spec: &mut Value) -> Result<()> {
 fn bad(text: &str, why: &str) -> CliError {
     CliError::hinted(
         format!("invalid value \"{text}\" for --autoscale: {why}"),
-        "give min, max, cpu, memory, requests, window or scale-down-delay, such as min=1,max=5,cpu=70; or off",
+        "use min, max, cpu, memory, requests, window or scale-down-delay, such as min=1,max=5,cpu=70; or off",
     )
 }
 
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn what_it_does_not_know_is_refused_by_name() {
-        for (text, why) in [("max", "\"max\" is not KEY=VALUE"), ("disk=3", "there is no \"disk\"")] {
+        for (text, why) in [("max", "\"max\" is not KEY=VALUE"), ("disk=3", "unknown key \"disk\"")] {
             let said = after(text, json!({}));
             assert_eq!(said, json!(format!("invalid value \"{text}\" for --autoscale: {why}")));
         }

@@ -12,10 +12,10 @@ use serde_json::Value;
 
 #[derive(Debug, Args)]
 pub struct CanaryOptions {
-    /// Update this many tasks, then wait for "swarm service promote" or "rollback"; of this update alone
+    /// For this update only: update N tasks, then wait for "swarm service promote" or "swarm service rollback"
     #[arg(long, value_name = "N", value_parser = parse_count)]
     canary: Option<u64>,
-    /// Go on by itself once the canaries were up for this long
+    /// Promote the update automatically once the canaries have been up for this long
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     canary_promote_after: Option<i64>,
 }
@@ -25,7 +25,7 @@ impl CanaryOptions {
     pub fn apply(&self, spec: &mut Value) -> Result<()> {
         forget(spec);
         if self.canary.is_none_or(|tasks| tasks == 0) && self.canary_promote_after.is_some() {
-            return Err(CliError::usage("--canary-promote-after needs --canary, of at least 1"));
+            return Err(CliError::usage("--canary-promote-after requires --canary of at least 1"));
         }
         if let Some(tasks) = self.canary.filter(|tasks| *tasks > 0) {
             set(spec, "/Swarm/Canary/Tasks", tasks);

@@ -15,69 +15,69 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Name of the service [default: made up]
+    /// Service name [default: generated]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// How many tasks: replicated, global, replicated-job, global-job
+    /// Scheduling mode
     #[arg(long, value_name = "MODE", default_value = "replicated",
         value_parser = ["replicated", "global", "replicated-job", "global-job"])]
     mode: String,
-    /// Label of the service, KEY=VALUE (may be repeated)
+    /// Set a label on the service, KEY=VALUE (repeatable)
     #[arg(short, long = "label", value_name = "LABEL")]
     labels: Vec<String>,
-    /// Label of the containers, KEY=VALUE (may be repeated)
+    /// Set a label on the containers, KEY=VALUE (repeatable)
     #[arg(long = "container-label", value_name = "LABEL")]
     container_labels: Vec<String>,
-    /// Environment variable, KEY=VALUE (may be repeated)
+    /// Set an environment variable, KEY=VALUE (repeatable)
     #[arg(short, long, value_name = "VARIABLE")]
     env: Vec<String>,
-    /// File of environment variables (may be repeated)
+    /// Read environment variables from a file (repeatable)
     #[arg(long, value_name = "FILE")]
     env_file: Vec<PathBuf>,
-    /// Supplementary group (may be repeated)
+    /// Supplementary group for the container's user (repeatable)
     #[arg(long = "group", value_name = "GROUP")]
     groups: Vec<String>,
-    /// Where tasks may run, such as node.role==worker (may be repeated)
+    /// Placement constraint, such as node.role==worker (repeatable)
     #[arg(long = "constraint", value_name = "CONSTRAINT")]
     constraints: Vec<String>,
-    /// How tasks are spread, such as spread=node.labels.zone (may be repeated)
+    /// Placement preference, such as spread=node.labels.zone (repeatable)
     #[arg(long = "placement-pref", value_name = "PREFERENCE")]
     preferences: Vec<String>,
-    /// Generic resource kept for each task, KIND=AMOUNT, of what `swarm daemon --node-generic-resource` gives a node
-    /// (may be repeated)
+    /// Reserve a generic resource for each task; nodes offer them with "swarm daemon --node-generic-resource"
+    /// (repeatable)
     #[arg(long = "generic-resource", value_name = "KIND=AMOUNT")]
     generic_resources: Vec<String>,
-    /// Port reached from outside, [PUBLISHED:]TARGET[/PROTOCOL] or published=..,target=..,mode=.. (may be repeated)
+    /// Publish a port, [PUBLISHED:]TARGET[/PROTOCOL] or published=PORT,target=PORT,mode=MODE (repeatable)
     #[arg(short, long, value_name = "PORT")]
     publish: Vec<String>,
-    /// Mount, type=..,source=..,target=.. (may be repeated)
+    /// Mount a volume, host path or tmpfs: type=TYPE,source=SOURCE,target=PATH (repeatable)
     #[arg(long = "mount", value_name = "MOUNT")]
     mounts: Vec<String>,
-    /// Network the tasks are in (may be repeated)
+    /// Attach the tasks to a network (repeatable)
     #[arg(long = "network", value_name = "NETWORK")]
     networks: Vec<String>,
-    /// Secret the tasks can read (may be repeated)
+    /// Mount a secret in the containers (repeatable)
     #[arg(long = "secret", value_name = "SECRET")]
     secrets: Vec<String>,
-    /// Config the tasks can read (may be repeated)
+    /// Mount a config in the containers (repeatable)
     #[arg(long = "config", value_name = "CONFIG")]
     configs: Vec<String>,
-    /// Line of the containers' hosts file, NAME:ADDRESS (may be repeated)
+    /// Add an entry to /etc/hosts, NAME:ADDRESS (repeatable)
     #[arg(long = "host", value_name = "HOST")]
     hosts: Vec<String>,
-    /// DNS server (may be repeated)
+    /// DNS server to use (repeatable)
     #[arg(long, value_name = "ADDRESS")]
     dns: Vec<String>,
-    /// DNS option (may be repeated)
+    /// Resolver option for /etc/resolv.conf (repeatable)
     #[arg(long, value_name = "OPTION")]
     dns_option: Vec<String>,
-    /// DNS search domain (may be repeated)
+    /// DNS search domain (repeatable)
     #[arg(long, value_name = "DOMAIN")]
     dns_search: Vec<String>,
-    /// Kernel setting of the container, KEY=VALUE (may be repeated)
+    /// Set a kernel parameter (sysctl), KEY=VALUE (repeatable)
     #[arg(long = "sysctl", value_name = "SETTING")]
     sysctls: Vec<String>,
-    /// Limit of processes, NAME=SOFT[:HARD] (may be repeated)
+    /// Set a ulimit, NAME=SOFT[:HARD] (repeatable)
     #[arg(long = "ulimit", value_name = "LIMIT")]
     ulimits: Vec<String>,
     #[command(flatten)]
@@ -86,7 +86,7 @@ pub struct CreateArgs {
     options: SpecOptions,
     #[arg(value_name = "IMAGE")]
     image: String,
-    /// Arguments of the program
+    /// Command and arguments, passed to the image's entrypoint
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARG")]
     args: Vec<String>,
 }

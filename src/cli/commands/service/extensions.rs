@@ -16,22 +16,23 @@ const CONDITIONS: [(&str, &str); 3] =
 
 #[derive(Debug, Args)]
 pub struct BeyondOptions {
-    /// Never run two tasks at once: a host without word of the managers stops its task after this time, and only then is
-    /// it replaced [without a time: 30s; 0s: off]
+    /// Never run two copies of a task: a node that loses contact with the managers stops its task after this lease, and
+    /// only then is the task replaced (30s if no value is given; 0s turns it off)
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "30s",
         value_parser = parse_duration_ns)]
     at_most_one: Option<i64>,
-    /// Double the restart delay with each restart in a row, up to this (0s: keep it)
+    /// Double the restart delay after each consecutive restart, up to this limit (0s turns backoff off)
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     restart_backoff_max: Option<i64>,
-    /// Service to wait for at the first start, NAME[:started|healthy|completed] (may be repeated; "" removes all)
+    /// Wait for another service before the first start, NAME[:started|healthy|completed] (repeatable; "" removes all)
     #[arg(long = "depends-on", value_name = "NAME[:STATE]")]
     depends_on: Vec<String>,
-    /// Service whose network the tasks are in, each in that of the task with its number and on its node ("": in their own)
+    /// Run each task in the network namespace, and on the node, of this service's task with the same slot ("" turns it
+    /// off)
     #[arg(long, value_name = "SERVICE")]
     network_of: Option<String>,
-    /// Which task a new connection goes to [default: round-robin]
-    #[arg(long, value_name = "HOW", value_parser = Balance::NAMES.map(|(name, _)| name))]
+    /// Load-balancing algorithm for new connections [default: round-robin]
+    #[arg(long, value_name = "ALGORITHM", value_parser = Balance::NAMES.map(|(name, _)| name))]
     balance: Option<String>,
     #[command(flatten)]
     policy: PolicyOptions,

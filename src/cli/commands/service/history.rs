@@ -24,13 +24,13 @@ const VERSIONS: Table = Table {
 
 #[derive(Debug, Args)]
 pub struct HistoryArgs {
-    /// Form of the output: table, "table TEMPLATE", json, or a Go template
+    /// Output format: table, "table TEMPLATE", json, or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
-    /// Only the versions
+    /// Print only version numbers
     #[arg(short, long)]
     quiet: bool,
-    /// All changes, and whole images
+    /// Do not truncate changes and image names
     #[arg(long)]
     no_trunc: bool,
     #[arg(value_name = "SERVICE")]

@@ -16,7 +16,7 @@ use time::OffsetDateTime;
 pub struct ServiceInspectArgs {
     #[command(flatten)]
     inspect: InspectArgs,
-    /// In words
+    /// Print the information in a human-readable format
     #[arg(long, conflicts_with = "format")]
     pretty: bool,
 }

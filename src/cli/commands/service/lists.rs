@@ -10,116 +10,116 @@ use serde_json::Value;
 
 #[derive(Debug, Args)]
 pub struct ListOptions {
-    /// Add or change a label of the service, KEY=VALUE (may be repeated)
+    /// Add or change a service label, KEY=VALUE (repeatable)
     #[arg(long, value_name = "LABEL")]
     label_add: Vec<String>,
-    /// Remove a label (may be repeated)
+    /// Remove a label by key (repeatable)
     #[arg(long, value_name = "KEY")]
     label_rm: Vec<String>,
-    /// Add a constraint (may be repeated)
+    /// Add a placement constraint, such as node.role==worker (repeatable)
     #[arg(long, value_name = "CONSTRAINT")]
     constraint_add: Vec<String>,
-    /// Remove a constraint (may be repeated)
+    /// Remove a placement constraint (repeatable)
     #[arg(long, value_name = "CONSTRAINT")]
     constraint_rm: Vec<String>,
-    /// Add a placement preference (may be repeated)
+    /// Add a placement preference, such as spread=node.labels.zone (repeatable)
     #[arg(long, value_name = "PREFERENCE")]
     placement_pref_add: Vec<String>,
-    /// Remove a placement preference (may be repeated)
+    /// Remove a placement preference (repeatable)
     #[arg(long, value_name = "PREFERENCE")]
     placement_pref_rm: Vec<String>,
-    /// Keep a generic resource for each task, KIND=AMOUNT (may be repeated)
+    /// Reserve a generic resource for each task (repeatable)
     #[arg(long, value_name = "KIND=AMOUNT")]
     generic_resource_add: Vec<String>,
-    /// Keep a generic resource no more (may be repeated)
+    /// Remove a generic resource reservation (repeatable)
     #[arg(long, value_name = "KIND")]
     generic_resource_rm: Vec<String>,
-    /// Publish a port (may be repeated)
+    /// Publish a port, [PUBLISHED:]TARGET[/PROTOCOL] or published=PORT,target=PORT,mode=MODE (repeatable)
     #[arg(long, value_name = "PORT")]
     publish_add: Vec<String>,
-    /// Publish a port no more, by its target (may be repeated)
+    /// Unpublish a port, by its target port (repeatable)
     #[arg(long, value_name = "TARGET")]
     publish_rm: Vec<String>,
-    /// Add a network (may be repeated)
+    /// Attach the tasks to a network (repeatable)
     #[arg(long, value_name = "NETWORK")]
     network_add: Vec<String>,
-    /// Remove a network (may be repeated)
+    /// Detach the tasks from a network (repeatable)
     #[arg(long, value_name = "NETWORK")]
     pub network_rm: Vec<String>,
 }
 
 #[derive(Debug, Args)]
 pub struct ContainerListOptions {
-    /// Add or change an environment variable, KEY=VALUE (may be repeated)
+    /// Add or change an environment variable, KEY=VALUE (repeatable)
     #[arg(long, value_name = "VARIABLE")]
     env_add: Vec<String>,
-    /// Remove an environment variable (may be repeated)
+    /// Remove an environment variable (repeatable)
     #[arg(long, value_name = "KEY")]
     env_rm: Vec<String>,
-    /// Add or change a label of the containers, KEY=VALUE (may be repeated)
+    /// Add or change a container label, KEY=VALUE (repeatable)
     #[arg(long, value_name = "LABEL")]
     container_label_add: Vec<String>,
-    /// Remove a label of the containers (may be repeated)
+    /// Remove a container label by key (repeatable)
     #[arg(long, value_name = "KEY")]
     container_label_rm: Vec<String>,
-    /// Add or change a mount, by its target (may be repeated)
+    /// Add a mount, or replace the one with the same target path (repeatable)
     #[arg(long, value_name = "MOUNT")]
     mount_add: Vec<String>,
-    /// Remove a mount, by its target (may be repeated)
+    /// Remove the mount at this target path (repeatable)
     #[arg(long, value_name = "TARGET")]
     mount_rm: Vec<String>,
-    /// Add or change a secret (may be repeated)
+    /// Add or change a secret (repeatable)
     #[arg(long, value_name = "SECRET")]
     secret_add: Vec<String>,
-    /// Remove a secret (may be repeated)
+    /// Remove a secret (repeatable)
     #[arg(long, value_name = "SECRET")]
     secret_rm: Vec<String>,
-    /// Add or change a config (may be repeated)
+    /// Add or change a config (repeatable)
     #[arg(long, value_name = "CONFIG")]
     config_add: Vec<String>,
-    /// Remove a config (may be repeated)
+    /// Remove a config (repeatable)
     #[arg(long, value_name = "CONFIG")]
     config_rm: Vec<String>,
-    /// Add a line to the hosts file, NAME:ADDRESS (may be repeated)
+    /// Add an entry to /etc/hosts, NAME:ADDRESS (repeatable)
     #[arg(long, value_name = "HOST")]
     host_add: Vec<String>,
-    /// Remove a line of the hosts file (may be repeated)
+    /// Remove an entry from /etc/hosts (repeatable)
     #[arg(long, value_name = "HOST")]
     host_rm: Vec<String>,
-    /// Add a DNS server (may be repeated)
+    /// Add a DNS server (repeatable)
     #[arg(long, value_name = "ADDRESS")]
     dns_add: Vec<String>,
-    /// Remove a DNS server (may be repeated)
+    /// Remove a DNS server (repeatable)
     #[arg(long, value_name = "ADDRESS")]
     dns_rm: Vec<String>,
-    /// Add a DNS option (may be repeated)
+    /// Add a resolver option to /etc/resolv.conf (repeatable)
     #[arg(long, value_name = "OPTION")]
     dns_option_add: Vec<String>,
-    /// Remove a DNS option (may be repeated)
+    /// Remove a resolver option from /etc/resolv.conf (repeatable)
     #[arg(long, value_name = "OPTION")]
     dns_option_rm: Vec<String>,
-    /// Add a DNS search domain (may be repeated)
+    /// Add a DNS search domain (repeatable)
     #[arg(long, value_name = "DOMAIN")]
     dns_search_add: Vec<String>,
-    /// Remove a DNS search domain (may be repeated)
+    /// Remove a DNS search domain (repeatable)
     #[arg(long, value_name = "DOMAIN")]
     dns_search_rm: Vec<String>,
-    /// Add a supplementary group (may be repeated)
+    /// Add a supplementary group (repeatable)
     #[arg(long, value_name = "GROUP")]
     group_add: Vec<String>,
-    /// Remove a supplementary group (may be repeated)
+    /// Remove a supplementary group (repeatable)
     #[arg(long, value_name = "GROUP")]
     group_rm: Vec<String>,
-    /// Add or change a kernel setting, KEY=VALUE (may be repeated)
+    /// Add or change a kernel parameter (sysctl), KEY=VALUE (repeatable)
     #[arg(long, value_name = "SETTING")]
     sysctl_add: Vec<String>,
-    /// Remove a kernel setting (may be repeated)
+    /// Remove a kernel parameter (sysctl) (repeatable)
     #[arg(long, value_name = "KEY")]
     sysctl_rm: Vec<String>,
-    /// Add or change a limit, NAME=SOFT[:HARD] (may be repeated)
+    /// Add or change a ulimit, NAME=SOFT[:HARD] (repeatable)
     #[arg(long, value_name = "LIMIT")]
     ulimit_add: Vec<String>,
-    /// Remove a limit (may be repeated)
+    /// Remove a ulimit (repeatable)
     #[arg(long, value_name = "NAME")]
     ulimit_rm: Vec<String>,
 }

@@ -14,67 +14,67 @@ pub const CONTAINER: &str = "/TaskTemplate/ContainerSpec";
 
 #[derive(Debug, Args)]
 pub struct SpecOptions {
-    /// Path or words of the program, instead of the image's
+    /// Override the image's entrypoint
     #[arg(long, value_name = "COMMAND")]
     entrypoint: Option<String>,
-    /// User the program runs as, NAME|UID[:GROUP|GID]
+    /// User to run as, NAME|UID[:GROUP|GID]
     #[arg(short, long, value_name = "USER")]
     user: Option<String>,
     /// Working directory in the container
     #[arg(short, long, value_name = "DIR")]
     workdir: Option<String>,
-    /// Host name of the containers
+    /// Hostname of the containers
     #[arg(long, value_name = "NAME")]
     hostname: Option<String>,
-    /// Give the containers a terminal
+    /// Allocate a terminal (TTY)
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     tty: Option<bool>,
-    /// Make the root file system read-only
+    /// Make the root filesystem read-only
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     read_only: Option<bool>,
-    /// Run an init process that forwards signals and reaps processes
+    /// Run an init process as PID 1 to forward signals and reap zombies
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     init: Option<bool>,
-    /// Add a capability (may be repeated)
+    /// Grant a Linux capability (repeatable)
     #[arg(long, value_name = "CAP")]
     cap_add: Vec<String>,
-    /// Drop a capability (may be repeated)
+    /// Drop a Linux capability (repeatable)
     #[arg(long, value_name = "CAP")]
     cap_drop: Vec<String>,
-    /// Signal that stops the program
+    /// Signal that stops the container
     #[arg(long, value_name = "SIGNAL")]
     stop_signal: Option<String>,
-    /// Time a program has to stop before it is killed, such as 10s
+    /// Time to wait after the stop signal before killing the container, such as 10s
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     stop_grace_period: Option<i64>,
-    /// How the service is reached by its name: vip or dnsrr
+    /// What the service's name resolves to: a virtual IP (vip) or the tasks' addresses (dnsrr)
     #[arg(long, value_name = "MODE", value_parser = ["vip", "dnsrr"])]
     endpoint_mode: Option<String>,
-    /// Logging driver
+    /// Log driver
     #[arg(long, value_name = "DRIVER")]
     log_driver: Option<String>,
-    /// Option of the logging driver, KEY=VALUE (may be repeated)
+    /// Log driver option, KEY=VALUE (repeatable)
     #[arg(long, value_name = "OPTION")]
     log_opt: Vec<String>,
-    /// How readily the host kills the program when memory runs out (-1000 to 1000)
+    /// OOM score adjustment, -1000 to 1000; higher is killed sooner when the host runs out of memory
     #[arg(long, value_name = "N")]
     oom_score_adj: Option<i64>,
-    /// How containers are kept apart (no other than default)
-    #[arg(long, value_name = "HOW", value_parser = ["default"])]
+    /// Isolation technology (only "default" is supported)
+    #[arg(long, value_name = "TECHNOLOGY", value_parser = ["default"])]
     isolation: Option<String>,
-    /// Credentials of a managed account (of Windows: refused)
+    /// Credential spec of a Windows managed service account (not supported)
     #[arg(long, hide = true, value_name = "SPEC")]
     credential_spec: Option<String>,
-    /// Number of tasks
+    /// Number of replicas to run
     #[arg(long, value_name = "N", value_parser = parse_count)]
     pub replicas: Option<u64>,
-    /// Let the load set the number of tasks: min=1,max=5,cpu=70 with cpu and memory in percent, or off
+    /// Scale with load, such as min=1,max=5,cpu=70 (cpu and memory are target percentages), or "off"
     #[arg(long, value_name = "LIMITS")]
     autoscale: Option<String>,
-    /// Job tasks that run at the same time
+    /// Maximum number of a job's tasks that run at once
     #[arg(long, value_name = "N", value_parser = parse_count)]
     pub max_concurrent: Option<u64>,
-    /// Most tasks on one node (0: no limit)
+    /// Maximum replicas on one node (0 for no limit)
     #[arg(long, value_name = "N", value_parser = parse_count)]
     replicas_max_per_node: Option<u64>,
     #[command(flatten)]
@@ -95,10 +95,10 @@ pub struct SpecOptions {
     beyond: BeyondOptions,
     #[command(flatten)]
     pub wait: WaitOptions,
-    /// Send the credentials for the registry of the image to the cluster
+    /// Send your registry credentials to the cluster so that nodes can pull the image
     #[arg(long)]
     pub with_registry_auth: bool,
-    /// Do not ask the image's registry for its digest: each node resolves the name itself
+    /// Do not pin the image to a digest from the registry; each node resolves the tag itself
     #[arg(long)]
     pub no_resolve_image: bool,
 }
@@ -106,10 +106,10 @@ pub struct SpecOptions {
 /// Whether the command waits until the service is as wanted.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct WaitOptions {
-    /// Do not wait until the service is as wanted
+    /// Return at once, without waiting for the service to converge
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = false)]
     pub detach: bool,
-    /// Show no progress
+    /// Do not print progress
     #[arg(short, long)]
     pub quiet: bool,
     #[command(flatten)]
@@ -118,110 +118,111 @@ pub struct WaitOptions {
 
 #[derive(Debug, Args)]
 struct ResourceOptions {
-    /// Most CPUs a task may use, such as 0.5
+    /// CPU limit per task, such as 0.5
     #[arg(long, value_name = "CPUS", value_parser = parse_cpus)]
     limit_cpu: Option<i64>,
-    /// Most memory a task may use, such as 64m
+    /// Memory limit per task, such as 64m
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     limit_memory: Option<i64>,
-    /// Most processes a task may have (0: no limit)
+    /// Maximum number of processes per task (0 for no limit)
     #[arg(long, value_name = "N")]
     limit_pids: Option<i64>,
-    /// Swap a task may use beside its memory limit, such as 64m (-1: no limit; unset: as much as memory)
+    /// Swap allowed per task on top of its memory limit, such as 64m (-1 for no limit) [default: same as the memory
+    /// limit]
     #[arg(long, value_name = "BYTES", value_parser = parse_swap, allow_hyphen_values = true)]
     memory_swap: Option<i64>,
-    /// How readily memory of a task is swapped out, 0 to 100 (-1: as the host has it)
+    /// Swappiness of a task's memory, 0 to 100 (-1 uses the host's setting)
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     memory_swappiness: Option<i64>,
-    /// CPUs kept free for a task
+    /// CPUs to reserve for each task when scheduling
     #[arg(long, value_name = "CPUS", value_parser = parse_cpus)]
     reserve_cpu: Option<i64>,
-    /// Memory kept free for a task
+    /// Memory to reserve for each task when scheduling
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     reserve_memory: Option<i64>,
 }
 
 #[derive(Debug, Args)]
 struct RestartOptions {
-    /// When a task that ended is replaced: none, on-failure, any
+    /// When to restart a task that has exited
     #[arg(long, value_name = "CONDITION", value_parser = ["none", "on-failure", "any"])]
     restart_condition: Option<String>,
-    /// Time between the end of a task and the start of its replacement
+    /// Time to wait before restarting a task
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     restart_delay: Option<i64>,
-    /// Most restarts before giving up
+    /// Maximum number of restart attempts
     #[arg(long, value_name = "N", value_parser = parse_count)]
     restart_max_attempts: Option<u64>,
-    /// Time in which restarts are counted
+    /// Time window in which restart attempts are counted
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     restart_window: Option<i64>,
 }
 
 #[derive(Debug, Args)]
 struct UpdateOptions {
-    /// Tasks updated at the same time (0: all)
+    /// Number of tasks to update at once (0 for all)
     #[arg(long, value_name = "N", value_parser = parse_count)]
     update_parallelism: Option<u64>,
-    /// Time between updates
+    /// Time to wait between batches of updated tasks
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     update_delay: Option<i64>,
-    /// Time a new task is watched for failure
+    /// How long to monitor each updated task for failure
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     update_monitor: Option<i64>,
-    /// What a failed update does: pause, continue, rollback
+    /// What to do when the update fails
     #[arg(long, value_name = "ACTION", value_parser = ["pause", "continue", "rollback"])]
     update_failure_action: Option<String>,
-    /// Part of the tasks that may fail, 0 to 1
+    /// Fraction of tasks that may fail before the update counts as failed, 0 to 1
     #[arg(long, value_name = "RATIO", value_parser = parse_ratio)]
     update_max_failure_ratio: Option<f64>,
-    /// Whether the new task starts before the old one stops: start-first, stop-first
+    /// Whether the new task starts before or after the old one stops
     #[arg(long, value_name = "ORDER", value_parser = ["start-first", "stop-first"])]
     update_order: Option<String>,
 }
 
 #[derive(Debug, Args)]
 struct RollbackOptions {
-    /// Tasks rolled back at the same time (0: all)
+    /// Number of tasks to roll back at once (0 for all)
     #[arg(long, value_name = "N", value_parser = parse_count)]
     rollback_parallelism: Option<u64>,
-    /// Time between rollbacks of tasks
+    /// Time to wait between batches of rolled-back tasks
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     rollback_delay: Option<i64>,
-    /// Time a task rolled back is watched for failure
+    /// How long to monitor each rolled-back task for failure
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     rollback_monitor: Option<i64>,
-    /// What a failed rollback does: pause, continue
+    /// What to do when the rollback fails
     #[arg(long, value_name = "ACTION", value_parser = ["pause", "continue"])]
     rollback_failure_action: Option<String>,
-    /// Part of the tasks that may fail, 0 to 1
+    /// Fraction of tasks that may fail before the rollback counts as failed, 0 to 1
     #[arg(long, value_name = "RATIO", value_parser = parse_ratio)]
     rollback_max_failure_ratio: Option<f64>,
-    /// Whether the new task starts before the old one stops: start-first, stop-first
+    /// Whether the new task starts before or after the old one stops
     #[arg(long, value_name = "ORDER", value_parser = ["start-first", "stop-first"])]
     rollback_order: Option<String>,
 }
 
 #[derive(Debug, Args)]
 struct HealthOptions {
-    /// Command that checks the health, run by the shell of the container
+    /// Health check command, run by the container's shell
     #[arg(long, value_name = "COMMAND")]
     health_cmd: Option<String>,
-    /// Time between checks
+    /// Time between health checks
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     health_interval: Option<i64>,
-    /// Most time of a check
+    /// Timeout of one health check
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     health_timeout: Option<i64>,
-    /// Checks in a row that must fail
+    /// Consecutive failed checks after which the container is unhealthy
     #[arg(long, value_name = "N", value_parser = parse_count)]
     health_retries: Option<u64>,
-    /// Time after the start in which failed checks do not count
+    /// Startup time during which failed checks are not counted
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     health_start_period: Option<i64>,
-    /// Time between checks in that time
+    /// Time between health checks during the start period
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     health_start_interval: Option<i64>,
-    /// No health check, also when the image has one
+    /// Disable health checks, including the image's
     #[arg(long)]
     no_healthcheck: bool,
 }
@@ -256,7 +257,7 @@ impl SpecOptions {
 
     fn apply_container(&self, spec: &mut Value) -> Result<()> {
         if self.credential_spec.as_ref().is_some_and(|given| !given.is_empty()) {
-            return Err(CliError::usage("--credential-spec: accounts of Windows are not known here"));
+            return Err(CliError::usage("--credential-spec: Windows service accounts are not supported"));
         }
         let at = |field: &str| format!("{CONTAINER}/{field}");
         if let Some(entrypoint) = &self.entrypoint {

@@ -47,17 +47,17 @@ fn long_publish(text: &str) -> Result<Vec<Value>> {
     let mut port = json!({ "Protocol": "tcp", "PublishMode": "ingress" });
     for (key, value) in fields(text) {
         let value = value.ok_or_else(|| bad_port(text, &format!("{key} has no value")))?;
-        let number = || value.parse::<u16>().map_err(|_| bad_port(text, &format!("{key} is no port")));
+        let number = || value.parse::<u16>().map_err(|_| bad_port(text, &format!("{key} is not a valid port")));
         match key.as_str() {
             "target" => set(&mut port, "/TargetPort", number()?),
             "published" => set(&mut port, "/PublishedPort", number()?),
             "protocol" => set(&mut port, "/Protocol", protocol(text, &value)?),
             "mode" if value == "ingress" || value == "host" => set(&mut port, "/PublishMode", value),
-            "mode" => return Err(bad_port(text, "mode is ingress or host")),
+            "mode" => return Err(bad_port(text, "mode must be ingress or host")),
             "proxy_protocol" if value == "true" || value == "false" => {
                 set(&mut port, "/ProxyProtocol", value == "true")
             }
-            "proxy_protocol" => return Err(bad_port(text, "proxy_protocol is true or false")),
+            "proxy_protocol" => return Err(bad_port(text, "proxy_protocol must be true or false")),
             "host_ip" => set(&mut port, "/HostIP", value),
             other => return Err(bad_port(text, &format!("unknown field {other}"))),
         }
@@ -78,12 +78,12 @@ fn protocol(text: &str, protocol: &str) -> Result<String> {
 fn range(text: &str, part: &str) -> Result<(u16, u16)> {
     let number = |part: &str| match part.parse::<u16>() {
         Ok(port) if port > 0 => Ok(port),
-        Ok(_) | Err(_) => Err(bad_port(text, &format!("\"{part}\" is no port"))),
+        Ok(_) | Err(_) => Err(bad_port(text, &format!("\"{part}\" is not a valid port"))),
     };
     let (first, last) = part.split_once('-').unwrap_or((part, part));
     let (first, last) = (number(first)?, number(last)?);
     if last < first || last - first >= RANGE_MAX {
-        return Err(bad_port(text, &format!("\"{part}\" is no range of at most {RANGE_MAX} ports")));
+        return Err(bad_port(text, &format!("\"{part}\" is not a valid range of at most {RANGE_MAX} ports")));
     }
     Ok((first, last))
 }
@@ -102,11 +102,11 @@ fn short_publish(text: &str) -> Result<Vec<Value>> {
         Some((host, published)) => (Some(host.trim_start_matches('[').trim_end_matches(']')), Some(published)),
     };
     if let Some(host) = host {
-        host.parse::<std::net::IpAddr>().map_err(|_| bad_port(text, &format!("{host} is no address")))?;
+        host.parse::<std::net::IpAddr>().map_err(|_| bad_port(text, &format!("{host} is not a valid IP address")))?;
     }
     let published = published.filter(|part| !part.is_empty()).map(|part| range(text, part)).transpose()?;
     if published.is_some_and(|(first, last)| last - first != target.1 - target.0) {
-        return Err(bad_port(text, "the two ranges differ in length"));
+        return Err(bad_port(text, "the published and target port ranges differ in length"));
     }
     let port = |offset: u16| {
         let mut port = json!({ "Protocol": kind, "TargetPort": target.0 + offset, "PublishMode": "ingress" });
@@ -141,7 +141,7 @@ pub fn mount(text: &str) -> Result<Value> {
                 "disabled" | "false" | "0" => set(&mut mount, "/BindOptions/NonRecursive", true),
                 "writable" => set(&mut mount, "/BindOptions/ReadOnlyNonRecursive", true),
                 "readonly" => set(&mut mount, "/BindOptions/ReadOnlyForceRecursive", true),
-                _ => return Err(bad("bind-recursive is enabled, disabled, writable or readonly")),
+                _ => return Err(bad("bind-recursive must be enabled, disabled, writable or readonly")),
             },
             "bind-create-src" => set(&mut mount, "/BindOptions/CreateMountpoint", is_true(value)),
             "volume-nocopy" => set(&mut mount, "/VolumeOptions/NoCopy", is_true(value)),
@@ -151,7 +151,7 @@ pub fn mount(text: &str) -> Result<Value> {
             "volume-label" => option(&mut mount, "/VolumeOptions/Labels", word()?),
             "tmpfs-size" => set(&mut mount, "/TmpfsOptions/SizeBytes", parse_bytes(word()?).map_err(|e| bad(&e))?),
             "tmpfs-mode" => {
-                let mode = u32::from_str_radix(word()?, 8).map_err(|_| bad("tmpfs-mode is an octal number"))?;
+                let mode = u32::from_str_radix(word()?, 8).map_err(|_| bad("tmpfs-mode must be an octal number"))?;
                 set(&mut mount, "/TmpfsOptions/Mode", mode);
             }
             other => return Err(bad(&format!("unexpected key '{other}'"))),
@@ -163,7 +163,7 @@ pub fn mount(text: &str) -> Result<Value> {
     let kind = mount["Type"].as_str().unwrap_or("").to_owned();
     match kind.as_str() {
         "bind" if mount.get("Source").is_none() => Err(bad("source is required for a bind mount")),
-        "tmpfs" if mount.get("Source").is_some() => Err(bad("a tmpfs has no source")),
+        "tmpfs" if mount.get("Source").is_some() => Err(bad("a tmpfs mount cannot have a source")),
         "bind" | "volume" | "tmpfs" => Ok(mount),
         other => Err(bad(&format!("type {other} is not bind, volume or tmpfs"))),
     }
@@ -223,7 +223,7 @@ pub fn file_reference(text: &str) -> Result<FileReference> {
                 "uid" => reference.uid = value,
                 "gid" => reference.gid = value,
                 "mode" => {
-                    reference.mode = u32::from_str_radix(&value, 8).map_err(|_| bad("mode is an octal number"))?;
+                    reference.mode = u32::from_str_radix(&value, 8).map_err(|_| bad("mode must be an octal number"))?;
                 }
                 other => return Err(bad(&format!("unexpected key {other}"))),
             }
@@ -307,7 +307,7 @@ pub fn environment(files: &[PathBuf], words: &[String]) -> Result<Vec<String>> {
     }
     for word in words {
         if word.is_empty() || word.starts_with('=') {
-            return Err(CliError::flag(format!("invalid environment variable: {word:?}")));
+            return Err(CliError::flag(format!("invalid environment variable: \"{word}\"")));
         }
         out.push(variable(word).unwrap_or_else(|| word.clone()));
     }

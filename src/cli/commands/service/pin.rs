@@ -23,11 +23,11 @@ pub async fn ask(client: &Client, image: &str) -> Option<Pinned> {
     let headers = registry_auth::auth_header(image).await;
     let found = client.get_with_headers(&format!("/distribution/{}/json", image_segment(image)), &headers).await;
     let pinned =
-        found.and_then(|found| pinned(image, &found).ok_or_else(|| CliError::usage("the answer names no digest")));
+        found.and_then(|found| pinned(image, &found).ok_or_else(|| CliError::usage("the response contains no digest")));
     match pinned {
         Ok(pinned) => Some(pinned),
         Err(error) => {
-            eprintln!("{image}: its digest is not recorded, so nodes may run different versions of it: {error}");
+            eprintln!("cannot pin {image} to a digest, so nodes may run different versions of it: {error}");
             None
         }
     }

@@ -10,10 +10,10 @@ const GENERIC: &str = "/TaskTemplate/Resources/Reservations/GenericResources";
 
 #[derive(Debug, Args)]
 pub struct PlacingOptions {
-    /// Who goes first when there is not room for all: higher is more important (default 0)
+    /// Scheduling priority when resources are short; higher goes first [default: 0]
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     priority: Option<i32>,
-    /// How long a task stays on a node that is down before it is replaced
+    /// How long to wait before replacing a task whose node is down
     #[arg(long, value_name = "DURATION|never", value_parser = parse_replace_after)]
     replace_after: Option<i64>,
 }

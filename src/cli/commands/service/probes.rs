@@ -12,37 +12,39 @@ const NONE: &str = "none";
 
 #[derive(Debug, Args)]
 pub struct ProbeOptions {
-    /// Probe that says whether a task takes traffic: http://:PORT/PATH, tcp://:PORT, exec:COMMAND (none: remove it)
+    /// Readiness probe, which decides whether a task receives traffic: http://:PORT/PATH, tcp://:PORT or exec:COMMAND
+    /// ("none" removes it)
     #[arg(long, value_name = "PROBE")]
     readiness: Option<String>,
     /// Time between readiness probes
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     readiness_interval: Option<i64>,
-    /// Most time of a readiness probe
+    /// Timeout of one readiness probe
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     readiness_timeout: Option<i64>,
-    /// Readiness probes in a row that must fail until a task takes no traffic any more
+    /// Consecutive failed readiness probes after which a task stops receiving traffic
     #[arg(long, value_name = "N", value_parser = parse_count)]
     readiness_retries: Option<u64>,
-    /// Readiness probes in a row that must succeed until a task takes traffic
+    /// Consecutive successful readiness probes after which a task receives traffic
     #[arg(long, value_name = "N", value_parser = parse_count)]
     readiness_successes: Option<u64>,
-    /// Time after the start in which failed readiness probes do not count
+    /// Startup time during which failed readiness probes are not counted
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     readiness_start_period: Option<i64>,
-    /// Probe of tasks, which are replaced when it fails: http://:PORT/PATH, tcp://:PORT, exec:COMMAND (none: remove it)
+    /// Liveness probe, which replaces a task when it fails: http://:PORT/PATH, tcp://:PORT or exec:COMMAND ("none"
+    /// removes it)
     #[arg(long, value_name = "PROBE")]
     liveness: Option<String>,
     /// Time between liveness probes
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     liveness_interval: Option<i64>,
-    /// Most time of a liveness probe
+    /// Timeout of one liveness probe
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     liveness_timeout: Option<i64>,
-    /// Liveness probes in a row that must fail until a task is replaced
+    /// Consecutive failed liveness probes after which a task is replaced
     #[arg(long, value_name = "N", value_parser = parse_count)]
     liveness_retries: Option<u64>,
-    /// Time after the start in which failed liveness probes do not count
+    /// Startup time during which failed liveness probes are not counted
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     liveness_start_period: Option<i64>,
 }
@@ -113,7 +115,9 @@ impl Given<'_> {
                 fields.insert(kind.to_owned(), value);
             }
             None if more && object(spec, &at).is_none() => {
-                return Err(CliError::usage(format!("{flag}-* options need {flag}: there is no probe yet")));
+                return Err(CliError::usage(format!(
+                    "{flag}-* options require {flag}: the service has no such probe yet"
+                )));
             }
             None => {}
         }
@@ -123,7 +127,9 @@ impl Given<'_> {
         for (field, count) in self.counts.iter().filter(|(_, count)| count.is_some()) {
             // A zero would stand for the default.
             let count = count.filter(|count| *count > 0);
-            let count = count.ok_or_else(|| CliError::usage(format!("{flag}: at least 1 probe in a row counts")))?;
+            let count = count.ok_or_else(|| {
+                CliError::usage(format!("{flag}: the number of consecutive probes must be at least 1"))
+            })?;
             set(spec, &format!("{at}/{field}"), count);
         }
         Ok(())
@@ -192,8 +198,8 @@ mod tests {
     #[test]
     fn what_makes_no_sense_is_refused() {
         let refused = |flags: &[&str]| changed(json!({}), flags).expect_err("refused");
-        assert!(refused(&["--readiness-interval", "2s"]).contains("--readiness-* options need --readiness"));
-        assert!(refused(&["--liveness", "8080"]).contains("--liveness: \"8080\" is no probe"));
+        assert!(refused(&["--readiness-interval", "2s"]).contains("--readiness-* options require --readiness"));
+        assert!(refused(&["--liveness", "8080"]).contains("--liveness: \"8080\" is not a valid probe"));
         assert!(refused(&["--liveness", "none", "--liveness-timeout", "1s"]).contains("conflicts"));
         assert!(refused(&["--liveness", "tcp://:80", "--liveness-retries", "0"]).contains("at least 1"));
     }

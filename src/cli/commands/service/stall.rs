@@ -13,7 +13,7 @@ const DEFAULT: Duration = Duration::from_secs(120);
 
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct TimeoutOption {
-    /// Exit with an error after this long without progress; 0 waits forever (default 2m)
+    /// Fail after this long without progress (0 for no limit) [default: 2m]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     timeout: Option<i64>,
 }

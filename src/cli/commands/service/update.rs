@@ -20,16 +20,16 @@ const WRITE_TRIES: usize = 8;
 
 #[derive(Debug, Args)]
 pub struct UpdateArgs {
-    /// Image
+    /// New image for the service
     #[arg(long, value_name = "IMAGE")]
     image: Option<String>,
-    /// Arguments of the program, in one word
+    /// New command and arguments, as one quoted string
     #[arg(long, value_name = "ARGS")]
     args: Option<String>,
-    /// Replace the tasks also when nothing changes
+    /// Replace the tasks even if the spec is unchanged
     #[arg(long)]
     force: bool,
-    /// Go back to the specification before the last update
+    /// Roll back to the spec before the last update
     #[arg(long)]
     rollback: bool,
     #[command(flatten)]
@@ -52,7 +52,7 @@ pub struct ScaleArgs {
     timeout: super::stall::TimeoutOption,
     #[command(flatten)]
     dry_run: DryRunOptions,
-    /// Do not wait until the services are as wanted
+    /// Return at once, without waiting for the services to converge
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = false)]
     detach: bool,
     #[arg(required = true, value_name = "SERVICE=REPLICAS")]
@@ -65,7 +65,7 @@ pub struct RollbackArgs {
     dry_run: DryRunOptions,
     #[command(flatten)]
     wait: WaitOptions,
-    /// Version to go back to, as "swarm service history" lists them [default: the one before the last update]
+    /// Version to roll back to, from "swarm service history" [default: the one before the last update]
     #[arg(long, value_name = "VERSION")]
     to: Option<u64>,
     #[arg(value_name = "SERVICE")]
@@ -197,7 +197,7 @@ pub async fn scale(client: &Client, args: ScaleArgs) -> Result<()> {
             Ok(id) => {
                 write_out(&format!("{name} scaled to {count}\n"));
                 if autoscaled.get() && *count > 0 {
-                    eprintln!("{name} is scaled by its load: it goes on from there");
+                    eprintln!("{name} is autoscaled: the autoscaler continues from this replica count");
                 }
                 scaled.push(id);
             }
@@ -360,7 +360,7 @@ mod tests {
         assert_eq!(given, canary);
         assert_eq!(changed(&["--image", "web:2"], given)["Swarm"], json!({}));
         let alone = changed(&["--canary-promote-after", "1m"], canary);
-        assert_eq!(alone, "--canary-promote-after needs --canary, of at least 1");
+        assert_eq!(alone, "--canary-promote-after requires --canary of at least 1");
     }
 
     #[test]

@@ -21,23 +21,23 @@ use serde_json::{Map, Value};
 pub struct DeployArgs {
     #[command(flatten)]
     files: FileArgs,
-    /// Remove services of the stack that the files have no more, and those that are left out because their profile is off
+    /// Remove the stack's services that are no longer in the compose files or whose profile is not enabled
     #[arg(long)]
     prune: bool,
-    /// Do not wait until the services are as wanted
+    /// Return at once, without waiting for the services to converge
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = false)]
     detach: bool,
-    /// Show no progress
+    /// Do not print progress
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
     timeout: TimeoutOption,
-    /// Send the credentials for the registries of the images to the cluster
+    /// Send your registry credentials to the cluster so that nodes can pull the images
     #[arg(long)]
     with_registry_auth: bool,
     #[command(flatten)]
     images: ImageArgs,
-    /// Name of the stack [default: COMPOSE_PROJECT_NAME, else the name in the files]
+    /// Stack name [default: $COMPOSE_PROJECT_NAME, else the name in the compose files]
     #[arg(value_name = "STACK")]
     stack: Option<String>,
 }
@@ -46,7 +46,7 @@ pub struct DeployArgs {
 pub struct ConfigArgs {
     #[command(flatten)]
     files: FileArgs,
-    /// Leave variables as they are written
+    /// Do not substitute variables
     #[arg(long)]
     skip_interpolation: bool,
 }
@@ -140,7 +140,7 @@ async fn check_external(client: &Client, stack: &Stack) -> Result<()> {
         if let Some(name) = names.iter().find(|name| !known.iter().any(|object| text(object, field) == *name)) {
             return Err(CliError::hinted(
                 format!("{kind} \"{name}\" is declared as external, but could not be found"),
-                format!("make it with \"swarm {kind} create\", or declare it without external"),
+                format!("create it with \"swarm {kind} create\", or declare it without external"),
             ));
         }
     }

@@ -25,12 +25,12 @@ const CONTEXT_LINES: usize = 2;
 pub struct DiffArgs {
     #[command(flatten)]
     files: FileArgs,
-    /// As with deploy --prune: services that the files have no more are told of, too
+    /// Include the services that "swarm stack deploy --prune" would remove
     #[arg(long)]
     prune: bool,
     #[command(flatten)]
     images: ImageArgs,
-    /// Name of the stack [default: COMPOSE_PROJECT_NAME, else the name in the files]
+    /// Stack name [default: $COMPOSE_PROJECT_NAME, else the name in the compose files]
     #[arg(value_name = "STACK")]
     stack: Option<String>,
 }

@@ -96,7 +96,7 @@ fn tell(kind: &str, name: &str, differing: &[String]) {
     if !differing.is_empty() {
         let differing = differing.join(", ");
         eprintln!(
-            "warning: {kind} {name} exists and stays as it is, the files say other: {differing}; to have it made anew, remove it first"
+            "warning: {kind} {name} already exists and is left unchanged, although the compose files differ: {differing}; remove it first to recreate it"
         );
     }
 }

@@ -13,15 +13,15 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 /// Where the stack is described.
 #[derive(Debug, Args)]
 pub struct FileArgs {
-    /// Compose files, with commas between them or repeated; - is standard input; later files override earlier ones
+    /// Compose file, or - for standard input; later files override earlier ones (repeatable or comma-separated)
     #[arg(short, long = "compose-file", value_name = "FILE", required = true, value_delimiter = ',')]
     pub compose_files: Vec<PathBuf>,
-    /// File of variables for the compose files; later ones override earlier ones, the environment overrides all (may be
-    /// repeated) [default: .env beside the first compose file, which docker stack does not read]
+    /// File of variables to substitute in the compose files; later files override earlier ones, and the environment
+    /// overrides all (repeatable) [default: .env next to the first compose file, unlike "docker stack"]
     #[arg(long = "env-file", value_name = "FILE")]
     pub env_files: Vec<PathBuf>,
-    /// Turn a profile on: services that name profiles are left out unless one of theirs is on; * is all (may be
-    /// repeated) [default: the variable COMPOSE_PROFILES, names with commas between them]
+    /// Enable a compose profile, or * for all; a service with profiles is deployed only if one of them is enabled
+    /// (repeatable) [default: $COMPOSE_PROFILES, comma-separated]
     #[arg(long = "profile", value_name = "NAME")]
     pub profiles: Vec<String>,
 }
@@ -81,7 +81,7 @@ fn source(path: &Path) -> Result<SourceFile> {
         false => std::fs::File::open(path).map_err(|error| words(&error)).and_then(bounded),
     };
     let bytes = bytes.map_err(|why| CliError::usage(format!("cannot read {name}: {why}")))?;
-    let text = String::from_utf8(bytes).map_err(|_| CliError::usage(format!("{name} is not text in UTF-8")))?;
+    let text = String::from_utf8(bytes).map_err(|_| CliError::usage(format!("{name} is not valid UTF-8")))?;
     Ok(SourceFile { name, text })
 }
 
@@ -132,10 +132,10 @@ impl FileArgs {
     /// The absolute directory of the first file; of standard input, the current one.
     fn directory(&self) -> Result<String> {
         let current = std::env::current_dir()
-            .map_err(|error| CliError::usage(format!("the current directory is gone: {}", words(&error))))?;
+            .map_err(|error| CliError::usage(format!("cannot determine the current directory: {}", words(&error))))?;
         let first = self.compose_files.first().filter(|path| *path != Path::new("-"));
         let directory = first.and_then(|path| path.parent()).map_or(current.clone(), |parent| current.join(parent));
-        let not_text = |path: PathBuf| CliError::usage(format!("the path {} is not text in UTF-8", path.display()));
+        let not_text = |path: PathBuf| CliError::usage(format!("the path {} is not valid UTF-8", path.display()));
         directory.into_os_string().into_string().map_err(|path| not_text(PathBuf::from(path)))
     }
 }

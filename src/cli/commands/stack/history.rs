@@ -24,13 +24,13 @@ const REVISIONS: Table = Table {
 
 #[derive(Debug, Args)]
 pub struct HistoryArgs {
-    /// Form of the output: table, "table TEMPLATE", json, or a Go template
+    /// Output format: table, "table TEMPLATE", json, or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
-    /// Only the revisions
+    /// Print only revision numbers
     #[arg(short, long)]
     quiet: bool,
-    /// All changes
+    /// Do not truncate changes
     #[arg(long)]
     no_trunc: bool,
     #[arg(value_name = "STACK")]
@@ -70,7 +70,7 @@ fn rows(revisions: &[Value], whole: bool, now: OffsetDateTime) -> Vec<Value> {
     revisions.iter().zip(before).enumerate().map(row).collect()
 }
 
-/// `+service api; web: image web:1 -> web:2; config conf: another content`, by name.
+/// `+service api; web: image web:1 -> web:2; config conf: content changed`, by name.
 fn changes(before: &Value, after: &Value) -> Vec<String> {
     let mut out = Vec::new();
     for (kind, field) in
@@ -89,7 +89,7 @@ fn changes(before: &Value, after: &Value) -> Vec<String> {
                     let words = differences(old, new);
                     out.extend((!words.is_empty()).then(|| format!("{name}: {}", words.join(", "))));
                 }
-                _ if old != new => out.push(format!("{kind} {name}: another content")),
+                _ if old != new => out.push(format!("{kind} {name}: content changed")),
                 _ => {}
             }
         }
@@ -118,7 +118,7 @@ mod tests {
         let table = REVISIONS.render(&rows(&revisions, true, now), &Output::default()).unwrap_or_default();
         let expected = "\
 REVISION WRITTEN BY CHANGES
-3 * 2 minutes ago ann@ops back to 1; -service api; web: image web:2 -> web:1; config conf: another content
+3 * 2 minutes ago ann@ops back to 1; -service api; web: image web:2 -> web:1; config conf: content changed
 2 About an hour ago bob@ops +service api; web: image web:1 -> web:2
 1 2 hours ago not deployed as a whole";
         let squeezed = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");

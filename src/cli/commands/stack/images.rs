@@ -17,18 +17,18 @@ const PLATFORMS: &str = "/TaskTemplate/Placement/Platforms";
 /// For which images registries are asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ResolveImage {
-    /// For all of them.
+    /// For every service.
     Always,
-    /// For those of services that are new or get an image of another name.
+    /// For services that are new or whose image name changed.
     Changed,
-    /// For none.
+    /// For no service.
     Never,
 }
 
 #[derive(Clone, Copy, Debug, Args)]
 pub struct ImageArgs {
-    /// Ask the registries for the digests and platforms of the images: always, for those whose names changed, or never.
-    /// An image of the same name keeps the digest it has unless another one is found
+    /// When to look up image digests and platforms in the registry: always, changed (only if the image name changed) or
+    /// never. An image whose name is unchanged keeps its digest unless the lookup finds another
     #[arg(long, value_enum, value_name = "WHEN", default_value_t = ResolveImage::Always, hide_possible_values = true)]
     resolve_image: ResolveImage,
 }

@@ -27,7 +27,7 @@ const STACKS: Table = Table {
 
 #[derive(Debug, Args)]
 pub struct LsArgs {
-    /// Form of the output: table, "table TEMPLATE", json, or a Go template
+    /// Output format: table, "table TEMPLATE", json, or a Go template
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
 }
@@ -50,7 +50,7 @@ pub struct ServicesArgs {
 
 #[derive(Debug, Args)]
 pub struct RemoveArgs {
-    /// Do not wait until the tasks have ended
+    /// Return at once, without waiting for the tasks to stop
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = true,
         action = clap::ArgAction::Set)]
     detach: bool,

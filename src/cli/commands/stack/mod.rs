@@ -22,20 +22,20 @@ use swarm_core::model::LABEL_NAMESPACE;
 
 #[derive(Debug, Subcommand)]
 pub enum StackCommand {
-    /// Make a stack of compose files, or change it
+    /// Create or update a stack from compose files
     #[command(visible_alias = "up")]
     Deploy(deploy::DeployArgs),
-    /// Print what deploy would do, and do nothing
+    /// Show what a deploy would do, without changing anything (dry run)
     Plan(plan::PlanArgs),
-    /// Print what the files would change of what runs, and exit with 1 when there is something
+    /// Compare compose files with the running stack; exit with 1 if they differ
     Diff(diff::DiffArgs),
-    /// Print the compose files as they are understood
+    /// Print the merged and interpolated compose files
     Config(deploy::ConfigArgs),
-    /// List what a stack was
+    /// List a stack's revisions
     History(history::HistoryArgs),
-    /// Bring a whole stack back to what it was: services, networks, contents of secrets and configs
+    /// Roll a stack back to an earlier revision, including its networks, secrets and configs
     Rollback(rollback::RollbackArgs),
-    /// List the stacks
+    /// List stacks
     #[command(visible_alias = "list")]
     Ls(list::LsArgs),
     /// List the tasks of a stack

@@ -13,15 +13,14 @@ use clap::Args;
 pub struct PlanArgs {
     #[command(flatten)]
     files: FileArgs,
-    /// As with deploy --prune: services of the stack that the files have no more, and those whose profile is off, would
-    /// be removed
+    /// Include the services that "swarm stack deploy --prune" would remove
     #[arg(long)]
     prune: bool,
     #[command(flatten)]
     images: ImageArgs,
     #[command(flatten)]
     end: EndOptions,
-    /// Name of the stack [default: COMPOSE_PROJECT_NAME, else the name in the files]
+    /// Stack name [default: $COMPOSE_PROJECT_NAME, else the name in the compose files]
     #[arg(value_name = "STACK")]
     stack: Option<String>,
 }

@@ -14,13 +14,13 @@ use serde_json::json;
 
 #[derive(Debug, Args)]
 pub struct RollbackArgs {
-    /// Revision to go back to, as `stack history` lists them [default: the one before the present]
+    /// Revision to roll back to, from "swarm stack history" [default: the previous one]
     #[arg(long, value_name = "REVISION")]
     to: Option<u64>,
-    /// Do not wait until the services are as wanted
+    /// Return at once, without waiting for the services to converge
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = false)]
     detach: bool,
-    /// Show no progress
+    /// Do not print progress
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
@@ -42,11 +42,15 @@ pub async fn run(client: &Client, args: RollbackArgs) -> Result<()> {
     let told = client.post(&path, &[("to", to.as_deref())], Some(&body)).await?;
     let (done, restored) = (lines(&told, true), int(&told, "/Restores"));
     if done.is_empty() {
-        write_out(&format!("{} is as it was in revision {restored}\n", args.stack));
+        write_out(&format!("{} already matches revision {restored}\n", args.stack));
         return Ok(());
     }
     write_out(&done);
-    write_out(&format!("{} goes back to revision {restored}, as revision {}\n", args.stack, int(&told, "/Revision")));
+    write_out(&format!(
+        "Rolling back {} to revision {restored}, as revision {}\n",
+        args.stack,
+        int(&told, "/Revision")
+    ));
     if args.detach {
         return Ok(());
     }

@@ -20,7 +20,7 @@ const COPIES: Table = Table {
 
 #[derive(Debug, Args)]
 pub struct ReleaseArgs {
-    /// Do not prompt for confirmation
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     force: bool,
     #[arg(value_name = "VOLUME")]

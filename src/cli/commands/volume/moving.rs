@@ -23,12 +23,12 @@ pub struct MoveArgs {
     /// Start the move and do not wait for it
     #[arg(short, long)]
     detach: bool,
-    /// Cancel the volume's move; its services go on where they are
+    /// Cancel the move; the volume and its tasks stay where they are
     #[arg(long, conflicts_with_all = ["node", "detach"])]
     cancel: bool,
     #[arg(value_name = "VOLUME")]
     name: String,
-    /// The node to move it to [default: a node that can run its tasks and has room]
+    /// Destination node [default: a node that can run the volume's tasks and has enough space]
     #[arg(value_name = "NODE")]
     node: Option<String>,
 }
@@ -94,7 +94,7 @@ async fn follow(client: &Client, started: &Value, board: &mut Board) -> Result<(
                     continue;
                 }
                 Err(error) if is_outage(&error) => {
-                    let hint = "the move goes on once there is a leader; check it with \"swarm volume ls --cluster\"";
+                    let hint = "the move continues once there is a leader; check it with \"swarm volume ls --cluster\"";
                     return Err(CliError::hinted(error.to_string(), hint));
                 }
                 Err(error) => return Err(error),

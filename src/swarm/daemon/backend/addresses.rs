@@ -55,7 +55,8 @@ pub fn remote(text: &str, default_port: u16) -> Result<Vec<SocketAddr>, Failure>
         None => (text, default_port),
     };
     let found = (host, port).to_socket_addrs();
-    let found: Vec<_> = found.map_err(|error| Failure::Invalid(format!("cannot find host {host}: {error}")))?.collect();
+    let found: Vec<_> =
+        found.map_err(|error| Failure::Invalid(format!("cannot resolve host {host}: {error}")))?.collect();
     if found.is_empty() { Err(bad("manager address", text)) } else { Ok(found) }
 }
 
@@ -76,7 +77,7 @@ pub fn only_own() -> Result<IpAddr, Failure> {
     match &found[..] {
         [(_, only)] => Ok(IpAddr::V4(*only)),
         [] => Err(Failure::Invalid(
-            "this host has no address that others could reach - specify one with --advertise-addr".to_owned(),
+            "this host has no address that other nodes could reach - specify one with --advertise-addr".to_owned(),
         )),
         [(name, addr), (other, another), ..] => Err(Failure::Invalid(format!(
             "could not choose an IP address to advertise since this system has multiple addresses on different interfaces ({addr} on {name} and {another} on {other}) - specify one with --advertise-addr"
@@ -88,7 +89,7 @@ pub fn only_own() -> Result<IpAddr, Failure> {
 pub fn check_kept(request: &InitRequest, advertised: IpAddr) -> Result<(), Failure> {
     let refused = |field: &str, given: &str| {
         Err(Failure::Invalid(format!(
-            "{field}: {given} is refused: a cluster made of this node's state goes on at its addresses ({advertised})"
+            "{field}: cannot use {given}: with --force-new-cluster the node keeps its current address ({advertised})"
         )))
     };
     if advertise(&request.advertise_addr)?.is_some_and(|given| given != advertised) {
@@ -125,7 +126,7 @@ fn one(text: &str, default_port: u16, what: &str) -> Result<SocketAddr, Failure>
 
 fn bad(what: &str, text: &str) -> Failure {
     Failure::Invalid(format!(
-        "invalid {what} \"{text}\": give an IP address, IP:port, or the name of an interface with an IPv4 address"
+        "invalid {what} \"{text}\": use an IP address, IP:port, or the name of an interface with an IPv4 address"
     ))
 }
 

@@ -12,7 +12,7 @@ pub async fn take(member: &MemberStatus, now: WallTime) -> Result<Sensitive<Vec<
     let taken = node::backup::take(member, now).await;
     let taken = taken.ok_or_else(|| Failure::Unavailable("this node is no longer a manager".to_owned()))?;
     let backup = taken.map_err(|error| Failure::Unavailable(error.to_string()))?;
-    tracing::info!(index = backup.store.view().index(), "a client takes a backup");
+    tracing::info!(index = backup.store.view().index(), "backup requested by a client");
     blocking(move || Ok(Sensitive::new(backup.encode()))).await
 }
 

@@ -64,7 +64,7 @@ impl Group {
             Some("") => Ok(Self(None)),
             Some(name) => match by_name(name)?.or_else(|| name.parse().ok().map(Gid::from_raw)) {
                 Some(group) => Ok(Self(Some(group))),
-                None => Err(format!("--group {name}: there is no such group (make it with: groupadd {name})")),
+                None => Err(format!("--group {name}: no such group (create it with: groupadd {name})")),
             },
         }
     }
@@ -73,24 +73,24 @@ impl Group {
 /// Makes the unix socket, for root and one group.
 pub fn listen(path: &Path, Group(group): Group) -> Result<UnixListener, String> {
     if let Some(dir) = path.parent() {
-        std::fs::create_dir_all(dir).map_err(|error| format!("cannot make {}: {error}", dir.display()))?;
+        std::fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
     }
     // The data directory's lock says that no other daemon of ours is behind it; a stale one is in the way.
     if std::os::unix::net::UnixStream::connect(path).is_ok() {
-        return Err(format!("another daemon answers at {} (choose another with -H)", path.display()));
+        return Err(format!("another daemon is listening on {} (choose another address with -H)", path.display()));
     }
     match std::fs::symlink_metadata(path) {
         Ok(found) if !found.file_type().is_socket() => {
-            return Err(format!("{} is in the way: it is no socket (choose another with -H)", path.display()));
+            return Err(format!("{} exists and is not a socket (choose another address with -H)", path.display()));
         }
         Ok(_) | Err(_) => {
             let _ = std::fs::remove_file(path);
         }
     }
-    let listener = UnixListener::bind(path).map_err(|error| format!("cannot listen at {}: {error}", path.display()))?;
+    let listener = UnixListener::bind(path).map_err(|error| format!("cannot listen on {}: {error}", path.display()))?;
     // Its group first: the mode opens it.
     nix::unistd::chown(path, None, Some(group.unwrap_or(Gid::from_raw(0))))
-        .map_err(|error| format!("cannot give {} to its group: {error}", path.display()))?;
+        .map_err(|error| format!("cannot set the group of {}: {error}", path.display()))?;
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o660))
         .map_err(|error| format!("cannot set the mode of {}: {error}", path.display()))?;
     Ok(listener)
@@ -106,7 +106,7 @@ pub async fn listen_tcp(address: &str) -> Result<TcpListener, String> {
         }
         Some(Err(_)) | None => TcpListener::bind(address).await,
     };
-    bound.map_err(|error| format!("cannot listen at tcp://{address}: {error}"))
+    bound.map_err(|error| format!("cannot listen on tcp://{address}: {error}"))
 }
 
 /// A socket that was made before the daemon.
@@ -125,7 +125,7 @@ pub fn count_given() -> u32 {
 
 /// Takes over what somebody else listens with.
 pub fn adopt(socket: OwnedFd) -> Result<Given, String> {
-    let failed = |error: std::io::Error| format!("-H fd://: cannot use the socket of systemd: {error}");
+    let failed = |error: std::io::Error| format!("-H fd://: cannot use the socket passed by systemd: {error}");
     let address = getsockname::<SockaddrStorage>(socket.as_raw_fd()).map_err(|error| failed(error.into()))?;
     match address.family() {
         Some(AddressFamily::Unix) => {
@@ -139,7 +139,8 @@ pub fn adopt(socket: OwnedFd) -> Result<Given, String> {
             TcpListener::from_std(listener).map(Given::Tcp).map_err(failed)
         }
         Some(_) | None => {
-            Err("-H fd://: a socket of systemd is neither unix nor TCP (ListenStream= makes such)".into())
+            Err("-H fd://: a socket passed by systemd is neither a Unix nor a TCP stream socket (use ListenStream=)"
+                .into())
         }
     }
 }
@@ -184,7 +185,7 @@ mod tests {
         let path = dir.path().join("notes");
         std::fs::write(&path, "mine").unwrap();
         let error = listen(&path, Group(None)).unwrap_err();
-        assert!(error.contains("is in the way: it is no socket"), "{error}");
+        assert!(error.contains("exists and is not a socket"), "{error}");
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "mine");
 
         let path = dir.path().join("sock");
@@ -203,6 +204,6 @@ mod tests {
             assert_eq!((found.mode() & 0o777, found.uid(), found.gid()), (0o660, 0, owner), "{group:?}");
         }
         let error = Group::find(Some("no-such-group")).unwrap_err();
-        assert!(error.ends_with("there is no such group (make it with: groupadd no-such-group)"), "{error}");
+        assert!(error.ends_with("no such group (create it with: groupadd no-such-group)"), "{error}");
     }
 }

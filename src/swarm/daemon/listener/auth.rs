@@ -29,18 +29,19 @@ pub async fn greet(
     if stream.peek(&mut first).await? == 1 && first != [TLS_HANDSHAKE] {
         // Read first: closing over unread bytes would take the answer back.
         stream.read_buf(&mut BytesMut::with_capacity(HEAD_BYTES_MAX)).await?;
-        let words = "this port is served over TLS alone: show a certificate (docker --tlsverify, or DOCKER_TLS_VERIFY=1 and DOCKER_CERT_PATH)";
+        let words = "this port requires TLS: connect with a client certificate (docker --tlsverify, or DOCKER_TLS_VERIFY=1 and DOCKER_CERT_PATH)";
         return refuse(&mut stream, "400 Bad Request", words).await;
     }
     let reception = settings.borrow().clone();
-    let reception = reception.ok_or_else(|| io::Error::other("there is no certificate to serve with on this node"))?;
+    let reception = reception.ok_or_else(|| io::Error::other("this node has no server certificate for the API"))?;
     let mut stream = TlsAcceptor::from(reception.tls).accept(stream).await?;
     let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
     let caller = match shown.map(|shown| ClientIdentity::from_der(shown)) {
         Some(ClientIdentity::Token(id)) => Some(Caller::Bearer(Credential::Certificate(id))),
         Some(ClientIdentity::Other) if reception.operators_own => Some(Caller::Administrator),
         Some(ClientIdentity::Other | ClientIdentity::Node) => {
-            let words = "this certificate is not one of a client of the API (make one with: swarm token create --cert)";
+            let words =
+                "this certificate is not an API client certificate (create one with: swarm token create --cert)";
             let _ = read_head(&mut stream).await?;
             return refuse(&mut stream, "403 Forbidden", words).await;
         }
@@ -51,14 +52,14 @@ pub async fn greet(
         None => {
             let ahead = read_head(&mut stream).await?;
             let Some(key) = bearer(&ahead) else {
-                let words = "show who you are: by a client certificate (docker --tlsverify), or by an access token (Authorization: Bearer SWMAPI-...)";
+                let words = "authentication required: use a client certificate (docker --tlsverify) or an access token (Authorization: Bearer SWMAPI-...)";
                 return refuse(&mut stream, "401 Unauthorized", words).await;
             };
             (Caller::Bearer(Credential::Key(key)), ahead.freeze())
         }
     };
     let place = places.clone().try_acquire_owned();
-    let place = place.map_err(|_| io::Error::other("there are as many clients at this door as it lets in"))?;
+    let place = place.map_err(|_| io::Error::other("listener has reached its connection limit"))?;
     Ok((Connection::Tls(Box::new(Secured { stream, ahead, _place: place })), caller))
 }
 
@@ -67,7 +68,7 @@ async fn read_head(stream: &mut (impl tokio::io::AsyncRead + Unpin)) -> io::Resu
     let mut head = BytesMut::with_capacity(HEAD_BYTES_MAX);
     while !head.windows(HEAD_END.len()).any(|window| window == HEAD_END) {
         if head.len() == HEAD_BYTES_MAX {
-            return Err(io::Error::other("the head of its first request is too long"));
+            return Err(io::Error::other("the headers of the first request are too long"));
         }
         let room = HEAD_BYTES_MAX - head.len();
         if (&mut *stream).take(room as u64).read_buf(&mut head).await? == 0 {

@@ -76,10 +76,12 @@ impl Keeper {
                 tls.alpn_protocols = vec![ALPN.to_vec()];
                 self.settings.send_replace(Some(Reception { tls: Arc::new(tls), operators_own: false }));
                 if self.made.replace((due, Instant::now())).is_none() {
-                    tracing::info!("the API has a certificate of the cluster for its clients over TCP");
+                    tracing::info!("the API's TCP listener has a server certificate from the cluster CA");
                 }
             }
-            Err(refusal) => tracing::error!(reason = refusal.message, "the API has no certificate for TCP"),
+            Err(refusal) => {
+                tracing::error!(reason = refusal.message, "the API's TCP listener has no server certificate")
+            }
         }
         LOOK
     }

@@ -42,7 +42,7 @@ pub async fn serve(mut listener: TcpListener, settings: Settings, arriving: mpsc
 
 /// Quietly: whoever can reach the port could fill the log.
 fn told(address: SocketAddr, reason: &io::Error) {
-    tracing::debug!(%address, %reason, "a client of the API was not let in");
+    tracing::debug!(%address, %reason, "rejected an API client");
 }
 
 /// Greetings under way, the oldest first.

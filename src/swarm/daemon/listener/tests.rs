@@ -114,7 +114,10 @@ async fn the_certificate_of_a_node_opens_nothing() {
             let certificate = world.node_certificate(&key, role);
             let client = world.dial(Some((&key, certificate))).await;
             let answer = world.refusal(client, "").await;
-            assert!(answer.starts_with("HTTP/1.1 403 ") && answer.contains("is not one of a client"), "{answer}");
+            assert!(
+                answer.starts_with("HTTP/1.1 403 ") && answer.contains("is not an API client certificate"),
+                "{answer}"
+            );
         }
     }
 }
@@ -138,7 +141,7 @@ async fn a_token_in_the_first_request_stands_for_a_certificate() {
 
     let client = world.dial(None).await;
     let answer = world.refusal(client, "Authorization: Basic YTpi\r\n").await;
-    assert!(answer.starts_with("HTTP/1.1 401 ") && answer.contains("show who you are"), "{answer}");
+    assert!(answer.starts_with("HTTP/1.1 401 ") && answer.contains("authentication required"), "{answer}");
 }
 
 #[tokio::test]
@@ -146,7 +149,7 @@ async fn a_client_without_tls_is_told_so() {
     let mut world = World::new(false).await;
     let client = TcpStream::connect(world.address).await.unwrap();
     let answer = world.refusal(client, "").await;
-    assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains("served over TLS alone"), "{answer}");
+    assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains("this port requires TLS"), "{answer}");
 }
 
 #[tokio::test]
@@ -188,12 +191,12 @@ async fn an_operator_s_own_authority_vouches_for_whom_it_likes() {
     assert_eq!(timeout(SOON, doors.accept()).await.expect("it is let in").1, Caller::Administrator);
     let other = file("client.pem");
     let error = dial(Some(&other), None).await.err().expect("this is another authority");
-    assert!(error.hint().is_some_and(|hint| hint.contains("is not of the authority")), "{error}");
+    assert!(error.hint().is_some_and(|hint| hint.contains("is not signed by the CA")), "{error}");
     let missing = tls::client(Some(&file("none.pem")), None).unwrap_err().to_string();
     assert!(missing.contains("none.pem: No such file"), "{missing}");
     let no_key = Pair { certificate: file("server.pem"), key: ca.clone() };
     let error = tls::server(&ca, &no_key).unwrap_err().to_string();
-    assert!(error.contains("ca.pem holds no private key in PEM form"), "{error}");
+    assert!(error.contains("ca.pem contains no private key in PEM format"), "{error}");
 }
 
 /// An authority, a server and a client, as docker's manual has them made.

@@ -85,7 +85,7 @@ pub fn put(source: &Source, destination: &Found) -> Result<Put> {
         Some(false) if source.is_dir => Err(CliError::usage("cannot copy directory")),
         None if !source.is_dir && is_entered(&destination.path) => Err(CliError::hinted(
             "no such directory",
-            format!("make {} first, or leave out the slash at its end", destination.path),
+            format!("create {} first, or omit the trailing slash", destination.path),
         )),
         Some(false) | None => Ok(Put { folder, name }),
     }

@@ -38,19 +38,19 @@ const GO_SPECIAL: i64 = 1 << 26 | 1 << 25 | 1 << 24 | 1 << 21 | 1 << 19;
 
 #[derive(Debug, Args)]
 pub struct CopyArgs {
-    /// In a container, files belong to the user it runs as
+    /// Make the container's user the owner of files copied into it
     #[arg(short, long)]
     archive: bool,
-    /// Copy what a link leads to, not the link
+    /// If the source is a symbolic link, copy its target
     #[arg(short = 'L', long)]
     follow_link: bool,
-    /// Do not tell how much was copied [default: only to a terminal]
+    /// Do not print the amount copied [default: print it only on a terminal]
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     quiet: Option<bool>,
-    /// CONTAINER:PATH, or a path here; - is a tar archive on standard input
+    /// Source: CONTAINER:PATH, a local path, or - to read a tar archive from standard input
     #[arg(value_name = "FROM")]
     from: String,
-    /// CONTAINER:PATH, or a path here; - writes a tar archive to standard output
+    /// Destination: CONTAINER:PATH, a local path, or - to write a tar archive to standard output
     #[arg(value_name = "TO")]
     to: String,
 }
@@ -94,7 +94,7 @@ fn archive_of(container: &str) -> String {
 fn stat(headers: &HeaderMap) -> Result<Value> {
     let decoded = headers.get("x-docker-container-path-stat").and_then(|value| STANDARD.decode(value).ok());
     let read = decoded.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    read.ok_or_else(|| CliError::usage("the daemon does not say what is at that path"))
+    read.ok_or_else(|| CliError::usage("the daemon returned no file information for that path"))
 }
 
 async fn stat_of(client: &Client, container: &str, path: &str) -> Result<Value> {

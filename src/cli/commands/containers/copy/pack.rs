@@ -23,7 +23,7 @@ pub fn pack(path: PathBuf, name: String) -> (Upload, JoinHandle<std::io::Result<
         let done = fill(&mut tar, path, name).and_then(|()| tar.finish()).and_then(|()| tar.get_mut().flush());
         if done.is_err() {
             // Before the builder goes, which ends the archive as if it were whole.
-            let _ = pieces.blocking_send(Err(std::io::Error::other("it could not be packed")));
+            let _ = pieces.blocking_send(Err(std::io::Error::other("cannot create the tar archive")));
         }
         done
     });
@@ -37,7 +37,7 @@ fn fill(tar: &mut tar::Builder<impl Write>, path: PathBuf, name: String) -> std:
         let named = |error: std::io::Error| std::io::Error::new(error.kind(), format!("{}: {error}", path.display()));
         let kind = path.symlink_metadata().map_err(named)?.file_type();
         if kind.is_socket() {
-            eprintln!("{} is a socket: left out", path.display());
+            eprintln!("skipping {}: it is a socket", path.display());
         } else if kind.is_dir() {
             tar.append_dir(&name, &path).map_err(named)?;
             let entries = std::fs::read_dir(&path).map_err(named)?;

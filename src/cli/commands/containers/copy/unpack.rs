@@ -19,7 +19,7 @@ pub async fn unpack(archive: BoxStream<'static, std::io::Result<Bytes>>, from: S
     let folder = PathBuf::from(&put.folder);
     let work = move || if from == put.name { extract(archive, &folder) } else { renamed(archive, &from, &put) };
     let done = tokio::task::spawn_blocking(work).await;
-    let done = done.map_err(|error| CliError::usage(format!("the copy broke off: {error}")))?;
+    let done = done.map_err(|error| CliError::usage(format!("the copy was interrupted: {error}")))?;
     done.map_err(|error| CliError::usage(chain(&error)))
 }
 
@@ -29,7 +29,9 @@ fn renamed(archive: impl Read + Send, from: &str, put: &Put) -> std::io::Result<
     std::thread::scope(|scope| {
         let renaming = scope.spawn(move || rename(archive, from, &put.name, writer));
         let extracted = extract(reader, Path::new(&put.folder));
-        let renamed = renaming.join().unwrap_or_else(|_| Err(std::io::Error::other("renaming panicked")));
+        let renamed = renaming
+            .join()
+            .unwrap_or_else(|_| Err(std::io::Error::other("internal error while renaming the archive's entries")));
         // Where unpacking failed, renaming only lost its reader.
         extracted.and(renamed)
     })
@@ -75,7 +77,7 @@ fn extract(archive: impl Read, folder: &Path) -> std::io::Result<()> {
         match entry.header().entry_type() {
             EntryType::Directory => folders.push(entry),
             EntryType::Char | EntryType::Block | EntryType::Fifo => {
-                eprintln!("{} is a device or a pipe: left out", entry.path()?.display());
+                eprintln!("skipping {}: it is a device or a named pipe", entry.path()?.display());
             }
             _ => _ = entry.unpack_in(folder)?,
         }

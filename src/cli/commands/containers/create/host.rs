@@ -14,103 +14,103 @@ use std::net::IpAddr;
 /// Files, rights, namespaces, logs.
 #[derive(Debug, Args)]
 pub struct HostOptions {
-    /// Line of its hosts file, NAME:ADDRESS (may be repeated)
+    /// Add an entry to /etc/hosts, NAME:ADDRESS (repeatable)
     #[arg(long = "add-host", value_name = "HOST")]
     hosts: Vec<String>,
-    /// Annotation for the runtime, KEY=VALUE (may be repeated)
+    /// Pass an annotation to the OCI runtime, KEY=VALUE (repeatable)
     #[arg(long = "annotation", value_name = "ANNOTATION")]
     annotations: Vec<String>,
-    /// Add a capability (may be repeated)
+    /// Grant a Linux capability (repeatable)
     #[arg(long, value_name = "CAP")]
     cap_add: Vec<String>,
-    /// Drop a capability (may be repeated)
+    /// Drop a Linux capability (repeatable)
     #[arg(long, value_name = "CAP")]
     cap_drop: Vec<String>,
-    /// Control group it is below
+    /// Create the container's cgroup under this cgroup
     #[arg(long, value_name = "PATH")]
     cgroup_parent: Option<String>,
-    /// Control groups it sees: host or private
+    /// Cgroup namespace mode
     #[arg(long, value_name = "MODE", value_parser = ["", "host", "private"])]
     cgroupns: Option<String>,
-    /// DNS server (may be repeated)
+    /// DNS server to use (repeatable)
     #[arg(long, value_name = "ADDRESS")]
     dns: Vec<IpAddr>,
-    /// DNS option (may be repeated)
+    /// Resolver option for /etc/resolv.conf (repeatable)
     #[arg(long, alias = "dns-opt", value_name = "OPTION")]
     dns_option: Vec<String>,
-    /// DNS search domain (may be repeated)
+    /// DNS search domain (repeatable)
     #[arg(long, value_name = "DOMAIN")]
     dns_search: Vec<String>,
-    /// Supplementary group (may be repeated)
+    /// Supplementary group for the container's user (repeatable)
     #[arg(long, value_name = "GROUP")]
     group_add: Vec<String>,
-    /// Run an init process that forwards signals and reaps processes
+    /// Run an init process as PID 1 to forward signals and reap zombies
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     init: Option<bool>,
-    /// Shared memory: private, shareable, none, host or container:NAME
+    /// IPC namespace: private, shareable, none, host or container:NAME
     #[arg(long, value_name = "MODE")]
     ipc: Option<String>,
-    /// How containers are kept apart (no other than default)
-    #[arg(long, value_name = "HOW")]
+    /// Isolation technology (only "default" is supported)
+    #[arg(long, value_name = "TECHNOLOGY")]
     isolation: Option<String>,
-    /// Logging driver
+    /// Log driver
     #[arg(long, value_name = "DRIVER")]
     log_driver: Option<String>,
-    /// Option of the logging driver, KEY=VALUE (may be repeated)
+    /// Log driver option, KEY=VALUE (repeatable)
     #[arg(long, value_name = "OPTION")]
     log_opt: Vec<String>,
-    /// Mount, type=..,source=..,target=.. (may be repeated)
+    /// Mount a volume, host path or tmpfs: type=TYPE,source=SOURCE,target=PATH (repeatable)
     #[arg(long = "mount", value_name = "MOUNT")]
     mounts: Vec<String>,
-    /// How readily the host kills it when memory runs out (-1000 to 1000)
+    /// OOM score adjustment, -1000 to 1000; higher is killed sooner when the host runs out of memory
     #[arg(long, value_name = "N")]
     oom_score_adj: Option<i64>,
-    /// Processes it sees: its own, host or container:NAME
+    /// PID namespace to share: host or container:NAME
     #[arg(long, value_name = "MODE")]
     pid: Option<String>,
-    /// Give it all rights and devices of the host
+    /// Grant all capabilities and access to all host devices
     #[arg(long)]
     privileged: bool,
-    /// Make its root file system read-only
+    /// Make the root filesystem read-only
     #[arg(long)]
     read_only: bool,
-    /// What happens when it ends: no, on-failure[:N], always, unless-stopped
+    /// Restart policy: no, on-failure[:N], always or unless-stopped
     #[arg(long, value_name = "POLICY")]
     pub restart: Option<String>,
-    /// Remove it, and its volumes without a name, when it ends
+    /// Remove the container and its anonymous volumes when it exits
     #[arg(long = "rm")]
     pub remove: bool,
-    /// Runtime that starts it
+    /// OCI runtime that runs the container
     #[arg(long, value_name = "NAME")]
     runtime: Option<String>,
-    /// Security option, such as no-new-privileges or seccomp=FILE (may be repeated)
+    /// Security option, such as no-new-privileges or seccomp=FILE (repeatable)
     #[arg(long, value_name = "OPTION")]
     security_opt: Vec<String>,
     /// Size of /dev/shm, such as 64m
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     shm_size: Option<i64>,
-    /// Option of its root file system, KEY=VALUE (may be repeated)
+    /// Storage option for the root filesystem, KEY=VALUE (repeatable)
     #[arg(long, value_name = "OPTION")]
     storage_opt: Vec<String>,
-    /// Kernel setting, KEY=VALUE (may be repeated)
+    /// Set a kernel parameter (sysctl), KEY=VALUE (repeatable)
     #[arg(long = "sysctl", value_name = "SETTING")]
     sysctls: Vec<String>,
-    /// Directory in memory, PATH[:OPTIONS] (may be repeated)
+    /// Mount a tmpfs, PATH[:OPTIONS] (repeatable)
     #[arg(long, value_name = "PATH")]
     tmpfs: Vec<String>,
-    /// User namespace: host
+    /// User namespace (only "host" is supported)
     #[arg(long, value_name = "MODE")]
     userns: Option<String>,
-    /// Host name and domain: its own, or host
+    /// UTS namespace: "host" shares the host's hostname
     #[arg(long, value_name = "MODE")]
     uts: Option<String>,
-    /// Volume or directory, [SOURCE:]PATH[:OPTIONS] (may be repeated)
+    /// Mount a volume or host path, [SOURCE:]PATH[:OPTIONS] (repeatable)
     #[arg(short, long = "volume", value_name = "VOLUME")]
     volumes: Vec<String>,
-    /// Driver of its volumes
+    /// Driver for the container's volumes
     #[arg(long, value_name = "DRIVER")]
     volume_driver: Option<String>,
-    /// Container whose volumes it gets too, NAME[:ro] (may be repeated)
+    /// Mount all volumes of another container, NAME[:ro] (repeatable)
     #[arg(long, value_name = "CONTAINER")]
     volumes_from: Vec<String>,
 }
@@ -214,7 +214,7 @@ impl HostOptions {
             let (key, value) = word.split_once('=').or_else(|| word.split_once(':')).unwrap_or((word, ""));
             match (key, value) {
                 ("no-new-privileges", _) => list_mut(host, "/SecurityOpt").push(word.clone().into()),
-                (_, "") => return Err(CliError::usage(format!("invalid --security-opt: {word:?}"))),
+                (_, "") => return Err(CliError::usage(format!("invalid --security-opt: \"{word}\""))),
                 ("systempaths", "unconfined") => {
                     set(host, "/MaskedPaths", json!([]));
                     set(host, "/ReadonlyPaths", json!([]));
@@ -247,7 +247,7 @@ pub fn restart_policy(text: &str) -> Result<Value> {
 
 /// `NAME:ADDRESS` or `NAME=ADDRESS`, the address also in brackets or `host-gateway`, as the API takes it.
 fn extra_host(word: &str) -> Result<String> {
-    let wrong = || CliError::usage(format!("bad format for add-host: {word:?} (use NAME:ADDRESS)"));
+    let wrong = || CliError::usage(format!("bad format for add-host: \"{word}\" (use NAME:ADDRESS)"));
     let (name, address) = word.split_once('=').or_else(|| word.split_once(':')).ok_or_else(wrong)?;
     let bare = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(address);
     let known = bare == "host-gateway" || bare.parse::<IpAddr>().is_ok();

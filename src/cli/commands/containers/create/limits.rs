@@ -15,43 +15,43 @@ fn parse_swap(text: &str) -> std::result::Result<i64, String> {
 /// Limits that can be changed while it runs.
 #[derive(Debug, Args)]
 pub struct LimitOptions {
-    /// Share of the disks beside other containers, 10 to 1000 (0: as others)
+    /// Relative block I/O weight, 10 to 1000 (0 leaves it unset)
     #[arg(long, value_name = "WEIGHT")]
     blkio_weight: Option<u16>,
-    /// Period in which --cpu-quota counts, in microseconds
+    /// CFS scheduler period for --cpu-quota, in microseconds
     #[arg(long, value_name = "MICROSECONDS")]
     cpu_period: Option<i64>,
-    /// CPU time it may use in a period, in microseconds
+    /// CPU time allowed per CFS period, in microseconds
     #[arg(long, value_name = "MICROSECONDS")]
     cpu_quota: Option<i64>,
-    /// Period of its real-time processes, in microseconds
+    /// Real-time scheduler period, in microseconds
     #[arg(long, value_name = "MICROSECONDS")]
     cpu_rt_period: Option<i64>,
-    /// CPU time of its real-time processes in a period, in microseconds
+    /// Real-time CPU time allowed per period, in microseconds
     #[arg(long, value_name = "MICROSECONDS")]
     cpu_rt_runtime: Option<i64>,
-    /// Share of the CPUs beside other containers (1024 is the usual one)
+    /// Relative CPU weight (1024 is normal)
     #[arg(short, long, value_name = "SHARES")]
     cpu_shares: Option<i64>,
-    /// CPUs it may use at most, such as 1.5
+    /// CPU limit, in CPUs, such as 1.5
     #[arg(long, value_name = "N", value_parser = parse_cpus)]
     cpus: Option<i64>,
-    /// CPUs it runs on, such as 0-3 or 0,1
+    /// CPUs the container may run on, such as 0-3 or 0,1
     #[arg(long, value_name = "CPUS")]
     cpuset_cpus: Option<String>,
-    /// Memory nodes it uses, such as 0-1
+    /// NUMA memory nodes the container may use, such as 0-1
     #[arg(long, value_name = "NODES")]
     cpuset_mems: Option<String>,
-    /// Memory it may use at most, such as 64m
+    /// Hard memory limit, such as 64m
     #[arg(short, long, value_name = "BYTES", value_parser = parse_bytes)]
     memory: Option<i64>,
-    /// Memory it is held to when the host has little
+    /// Soft memory limit, enforced when the host is low on memory
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     memory_reservation: Option<i64>,
-    /// Memory and swap together (-1: no limit of swap)
+    /// Limit on memory plus swap (-1 for unlimited swap)
     #[arg(long, value_name = "BYTES", value_parser = parse_swap)]
     memory_swap: Option<i64>,
-    /// Processes and threads it may have (-1: no limit)
+    /// Maximum number of processes and threads (-1 for no limit)
     #[arg(long, value_name = "N")]
     pids_limit: Option<i64>,
 }
@@ -78,37 +78,37 @@ impl LimitOptions {
 /// Limits and devices that are set once.
 #[derive(Debug, Args)]
 pub struct DeviceOptions {
-    /// Share of one disk, DEVICE:WEIGHT (may be repeated)
+    /// Relative block I/O weight on one device (repeatable)
     #[arg(long, value_name = "DEVICE:WEIGHT")]
     blkio_weight_device: Vec<String>,
-    /// Device of the host, HOST[:CONTAINER][:rwm] or vendor.com/class=name (may be repeated)
+    /// Give the container a host device, HOST[:CONTAINER][:rwm], or a CDI device, vendor.com/class=name (repeatable)
     #[arg(long = "device", value_name = "DEVICE")]
     devices: Vec<String>,
-    /// Rule for devices, such as "c 1:3 rw" (may be repeated)
+    /// Device cgroup rule to allow, such as "c 1:3 rw" (repeatable)
     #[arg(long = "device-cgroup-rule", value_name = "RULE")]
     rules: Vec<String>,
-    /// Bytes a second it may read of a device, DEVICE:BYTES (may be repeated)
+    /// Maximum bytes per second read from a device (repeatable)
     #[arg(long, value_name = "DEVICE:BYTES")]
     device_read_bps: Vec<String>,
-    /// Reads a second of a device, DEVICE:N (may be repeated)
+    /// Maximum read operations per second on a device (repeatable)
     #[arg(long, value_name = "DEVICE:N")]
     device_read_iops: Vec<String>,
-    /// Bytes a second it may write to a device, DEVICE:BYTES (may be repeated)
+    /// Maximum bytes per second written to a device (repeatable)
     #[arg(long, value_name = "DEVICE:BYTES")]
     device_write_bps: Vec<String>,
-    /// Writes a second to a device, DEVICE:N (may be repeated)
+    /// Maximum write operations per second on a device (repeatable)
     #[arg(long, value_name = "DEVICE:N")]
     device_write_iops: Vec<String>,
-    /// GPUs it gets: all, a number, or device=ID
+    /// GPUs to give the container: all, a number, or device=ID
     #[arg(long, value_name = "GPUS")]
     gpus: Option<String>,
-    /// How readily it is swapped out, 0 to 100
+    /// Swappiness of the container's memory, 0 to 100
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(-1..=100))]
     memory_swappiness: Option<i64>,
-    /// Never kill it when memory runs out
+    /// Exempt the container from the OOM killer
     #[arg(long)]
     oom_kill_disable: bool,
-    /// Limit of its processes, NAME=SOFT[:HARD] (may be repeated)
+    /// Set a ulimit, NAME=SOFT[:HARD] (repeatable)
     #[arg(long = "ulimit", value_name = "LIMIT")]
     ulimits: Vec<String>,
 }
@@ -197,7 +197,7 @@ fn device(word: &str) -> Result<Value> {
         [host, mode] if is_mode(mode) => (*host, *host, *mode),
         [host, container] => (*host, *container, "rwm"),
         [host, container, mode] if is_mode(mode) => (*host, *container, *mode),
-        [..] => return Err(CliError::usage(format!("bad mode or format of the device {word}"))),
+        [..] => return Err(CliError::usage(format!("invalid device {word} (use HOST[:CONTAINER][:rwm])"))),
     };
     if !container.starts_with('/') || host.is_empty() {
         return Err(CliError::usage(format!("{container} is not an absolute path")));

@@ -22,25 +22,25 @@ use std::path::{Path, PathBuf};
 /// What `create` and `run` share.
 #[derive(Debug, Args)]
 pub struct CreateOptions {
-    /// File that gets the container's id; it must not be there yet
+    /// Write the container's ID to this file, which must not exist
     #[arg(long, value_name = "FILE")]
     cidfile: Option<PathBuf>,
-    /// Docker's signatures are not checked here, and no longer there
+    /// Accepted for compatibility; image signatures are never verified
     #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     disable_content_trust: Option<bool>,
     /// Print help
     #[arg(long, action = ArgAction::Help)]
     help: Option<bool>,
-    /// Name of the container [default: made up]
+    /// Container name [default: generated]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Platform of the image, such as linux/arm64
+    /// Image platform, such as linux/arm64
     #[arg(long, value_name = "PLATFORM", env = "DOCKER_DEFAULT_PLATFORM", hide_env = true)]
     platform: Option<String>,
-    /// When the image is pulled: always, missing, never
+    /// When to pull the image
     #[arg(long, value_name = "WHEN", value_parser = ["always", "missing", "never"], default_value = "missing")]
     pull: String,
-    /// Say nothing while the image is pulled
+    /// Do not print pull progress
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
@@ -59,7 +59,7 @@ pub struct CreateOptions {
 pub struct CreateArgs {
     #[command(flatten)]
     options: CreateOptions,
-    /// The image, then the program and its arguments
+    /// Image, followed by an optional command and its arguments
     #[arg(required = true, num_args = 1.., trailing_var_arg = true, value_names = ["IMAGE", "COMMAND"])]
     words: Vec<String>,
 }
@@ -115,10 +115,10 @@ impl CreateOptions {
     fn read(&self, daemon: &str, words: &[String]) -> Result<Wanted> {
         if self.disable_content_trust == Some(false) {
             return Err(CliError::usage(
-                "--disable-content-trust=false: signatures are not checked here: name the image by its digest",
+                "--disable-content-trust=false: image signatures are not supported; pin the image by digest instead",
             ));
         }
-        let (image, command) = words.split_first().ok_or_else(|| CliError::usage("there is no image"))?;
+        let (image, command) = words.split_first().ok_or_else(|| CliError::usage("no image specified"))?;
         let mut body = self.program.config(daemon, image, command)?;
         let mut host = json!({});
         self.host.apply(&mut body, &mut host)?;

@@ -12,34 +12,34 @@ const RANGE_MAX: u16 = 1000;
 
 #[derive(Debug, Args)]
 pub struct NetworkOptions {
-    /// Port or range of ports it has, without publishing them (may be repeated)
+    /// Expose a port or port range without publishing it (repeatable)
     #[arg(long, value_name = "PORT")]
     expose: Vec<String>,
-    /// Address in its first network
+    /// IPv4 address on the container's first network
     #[arg(long, value_name = "ADDRESS")]
     ip: Option<Ipv4Addr>,
-    /// IPv6 address in its first network
+    /// IPv6 address on the container's first network
     #[arg(long, value_name = "ADDRESS")]
     ip6: Option<Ipv6Addr>,
-    /// Other container that it finds by name, NAME[:ALIAS] (may be repeated)
+    /// Make another container resolvable by name, NAME[:ALIAS] (repeatable)
     #[arg(long = "link", value_name = "CONTAINER")]
     links: Vec<String>,
-    /// Link-local address (may be repeated)
+    /// Link-local IP address (repeatable)
     #[arg(long = "link-local-ip", value_name = "ADDRESS")]
     link_local: Vec<IpAddr>,
-    /// Ethernet address
+    /// MAC address
     #[arg(long, value_name = "ADDRESS")]
     mac_address: Option<String>,
-    /// Network it is in: NAME, host, none, or name=..,alias=..,ip=.. (may be repeated)
+    /// Network to connect to: NAME, host, none, or name=NAME,alias=ALIAS,ip=ADDRESS (repeatable)
     #[arg(long = "network", alias = "net", value_name = "NETWORK")]
     networks: Vec<String>,
-    /// Further name it has in its network (may be repeated)
+    /// Additional DNS name for the container on the network (repeatable)
     #[arg(long = "network-alias", alias = "net-alias", value_name = "NAME")]
     aliases: Vec<String>,
-    /// Port reached from outside, [[IP:]PUBLISHED:]TARGET[/PROTOCOL] (may be repeated)
+    /// Publish a port on the host, [[IP:]PUBLISHED:]TARGET[/PROTOCOL] (repeatable)
     #[arg(short, long, value_name = "PORT")]
     publish: Vec<String>,
-    /// Publish all ports that it has
+    /// Publish every exposed port on a free host port
     #[arg(short = 'P', long)]
     publish_all: bool,
 }
@@ -93,7 +93,7 @@ impl NetworkOptions {
         }
         let mut once = |flag: &str, field: &str, value: Option<Value>| match value {
             Some(_) if endpoint.pointer(field).is_some() => Err(CliError::usage(format!(
-                "conflicting options: cannot specify both --{flag} and the same of the network"
+                "conflicting options: cannot specify both --{flag} and the same setting in --network"
             ))),
             value => {
                 set_some(endpoint, field, value);
@@ -169,11 +169,11 @@ fn network(word: &str) -> Result<(String, Value)> {
             "link-local-ip" => list_mut(&mut endpoint, "/IPAMConfig/LinkLocalIPs").push(value.into()),
             "mac-address" => set(&mut endpoint, "/MacAddress", value),
             "driver-opt" => {
-                let (key, value) = value.split_once('=').ok_or_else(|| wrong("driver-opt is KEY=VALUE"))?;
+                let (key, value) = value.split_once('=').ok_or_else(|| wrong("driver-opt must be KEY=VALUE"))?;
                 object_mut(&mut endpoint, "/DriverOpts").insert(key.to_owned(), value.into());
             }
             "gw-priority" => {
-                let priority: i64 = value.parse().map_err(|_| wrong("gw-priority is a number"))?;
+                let priority: i64 = value.parse().map_err(|_| wrong("gw-priority must be a number"))?;
                 set(&mut endpoint, "/GwPriority", priority);
             }
             other => return Err(wrong(&format!("unexpected key {other}"))),

@@ -13,46 +13,46 @@ use std::path::PathBuf;
 /// The program, its surroundings and its streams.
 #[derive(Debug, Args)]
 pub struct ProgramOptions {
-    /// Join only this stream: stdin, stdout or stderr (may be repeated)
+    /// Attach only to this stream (repeatable)
     #[arg(short, long, value_name = "STREAM", value_parser = ["stdin", "stdout", "stderr"], ignore_case = true)]
     pub attach: Vec<String>,
-    /// Program to run instead of the image's; empty: none, so that COMMAND is the program
-    #[arg(long, value_name = "PROGRAM")]
+    /// Override the image's entrypoint; an empty value clears it
+    #[arg(long, value_name = "COMMAND")]
     entrypoint: Option<String>,
-    /// Environment variable, KEY=VALUE, or KEY with the value it has here (may be repeated)
+    /// Set an environment variable, KEY=VALUE; KEY alone copies the value from your environment (repeatable)
     #[arg(short, long, value_name = "VARIABLE")]
     env: Vec<String>,
-    /// File of environment variables (may be repeated)
+    /// Read environment variables from a file (repeatable)
     #[arg(long, value_name = "FILE")]
     env_file: Vec<PathBuf>,
-    /// Host name of the container [default: the beginning of its id]
+    /// Hostname of the container [default: its short ID]
     #[arg(short = 'h', long, value_name = "NAME")]
     hostname: Option<String>,
-    /// Domain of the host name
+    /// Domain name of the container
     #[arg(long, value_name = "NAME")]
     domainname: Option<String>,
-    /// Let it read what is typed or piped in here
+    /// Keep standard input open and forward it
     #[arg(short, long)]
     interactive: bool,
-    /// Label, KEY=VALUE (may be repeated)
+    /// Set a label, KEY=VALUE (repeatable)
     #[arg(short, long = "label", value_name = "LABEL")]
     labels: Vec<String>,
-    /// File of labels, one a line (may be repeated)
+    /// Read labels from a file, one per line (repeatable)
     #[arg(long, value_name = "FILE")]
     label_file: Vec<PathBuf>,
-    /// Give it a terminal
+    /// Allocate a terminal (TTY)
     #[arg(short, long)]
     pub tty: bool,
-    /// User it runs as, NAME|UID[:GROUP|GID]
+    /// User to run as, NAME|UID[:GROUP|GID]
     #[arg(short, long, value_name = "USER")]
     user: Option<String>,
-    /// Its working directory
+    /// Working directory in the container
     #[arg(short, long, value_name = "DIR")]
     workdir: Option<String>,
-    /// Signal that stops it
+    /// Signal that stops the container
     #[arg(long, value_name = "SIGNAL")]
     stop_signal: Option<String>,
-    /// Seconds it has to stop before it is killed
+    /// Seconds to wait after the stop signal before killing the container
     #[arg(long, value_name = "SECONDS")]
     stop_timeout: Option<i64>,
     #[command(flatten)]
@@ -61,25 +61,25 @@ pub struct ProgramOptions {
 
 #[derive(Debug, Args)]
 struct HealthOptions {
-    /// Command that checks the health, run by the container's shell
+    /// Health check command, run by the container's shell
     #[arg(long, value_name = "COMMAND")]
     health_cmd: Option<String>,
-    /// Time between checks
+    /// Time between health checks
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     health_interval: Option<i64>,
-    /// Failed checks in a row that make it unhealthy
+    /// Consecutive failed checks after which the container is unhealthy
     #[arg(long, value_name = "N")]
     health_retries: Option<u32>,
-    /// Time between checks while it starts
+    /// Time between health checks during the start period
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     health_start_interval: Option<i64>,
-    /// Time it has to start, in which failed checks do not count
+    /// Startup time during which failed checks are not counted
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     health_start_period: Option<i64>,
-    /// Time that a check may take
+    /// Timeout of one health check
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     health_timeout: Option<i64>,
-    /// No checks, also where the image has one
+    /// Disable health checks, including the image's
     #[arg(long)]
     no_healthcheck: bool,
 }
@@ -132,7 +132,9 @@ impl ProgramOptions {
             let key = word.split('=').next().unwrap_or("").trim_start();
             key.is_empty() || key.contains(char::is_whitespace)
         }) {
-            return Err(CliError::usage(format!("invalid label '{wrong}': use KEY=VALUE, the key without blanks")));
+            return Err(CliError::usage(format!(
+                "invalid label '{wrong}': use KEY=VALUE, with no whitespace in the key"
+            )));
         }
         Ok(pairs(&words).into())
     }

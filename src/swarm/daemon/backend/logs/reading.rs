@@ -105,7 +105,7 @@ impl Reading {
         match timeout(self.log.patience.asked, self.log.place.read(self.log.query.clone())).await {
             Ok(Ok(lines)) => Lines::Open(lines),
             Ok(Err(words)) => self.lose(&words),
-            Err(_) => self.lose("it does not answer"),
+            Err(_) => self.lose("the node is not responding"),
         }
     }
 
@@ -131,10 +131,10 @@ impl Reading {
             }
             Ok(Some(Followed::Item(Err(words)))) => return self.lose(&words),
             Err(_) if follow => {
-                self.tell("it takes long to read them, they may come late");
+                self.tell("reading them is slow, so lines may arrive late");
                 self.be_present();
             }
-            Err(_) => return self.lose("it does not go on telling them"),
+            Err(_) => return self.lose("the node stopped sending them"),
         }
         Lines::Open(lines)
     }
@@ -177,7 +177,8 @@ impl Reading {
 
     fn record(&self, (task, line): TaskLine) -> Result<LogRecord, Failure> {
         let (node, service) = (self.log.node, self.log.services.get(&task).copied());
-        let service = service.ok_or_else(|| Failure::Internal(format!("node {node} sent a log nobody asked for")))?;
+        let service = service
+            .ok_or_else(|| Failure::Internal(format!("node {node} sent logs of a task that was not requested")))?;
         Ok(LogRecord {
             time_ns: line.time_ns,
             stream: if line.stderr { LogStream::Stderr } else { LogStream::Stdout },
@@ -262,7 +263,7 @@ mod tests {
             line(1, "late")
         });
         let (words, _) = told(vec![Ok(slow.boxed())], true).await;
-        let late = "logs of node host3 are not available: it takes long to read them, they may come late";
+        let late = "logs of node host3 are not available: reading them is slow, so lines may arrive late";
         assert_eq!(words, [late, "present", "late"]);
         let (words, _) = told(vec![Err("no route".to_owned())], true).await;
         assert_eq!(words, ["logs of node host3 are not available: no route", "present"]);
@@ -272,6 +273,6 @@ mod tests {
     async fn what_is_missing_of_a_log_with_an_end_is_an_error() {
         let stalls = iter([line(7, "a")]).chain(pending());
         let (words, _) = told(vec![Ok(stalls.boxed())], false).await;
-        assert_eq!(words, ["a", "error: logs of node host3 are not available: it does not go on telling them"]);
+        assert_eq!(words, ["a", "error: logs of node host3 are not available: the node stopped sending them"]);
     }
 }

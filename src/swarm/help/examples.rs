@@ -1,0 +1,90 @@
+//! The examples at the end of a command's help. A test parses every one of them.
+
+/// Command path, and its example lines: commands and `#` comments.
+pub(super) const EXAMPLES: &[(&str, &str)] = &[
+    (
+        "",
+        "# Create a cluster, deploy a stack and check on it\n\
+         swarm init\n\
+         swarm stack deploy -c compose.yml shop\n\
+         swarm status",
+    ),
+    (
+        "init",
+        "swarm init --advertise-addr 192.0.2.1\n\
+         # Recover after a majority of the managers was lost\n\
+         swarm init --force-new-cluster\n\
+         # Rebuild the cluster from a backup\n\
+         swarm init --restore cluster.backup",
+    ),
+    (
+        "join",
+        "# On a manager: print the join command with its token\n\
+         swarm join-token worker\n\
+         # On the new host\n\
+         swarm join --token SWMTKN-1-... 192.0.2.1:2377",
+    ),
+    ("update", "swarm update --autolock\nswarm update --placement binpack --task-history-limit 2"),
+    ("backup create", "swarm backup create --passphrase-file backup.key cluster.backup"),
+    (
+        "token create",
+        "swarm token create --read-only --expires 30d monitoring\n\
+         # A client certificate for docker that is restricted to one stack\n\
+         swarm token create --stack shop --cert ./shop-certs ci",
+    ),
+    (
+        "node update",
+        "swarm node update --label-add zone=a host2\n\
+         # Empty a node for maintenance, then put it back in service\n\
+         swarm node update --availability drain --move-volumes host2\n\
+         swarm node update --availability active host2",
+    ),
+    (
+        "stack deploy",
+        "swarm stack deploy -c compose.yml shop\n\
+         # Apply an override file, and remove services that are no longer defined\n\
+         swarm stack deploy -c compose.yml -c production.yml --prune shop",
+    ),
+    ("stack plan", "swarm stack plan -c compose.yml shop"),
+    ("stack rollback", "swarm stack history shop\nswarm stack rollback --to 3 shop"),
+    (
+        "service create",
+        "swarm service create --name web --replicas 3 -p 8080:80 nginx\n\
+         # One task on every node\n\
+         swarm service create --name metrics --mode global prom/node-exporter\n\
+         # Keep data in a volume\n\
+         swarm service create --name cache --mount type=volume,source=cache,target=/data redis",
+    ),
+    (
+        "service update",
+        "swarm service update --image nginx:1.27 web\n\
+         # Update one task first, then the rest\n\
+         swarm service update --canary 1 --image nginx:1.28 web\n\
+         swarm service promote web\n\
+         # Preview a change\n\
+         swarm service update --dry-run --env-add LOG_LEVEL=debug web",
+    ),
+    ("service scale", "swarm service scale web=5 worker=2"),
+    ("service rollback", "swarm service rollback web\nswarm service rollback --to 3 web"),
+    ("service logs", "swarm service logs --follow --since 10m web"),
+    ("service exec", "swarm service exec -it web sh\n# In the task of slot 2\nswarm service exec web.2 env"),
+    ("secret create", "swarm secret create db_password ./password.txt"),
+    ("network create", "swarm network create --attachable --subnet 10.1.0.0/24 backend"),
+    ("network ping", "swarm network ping web db:5432"),
+    ("volume move", "swarm volume move shop_data host3"),
+    ("run", "swarm run --rm -it alpine sh\nswarm run -d --name web -p 8080:80 nginx"),
+    ("exec", "swarm exec -it web sh"),
+    ("logs", "swarm logs --follow --tail 100 web"),
+    ("ps", "swarm ps --all --filter name=web"),
+    ("cp", "swarm cp web:/etc/nginx/nginx.conf .\nswarm cp ./site web:/usr/share/nginx/html"),
+    (
+        "daemon",
+        "# Also serve the API over TLS, for clients with an access token\n\
+         swarm daemon -H unix:///run/swarm/swarm.sock -H tcp://0.0.0.0:2376",
+    ),
+    ("dev up", "swarm dev up --nodes 3\nswarm dev exec 1 -- swarm node ls\nswarm dev down"),
+];
+
+pub(super) fn of(path: &str) -> Option<&'static str> {
+    EXAMPLES.iter().find(|(name, _)| *name == path).map(|(_, lines)| *lines)
+}
