@@ -51,14 +51,14 @@ pub struct Dialled {
 /// Why there is none. Nothing was asked of the node.
 #[derive(Debug, thiserror::Error)]
 pub enum CarryError {
-    #[error("no address of it is known")]
+    #[error("the node's address is unknown")]
     NoAddress,
     #[error(transparent)]
     Transport(#[from] TransportError),
     /// By the node, in its words.
     #[error("{0}")]
     Refused(String),
-    #[error("it answered in words this version does not understand")]
+    #[error("cannot decode the node's response (it may run a newer version of swarm)")]
     NotUnderstood,
 }
 
@@ -80,11 +80,11 @@ async fn accept(carrier: Carrier, mut stream: Stream) {
             }
             return;
         }
-        (Err(error), _) => format!("the request to carry a connection is not understood: {error}"),
+        (Err(error), _) => format!("cannot decode the proxy request: {error}"),
         (Ok(_), Err(mpsc::error::TrySendError::Full(()))) => {
-            "its API is too busy to take another connection (try again)".to_owned()
+            "the node's API has too many pending connections (try again)".to_owned()
         }
-        (Ok(_), Err(mpsc::error::TrySendError::Closed(()))) => "its API is not served now".to_owned(),
+        (Ok(_), Err(mpsc::error::TrySendError::Closed(()))) => "the node's API is not available".to_owned(),
     };
     if stream.send(reply(Reply::Failure(refusal))).await.is_ok() {
         stream.finish();

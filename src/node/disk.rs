@@ -31,7 +31,10 @@ const LOCK_LOOK: Duration = Duration::from_millis(100);
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
     /// Nothing was changed.
-    #[error("another swarm daemon uses {} (stop it, or choose another --data-dir and --run-dir)", path.display())]
+    #[error(
+        "{} is in use by another swarm daemon (stop it, or choose another --data-dir and --run-dir)",
+        path.display()
+    )]
     Locked { path: PathBuf },
     #[error("cannot {verb} {}", path.display())]
     Io {
@@ -43,7 +46,7 @@ pub enum DiskError {
     /// Left as it is.
     #[error("{} is damaged: {detail}", path.display())]
     Damaged { path: PathBuf, detail: String },
-    #[error("the system gives no random bytes")]
+    #[error("the system's random number generator failed")]
     Random,
 }
 
@@ -158,7 +161,7 @@ impl DataDir {
     pub fn open(root: &Path) -> Result<(Self, DirLock), DiskError> {
         for part in ["node", "manager", "agent"] {
             let path = root.join(part);
-            std::fs::create_dir_all(&path).map_err(|source| DiskError::Io { verb: "make", path, source })?;
+            std::fs::create_dir_all(&path).map_err(|source| DiskError::Io { verb: "create", path, source })?;
         }
         private(root)?;
         let lock = DirLock::take(root.join("lock"))?;
@@ -277,7 +280,7 @@ fn load<T: serde::de::DeserializeOwned>(path: PathBuf) -> Result<Option<T>, Disk
     // The text may hold keys: the error says where, not what.
     let damaged = |error: serde_json::Error| DiskError::Damaged {
         path: path.clone(),
-        detail: format!("line {} column {}", error.line(), error.column()),
+        detail: format!("parse error at line {} column {}", error.line(), error.column()),
     };
     serde_json::from_slice(&bytes).map(Some).map_err(damaged)
 }

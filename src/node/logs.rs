@@ -72,7 +72,7 @@ async fn gather(engine: &dyn Engine, frame: &[u8]) -> Result<TaskLines, String> 
     let request = LogsRequest::decode(frame).map_err(|error| error.to_string())?;
     if request.tasks.len() > TASKS_MAX {
         return Err(format!(
-            "logs of {} tasks at once were asked for, at most {TASKS_MAX} are given",
+            "cannot fetch the logs of {} tasks in one request: the limit is {TASKS_MAX}",
             request.tasks.len()
         ));
     }
@@ -129,7 +129,7 @@ pub async fn fetch(
             Err(error) => failure = failure.or_else(|| Some(crate::error::chain(&error))),
         }
     }
-    Err(failure.unwrap_or_else(|| "no address of it is known".to_owned()))
+    Err(failure.unwrap_or_else(|| "the node's address is unknown".to_owned()))
 }
 
 async fn ask(mut stream: Stream, tasks: &[TaskId], query: &LogQuery) -> Result<TaskLines, String> {
@@ -166,7 +166,9 @@ async fn read(stream: Stream, lines: mpsc::Sender<Followed<Result<TaskLine, Stri
                 Some(Reply::Failure(words)) => Followed::Item(Err(words)),
                 Some(Reply::Present(_)) => Followed::Present,
                 Some(Reply::End(_)) => return,
-                None => Followed::Item(Err("it answered in words this version does not understand".to_owned())),
+                None => Followed::Item(Err(
+                    "cannot decode the node's response (it may run a newer version of swarm)".to_owned()
+                )),
             },
             Ok(None) => return,
             Err(error) => Followed::Item(Err(crate::error::chain(&error))),

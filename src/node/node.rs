@@ -243,7 +243,7 @@ impl NodeDone {
     /// Waits for it.
     pub async fn wait(self) {
         if let Err(error) = self.0.await {
-            tracing::error!(%error, "the node's task failed");
+            tracing::error!(%error, "the node's main loop failed");
         }
     }
 }
@@ -432,7 +432,7 @@ impl Owner {
             }
             Err(error) => {
                 if let Err(error) = self.options.fabric.close().await {
-                    tracing::debug!(%error, "there was no network to remove");
+                    tracing::debug!(%error, "failed to clean up the node's network");
                 }
                 self.options.engine.close().await;
                 self.dir.forget_cluster()?;
@@ -456,7 +456,7 @@ impl Owner {
         match member.leave(force).await {
             Ok(()) => {
                 if let Err(error) = self.options.fabric.close().await {
-                    tracing::warn!(%error, "something of the network stays behind");
+                    tracing::warn!(%error, "failed to remove the node's network completely");
                 }
                 self.options.engine.close().await;
                 Ok(self.dir.forget_cluster()?)
@@ -486,7 +486,7 @@ impl Owner {
         let Some(member) = self.member.as_mut() else { return };
         let handled = member.handle(&self.options, &self.dir, event).await;
         if let Err(error) = handled.or_else(MemberError::unless_lingering) {
-            tracing::error!(error = %crate::error::chain(&error), "the node could not follow a change of the cluster");
+            tracing::error!(error = %crate::error::chain(&error), "failed to apply a cluster change on this node");
         }
     }
 }

@@ -41,7 +41,7 @@ impl Bypass {
     pub fn open(names: &Names, shards: &Shards) -> Result<Self> {
         let place = Netns::ensure(names.bypass_netns())?;
         place.sysctl(&[("ipv6/conf/default/disable_ipv6".into(), "1")])?;
-        nft::apply(&place, "the report of big frames", &rules::bypass_trial())?;
+        nft::apply(&place, "the BIG TCP support check", &rules::bypass_trial())?;
         shards.read_bypass(&place)?;
         Ok(Self { netlink: Netlink::open(&place)? })
     }
@@ -61,7 +61,7 @@ impl Bypass {
         self.netlink.set_up(&self.netlink.link(&name).await?, MTU_MAX.into()).await?;
         let link = netlink.link(BYPASS).await?;
         netlink.set_up_without_arp(&link).await?;
-        nft::apply(place, "the bypass", &rules::bypass())?;
+        nft::apply(place, "the BIG TCP bypass", &rules::bypass())?;
         // Last: it tells the next daemon that all is done.
         netlink.set_gso_ipv4_max(&link, FRAME_BYTES_MAX).await
     }

@@ -100,7 +100,7 @@ pub(crate) fn list(place: &Netns, mut see: impl FnMut(&Tracked)) -> Result<()> {
 
 /// Deletes the connections of `place` that `gone` picks; returns how many.
 pub(crate) fn forget(place: &Netns, mut gone: impl FnMut(&Tracked) -> bool) -> Result<usize> {
-    let err = |source| FabricError::Socket { what: "go through the tracked connections".into(), source };
+    let err = |source| FabricError::Socket { what: "list conntrack entries".into(), source };
     let socket = place.enter(nfnetlink::open)?.map_err(err)?;
     let mut deletions = Vec::new();
     exchange(&socket, &message(CT_GET, libc::NLM_F_DUMP, libc::AF_UNSPEC, &[]), |kind, attrs| {

@@ -24,16 +24,16 @@ pub enum FabricError {
         source: rtnetlink::Error,
     },
     /// A link that was just made or is needed is not there.
-    #[error("link {name} is missing in {place}")]
+    #[error("interface {name} not found in {place}")]
     NoLink { name: String, place: String },
     /// `nft` refused a rule set.
-    #[error("nft refused the rules of {what}: {message}")]
+    #[error("nft rejected the rules for {what}: {message}")]
     Nft { what: String, message: String },
     /// Another firewall of the host does not take our rules: what its chain drops does not pass.
     #[error(
-        "the firewall chain {chain} cannot be changed to pass the packets of containers: let it accept forwarded \
-         packets from and to the links {links} (firewalld: NftablesTableOwner=no in /etc/firewalld/firewalld.conf, \
-         then restart it)"
+        "cannot change the firewall chain {chain} to allow container traffic: make it accept forwarded packets from \
+         and to the interfaces {links} (firewalld: NftablesTableOwner=no in /etc/firewalld/firewalld.conf, then \
+         restart it)"
     )]
     Firewall {
         chain: String,
@@ -42,10 +42,10 @@ pub enum FabricError {
         source: Box<FabricError>,
     },
     /// `nft` is needed and not there.
-    #[error("the program nft is missing: install the package nftables")]
+    #[error("the nft command was not found: install the nftables package")]
     NftMissing(#[source] io::Error),
     /// A tunnel device cannot be opened.
-    #[error("tunnel device {name}: cannot {what}; is the module tun loaded?")]
+    #[error("tunnel device {name}: cannot {what}; is the tun kernel module loaded?")]
     Tun {
         name: String,
         what: &'static str,
@@ -88,36 +88,37 @@ pub enum FabricError {
     #[error("{path}: {what}")]
     Corrupt { path: String, what: String },
     /// A port at an address that does not lead to its containers.
-    #[error("the port {port} cannot be published at {addr}: {why}")]
+    #[error("cannot publish port {port} on {addr}: {why}")]
     Unpublishable { port: u16, addr: IpAddr, why: &'static str },
     /// The link that a macvlan is on.
     #[error(
-        "network {network} is a macvlan on the link {parent}, which this host does not have: make it, or keep the service off this node"
+        "macvlan network {network} needs the parent interface {parent}, which this host does not have: create it, \
+         or keep the service off this node with a constraint"
     )]
     NoParent { network: String, parent: String },
     /// An attachment to a network nobody described.
     #[error("{id} is attached to network {network}, which is not known on this node")]
     UnknownNetwork { id: String, network: String },
     /// The same id with other networks or addresses.
-    #[error("{0} is attached already, with other networks: detach it first")]
+    #[error("{0} is already attached to different networks: detach it first")]
     AttachedOtherwise(String),
     /// A change of what is not attached.
     #[error("{0} is not attached to any network")]
     NotAttached(String),
     /// An id that cannot be a file name.
-    #[error("\"{0}\" cannot name an attachment: use 1 to 64 of A-Z a-z 0-9 . _ -")]
+    #[error("invalid attachment ID \"{0}\": use 1 to 64 of A-Z a-z 0-9 . _ -")]
     BadId(String),
     /// A host-mode port for a task that has no way out.
     #[error("{0} publishes ports in host mode but all its networks are internal or macvlans")]
     NoWayOut(String),
     /// An extra host that is to lead to the node, for a task that has no way there.
-    #[error("the extra host {0} is to lead to its node (host-gateway), but all networks of the task are internal")]
+    #[error("extra host {0} maps to host-gateway, but all of the task's networks are internal")]
     NoHostGateway(String),
     /// All link addresses of this host are taken.
-    #[error("no free address left in {0} for the links of this node")]
+    #[error("no free address left in {0} for this node's uplinks")]
     NoLinkAddress(String),
     /// The fabric was shut down, or its thread died.
-    #[error("the network of this node has stopped")]
+    #[error("this node's network has stopped")]
     Stopped,
 }
 

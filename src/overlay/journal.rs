@@ -30,7 +30,11 @@ impl Journal {
             lines.try_for_each(|line| Ok(state.apply_delta(serde_json::from_slice(line)?)?))
         };
         if let Err(error) = read() {
-            tracing::warn!(path = %self.path.display(), %error, "not all of the last state can be read; the next one replaces it");
+            tracing::warn!(
+                path = %self.path.display(),
+                %error,
+                "cannot read all of the saved network state; the next update replaces it"
+            );
         }
         state
     }

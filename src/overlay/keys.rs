@@ -70,7 +70,7 @@ pub fn generate() -> Sensitive<[u8; 32]> {
     let mut bytes = [0u8; 32];
     // The system's source fails only before the kernel has seeded it, which is before any daemon runs.
     if let Err(error) = rand::rngs::OsRng.try_fill_bytes(&mut bytes) {
-        panic!("the system has no random numbers: {error}");
+        panic!("the system's random number generator failed: {error}");
     }
     Sensitive::new(StaticSecret::from(bytes).to_bytes())
 }
@@ -86,7 +86,8 @@ pub fn load_or_create(path: &Path) -> Result<Sensitive<[u8; 32]>> {
             let bytes = STANDARD.decode(text.trim()).ok().and_then(|b| <[u8; 32]>::try_from(b).ok());
             bytes.map(Sensitive::new).ok_or_else(|| FabricError::Corrupt {
                 path: path.display().to_string(),
-                what: "holds no WireGuard key (44 characters of base64); remove it to make a new one".into(),
+                what: "not a valid WireGuard key (44 characters of base64); remove the file to generate a new key"
+                    .into(),
             })
         }
         Err(e) if e.kind() == io::ErrorKind::NotFound => {

@@ -139,7 +139,7 @@ impl Netlink {
             })?
             .map_err(|source| FabricError::Socket { what: "open a netlink socket".into(), source })?;
         runtime.spawn(connection);
-        Ok(Self { handle, place: format!("{place:?}") })
+        Ok(Self { handle, place: format!("network namespace {}", place.text()) })
     }
 
     fn link_of(message: &rtnetlink::packet_route::link::LinkMessage) -> Link {
@@ -162,7 +162,7 @@ impl Netlink {
 
     /// All links of the namespace.
     pub async fn links(&self) -> Result<Vec<Link>> {
-        let wrap = |source| FabricError::Netlink { what: format!("list the links of {}", self.place), source };
+        let wrap = |source| FabricError::Netlink { what: format!("list the interfaces in {}", self.place), source };
         self.handle.link().get().execute().map_ok(|m| Self::link_of(&m)).try_collect().await.map_err(wrap)
     }
 
@@ -171,7 +171,7 @@ impl Netlink {
         match self.handle.link().get().match_name(name.into()).execute().try_next().await {
             Ok(found) => Ok(found.map(|m| Self::link_of(&m))),
             Err(e) if errno(&e) == libc::ENODEV => Ok(None),
-            Err(source) => Err(FabricError::Netlink { what: format!("look up link {name}"), source }),
+            Err(source) => Err(FabricError::Netlink { what: format!("look up interface {name}"), source }),
         }
     }
 
@@ -184,12 +184,12 @@ impl Netlink {
     pub async fn add_macvlan(&self, parent: &Link, end: &FarEnd<'_>) -> Result<()> {
         let mut message = LinkMacVlan::new(end.name, parent.index, MacVlanMode::Bridge).build();
         message.attributes.extend(end.attributes());
-        unless(self.handle.link().add(message).execute().await, &[], || format!("make a macvlan on {}", parent.name))
+        unless(self.handle.link().add(message).execute().await, &[], || format!("create a macvlan on {}", parent.name))
     }
 
     pub async fn rename(&self, link: &Link, name: &str) -> Result<()> {
         let message = LinkUnspec::new_with_index(link.index).name(name.into()).build();
-        unless(self.handle.link().set(message).execute().await, &[], || format!("rename the link {}", link.name))
+        unless(self.handle.link().set(message).execute().await, &[], || format!("rename interface {}", link.name))
     }
 
     /// Makes a pair of links: `name` here, and `peer`.
@@ -201,24 +201,24 @@ impl Netlink {
             .mtu(mtu)
             .set_info_data(InfoData::Veth(InfoVeth::Peer(other)))
             .build();
-        unless(self.handle.link().add(message).execute().await, &[], || format!("make the link {name}"))
+        unless(self.handle.link().add(message).execute().await, &[], || format!("create interface {name}"))
     }
 
     /// Sets `link` up, with `mtu` bytes.
     pub async fn set_up(&self, link: &Link, mtu: u32) -> Result<()> {
         let message = LinkUnspec::new_with_index(link.index).mtu(mtu).up().build();
-        unless(self.handle.link().set(message).execute().await, &[], || format!("set the link {} up", link.name))
+        unless(self.handle.link().set(message).execute().await, &[], || format!("bring up interface {}", link.name))
     }
 
     /// Sets `link` up as one that asks for no neighbour's address.
     pub async fn set_up_without_arp(&self, link: &Link) -> Result<()> {
         let message = LinkUnspec::new_with_index(link.index).arp(false).up().build();
-        unless(self.handle.link().set(message).execute().await, &[], || format!("set the link {} up", link.name))
+        unless(self.handle.link().set(message).execute().await, &[], || format!("bring up interface {}", link.name))
     }
 
     /// So many packets may wait at `link`.
     pub async fn set_queue(&self, link: &Link, packets: u32) -> Result<()> {
-        self.set(link, [LinkAttribute::TxQueueLen(packets)], "the queue").await
+        self.set(link, [LinkAttribute::TxQueueLen(packets)], "the transmit queue length").await
     }
 
     /// Packets go straight to the driver of `link`.
@@ -240,18 +240,18 @@ impl Netlink {
     /// Packets up to so many bytes leave by `link` uncut, which must know BIG TCP.
     pub async fn set_gso_max(&self, link: &Link, bytes: u32) -> Result<()> {
         // Some kernels hold IPv4 to the first, too.
-        self.set(link, [LinkAttribute::GsoMaxSize(bytes), LinkAttribute::GsoIpv4MaxSize(bytes)], "the size of frames")
+        self.set(link, [LinkAttribute::GsoMaxSize(bytes), LinkAttribute::GsoIpv4MaxSize(bytes)], "the maximum GSO size")
             .await
     }
 
     /// The same for IPv4 alone. TCP makes its frames as large as the link that it leaves by takes them.
     pub async fn set_gso_ipv4_max(&self, link: &Link, bytes: u32) -> Result<()> {
-        self.set(link, [LinkAttribute::GsoIpv4MaxSize(bytes)], "the size of frames").await
+        self.set(link, [LinkAttribute::GsoIpv4MaxSize(bytes)], "the maximum GSO size").await
     }
 
     /// TCP makes no frames of more segments for `link`.
     pub async fn set_gso_segments(&self, link: &Link, segments: u32) -> Result<()> {
-        self.set(link, [LinkAttribute::GsoMaxSegs(segments)], "the segments of a frame").await
+        self.set(link, [LinkAttribute::GsoMaxSegs(segments)], "the maximum GSO segment count").await
     }
 
     pub async fn set_group(&self, link: &Link, group: u32) -> Result<()> {
@@ -268,7 +268,7 @@ impl Netlink {
     pub async fn remove(&self, name: &str) -> Result<()> {
         let Some(link) = self.find(name).await? else { return Ok(()) };
         unless(self.handle.link().del(link.index).execute().await, &[libc::ENODEV], || {
-            format!("remove the link {name}")
+            format!("remove interface {name}")
         })
     }
 
@@ -277,7 +277,7 @@ impl Netlink {
         let addr = addr.into();
         let mut request = self.handle.address().add(link.index, addr.addr(), addr.prefix_len());
         request.message_mut().header.flags.set(AddressHeaderFlags::Nodad, addr.addr().is_ipv6());
-        unless(request.execute().await, &[libc::EEXIST], || format!("give {} the address {addr}", link.name))
+        unless(request.execute().await, &[libc::EEXIST], || format!("configure {} with address {addr}", link.name))
     }
 
     /// The first IPv4 address of `link`.
@@ -322,7 +322,7 @@ impl Netlink {
     /// Packets with `mark` are routed by `table`.
     pub async fn rule_mark(&self, family: Family, mark: u32, table: u32) -> Result<()> {
         let rule = self.rule(family, table).fw_mark(mark);
-        unless(rule.execute().await, &[libc::EEXIST], || format!("route mark {mark} by table {table}"))
+        unless(rule.execute().await, &[libc::EEXIST], || format!("add a routing rule for mark {mark} to table {table}"))
     }
 
     /// And those from `source`.
@@ -330,7 +330,9 @@ impl Netlink {
         let mut rule = self.rule(Family::of(source), table);
         rule.message_mut().header.src_len = IpNet::from(source).prefix_len();
         rule.message_mut().attributes.push(RuleAttribute::Source(source));
-        unless(rule.execute().await, &[libc::EEXIST], || format!("route what is from {source} by table {table}"))
+        unless(rule.execute().await, &[libc::EEXIST], || {
+            format!("add a routing rule for source {source} to table {table}")
+        })
     }
 
     fn rule(&self, family: Family, table: u32) -> RuleAddRequest {
@@ -341,7 +343,7 @@ impl Netlink {
 
     /// All IPv4 addresses with a /32 route of their own in the main table, or that are local.
     pub async fn host_routes(&self) -> Result<BTreeSet<Ipv4Addr>> {
-        let wrap = |source| FabricError::Netlink { what: format!("list the routes of {}", self.place), source };
+        let wrap = |source| FabricError::Netlink { what: format!("list the routes in {}", self.place), source };
         let all: Vec<RouteMessage> = self
             .handle
             .route()
@@ -373,7 +375,7 @@ impl Netlink {
         }) else {
             return Ok(None);
         };
-        let wrap = |source| FabricError::Netlink { what: format!("look up link {index}"), source };
+        let wrap = |source| FabricError::Netlink { what: format!("look up interface {index}"), source };
         let link = self.handle.link().get().match_index(index).execute().try_next().await.map_err(wrap)?;
         Ok(link.map(|m| Self::link_of(&m)))
     }

@@ -22,9 +22,10 @@ pub(crate) enum Netns {
 }
 
 impl Netns {
-    fn text(&self) -> String {
+    /// What follows "network namespace" in a message.
+    pub fn text(&self) -> String {
         match self {
-            Netns::Own => "of the process".into(),
+            Netns::Own => "of the daemon".into(),
             Netns::At(path) => path.display().to_string(),
         }
     }
@@ -80,8 +81,8 @@ impl Netns {
                 .map_err(err("start a thread for it"))?;
             match thread.join() {
                 Ok(Ok(())) => Ok(()),
-                Ok(Err(errno)) => Err(err("make it")(io::Error::from(errno))),
-                Err(_) => Err(err("make it")(io::Error::other("the thread panicked"))),
+                Ok(Err(errno)) => Err(err("create it")(io::Error::from(errno))),
+                Err(_) => Err(err("create it")(io::Error::other("the thread panicked"))),
             }
         })?;
         Ok(Netns::At(path.to_path_buf()))

@@ -104,7 +104,7 @@ impl Network {
         netlink.set_queue(&device, TUN_QUEUE_PACKETS).await?;
         // The queue is the driver's, which drops when it is full: one before it stays empty, and costs each packet a lock.
         if let Err(error) = netlink.remove_qdisc(&device).await {
-            tracing::debug!(error = %crate::error::chain(&error), "the tunnel keeps a queue that it has no use for");
+            tracing::debug!(error = %crate::error::chain(&error), "failed to remove the tunnel device's qdisc");
         }
         let shares = Shares::default();
         let mut network = Self {

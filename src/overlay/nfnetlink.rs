@@ -74,7 +74,7 @@ pub(crate) fn exchange(socket: &Socket, request: &[u8], mut each: impl FnMut(u16
             return Ok(());
         }
     }
-    Err(io::Error::other("the kernel's answer does not end"))
+    Err(io::Error::other("the kernel's netlink response has too many messages"))
 }
 
 /// Hands each message of one datagram to `each`: its type and what follows nfgenmsg. True: an answer is complete.

@@ -54,7 +54,7 @@ pub(crate) fn list(place: &Netns, args: &[&str]) -> Result<Value> {
     if !output.status.success() {
         return Err(failed(String::from_utf8_lossy(&output.stderr).chars().take(MESSAGE_BYTES_MAX).collect()));
     }
-    serde_json::from_slice(&output.stdout).map_err(|e| failed(format!("unreadable answer: {e}")))
+    serde_json::from_slice(&output.stdout).map_err(|e| failed(format!("cannot parse its output: {e}")))
 }
 
 /// Those of one kind (`chain`, `rule`, `set`) in what [`list`] returned.

@@ -40,8 +40,8 @@ impl Outbound {
             // SAFETY: the socket owns its descriptor, and is never replaced.
             Ok(unsafe { AsyncFd::register(socket) }?)
         });
-        let socket =
-            bound.map_err(|source| FabricError::Socket { what: "listen to netfilter's log".into(), source })?;
+        let socket = bound
+            .map_err(|source| FabricError::Socket { what: "subscribe to the netfilter log (NFLOG)".into(), source })?;
         Ok(Self { socket, links: BTreeMap::new() })
     }
 

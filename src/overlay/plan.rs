@@ -79,11 +79,11 @@ pub(crate) fn entrances(port: &PortConfig, has: impl Fn(Family) -> bool) -> Resu
                 let inner = if has(Family::V4) { Family::V4 } else { Family::V6 };
                 Ok((at, inner, Passage::Relay { header: port.proxy_protocol }))
             }
-            (true, Protocol::Udp | Protocol::Sctp) => refused("only tcp can; use 127.0.0.1"),
+            (true, Protocol::Udp | Protocol::Sctp) => refused("only TCP is supported on this address; use 127.0.0.1"),
             (false, _) if has(family) => Ok((at, family, Passage::Nat)),
-            (false, _) => {
-                refused(family.pick("its network has no IPv4", "its network has no IPv6; make that with --ipv6"))
-            }
+            (false, _) => refused(
+                family.pick("its network has no IPv4", "its network has no IPv6; create the network with --ipv6"),
+            ),
         }
     };
     // `::` is all addresses, as for a socket.

@@ -85,7 +85,7 @@ impl Ports {
             io::ErrorKind::AddrInUse => {
                 FabricError::PortInUse { port: number, protocol: protocol.name(), addr, source }
             }
-            _ => FabricError::Socket { what: format!("hold the port {at}/{protocol}"), source },
+            _ => FabricError::Socket { what: format!("reserve port {at}/{protocol}"), source },
         })?;
         self.held.insert(port, (target, held));
         Ok(())

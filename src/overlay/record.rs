@@ -154,7 +154,7 @@ impl Record {
         let text = fs::read(path).map_err(FabricError::file(path, "read it"))?;
         serde_json::from_slice(&text).map_err(|e| FabricError::Corrupt {
             path: path.display().to_string(),
-            what: format!("holds no attachment: {e}"),
+            what: format!("invalid attachment record: {e}"),
         })
     }
 }

@@ -75,7 +75,7 @@ fn attach(name: &str, several: bool, allowed: Offloads) -> Result<Tun> {
     request(&file, libc::TUNSETIFF as _, name, flags).map_err(|e| err("attach to it", e))?;
     // SAFETY: TUNSETPERSIST takes an integer and touches no memory of ours.
     cvt(unsafe { libc::ioctl(file.as_raw_fd(), libc::TUNSETPERSIST as _, 1 as libc::c_ulong) })
-        .map_err(|e| err("keep it", e))?;
+        .map_err(|e| err("make it persistent", e))?;
     // SAFETY: TUNSETOFFLOAD takes an integer and touches no memory of ours.
     let set = |mask| cvt(unsafe { libc::ioctl(file.as_raw_fd(), libc::TUNSETOFFLOAD as _, libc::c_ulong::from(mask)) });
     // The mask belongs to the device and outlives its opener. One that is refused leaves the last as it is.

@@ -224,7 +224,7 @@ pub async fn distribution(
     let late = |_| {
         let (registry, limit) = (reference.registry(), RESOLVE_TIME_MAX.as_secs());
         Failure::Unavailable(format!(
-            "registry {registry} did not answer for {} within {limit} s",
+            "registry {registry} did not respond for {} within {limit} s",
             reference.familiar()
         ))
     };

@@ -57,7 +57,9 @@ impl Host for BoundLocal {
                 match events.recv().await {
                     Ok(event) => return Some((local_event(event), events)),
                     // Docker's stream, too, leaves out what a slow listener missed.
-                    Err(RecvError::Lagged(missed)) => tracing::warn!(missed, "events of this host were lost"),
+                    Err(RecvError::Lagged(missed)) => {
+                        tracing::warn!(missed, "dropped local events because the consumer is too slow")
+                    }
                     Err(RecvError::Closed) => return None,
                 }
             }

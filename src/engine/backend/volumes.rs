@@ -3,6 +3,7 @@
 use super::images::seconds;
 use super::{BoundLocal, internal};
 use api::backend::{Answer, Failure, VolumeData, VolumeRecord, Volumes};
+use node::error::chain;
 use runtime::volumes::VolumeError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ impl Volumes for BoundLocal {
             let made = self.engine.volumes.create(&volume.name, volume.labels, volume.options).await;
             let made = made.map_err(|error| match error {
                 VolumeError::Differs(_) => Failure::Conflict(error.to_string()),
-                error => Failure::Invalid(error.to_string()),
+                error => Failure::Invalid(chain(&error)),
             })?;
             if !known {
                 self.engine.events.tell("volume", "create", &made.name, driver());
@@ -43,7 +44,7 @@ impl Volumes for BoundLocal {
     fn remove_volume<'a>(&'a self, name: &'a str, _force: bool) -> Answer<'a, ()> {
         Box::pin(async move {
             let volume = self.engine.volumes.inspect(name).await;
-            let volume = volume.map_err(|error| Failure::NotFound(error.to_string()))?;
+            let volume = volume.map_err(|error| Failure::NotFound(chain(&error)))?;
             // Of one that is mounted for a task whose container is still being made no container tells.
             let held = self.engine.volumes.holders().map_err(|error| internal(&error))?;
             if held.contains_key(name) || self.used_volumes().iter().any(|path| path.starts_with(&volume.mountpoint)) {

@@ -50,7 +50,7 @@ impl Bridge {
                 holder: PathBuf::from("/proc/self/exe"),
                 host_netns: None,
             };
-            Fabric::start(options).await.map_err(|error| format!("the network bridge did not start: {}", chain(&error)))
+            Fabric::start(options).await.map_err(|error| format!("cannot start the bridge network: {}", chain(&error)))
         };
         self.fabric.get_or_try_init(start).await
     }

@@ -60,7 +60,7 @@ pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Refused> + Send + 'static,
 ) -> Result<T, Refused> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|error| Err(Refused::Failed(format!("the work failed: {error}"))))
+    done.unwrap_or_else(|error| Err(Refused::Failed(format!("internal error: {error}"))))
 }
 
 impl Maker {
@@ -72,7 +72,7 @@ impl Maker {
         let task = task(record, &image, borrowed)?;
         // Known before they are made: a crash leaves none that nobody removes.
         let saved = record.save(&self.dir).await;
-        saved.map_err(|error| Refused::Failed(format!("the container cannot be written down: {error}")))?;
+        saved.map_err(|error| Refused::Failed(format!("cannot save the container's state: {error}")))?;
         let (images, id, kept) = (self.engine.images.clone(), record.id.clone(), image.clone());
         let prepared =
             blocking(move || images.prepare_kept(&id, &kept).map_err(|error| Refused::Failed(error.one_line())));

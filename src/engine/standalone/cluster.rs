@@ -123,10 +123,18 @@ impl Places {
                 // One that has ended tells it with its next start.
                 Ok(_) | Err(Refused::Conflict(_)) => return,
                 Err(Refused::NotNow(error)) => {
-                    tracing::warn!(container = record.id, error, "others do not find it by its new name yet");
+                    tracing::warn!(
+                        container = record.id,
+                        error,
+                        "failed to register the container's new name in cluster DNS; retrying"
+                    );
                 }
                 Err(refused) => {
-                    tracing::error!(container = record.id, error = %refused, "others do not find it by its new name");
+                    tracing::error!(
+                        container = record.id,
+                        error = %refused,
+                        "failed to register the container's new name in cluster DNS"
+                    );
                     return;
                 }
             }
@@ -143,7 +151,7 @@ impl Places {
         while used.changed().await.is_ok() {
             let mut pause = PAUSE_MIN;
             while let Err(error) = self.tell().await {
-                tracing::debug!(%error, "no leader heard which containers are on networks; trying again");
+                tracing::debug!(%error, "failed to report container network attachments to the leader; retrying");
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(PAUSE_MAX);
             }

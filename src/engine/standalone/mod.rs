@@ -222,7 +222,7 @@ impl Standalone {
         let (answer, answered) = oneshot::channel();
         let asked = self.asks.try_send(Ask::Wait { id: id.to_owned(), until, answer });
         async move {
-            let ending = "the daemon is shutting down or has too much to do";
+            let ending = "the daemon is shutting down or overloaded";
             asked.map_err(|_| Refused::NotNow(ending.to_owned()))?;
             answered.await.map_err(|_| Refused::NotNow(ending.to_owned()))
         }

@@ -31,7 +31,11 @@ impl Maker {
             blocking(move || FILES.into_iter().zip(texts).try_for_each(|(name, text)| write(&dir, name, &text))).await;
         if let Err(error) = written {
             // Its links are changed: whoever asked has to know it there.
-            tracing::error!(container = record.id, %error, "the files of a container do not fit its networks");
+            tracing::error!(
+                container = record.id,
+                %error,
+                "failed to update the container's hosts and resolv.conf files"
+            );
         }
         Ok(place.notes())
     }

@@ -129,7 +129,9 @@ impl Maker {
         }
         match self.engine.containers.attach(id, client.options).await {
             Ok(attached) => drop(client.answer.send(attached)),
-            Err(error) => tracing::warn!(container = id, error = %chain(&error), "a client was not attached"),
+            Err(error) => {
+                tracing::warn!(container = id, error = %chain(&error), "failed to attach a client to the container")
+            }
         }
     }
 
@@ -224,7 +226,7 @@ impl Maker {
             None if self.bridge.was_left() => match self.bridge.fabric().await {
                 Ok(fabric) => Some(fabric),
                 Err(error) => {
-                    tracing::warn!(container = record.id, error, "the network of a container was not removed");
+                    tracing::warn!(container = record.id, error, "failed to remove the container's network");
                     None
                 }
             },
@@ -235,7 +237,7 @@ impl Maker {
         for fabric in fabrics.into_iter().flatten() {
             if let Err(error) = fabric.detach(record.task).await {
                 let error = chain(&error);
-                tracing::warn!(container = record.id, error, "the network of a container was not removed");
+                tracing::warn!(container = record.id, error, "failed to remove the container's network");
             }
         }
     }
@@ -327,7 +329,7 @@ impl Maker {
                 continue;
             }
             if let Err(error) = self.engine.volumes.remove(name).await {
-                tracing::warn!(volume = name, error = %chain(&error), "a volume of a container was not removed");
+                tracing::warn!(volume = name, error = %chain(&error), "failed to remove a volume of the container");
             }
         }
     }

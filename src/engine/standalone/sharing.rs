@@ -73,7 +73,8 @@ impl Maker {
         let first = first.ok_or_else(words)?;
         let other = self.engine.containers.spec(id).map_err(|_| missing(id))?;
         let wired = Wired::within(other, first);
-        let wired = wired.map_err(|error| Refused::Failed(format!("the network of container {id}: {error}")))?;
+        let wired =
+            wired.map_err(|error| Refused::Failed(format!("cannot join the network of container {id}: {error}")))?;
         let files = (wired.hosts.clone(), wired.resolv_conf.clone());
         wired.put(spec);
         Ok(files)

@@ -209,7 +209,11 @@ impl Keeper {
                         Ok(exit) if record.runs => record.exit = Some(exit),
                         Ok(_) => {}
                         Err(error) => {
-                            tracing::error!(container = id, error = %chain(&error), "a container cannot be judged");
+                            tracing::error!(
+                                container = id,
+                                error = %chain(&error),
+                                "cannot determine the container's state"
+                            );
                         }
                     }
                 }
@@ -232,7 +236,7 @@ impl Keeper {
                 images.remount(&root).map(drop).map_err(|error| Refused::Failed(error.one_line()))
             });
             if let Err(error) = mounted.await {
-                tracing::error!(container = id, %error, "the files of a container cannot be mounted");
+                tracing::error!(container = id, %error, "failed to mount the container's root file system");
             }
         }
         let mut entry = Entry::new(record, life);
@@ -283,7 +287,7 @@ impl Keeper {
     async fn save(&self, id: &str) {
         let Some(entry) = self.entries.get(id) else { return };
         if let Err(error) = entry.record.save(&self.maker.dir).await {
-            tracing::error!(container = id, error = %chain(&error), "a container cannot be written down");
+            tracing::error!(container = id, error = %chain(&error), "failed to save the container's state");
         }
     }
 
@@ -322,7 +326,7 @@ impl Keeper {
             tokio::spawn(async move {
                 // Recorded so that the next daemon finishes it. Removing is how a full disk is freed, so it goes ahead.
                 if let Err(error) = record.save(&maker.dir).await {
-                    tracing::warn!(container = id, %error, "cannot record the removal of a container");
+                    tracing::warn!(container = id, error = %chain(&error), "cannot record the container's removal");
                 }
                 let removed = maker.remove(&record, following).await;
                 let _ = done.send(Done::Removed(id, removed)).await;
@@ -378,7 +382,7 @@ impl Keeper {
                 }
             }
             Done::Removed(id, Err(refused)) => {
-                tracing::error!(container = id, error = %refused, "a container was not removed");
+                tracing::error!(container = id, error = %refused, "failed to remove the container");
                 let Some(entry) = self.entries.get_mut(&id) else { return };
                 entry.busy = false;
                 entry.record.removing = None;
@@ -450,7 +454,7 @@ impl Keeper {
                 self.over(id).await;
                 if alone {
                     let again = self.is_waiting(id);
-                    tracing::warn!(container = id, error = %refused, again, "a container was not started again");
+                    tracing::warn!(container = id, error = %refused, again, "failed to restart the container");
                 }
                 asked.into_iter().for_each(|client| drop(client.send(Err(refused.clone()))));
             }

@@ -44,7 +44,8 @@ pub fn files(task: &Task, given: &Contents) -> Result<Vec<ContentFile>, EngineEr
     let mut files = Vec::new();
     for (number, reference) in spec.secrets.iter().enumerate() {
         let secret = given.secrets.get(&(reference.id, reference.version));
-        let secret = secret.ok_or_else(|| EngineError(format!("secret {} has not arrived here", reference.name)))?;
+        let secret = secret
+            .ok_or_else(|| EngineError(format!("secret {} has not been delivered to this node", reference.name)))?;
         let mut data = secret.spec.data.clone();
         if secret.spec.templated {
             let filled = fill_one(ContentId::Secret(reference.id), data.expose(), task, given);
@@ -58,7 +59,8 @@ pub fn files(task: &Task, given: &Contents) -> Result<Vec<ContentFile>, EngineEr
     }
     for (number, reference) in spec.configs.iter().enumerate() {
         let config = given.configs.get(&(reference.id, reference.version));
-        let config = config.ok_or_else(|| EngineError(format!("config {} has not arrived here", reference.name)))?;
+        let config = config
+            .ok_or_else(|| EngineError(format!("config {} has not been delivered to this node", reference.name)))?;
         let (mut data, mut is_secret) = (Sensitive::new(config.spec.data.clone()), false);
         if config.spec.templated {
             let filled = fill_one(ContentId::Config(reference.id), data.expose(), task, given);
@@ -90,7 +92,7 @@ pub fn put(files: &[ContentFile], dir: &Path, memory: Option<&Path>) -> Result<V
         let folder = match (content.is_secret, memory) {
             (false, _) => dir,
             (true, Some(memory)) => memory,
-            (true, None) => return Err(EngineError("there is no memory for secrets".to_owned())),
+            (true, None) => return Err(EngineError("the tmpfs for secrets is not available".to_owned())),
         };
         let path = folder.join(&content.name);
         write(&path, content.data.expose(), &content.file)?;

@@ -57,10 +57,10 @@ pub(super) async fn end_of(containers: &Containers, id: &str) -> Exit {
         if matches!(error, Error::NotFound(_))
             && let Err(Error::NotFound(_)) = containers.status(id).await
         {
-            tracing::error!(container = id, "the shim of a container is gone; killing what is left of it");
+            tracing::error!(container = id, "the container's shim is gone; killing its remaining processes");
             return put_down(containers, id).await;
         }
-        tracing::warn!(container = id, error = %chain(&error), "a container cannot be waited for; trying again");
+        tracing::warn!(container = id, error = %chain(&error), "failed to wait for the container; retrying");
         pauses.pause().await;
     }
 }
@@ -72,7 +72,7 @@ pub(super) async fn put_down(containers: &Containers, id: &str) -> Exit {
         match containers.put_down(id).await {
             Ok(exit) => return exit,
             Err(error) => {
-                tracing::error!(container = id, error = %chain(&error), "a container was not killed; trying again");
+                tracing::error!(container = id, error = %chain(&error), "failed to kill the container; retrying");
             }
         }
         pauses.pause().await;
@@ -96,7 +96,7 @@ pub(super) async fn find(containers: &Containers, task: &Task) -> Found {
                 return Found::Nothing;
             }
             Err(error) => {
-                tracing::warn!(container = %id, error = %chain(&error), "a container does not tell how it is");
+                tracing::warn!(container = %id, error = %chain(&error), "failed to get the container's status");
                 pauses.pause().await;
             }
         }

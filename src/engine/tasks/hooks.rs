@@ -37,7 +37,7 @@ pub(super) async fn pre_stop(containers: &Containers, id: &str, grace: Duration)
         let words = match timeout_at(give_up, run(containers, id, hook)).await {
             Ok(Ok(())) => continue,
             Ok(Err(words)) => words,
-            Err(_) => format!("did not end within the grace period of {grace:?}"),
+            Err(_) => format!("did not finish within the grace period of {grace:?}"),
         };
         tracing::warn!(container = id, "pre_stop[{index}]: {words}");
     }

@@ -47,7 +47,7 @@ pub(crate) fn all_limits(wanted: &ContainerLimits) -> Result<Resources, EngineEr
 /// The kernel knows disks by number.
 fn block_rate(rate: &model::BlockRate) -> Result<BlockRate, EngineError> {
     let disk = std::fs::metadata(&rate.path).ok().filter(|data| data.file_type().is_block_device());
-    let number = disk.ok_or_else(|| EngineError(format!("{} is not a disk of this host", rate.path)))?.rdev();
+    let number = disk.ok_or_else(|| EngineError(format!("{} is not a block device on this host", rate.path)))?.rdev();
     let of = match rate.of {
         model::RateOf::ReadBytes => RateOf::ReadBytes,
         model::RateOf::WriteBytes => RateOf::WriteBytes,
@@ -117,10 +117,10 @@ fn assigned(task: &Task, kind: &str) -> Result<Vec<String>, EngineError> {
     let units = task.assigned_resources.get(model::GPU_RESOURCE).map(|units| &units.names[..]).unwrap_or_default();
     if units.is_empty() {
         return Err(EngineError(format!(
-            "this node does not say which GPUs it has: start its daemon with --node-generic-resource {}=NAME, where \
-             {kind}=NAME is a device that {} describe",
+            "this node advertises no named GPUs: start its daemon with --node-generic-resource {}=NAME, where \
+             {kind}=NAME is a CDI device defined in {}",
             model::GPU_RESOURCE,
-            DIRECTORIES.join(" and ")
+            DIRECTORIES.join(" or ")
         )));
     }
     Ok(units.iter().map(|name| format!("{kind}={name}")).collect())

@@ -117,13 +117,13 @@ impl LocalEngine {
     /// the task's end.
     pub async fn remove_container(&self, id: &str) -> Result<(), String> {
         let spec = self.containers.spec(id).map_err(|error| node::error::chain(&error))?;
-        let task = task_of(id, &spec).ok_or_else(|| format!("container {id} is not of a task"))?;
+        let task = task_of(id, &spec).ok_or_else(|| format!("container {id} does not belong to a task"))?;
         if matches!(self.containers.status(id).await, Ok(Status::Running { .. } | Status::Paused { .. })) {
             self.tell("kill", id, &[("signal", libc::SIGKILL.to_string())]);
         }
         self.clean_task(task).await;
         match self.containers.spec(id) {
-            Ok(_) => Err(format!("container {id} could not be removed: the daemon's log says why")),
+            Ok(_) => Err(format!("cannot remove container {id}: see the daemon log for the cause")),
             Err(_) => Ok(()),
         }
     }
@@ -156,7 +156,7 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, EngineError> {
     match tokio::task::spawn_blocking(work).await {
         Ok(result) => result,
-        Err(error) => Err(EngineError(format!("the work failed: {error}"))),
+        Err(error) => Err(EngineError(format!("internal error: {error}"))),
     }
 }
 
@@ -224,7 +224,7 @@ impl Engine for LocalEngine {
             let signal = stop_signal(&containers, &id);
             let grace = hooks::pre_stop(&containers, &id, grace).await;
             if let Err(error) = containers.stop(&id, signal, grace).await {
-                tracing::warn!(%task, error = %node::error::chain(&error), "a container did not stop as asked; killing it");
+                tracing::warn!(%task, error = %node::error::chain(&error), "failed to stop the container; killing it");
                 exit::put_down(&containers, &id).await;
             }
         })
@@ -300,7 +300,7 @@ impl Engine for LocalEngine {
                 ids.into_iter().filter_map(|id| of_task(&id).map(|task| (id, task))).collect();
             // Adopts what runs, and buries what lost its shim.
             if let Err(error) = engine.containers.recover(tasks.keys().cloned().collect()).await {
-                tracing::error!(error = %node::error::chain(&error), "containers could not be looked at");
+                tracing::error!(error = %node::error::chain(&error), "failed to recover existing containers");
             }
             // A crash between the two may have left the volumes of a container that is gone.
             let owners = engine.volumes.owners().await.unwrap_or_default();

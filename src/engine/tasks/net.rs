@@ -50,7 +50,7 @@ impl Net {
 
     fn member(&self) -> Result<(NodeId, Fabric), EngineError> {
         let fabric = self.fabric.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        fabric.ok_or_else(|| EngineError("the network of this node has not started".to_owned()))
+        fabric.ok_or_else(|| EngineError("this node's network has not started".to_owned()))
     }
 
     fn set(&self, fabric: Option<(NodeId, Fabric)>) {

@@ -29,7 +29,7 @@ pub(super) async fn tcp(place: &Place, port: u16, limit: Duration) -> Probed {
     match timeout(limit, connect(place, port)).await {
         Ok(Ok(_)) => Probed { good: true, words: format!("connected to :{port}") },
         Ok(Err(error)) => Probed { good: false, words: format!("connect :{port}: {}", words_of(&error)) },
-        Err(_) => Probed { good: false, words: format!("connect :{port}: no answer within {limit:?}") },
+        Err(_) => Probed { good: false, words: format!("connect :{port}: no response within {limit:?}") },
     }
 }
 
@@ -39,10 +39,10 @@ pub(super) async fn http(place: &Place, port: u16, path: &str, host: &str, limit
     match timeout(limit, get(place, port, path, host)).await {
         Ok(Ok(status)) => {
             let good = status.is_success() || status.is_redirection();
-            Probed { good, words: format!("{what} answered {}", status.as_u16()) }
+            Probed { good, words: format!("{what} returned {}", status.as_u16()) }
         }
         Ok(Err(words)) => Probed { good: false, words: format!("{what}: {words}") },
-        Err(_) => Probed { good: false, words: format!("{what}: no answer within {limit:?}") },
+        Err(_) => Probed { good: false, words: format!("{what}: no response within {limit:?}") },
     }
 }
 
@@ -57,7 +57,7 @@ async fn get(place: &Place, port: u16, path: &str, host: &str) -> Result<StatusC
         .map_err(|error| error.to_string())?;
     let mut client = http1::Builder::new();
     client.max_buf_size(HEADERS_BYTES_MAX);
-    let not_http = |error: hyper::Error| format!("no HTTP answer: {}", node::error::chain(&error));
+    let not_http = |error: hyper::Error| format!("no HTTP response: {}", node::error::chain(&error));
     let (mut sender, connection) = client.handshake(TokioIo::new(stream)).await.map_err(not_http)?;
     let answer = sender.send_request(request);
     tokio::pin!(answer);

@@ -39,10 +39,10 @@ async fn status(status: &str) -> (bool, String) {
 #[tokio::test]
 async fn an_answer_of_200_to_399_is_good_and_a_redirect_is_not_followed() {
     for good in ["200 OK", "204 No Content", "302 Found", "399 Odd"] {
-        assert_eq!(status(good).await, (true, format!("GET :PORT/ready answered {}", &good[..3])));
+        assert_eq!(status(good).await, (true, format!("GET :PORT/ready returned {}", &good[..3])));
     }
     for bad in ["400 Bad Request", "404 Not Found", "503 Service Unavailable"] {
-        assert_eq!(status(bad).await, (false, format!("GET :PORT/ready answered {}", &bad[..3])));
+        assert_eq!(status(bad).await, (false, format!("GET :PORT/ready returned {}", &bad[..3])));
     }
     // An informational answer is followed by the one that counts.
     let (port, _) = answering("HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 500 Oh\r\n\r\n").await;
@@ -71,21 +71,21 @@ async fn a_body_is_not_waited_for_and_headers_without_end_are_not_read() {
     let endless = format!("HTTP/1.1 200 OK\r\nX: {}", "x".repeat(1 << 20));
     let (port, _) = answering(endless).await;
     let probed = http(&here(), port, "/", "", LIMIT).await;
-    assert!(!probed.good && probed.words.contains("no HTTP answer"), "{}", probed.words);
+    assert!(!probed.good && probed.words.contains("no HTTP response"), "{}", probed.words);
 }
 
 #[tokio::test]
 async fn what_is_no_answer_fails_in_words() {
     let (port, _) = answering("SSH-2.0-OpenSSH_9.9\r\n").await;
     let probed = http(&here(), port, "/", "", LIMIT).await;
-    assert!(!probed.good && probed.words.starts_with(&format!("GET :{port}/: no HTTP answer: ")), "{}", probed.words);
+    assert!(!probed.good && probed.words.starts_with(&format!("GET :{port}/: no HTTP response: ")), "{}", probed.words);
     let (port, _) = answering("").await;
     assert!(!http(&here(), port, "/", "", LIMIT).await.good, "it hangs up");
     // It listens, and nobody accepts.
     let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("bind");
     let port = silent.local_addr().expect("address").port();
     let probed = http(&here(), port, "/", "", Duration::from_millis(50)).await;
-    assert_eq!((probed.good, probed.words), (false, format!("GET :{port}/: no answer within 50ms")));
+    assert_eq!((probed.good, probed.words), (false, format!("GET :{port}/: no response within 50ms")));
     drop(silent);
     let probed = http(&here(), port, "/", "", LIMIT).await;
     assert_eq!((probed.good, probed.words), (false, format!("GET :{port}/: connection refused")));

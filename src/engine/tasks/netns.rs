@@ -92,13 +92,14 @@ impl LocalEngine {
     /// That of another task of this node.
     async fn network_of(&self, lender: TaskId) -> Result<Wired, EngineError> {
         let id = container_id(lender);
-        let of = |error: EngineError| EngineError(format!("the network of {}: {error}", &id[..12]));
+        let of =
+            |error: EngineError| EngineError(format!("cannot join the network of container {}: {error}", &id[..12]));
         match self.containers.status(&id).await {
             Ok(Status::Running { pid, .. } | Status::Paused { pid, .. }) => {
                 let spec = self.containers.spec(&id).map_err(|error| of(line(&error)))?;
                 blocking(move || Wired::within(spec, pid)).await.map_err(of)
             }
-            Ok(Status::Created { .. } | Status::Exited(_)) => Err(of(EngineError("it does not run".to_owned()))),
+            Ok(Status::Created { .. } | Status::Exited(_)) => Err(of(EngineError("it is not running".to_owned()))),
             Err(error) => Err(of(line(&error))),
         }
     }

@@ -33,7 +33,7 @@ impl LocalEngine {
         self.tell("create", &id, &[]);
         let health = probing::merge(task.spec.container.health_check.as_ref(), image_health);
         if let Some(kind) = health.as_ref().and_then(probing::unknown_kind) {
-            tracing::warn!(task = %task.id, kind, "the image's health check is of an unknown kind, and is not run");
+            tracing::warn!(task = %task.id, kind, "ignoring the image's health check: unknown type");
         }
         Ok(Prepared { container_id: id, health })
     }
@@ -78,7 +78,7 @@ impl LocalEngine {
         // Dropping a pull ends it; a registry that does not answer would hold it for minutes.
         match progress.given_up.run_until_cancelled(ensured).await {
             Some(image) => image.map(drop).map_err(|error| EngineError(error.one_line())),
-            None => Err(EngineError(format!("the pull of {} was given up", task.spec.container.image))),
+            None => Err(EngineError(format!("the pull of {} was cancelled", task.spec.container.image))),
         }
     }
 
@@ -105,7 +105,7 @@ impl LocalEngine {
             let rootfs = engine.images.prepare(&id, &prepared).map_err(|error| EngineError(error.one_line()))?;
             let files = engine.files(&id);
             contents::folder(&files).map_err(|error| line(&error))?;
-            let failed = |error| EngineError(format!("there is no memory for secrets: {error}"));
+            let failed = |error| EngineError(format!("cannot set up the tmpfs for secrets: {error}"));
             let memory = given.iter().any(|file| file.is_secret).then(|| engine.secrets.folder(&id));
             let memory = memory.transpose().map_err(failed)?;
             let mut mounts = contents::put(&given, &files, memory.as_deref())?;
@@ -138,7 +138,7 @@ impl LocalEngine {
             Err(_) => Ok(()),
         };
         if let Err(error) = detached {
-            tracing::warn!(%task, %error, "the network of a task was not removed");
+            tracing::warn!(%task, %error, "failed to remove the task's network");
         }
     }
 
@@ -150,18 +150,18 @@ impl LocalEngine {
                 tracing::debug!(%task, error = %node::error::chain(&error), "nothing to kill");
             }
             if let Err(error) = self.containers.delete(&id).await {
-                tracing::warn!(%task, error = %node::error::chain(&error), "a container was not removed");
+                tracing::warn!(%task, error = %node::error::chain(&error), "failed to remove the task's container");
             }
         }
         self.events.forget(task);
         self.release_network(task).await;
         if let Err(error) = self.volumes.let_go(&task.to_string()).await {
-            tracing::warn!(%task, error = %node::error::chain(&error), "a volume of a task stays mounted");
+            tracing::warn!(%task, error = %node::error::chain(&error), "failed to unmount a volume of the task");
         }
         // After the container, which would count as their user.
         let in_use = |path: &Path| self.containers.binding(path).map_or(true, |users| !users.is_empty());
         if let Err(error) = self.volumes.remove_owned(&task.to_string(), in_use).await {
-            tracing::warn!(%task, error = %node::error::chain(&error), "a volume of a task was not removed");
+            tracing::warn!(%task, error = %node::error::chain(&error), "failed to remove a volume of the task");
         }
         let (images, files, secrets, name) = (self.images.clone(), self.files(&id), self.secrets.clone(), id.clone());
         let removed = blocking(move || {
@@ -170,11 +170,12 @@ impl LocalEngine {
                 Ok(()) | Err(_) => Ok(()),
             };
             let of_image = images.release(&name).map_err(|error| EngineError(error.one_line()));
-            let of_secrets = secrets.remove(&name).map_err(|error| EngineError(format!("its secrets: {error}")));
+            let of_secrets =
+                secrets.remove(&name).map_err(|error| EngineError(format!("cannot remove its secrets: {error}")));
             of_files.and(of_image).and(of_secrets)
         });
         if let Err(error) = removed.await {
-            tracing::warn!(%task, %error, "files of a task were not removed");
+            tracing::warn!(%task, %error, "failed to remove the task's files");
         }
         if let Some(attributes) = known {
             self.events.tell("container", "destroy", &id, attributes);
@@ -187,14 +188,14 @@ impl LocalEngine {
     pub(super) async fn give_back(&self) {
         match self.containers.remove_parent_cgroup().await {
             Ok(true) => {}
-            Ok(false) => tracing::warn!("something of this node still runs, and its control group stays"),
+            Ok(false) => tracing::warn!("not removing the node's cgroup: it still has running processes"),
             Err(error) => {
-                tracing::warn!(error = %node::error::chain(&error), "the control group of this node was not removed");
+                tracing::warn!(error = %node::error::chain(&error), "failed to remove the node's cgroup");
             }
         }
         let secrets = self.secrets.clone();
         if let Err(error) = blocking(move || secrets.close().map_err(|error| line(&error))).await {
-            tracing::warn!(%error, "the memory for secrets was not given back");
+            tracing::warn!(%error, "failed to unmount the tmpfs for secrets");
         }
     }
 }

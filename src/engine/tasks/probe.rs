@@ -91,7 +91,7 @@ fn words(test: &[String], shell: impl Fn() -> Vec<String>) -> Result<Vec<String>
             let shell = shell.unwrap_or_else(|| SHELL.map(str::to_owned).to_vec());
             Ok(shell.into_iter().chain(words.iter().cloned()).collect())
         }
-        Some((kind, _)) => Err(EngineError(format!("health check of unknown kind {kind}"))),
+        Some((kind, _)) => Err(EngineError(format!("unknown health check type {kind}"))),
         None => Err(EngineError("empty health check".to_owned())),
     }
 }

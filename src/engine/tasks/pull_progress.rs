@@ -87,7 +87,7 @@ impl Pulling {
             text += &format!(", {} of {} MB", megabytes(current), megabytes(total));
         }
         if let Some(reason) = &self.retrying {
-            text += &format!(" (trying again: {reason})");
+            text += &format!(" (retrying: {reason})");
         }
         text
     }
@@ -155,7 +155,7 @@ mod tests {
         assert_eq!(pulling.step(&step("b", half), at(5000)), None);
         let retry = PullState::Retrying { attempt: 1, reason: "reset".to_owned() };
         let words = pulling.step(&step("b", retry), at(6000)).expect("news");
-        assert!(words.ends_with("MB (trying again: reset)"), "{words}");
+        assert!(words.ends_with("MB (retrying: reset)"), "{words}");
         let words = pulling.step(&step("b", PullState::PullComplete), at(7000));
         assert_eq!(words.as_deref(), Some("pulling image web:1: 2 of 2 layers, 12.0 of 12.0 MB"));
     }

@@ -196,7 +196,7 @@ async fn one(place: &Place<'_>, mount: &TaskMount) -> Result<Mount, EngineError>
         MountSource::Bind { path: source, propagation, create } => {
             let source = PathBuf::from(source);
             let api = place.own_api.instead_of(&source);
-            if let Some(kind) = api.map_err(|error| EngineError(format!("the socket of the API: {error}")))? {
+            if let Some(kind) = api.map_err(|error| EngineError(format!("cannot mount the API socket: {error}")))? {
                 return Ok(Mount { target, kind, read_only: mount.read_only });
             }
             if *create && !source.exists() {

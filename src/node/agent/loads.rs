@@ -60,7 +60,7 @@ async fn connections(fabric: &dyn Fabric, counted: &BTreeSet<ServiceId>) -> BTre
         return BTreeMap::new();
     }
     let all = fabric.connections().await.unwrap_or_else(|error| {
-        tracing::debug!(%error, "connections are not counted");
+        tracing::debug!(%error, "failed to count connections");
         BTreeMap::new()
     });
     all.into_iter().filter(|(service, _)| counted.contains(service)).collect()

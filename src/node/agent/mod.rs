@@ -307,7 +307,7 @@ impl Shell {
                 Found::Nothing if ended => (None, None),
                 // A task runs once: its container was lost, by a reboot for example, and its exit code with it.
                 Found::Nothing if has_run(&task.status) => {
-                    let error = "the container was lost while the daemon was away".to_owned();
+                    let error = "the container was lost while the daemon was not running".to_owned();
                     (Some(Observation::Exited { code: LOST_EXIT_CODE, oom_killed: false, error }), None)
                 }
                 // The daemon ended while it was made ready: it is made ready anew when it is assigned again. What there
@@ -369,7 +369,7 @@ impl Shell {
         let task = Arc::new(task);
         local.task = task.clone();
         if let Err(error) = self.records.put(&task) {
-            tracing::error!(task = %id, error = %crate::error::chain(&error), "a status was not recorded");
+            tracing::error!(task = %id, error = %crate::error::chain(&error), "failed to save the task's status");
         }
     }
 
@@ -425,7 +425,7 @@ impl Shell {
                 let (engine, until, grace) = (self.engine.clone(), self.clock.boot_ms(until), self.grace(task));
                 tokio::spawn(async move {
                     if let Err(error) = engine.lease(task, until, grace).await {
-                        tracing::warn!(%task, %error, "the lease of a task was not prolonged");
+                        tracing::warn!(%task, %error, "failed to renew the task's lease");
                     }
                 });
             }
@@ -465,7 +465,7 @@ impl Shell {
                 Ok(()) => match given_up.run_until_cancelled(operations.acquire()).await {
                     Some(Ok(_permit)) => engine.prepare(task, contents).await,
                     Some(Err(_)) => return,
-                    None => Err(EngineError("it was given up before it was made ready".to_owned())),
+                    None => Err(EngineError("the task was cancelled before it was prepared".to_owned())),
                 },
                 Err(error) => Err(error),
             };
@@ -558,7 +558,7 @@ impl Shell {
             self.tasks.remove(&id);
             self.unsent.remove(&id);
             if let Err(error) = self.records.remove(id) {
-                tracing::warn!(task = %id, error = %crate::error::chain(&error), "a record stays behind");
+                tracing::warn!(task = %id, error = %crate::error::chain(&error), "failed to remove the task's record");
             }
         }
     }
@@ -584,7 +584,7 @@ impl Shell {
             FromSession::Assigned(_) if self.leaving => {}
             FromSession::Assigned(assignments) => self.assigned(*assignments),
             FromSession::Removed => {
-                tracing::warn!("this node was removed from the cluster: its tasks are stopped");
+                tracing::warn!("this node was removed from the cluster; stopping its tasks");
                 self.input(Input::Assigned { complete: true, tasks: Vec::new(), removed: Vec::new() });
             }
         }
@@ -606,7 +606,7 @@ impl Shell {
             match self.network.apply_delta(delta) {
                 Ok(()) => drop(self.fabric_state.send_replace(Some(self.network.clone()))),
                 Err(error) => {
-                    tracing::error!(%error, "a change of the network does not fit; asking for all of it");
+                    tracing::error!(%error, "failed to apply an incremental network update; requesting the full state");
                     self.sessions.send_modify(|wish| wish.anew += 1);
                 }
             }

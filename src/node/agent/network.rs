@@ -87,7 +87,7 @@ pub(super) async fn run(
         let result = fabric.apply(state, avoided).await;
         retry = result.is_err();
         if let Err(error) = result {
-            tracing::warn!(%error, "the network is not as it should be; trying again");
+            tracing::warn!(%error, "failed to configure the network; retrying");
         }
     }
 }

@@ -32,7 +32,7 @@ impl Records {
     /// Opens or makes the folder.
     pub fn open(dir: &Path) -> Result<Self, RecordError> {
         let tasks = dir.join("tasks");
-        std::fs::create_dir_all(&tasks).map_err(|source| RecordError::Io { verb: "make", path: tasks, source })?;
+        std::fs::create_dir_all(&tasks).map_err(|source| RecordError::Io { verb: "create", path: tasks, source })?;
         Ok(Self { dir: dir.to_owned() })
     }
 
@@ -71,7 +71,11 @@ impl Records {
             match std::fs::read(&path).and_then(|bytes| decode_task(&bytes).map_err(io::Error::other)) {
                 Ok(task) => tasks.push(Arc::new(task)),
                 Err(error) => {
-                    tracing::warn!(path = %path.display(), %error, "damaged task record; the task starts anew")
+                    tracing::warn!(
+                        path = %path.display(),
+                        %error,
+                        "damaged task record; the task will be started again"
+                    )
                 }
             }
         }

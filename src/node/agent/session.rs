@@ -136,7 +136,7 @@ pub async fn run(
                 if managers.leader().is_some_and(|(node, _)| node == leader) {
                     managers.forget_leader();
                 }
-                tracing::info!(?reason, "the session with the manager ended");
+                tracing::info!(%reason, "the session with the manager ended");
                 match reason {
                     _ if since.elapsed() >= LASTING => Next::Now,
                     Over::Leader => Next::Soon,
@@ -237,7 +237,7 @@ async fn connect(endpoint: &Endpoint, managers: &Managers, wishes: &Wishes) -> R
             continue;
         }
         match ask(node, address).await {
-            Err(_) => last = Failed::because(format!("manager {address} did not answer")),
+            Err(_) => last = Failed::because(format!("manager {address} did not respond")),
             Ok(Err(reason)) => last = reason,
             Ok(Ok(Answer::Open(opened))) => {
                 managers.leads(node);
@@ -249,10 +249,10 @@ async fn connect(endpoint: &Endpoint, managers: &Managers, wishes: &Wishes) -> R
                 match ask(leader, at).await {
                     Ok(Ok(Answer::Open(opened))) => return Ok((leader, opened)),
                     Ok(Ok(Answer::Elsewhere(..))) => {
-                        last = Failed::because(format!("{at} is not the leader any more"));
+                        last = Failed::because(format!("{at} is no longer the leader"));
                     }
                     Ok(Err(reason)) => last = reason,
-                    Err(_) => last = Failed::because(format!("leader {at} did not answer")),
+                    Err(_) => last = Failed::because(format!("leader {at} did not respond")),
                 }
             }
         }
@@ -290,7 +290,8 @@ async fn try_one(
     let message = pb::dispatch::from_node::Message::Open(open);
     send(&mut sender, message).await?;
     let frame = receiver.receive().await?;
-    let frame = frame.ok_or_else(|| Failed::because(format!("manager {address} ended the session at once")))?;
+    let frame =
+        frame.ok_or_else(|| Failed::because(format!("manager {address} closed the session without a response")))?;
     let reply = pb::dispatch::ToNode::decode(frame).map_err(WireError::from)?;
     match reply.message {
         Some(pb::dispatch::to_node::Message::Opened(opened)) => {
@@ -301,7 +302,7 @@ async fn try_one(
             Some(leader) => Ok(Answer::Elsewhere(NodeId::from_wire(leader.node)?, SocketAddr::from_wire(leader.addr)?)),
             None => Err(Failed::because(failure.message)),
         },
-        Some(_) | None => Err(Failed::because(format!("manager {address} answered out of turn"))),
+        Some(_) | None => Err(Failed::because(format!("manager {address} sent an unexpected response"))),
     }
 }
 
@@ -322,6 +323,17 @@ enum Over {
     /// Another manager leads now.
     Leader,
     Peer(String),
+}
+
+impl std::fmt::Display for Over {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Agent => "the agent is stopping",
+            Self::Changed => "this node is reconnecting to resynchronize",
+            Self::Leader => "the leader changed",
+            Self::Peer(reason) => reason,
+        })
+    }
 }
 
 /// Heartbeats that may be answered with a lease still; an answer that is older is worth none.
@@ -423,7 +435,7 @@ async fn converse(
             }
             _ = beat.tick() => {
                 if heard.elapsed() > period * SILENT_PERIODS + control.allowance(leader) {
-                    break Over::Peer("the manager is silent".to_owned());
+                    break Over::Peer("the manager stopped responding to heartbeats".to_owned());
                 }
                 let heartbeat = pulse.beat();
                 if let Err(error) = send(&mut sender, pb::dispatch::from_node::Message::Heartbeat(heartbeat)).await {

@@ -29,7 +29,7 @@ pub const FILE_BYTES_MAX: usize = 1024 * 1024 * 1024;
 pub enum EnvelopeError {
     #[error("it is not a swarm backup")]
     NotABackup,
-    #[error("it has format version {found} and this program reads version {VERSION}; use a newer swarm")]
+    #[error("it has format version {found} and this binary supports version {VERSION}; use a newer swarm")]
     Version { found: u16 },
     #[error("the passphrase is wrong")]
     WrongPassphrase,
@@ -37,7 +37,7 @@ pub enum EnvelopeError {
     Damaged,
     #[error("it is larger than {FILE_BYTES_MAX} bytes")]
     TooLarge,
-    #[error("no key can be derived from the passphrase: {0}")]
+    #[error("cannot derive a key from the passphrase: {0}")]
     Derivation(argon2::Error),
 }
 

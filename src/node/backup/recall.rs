@@ -40,7 +40,11 @@ fn load(path: &Path) -> io::Result<Pending> {
 /// Runs on every manager, and returns at once on those that were not restored from a backup.
 pub async fn run(path: PathBuf, endpoint: Endpoint, addresses: Addresses, feed: StoreFeed) {
     let mut pending = load(&path).unwrap_or_else(|error| {
-        tracing::warn!(path = %path.display(), %error, "cannot read the nodes to recall; they must join again");
+        tracing::warn!(
+            path = %path.display(),
+            %error,
+            "cannot read the list of nodes to contact after the restore; they must join again"
+        );
         Vec::new()
     });
     let mut pause = PAUSE_MIN;
@@ -52,7 +56,11 @@ pub async fn run(path: PathBuf, endpoint: Endpoint, addresses: Addresses, feed: 
         if pending.len() != before
             && let Err(error) = save(&path, &pending)
         {
-            tracing::warn!(path = %path.display(), %error, "cannot store the nodes to recall");
+            tracing::warn!(
+                path = %path.display(),
+                %error,
+                "cannot save the list of nodes to contact after the restore"
+            );
         }
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(PAUSE_MAX);

@@ -35,7 +35,7 @@ pub(super) enum CallError {
     Transport(#[from] TransportError),
     #[error(transparent)]
     Wire(#[from] WireError),
-    #[error("its task records did not arrive within their limits of time and size")]
+    #[error("its task records exceeded the time or size limit")]
     Limit,
 }
 
@@ -56,7 +56,7 @@ impl Responder {
             let responder = self.clone();
             async move {
                 if responder.respond(peer, stream).await.is_none() {
-                    tracing::warn!(peer = %peer.address, "a request to rejoin was rejected or broke off");
+                    tracing::warn!(peer = %peer.address, "a rejoin request was rejected or interrupted");
                 }
             }
         })
@@ -155,7 +155,10 @@ async fn ask(endpoint: &Endpoint, backup: &View, target: (NodeId, SocketAddr)) -
         let survivor = Survivor { node, hostname: reply.hostname, tasks };
         Ok::<_, CallError>(Answer { survivor, address, peers: decode_addresses(reply.peers)? })
     };
-    Ok(answer.await.inspect_err(|error| tracing::info!(%node, %address, %error, "a node does not answer")).ok())
+    Ok(answer
+        .await
+        .inspect_err(|error| tracing::info!(%node, %address, %error, "node did not respond to the rejoin request"))
+        .ok())
 }
 
 /// Managers of every version answer this, with or without a quorum.

@@ -93,7 +93,7 @@ impl CarriedIo {
     fn take(&mut self, receiver: FrameReceiver, frame: Result<Option<Bytes>, TransportError>) -> io::Result<()> {
         match frame {
             Ok(Some(frame)) if frame.is_empty() => {
-                Err(io::Error::new(io::ErrorKind::InvalidData, "an empty piece of a carried connection"))
+                Err(io::Error::new(io::ErrorKind::InvalidData, "empty frame on a proxied connection"))
             }
             Ok(Some(frame)) => {
                 (self.received, self.receiving) = (frame, Receiving::Idle(receiver));

@@ -123,11 +123,11 @@ async fn more_connections_than_the_api_takes_are_refused_in_words() {
     for _ in 0..AHEAD {
         kept.push(world.dial().await.unwrap());
     }
-    assert!(world.dial().await.err().unwrap().to_string().contains("too busy"));
+    assert!(world.dial().await.err().unwrap().to_string().contains("too many pending connections"));
     drop(world.connections.recv().await.unwrap());
     world.dial().await.unwrap();
     world.connections.close();
-    assert!(world.dial().await.err().unwrap().to_string().contains("not served now"));
+    assert!(world.dial().await.err().unwrap().to_string().contains("API is not available"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -138,7 +138,7 @@ async fn an_address_where_nobody_answers_does_not_hide_one_where_the_node_is() {
     assert!(dial(&world.manager, NODE, &addresses, WITHIN).await.is_ok());
     let within = Duration::from_millis(200);
     let failure = dial(&world.manager, NODE, &addresses[..1], within).await.err().unwrap();
-    assert!(failure.to_string().contains("no answer from"), "{failure}");
+    assert!(failure.to_string().contains("no response from"), "{failure}");
     let failure = dial(&world.manager, NODE, &[], within).await.err().unwrap();
-    assert_eq!(failure.to_string(), "no address of it is known");
+    assert_eq!(failure.to_string(), "the node's address is unknown");
 }

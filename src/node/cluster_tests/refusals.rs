@@ -35,7 +35,7 @@ async fn each_way_of_not_getting_in_has_its_own_words() {
     let foreign = other[0].token(NodeRole::Worker).await;
     said.push((refused(&joiner, &foreign, &at, manager).await, "CA"));
     let nobody = SocketAddr::new(Ipv4Addr::new(127, 77, 40, 99).into(), QUIC_PORT);
-    said.push((refused(&joiner, &good, &[nobody], manager).await, "no answer from"));
+    said.push((refused(&joiner, &good, &[nobody], manager).await, "no response from"));
     // A refusal in words wins over an address nobody answers at.
     let words = refused(&joiner, &wrong, &[at[0], nobody], manager).await;
     assert!(words.contains("not valid for this cluster"), "{words}");

@@ -23,7 +23,7 @@ async fn a_task_runs_where_it_is_assigned_and_its_log_is_read_from_there() {
     };
     // An address that is another node's by now does not hide the right one; that there is none is said.
     let lines = fetch(&[hosts[0].listen(), address]).await.unwrap();
-    assert!(fetch(&[]).await.err().unwrap().contains("no address"));
+    assert!(fetch(&[]).await.err().unwrap().contains("address is unknown"));
     let lines: Vec<_> = timeout(SOON, crate::logs::merge::items(lines).collect()).await.expect("the log ends");
     assert_eq!(lines.len(), 1);
     let (from, line) = lines[0].as_ref().unwrap();

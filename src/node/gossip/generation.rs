@@ -30,7 +30,10 @@ pub enum GenerationError {
         source: io::Error,
     },
     /// It holds something else.
-    #[error("{} does not hold a number (delete the file: the clock takes its place)", path.display())]
+    #[error(
+        "{} does not contain a number (delete the file; the generation is then taken from the clock)",
+        path.display()
+    )]
     Damaged {
         /// The file.
         path: PathBuf,

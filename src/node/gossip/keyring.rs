@@ -24,7 +24,7 @@ pub enum KeyRingError {
     #[error("there is no gossip key (the node has not joined, or its state is damaged)")]
     Empty,
     /// Too many.
-    #[error("{0} gossip keys are more than {KEYS_MAX} (drop old ones)")]
+    #[error("too many gossip keys: {0}, the limit is {KEYS_MAX} (remove old ones)")]
     TooMany(usize),
     /// Two with one id.
     #[error("two gossip keys have the id {0} (give a new key a new id)")]

@@ -51,7 +51,8 @@ pub struct GossipConfig {
 pub enum GossipError {
     /// The socket could not be opened.
     #[error(
-        "cannot listen on UDP {address} for gossip (is another daemon using the port, and is the address one of this host?)"
+        "cannot listen on UDP {address} for gossip (is another daemon using the port, and does this host have that \
+         address?)"
     )]
     Bind {
         /// Where.
@@ -251,14 +252,14 @@ fn log(notice: &Notice) {
     match notice {
         Notice::Up(node) => info!(%node, "node is up"),
         Notice::Suspected(node) => debug!(%node, "node is suspected"),
-        Notice::Recovered(node) => debug!(%node, "node speaks again"),
+        Notice::Recovered(node) => debug!(%node, "node is no longer suspected"),
         Notice::Down(node) => warn!(%node, "node is down"),
         Notice::Changed(node) => debug!(%node, "node changed"),
         Notice::Hint(hint) => {
             debug!(node = %hint.origin, task = %hint.task, reachable = hint.reachable, "endpoint hint")
         }
         Notice::Rejoined { generation } => {
-            info!(generation, "this node was believed dead and rejoined");
+            info!(generation, "this node was declared dead and has rejoined");
         }
         Notice::Contested => {
             warn!("this node keeps being declared dead: does another host run with a copy of its data directory?");

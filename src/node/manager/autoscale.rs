@@ -30,14 +30,14 @@ pub async fn run(
             sampling.send_replace(wanted);
         }
         for (service, reason) in out.decided {
-            tracing::info!(service, reason, "a service is scaled");
+            tracing::info!(service, reason, "autoscaling a service");
         }
         for changes in out.changes.chunks(TXN_CHANGES_MAX) {
             let (wall, changes) = (parts.clock.wall(), changes.to_vec());
             let txn = Txn { term: Some(term), wall, preconditions: Vec::new(), changes };
             // What is not written is decided anew, on what is there then.
             if let Err(error) = parts.writer.propose(&txn).await {
-                tracing::debug!(%error, term, "a decision of the autoscaler was not written");
+                tracing::debug!(%error, term, "failed to commit an autoscaler decision");
                 break;
             }
         }

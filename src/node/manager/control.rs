@@ -39,7 +39,7 @@ impl Answering {
         let identity = peer.identity?;
         let reply = match pb::control::Request::decode(request).ok().and_then(|request| request.request) {
             Some(request) => self.answer(identity, request).await,
-            None => failure(FailureKind::Invalid, "the request is of a newer version of swarm"),
+            None => failure(FailureKind::Invalid, "unknown request (the sender may run a newer version of swarm)"),
         };
         Some(pb::control::Reply { reply: Some(reply) }.encode_to_vec().into())
     }
@@ -50,7 +50,7 @@ impl Answering {
                 // The certificate may outlive the role.
                 let known = self.writer.feed.view().node(peer.node).is_some_and(|n| n.spec.role == NodeRole::Manager);
                 if peer.role != NodeRole::Manager || !known {
-                    return failure(FailureKind::Denied, "only managers write");
+                    return failure(FailureKind::Denied, "only managers may write to the cluster store");
                 }
                 match Txn::from_wire(txn) {
                     Ok(txn) => self.submit(&txn).await,
@@ -71,7 +71,7 @@ impl Answering {
                     let replicating = nodes.iter().flatten().map(Wire::to_wire).collect();
                     Reply::Leader(pb::control::Leader { replicating, ..leader })
                 }
-                None => failure(FailureKind::NoLeader, "there is no leader now"),
+                None => failure(FailureKind::NoLeader, "the cluster has no leader"),
             },
         }
     }
@@ -87,7 +87,7 @@ impl Answering {
             Ok(index) => Reply::Submitted(pb::control::Submitted { index }),
             Err(ProposeError::NotDone) => self.not_leader(),
             Err(ProposeError::Overloaded) => refused(&WriteError::Overloaded),
-            Err(ProposeError::Uncertain) => failure(FailureKind::Uncertain, "the outcome is not known"),
+            Err(ProposeError::Uncertain) => failure(FailureKind::Uncertain, "the outcome of the write is unknown"),
         }
     }
 
@@ -117,7 +117,7 @@ impl Answering {
         let view = self.writer.feed.view();
         let wanted = view.node(peer.node).is_some_and(|node| node.spec.role == NodeRole::Manager);
         if peer.role != NodeRole::Manager || !wanted {
-            let words = "this node is not to be a manager (promote it with: swarm node promote)";
+            let words = "this node does not have the manager role (promote it with: swarm node promote)";
             return failure(FailureKind::Denied, words);
         }
         // An earlier membership of this node is void: its log is gone.
@@ -161,14 +161,14 @@ impl Answering {
         let member = self.writer.raft.members().await.into_iter().find(|member| member.node == peer.node);
         if let Some(member) = member {
             if !force {
-                return failure(FailureKind::Denied, "the node is a manager: demote it first, or leave with force");
+                return failure(FailureKind::Denied, "the node is a manager: demote it first, or leave with --force");
             }
             if peer.node == self.node {
                 // A leader cannot take itself out: it hands over, and asks the next one.
                 if let Err(error) = self.writer.raft.log().transfer_leader(None).await {
                     return failure(FailureKind::NoLeader, &error.to_string());
                 }
-                return failure(FailureKind::NoLeader, "leadership was handed over; ask the next leader");
+                return failure(FailureKind::NoLeader, "leadership was transferred; retry on the new leader");
             }
             let demoted = self.demote(peer.node).await;
             if let Err(error) = demoted {
@@ -194,7 +194,7 @@ impl Answering {
             None => return Reply::Left(pb::control::Left {}),
         };
         let Ok(key) = random_bytes() else {
-            return failure(FailureKind::NoLeader, "the system gave no random bytes");
+            return failure(FailureKind::NoLeader, "the system's random number generator failed");
         };
         let rotation = begin_gossip_rotation(&view, Sensitive::new(key));
         let (preconditions, mut changes): (Vec<_>, Vec<_>) = rotation.into_iter().unzip();
@@ -204,7 +204,7 @@ impl Answering {
         match self.writer.propose(&Txn { wall, preconditions, changes, ..Txn::default() }).await {
             // Someone wrote of the cluster meanwhile: the node asks again.
             Err(WriteError::Refused(Conflict::OutOfSequence { .. })) => {
-                failure(FailureKind::NoLeader, "the cluster was changed at the same moment")
+                failure(FailureKind::NoLeader, "the cluster was modified concurrently")
             }
             Ok(_) => Reply::Left(pb::control::Left {}),
             Err(error) => refused(&error),
@@ -233,7 +233,7 @@ impl Answering {
             return self.not_leader();
         }
         let Ok(id) = TaskId::from_wire(wish.id) else {
-            return failure(FailureKind::Invalid, "the container has no id");
+            return failure(FailureKind::Invalid, "the request has no valid container ID");
         };
         let wanted = wish.networks.into_iter().map(|one| {
             let read = |text: String| (!text.is_empty()).then(|| text.parse()).transpose();
@@ -246,7 +246,7 @@ impl Answering {
             })
         });
         let Ok(wanted) = wanted.collect::<Result<Vec<_>, _>>() else {
-            return failure(FailureKind::Invalid, "the container asks for what is no address");
+            return failure(FailureKind::Invalid, "the container requests an invalid IP address");
         };
         let (view, now) = (self.writer.feed.view(), self.clock.wall());
         match control::attach_container(&view, (id, peer.node), &wish.name, &wanted, now) {
@@ -257,7 +257,7 @@ impl Answering {
                 Ok(_) => {}
                 // Someone wrote of it meanwhile: the node asks again.
                 Err(WriteError::Refused(Conflict::OutOfSequence { .. } | Conflict::Exists { .. })) => {
-                    return failure(FailureKind::NoLeader, "the container was written at the same moment");
+                    return failure(FailureKind::NoLeader, "the container was modified concurrently");
                 }
                 Err(error) => return refused(&error),
             },
@@ -278,7 +278,7 @@ impl Answering {
             return self.not_leader();
         }
         let ids: Result<BTreeSet<TaskId>, _> = kept.ids.iter().cloned().map(TaskId::from_wire).collect();
-        let Ok(ids) = ids else { return failure(FailureKind::Invalid, "not the ids of containers") };
+        let Ok(ids) = ids else { return failure(FailureKind::Invalid, "the request has an invalid container ID") };
         let txn = control::keep_containers(&self.writer.feed.view(), peer.node, &ids, self.clock.wall());
         match txn {
             Some(txn) => match self.writer.propose(&txn).await {
@@ -293,7 +293,9 @@ impl Answering {
     pub async fn join(&self, peer: Peer, request: Bytes) -> Option<Bytes> {
         let reply = match pb::trust::JoinRequest::decode(request) {
             Ok(request) => self.issuer.join(self, peer.address.ip().to_canonical(), request).await,
-            Err(_) => Err(join::Refusal::invalid("the request is of a newer version of swarm")),
+            Err(_) => Err(join::Refusal::invalid(
+                "cannot decode the join request (the node may run a newer version of swarm)",
+            )),
         };
         let reply = match reply {
             Ok(joined) => pb::trust::joined::Result::Reply(joined),
@@ -307,10 +309,10 @@ impl Answering {
 /// another request of it.
 fn attached(view: &View, (id, node): (TaskId, NodeId), wanted: usize) -> Reply {
     if view.node(node).is_none() {
-        return failure(FailureKind::Denied, "this node is not part of the swarm any more");
+        return failure(FailureKind::Denied, "this node is no longer part of the swarm");
     }
     let Some(one) = view.attachment(id) else {
-        return failure(FailureKind::NotFound, "the container was taken off its networks meanwhile");
+        return failure(FailureKind::NotFound, "the container was disconnected from its networks during the request");
     };
     if one.waits() {
         let words = format!("no address for container {}: {}", one.name, one.pending_reason);
@@ -318,7 +320,11 @@ fn attached(view: &View, (id, node): (TaskId, NodeId), wanted: usize) -> Reply {
     }
     let networks = places(view, id);
     if networks.len() < wanted {
-        let words = format!("container {} has {} of the {wanted} networks it asked for", one.name, networks.len());
+        let words = format!(
+            "container {} is attached to only {} of the {wanted} networks it requested",
+            one.name,
+            networks.len()
+        );
         return failure(FailureKind::NotFound, &words);
     }
     Reply::ContainerAttached(pb::control::ContainerAttached { networks })
@@ -423,13 +429,13 @@ mod tests {
         };
         assert_eq!(answer(vec![node(), network(2), network(3), attachment(2)]), Ok(2));
         let refused = |kind, words: &str| Err((kind, words.to_owned()));
-        let gone = "this node is not part of the swarm any more";
+        let gone = "this node is no longer part of the swarm";
         assert_eq!(answer(vec![network(2), network(3), attachment(2)]), refused(FailureKind::Denied, gone));
-        let taken = "the container was taken off its networks meanwhile";
+        let taken = "the container was disconnected from its networks during the request";
         assert_eq!(answer(vec![node(), network(2)]), refused(FailureKind::NotFound, taken));
         let none = "no address for container box: the pool is empty";
         assert_eq!(answer(vec![node(), network(2), attachment(0)]), refused(FailureKind::InUse, none));
-        let few = "container box has 1 of the 2 networks it asked for";
+        let few = "container box is attached to only 1 of the 2 networks it requested";
         assert_eq!(answer(vec![node(), network(2), attachment(2)]), refused(FailureKind::NotFound, few));
     }
 }

@@ -99,8 +99,7 @@ impl Issuer {
     pub fn client(&self, cluster: &Cluster, token: &AccessToken, csr_der: &[u8]) -> Result<IssuedClient, Refusal> {
         // One made now would be of the authority that goes.
         if lasting_authority(cluster).certificate_der != cluster.ca.certificate_der {
-            let message =
-                "the cluster gets another certificate authority now: try again when \"swarm ca --rotate\" is done";
+            let message = "a CA rotation is in progress: try again when \"swarm ca --rotate\" has finished";
             return Err(Refusal { kind: FailureKind::InUse, message: message.to_owned() });
         }
         let request = ClientRequest::parse(csr_der).map_err(|error| Refusal::invalid(&crate::error::chain(&error)))?;
@@ -147,7 +146,7 @@ impl Issuer {
         requester: Requester,
         csr: &SigningRequest,
     ) -> Result<(pb::trust::Identity, NodeRole), Refusal> {
-        let cluster = view.cluster().ok_or_else(|| Refusal::invalid("the cluster is not made yet"))?;
+        let cluster = view.cluster().ok_or_else(|| Refusal::invalid("the cluster is not initialized yet"))?;
         let node = csr.node();
         let known = match view.node(node) {
             Some(member) => KnownNode::Member { role: member.spec.role },
@@ -197,7 +196,7 @@ impl Issuer {
         let secret: TokenSecret = request.secret.parse().map_err(Refusal::denied)?;
         admit_here(&answering.writer.feed, &secret, now).await?;
         let view = answering.writer.read().await?;
-        let cluster = view.cluster().ok_or_else(|| Refusal::invalid("the cluster is not made yet"))?;
+        let cluster = view.cluster().ok_or_else(|| Refusal::invalid("the cluster is not initialized yet"))?;
         let role = admit(cluster, &secret, now).map_err(Refusal::denied)?;
         feature::admit(&view, request.feature_level).map_err(Refusal::denied)?;
         let csr = SigningRequest::parse(&request.csr_der).map_err(Refusal::denied)?;
@@ -205,7 +204,7 @@ impl Issuer {
         let availability = Availability::from_wire(request.availability).map_err(Refusal::denied)?;
         let addr = match request.advertise_addr.as_str() {
             "" => from,
-            given => given.parse().map_err(|_| Refusal::invalid("the address to advertise is not an IP address"))?,
+            given => given.parse().map_err(|_| Refusal::invalid("the advertise address is not an IP address"))?,
         };
         let node = new_node(csr.node(), role, availability, request.hostname, addr, now);
         let changes = vec![Change::Create(node.into())];
@@ -259,7 +258,7 @@ fn check_clock(own: WallTime, theirs: WallTime) -> Result<(), Refusal> {
     }
     let direction = if theirs > own { "ahead of" } else { "behind" };
     let message = format!(
-        "the clock of the joining host is {} s {direction} the manager's (set both, e.g. with an NTP client)",
+        "the clock of the joining host is {} s {direction} the manager's (synchronize both, e.g. with NTP)",
         ahead.as_secs()
     );
     Err(Refusal { kind: FailureKind::Denied, message })

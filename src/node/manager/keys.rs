@@ -10,13 +10,13 @@ pub async fn go_on(term: u64, parts: &LeaderParts, view: &View) {
     let wall = parts.clock.wall();
     // Both change the same object: one at a time.
     let (what, step) = match continue_ca_rotation(view) {
-        Some(step) => ("the certificate authority", Some(step)),
-        None => ("the gossip keys", continue_gossip_rotation(view, wall)),
+        Some(step) => ("CA", Some(step)),
+        None => ("gossip keys", continue_gossip_rotation(view, wall)),
     };
     let Some((precondition, change)) = step else { return };
     let txn = Txn { term: Some(term), wall, preconditions: vec![precondition], changes: vec![change] };
     match parts.writer.propose(&txn).await {
-        Ok(_) => tracing::info!(term, what, "a change of keys is one step further"),
-        Err(error) => tracing::debug!(%error, what, "a change of keys waits"),
+        Ok(_) => tracing::info!(term, rotating = what, "key rotation advanced to its next step"),
+        Err(error) => tracing::debug!(%error, rotating = what, "failed to advance the key rotation; will retry"),
     }
 }

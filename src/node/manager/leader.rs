@@ -50,7 +50,7 @@ impl LeaderTerm {
             let stop = stop.clone();
             tokio::spawn(async move {
                 if let Err(error) = task.await {
-                    tracing::error!(name, term, %error, "a leader task failed: the term ends");
+                    tracing::error!(name, term, %error, "a leader loop failed; stopping the leader loops of this term");
                 }
                 stop.cancel();
             });

@@ -36,7 +36,7 @@ pub async fn run(term: u64, parts: LeaderParts) {
             match ended {
                 Ok(raft_id) => drop(changing.remove(&raft_id)),
                 Err(error) => {
-                    tracing::error!(%error, term, "a change of the managers failed");
+                    tracing::error!(%error, term, "Raft membership change failed");
                     return;
                 }
             }
@@ -55,12 +55,20 @@ async fn step(term: u64, parts: LeaderParts, member: Member, wanted: bool) -> u6
         // Waits until the learner has caught up, or is not wanted any more: then it is removed.
         tokio::select! {
             promoted = parts.writer.raft.promote(member.raft_id) => promoted,
-            () = unwanted(&parts, &member) => Err("it is not to be a manager any more".to_owned()),
+            () = unwanted(&parts, &member) => Err("the node no longer has the manager role".to_owned()),
         }
     };
     match result {
-        Ok(()) => tracing::info!(node = %member.node, raft_id = member.raft_id, wanted, term, "managers changed"),
-        Err(reason) => tracing::debug!(node = %member.node, reason, "managers are not changed yet"),
+        Ok(()) => {
+            tracing::info!(
+                node = %member.node,
+                raft_id = member.raft_id,
+                is_manager = wanted,
+                term,
+                "Raft membership changed"
+            )
+        }
+        Err(reason) => tracing::debug!(node = %member.node, reason, "Raft membership change is still pending"),
     }
     member.raft_id
 }
@@ -87,6 +95,6 @@ async fn correct(term: u64, parts: &LeaderParts, view: &View) {
     }
     let txn = Txn { term: Some(term), wall: parts.clock.wall(), preconditions: Vec::new(), changes };
     if let Err(error) = parts.writer.propose(&txn).await {
-        tracing::debug!(%error, "the state of managers was not written");
+        tracing::debug!(%error, "failed to commit the managers' status");
     }
 }

@@ -179,7 +179,7 @@ impl Manager {
             && voters > 1
             && let Err(error) = self.writer.raft.log().transfer_leader(None).await
         {
-            tracing::debug!(%error, "leadership was not handed over");
+            tracing::debug!(%error, "failed to transfer leadership");
         }
         self.stop.cancel();
         self.writer.raft.log().shutdown().await;
@@ -223,7 +223,7 @@ async fn lead(parts: LeaderParts, current: CurrentTerm, stop: CancellationToken)
         let same =
             |now: &LeaderState| (now.is_leader, now.term, now.leader) == (state.is_leader, state.term, state.leader);
         let over = if state.is_leader {
-            tracing::info!(term = state.term, "this manager leads");
+            tracing::info!(term = state.term, "this manager is now the leader");
             let feed = &parts.writer.feed;
             let clock = TermClock::begin(parts.clock.host().clone(), feed.time(), &feed.view());
             let term = LeaderTerm::begin(state.term, LeaderParts { clock, ..parts.clone() });
@@ -255,7 +255,10 @@ async fn session(answering: Answering, current: CurrentTerm, peer: Peer, mut str
         Ok(Ok(None) | Err(_)) | Err(_) => return,
     };
     let Ok((description, addr)) = opening else {
-        tracing::warn!(node = %identity.node, "a node introduces itself in words this version does not understand");
+        tracing::warn!(
+            node = %identity.node,
+            "cannot decode the node's description (it may run a newer version of swarm)"
+        );
         return;
     };
     let offer = Box::new(SessionOffer {

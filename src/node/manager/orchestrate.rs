@@ -45,7 +45,7 @@ async fn write(ledger: &mut Ledger, txns: Vec<Txn>, term: u64, now: WallTime, wr
         match writer.propose(&txn).await {
             Ok(_) => after = true,
             Err(WriteError::Refused(conflict)) => {
-                tracing::debug!(%conflict, "a decision was overtaken");
+                tracing::debug!(%conflict, "orchestrator transaction conflicts with a newer write");
                 return Written::Overtaken { after };
             }
             // Its size is estimated when it is made. Each half is decided by itself as well: all is level-triggered.
@@ -58,7 +58,7 @@ async fn write(ledger: &mut Ledger, txns: Vec<Txn>, term: u64, now: WallTime, wr
             Err(error @ WriteError::TooLarge { bytes, limit }) => {
                 let is_news = txn.changes.first().is_some_and(|change| ledger.too_large(change, bytes, limit));
                 match is_news {
-                    true => tracing::warn!(%error, term, "a decision is left out"),
+                    true => tracing::warn!(%error, term, "skipping an orchestrator change that is too large"),
                     // It is left out of the next step; one that is not is not tried in a tight loop.
                     false => sleep(RETRY).await,
                 }
@@ -75,7 +75,7 @@ async fn write(ledger: &mut Ledger, txns: Vec<Txn>, term: u64, now: WallTime, wr
                 return Written::Full { used: writer.feed.usage().used };
             }
             Err(error) => {
-                tracing::info!(%error, term, "a decision was not written");
+                tracing::info!(%error, term, "failed to commit an orchestrator transaction");
                 return Written::Broken;
             }
         }
@@ -101,7 +101,7 @@ pub async fn run(term: u64, parts: LeaderParts) {
             // What is committed after them shows that they are applied, or never will be.
             let barrier = Txn { term: Some(term), wall: parts.clock.wall(), ..Txn::default() };
             if let Err(error) = parts.writer.propose(&barrier).await {
-                tracing::debug!(%error, term, "waiting for what is on its way");
+                tracing::debug!(%error, term, "waiting for in-flight writes to be applied");
                 sleep(RETRY).await;
                 continue;
             }
@@ -133,7 +133,11 @@ pub async fn run(term: u64, parts: LeaderParts) {
         if !idle {
             if refused > REFUSALS {
                 // Not overtaken but wrong: it would fill the log as fast as the disk writes.
-                tracing::warn!(term, refused, "the same decision is refused again and again");
+                tracing::warn!(
+                    term,
+                    rejections = refused,
+                    "the store keeps rejecting the same orchestrator transaction"
+                );
                 sleep(RETRY).await;
             }
             continue;

@@ -76,7 +76,7 @@ impl Sender {
                 None => return,
                 Some(Ok(())) => {}
                 Some(Err(reason)) => {
-                    tracing::debug!(%node, reason, "a log message was not sent");
+                    tracing::debug!(%node, reason, "failed to send a Raft message");
                     stream = None;
                     lost(&self.log, &message);
                     // What waited meanwhile is old by now.
@@ -112,7 +112,7 @@ impl Sender {
 
     async fn send(&mut self, node: NodeId, message: &Outgoing, stream: &mut Option<Stream>) -> Result<(), String> {
         if stream.is_none() {
-            let address = self.address(node).ok_or("its address is not known")?;
+            let address = self.address(node).ok_or("the node's address is unknown")?;
             let opened = self.way.endpoint.open(address, Expect::Node(node), &RAFT, DIAL).await;
             *stream = Some(match opened {
                 Ok((_, stream)) => stream,
@@ -122,7 +122,7 @@ impl Sender {
                 }
             });
         }
-        let Some(open) = stream.as_mut() else { return Err("no stream".to_owned()) };
+        let Some(open) = stream.as_mut() else { return Err("cannot open a stream".to_owned()) };
         let envelope = pb::raft::Envelope { message: message.bytes.clone() };
         open.send(envelope.encode_to_vec()).await.map_err(|error| error.to_string())
     }
@@ -144,7 +144,7 @@ pub async fn receive(peer: Peer, mut stream: Stream, log: LogHandle) {
             Ok(Some(frame)) => frame,
             Ok(None) => return,
             Err(error) => {
-                tracing::debug!(%error, "a stream of log messages ended");
+                tracing::debug!(%error, "Raft message stream ended");
                 return;
             }
         };
@@ -156,7 +156,7 @@ pub async fn receive(peer: Peer, mut stream: Stream, log: LogHandle) {
             }
             Ok(envelope) => log.step(identity.node, envelope.message),
             Err(error) => {
-                tracing::warn!(%error, "a log message does not parse");
+                tracing::warn!(%error, "cannot decode a Raft message");
                 return;
             }
         }

@@ -178,7 +178,7 @@ impl Shell {
         tokio::spawn(async move {
             let written = writer.propose(&txn).await;
             if let Err(error) = &written {
-                tracing::debug!(%error, "statuses were not written");
+                tracing::debug!(%error, "failed to commit task statuses");
             }
             let _ = inputs.send(Seen::Input(Input::Written { committed: written.is_ok() })).await;
         });
@@ -250,7 +250,7 @@ impl Shell {
         };
         let full = frames.into_iter().any(|message| open.outbox.try_send(frame(message)).is_err());
         if full {
-            tracing::warn!(node = %open.node, "a node does not read its assignments: its session is closed");
+            tracing::warn!(node = %open.node, "node is not reading its assignments; closing its session");
         }
         if full || last {
             // Dropping the outbox ends the stream.
@@ -350,11 +350,11 @@ async fn send_all(mut sender: FrameSender, mut waiting: mpsc::Receiver<pb::dispa
         match timeout(SEND, sender.send(message.encode_to_vec())).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                tracing::debug!(%error, "a session's stream broke");
+                tracing::debug!(%error, "session stream failed");
                 return;
             }
             Err(_) => {
-                tracing::warn!("a node does not read what it is told: its session is given up");
+                tracing::warn!("node is not reading its session stream; closing the session");
                 return;
             }
         }
@@ -373,7 +373,7 @@ async fn read_all(session: SessionId, mut receiver: FrameReceiver, clock: Clock,
             }
         };
         let Ok(input) = input else {
-            tracing::warn!("a node sent what this version does not understand");
+            tracing::warn!("cannot decode a node's message (it may run a newer version of swarm)");
             break;
         };
         if let Some(input) = input

@@ -24,7 +24,7 @@ pub fn pack(store: &Store) -> (Bytes, u64) {
 /// authenticated managers.
 pub fn unpack(bytes: &[u8]) -> Result<Store, ApplyError> {
     let decoder = zstd::stream::read::Decoder::with_buffer(bytes);
-    let decoder = decoder.map_err(|error| ApplyError(format!("it does not unpack: {error}")))?;
+    let decoder = decoder.map_err(|error| ApplyError(format!("cannot decompress it: {error}")))?;
     read_snapshot(BufReader::new(decoder)).map_err(|error| ApplyError(error.to_string()))
 }
 

@@ -34,10 +34,10 @@ pub enum WriteError {
     )]
     NoLeader,
     /// It may have been done.
-    #[error("the outcome of the write is not known: the leader was lost meanwhile (look before you repeat it)")]
+    #[error("the outcome of the write is unknown: the leader was lost (check whether it was applied before you retry)")]
     Uncertain,
     /// Too large for the log.
-    #[error("the change is too large: {bytes} bytes, at most {limit} fit")]
+    #[error("the change is too large: {bytes} bytes, the limit is {limit}")]
     TooLarge { bytes: usize, limit: usize },
     /// Nothing was done.
     #[error(transparent)]
@@ -173,7 +173,7 @@ impl Writer {
             Ok(reply) => reply,
             Err(error) if not_carried_out(&error) => return Attempt::Again(None),
             Err(error) => {
-                tracing::debug!(%error, "a forwarded write was lost");
+                tracing::debug!(%error, "no response to a write forwarded to the leader");
                 return Attempt::Uncertain;
             }
         };

@@ -27,7 +27,7 @@ impl Member {
         let made = tokio::task::spawn_blocking(move || stand_alone(&log, &key, node, availability, &clock)).await;
         let made = made.unwrap_or(Err(RaftError::DiskThread));
         if made.is_ok() {
-            tracing::warn!("this manager goes on alone: the others were given up");
+            tracing::warn!("forced a new cluster: this node is now its only manager");
             self.wanted_role = NodeRole::Manager;
         }
         // Whatever came of it, it goes on with what is on disk.

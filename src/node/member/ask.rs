@@ -109,8 +109,6 @@ pub fn unexpected(reply: Reply) -> MemberError {
         | Reply::Left(_)
         | Reply::Leader(_)
         | Reply::ContainerAttached(_)
-        | Reply::ContainersKept(_) => {
-            MemberError::Refused("the manager answered something else than was asked".to_owned())
-        }
+        | Reply::ContainersKept(_) => MemberError::Refused("the manager sent an unexpected response".to_owned()),
     }
 }

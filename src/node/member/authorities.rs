@@ -4,7 +4,7 @@ use super::ask::{ask_manager, unexpected};
 use super::{Member, MemberError};
 use crate::disk::DataDir;
 use crate::trust::{NodeIdentity, NodeKey};
-use swarm_core::model::NodeDescription;
+use swarm_core::model::{NodeDescription, NodeRole};
 use swarm_core::trust::CaDigest;
 use wire::pb::control::{reply::Reply, request::Request};
 use wire::{WireError, pb};
@@ -26,7 +26,7 @@ impl Member {
         let identity = &self.vault.opened()?.identity;
         let trusting = identity.clone().with_authorities(&wanted);
         if !trusting.authorities().eq(identity.authorities()) {
-            tracing::info!(authorities = wanted.len(), "the authorities that this node trusts were changed");
+            tracing::info!(count = wanted.len(), "updated the trusted CAs");
             self.take_identity(dir, trusting)?;
         }
         if self.vault.opened()?.identity.ca_der() != issuer {
@@ -49,7 +49,11 @@ impl Member {
         };
         let trusted: Vec<_> = self.vault.opened()?.identity.authorities().map(<[u8]>::to_vec).collect();
         let identity = NodeIdentity::from_issued(&key, renewed.certificate_der, renewed.ca_certificate_der, None)?;
-        tracing::info!(role = ?identity.peer().role, "the certificate was renewed");
+        let role = match identity.peer().role {
+            NodeRole::Manager => "manager",
+            NodeRole::Worker => "worker",
+        };
+        tracing::info!(role, "the certificate was renewed");
         self.fabric.rotate_key()?;
         self.take_identity(dir, identity.with_authorities(&trusted))?;
         self.gossip.tell(|own| own.wireguard_key = self.fabric.public_key()).await
@@ -63,7 +67,10 @@ impl Member {
         match issuer.renew(&writer, self.vault.peer(), csr_der).await {
             Ok(renewed) => Some(renewed),
             Err(refusal) => {
-                tracing::debug!(reason = refusal.message, "this manager does not renew its certificate; asking others");
+                tracing::debug!(
+                    reason = refusal.message,
+                    "cannot renew the certificate locally; trying the other managers"
+                );
                 None
             }
         }

@@ -27,7 +27,9 @@ pub(super) async fn run(
         introduction.send_if_modified(|told| {
             let changed = conditions::set(&mut told.description, found);
             if changed {
-                tracing::warn!(conditions = ?found, "this node's conditions changed");
+                let listed: Vec<_> = found.iter().map(|(kind, message)| format!("{kind}: {message}")).collect();
+                let conditions = if listed.is_empty() { "none".to_owned() } else { listed.join("; ") };
+                tracing::warn!(conditions, "this node's conditions changed");
             }
             changed
         });

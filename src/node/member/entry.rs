@@ -226,7 +226,8 @@ impl Member {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) | Err(_) => Err(MemberError::NoManager {
                 waited: SETTLE,
-                last: "the node is known to the managers, but no session with their leader came up".to_owned(),
+                last: "the node is registered with the managers, but could not open a session with the leader"
+                    .to_owned(),
             }),
         }
     }
@@ -254,8 +255,7 @@ async fn ask_all(
     request: &pb::trust::JoinRequest,
     managers: &[SocketAddr],
 ) -> Result<pb::trust::JoinReply, MemberError> {
-    let mut last =
-        MemberError::NoManager { waited: Duration::ZERO, last: "no address of a manager was given".to_owned() };
+    let mut last = MemberError::NoManager { waited: Duration::ZERO, last: "no manager address was given".to_owned() };
     let mut refused = None;
     for address in managers {
         let reply: Result<_, TransportError> =

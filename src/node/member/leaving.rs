@@ -27,7 +27,7 @@ impl Member {
             if self.wanted_role != NodeRole::Worker {
                 let others = manager.writer().raft.members().await.len().saturating_sub(1);
                 let consequence = match others {
-                    0 => "this is the last manager, and all state of the swarm is lost with it".to_owned(),
+                    0 => "this is the last manager, and leaving erases all state of the swarm".to_owned(),
                     others => format!("{others} other managers remain, and more than half must stay reachable"),
                 };
                 return Err((Box::new(self), MemberError::IsManager { consequence }));
@@ -37,7 +37,7 @@ impl Member {
         }
         let alone = self.is_last_manager().await;
         if self.vault.is_locked() {
-            tracing::warn!("leaving without the managers' knowledge, because this one is locked");
+            tracing::warn!("leaving without notifying the other managers, because this manager is locked");
         } else if !alone {
             // With its session this node would be taken for ready, and given new tasks while it stops the old ones.
             self.agent.hold_sessions(true).await;
@@ -50,7 +50,7 @@ impl Member {
             match answer {
                 Ok(()) => {}
                 Err(error) if force => {
-                    tracing::warn!(error = %crate::error::chain(&error), "leaving without the managers' knowledge");
+                    tracing::warn!(error = %crate::error::chain(&error), "leaving without notifying the managers");
                 }
                 Err(error) => {
                     self.agent.hold_sessions(false).await;

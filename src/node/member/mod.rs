@@ -87,9 +87,9 @@ pub enum MemberError {
     Generation(#[from] crate::gossip::GenerationError),
     #[error(transparent)]
     Duplicate(#[from] Duplicate),
-    #[error("the network of this node does not start: {0}")]
+    #[error("cannot start this node's network: {0}")]
     Fabric(#[from] crate::agent::engine::EngineError),
-    #[error("the manager answered in words this version does not understand: {0}")]
+    #[error("cannot decode the manager's response (it may run a newer version of swarm): {0}")]
     Wire(#[from] WireError),
     /// By the managers, in their words.
     #[error("{0}")]
@@ -97,15 +97,14 @@ pub enum MemberError {
     /// By the managers, in their words: what is asked for is not free now, and may be later.
     #[error("{0}")]
     InUse(String),
-    #[error("no manager answered within {} s: {last}", waited.as_secs())]
+    #[error("no manager responded within {} s: {last}", waited.as_secs())]
     NoManager { waited: Duration, last: String },
-    #[error(
-        "the record of this node's membership is incomplete: {0} (leave with: swarm leave --force, then join again)"
-    )]
+    #[error("this node's membership state is incomplete: {0} (run \"swarm leave --force\", then join again)")]
     Incomplete(&'static str),
     /// The first line is docker's.
     #[error(
-        "swarm could not be unlocked: invalid key provided (a manager that was away when the key was changed takes the key of before)"
+        "swarm could not be unlocked: invalid key provided (a manager that was offline when the key was rotated \
+         needs the previous key)"
     )]
     WrongUnlockKey,
     #[error("swarm is not locked")]
@@ -113,11 +112,12 @@ pub enum MemberError {
     #[error("Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.")]
     Locked,
     #[error(
-        "This node is not a swarm manager, and has no state to make a new cluster of. Use --force-new-cluster on a manager."
+        "This node is not a swarm manager, and has no state to create a new cluster from. Use --force-new-cluster \
+         on a manager."
     )]
     NoState,
     /// Not an error for people: the member looks again.
-    #[error("the other managers are given time to take this one out of the group")]
+    #[error("waiting for the other managers to remove this one from the Raft group")]
     Lingering,
     #[error(
         "You are attempting to leave the swarm on a node that is participating as a manager. Demote it first (swarm node demote), or use --force: {consequence}"
@@ -198,7 +198,7 @@ impl Member {
     pub async fn resume(options: &NodeOptions, dir: &DataDir, state: MemberState) -> Result<Self, MemberError> {
         let vault = Vault::load(dir)?;
         if vault.is_locked() {
-            tracing::warn!("this manager is locked: its containers go on, and \"swarm unlock\" opens it");
+            tracing::warn!("this manager is locked; its containers keep running. Run \"swarm unlock\" to unlock it");
         }
         let recorded = state.advertise;
         let state = moving::moved(&state, &moving::host_addresses());
@@ -261,7 +261,7 @@ impl Member {
                 // Its containers go on, and it can still leave.
                 Err(error) if resumes => {
                     let error = crate::error::chain(&error);
-                    tracing::error!(error, "this node's manager does not start; trying again");
+                    tracing::error!(error, "failed to start this node's manager; retrying");
                     manager_failed = error;
                 }
                 Err(error) => return Err(error),
@@ -354,7 +354,7 @@ impl Member {
     pub fn trouble(&self) -> String {
         match (&self.manager, self.wanted_role) {
             (None, NodeRole::Manager) if !self.manager_failed.is_empty() => {
-                format!("This node's manager does not run, and is started again: {}", self.manager_failed)
+                format!("This node's manager is not running and is being restarted: {}", self.manager_failed)
             }
             (None, NodeRole::Manager) | (Some(_), _) | (None, NodeRole::Worker) => String::new(),
         }
@@ -458,7 +458,7 @@ impl Member {
     /// What made it fail may be there still: it would fail at once, again and again.
     fn leave_manager_alone(&mut self, reason: String) {
         self.manager_pause = pause_after(self.manager_pause, self.manager_began.elapsed());
-        tracing::error!(reason, pause = ?self.manager_pause, "this node's manager failed; trying again after a pause");
+        tracing::error!(reason, delay = ?self.manager_pause, "this node's manager failed; restarting it after a delay");
         self.retry_at = Some(Instant::now() + self.manager_pause);
         self.manager_failed = reason;
     }
@@ -579,7 +579,7 @@ impl Member {
     async fn stop_parts(self) {
         self.stop.cancel();
         if timeout(AGENT_END, self.agent.ended()).await.is_err() {
-            tracing::warn!("the agent is still busy with the network");
+            tracing::warn!("timed out waiting for the agent to finish configuring the network");
         }
         if let Some(manager) = self.manager {
             manager.stop().await;
@@ -630,7 +630,7 @@ async fn manager_ended(ended: &mut Option<watch::Receiver<Option<ManagerEnd>>>) 
     match ended {
         Some(ended) => match ended.wait_for(Option::is_some).await {
             Ok(end) => end.clone().unwrap_or(ManagerEnd::Stopped),
-            Err(_) => ManagerEnd::Failed("its task is gone".to_owned()),
+            Err(_) => ManagerEnd::Failed("the manager stopped unexpectedly".to_owned()),
         },
         None => std::future::pending().await,
     }

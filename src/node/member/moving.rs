@@ -61,7 +61,12 @@ impl Member {
         if (old.advertise, old.data_path) == (advertise, data_path) {
             return Ok(());
         }
-        tracing::warn!(from = %old.advertise, to = %advertise, %data_path, "this host has another address; the node goes on there");
+        tracing::warn!(
+            from = %old.advertise,
+            to = %advertise,
+            %data_path,
+            "this host's address changed; the node now uses the new address"
+        );
         self.addresses.own.1.send_replace(SocketAddr::new(advertise, listen.port()));
         self.introduction.send_modify(|told| told.addr = Some(data_path));
         self.gossip

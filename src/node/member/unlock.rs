@@ -30,7 +30,7 @@ impl Member {
         self.managers.moved(self.node(), *self.addresses.own.1.borrow());
         tracing::info!("this manager was unlocked");
         if let Err(error) = self.handle(options, dir, super::Event::Again).await {
-            tracing::error!(error = %crate::error::chain(&error), "this node's manager does not start; trying again");
+            tracing::error!(error = %crate::error::chain(&error), "failed to start this node's manager; retrying");
         }
         Ok(())
     }
@@ -45,7 +45,7 @@ impl Member {
         let wanted = manager.issuer().unlock_key(cluster).map_err(TrustError::from)?;
         let locks = wanted.is_some();
         if self.vault.opened()?.follow(dir, wanted, cluster.meta.version)? {
-            tracing::info!(locks, "the lock of this manager was changed");
+            tracing::info!(autolock = locks, "this manager's autolock setting or unlock key changed");
         }
         Ok(())
     }

@@ -50,7 +50,7 @@ impl Vault {
                 (identity, Some(keys))
             }
             (StoredIdentity::Sealed(_), None) => {
-                return Err(MemberError::Incomplete("the keys that open its certificate's are missing"));
+                return Err(MemberError::Incomplete("the keys that decrypt the node's private key are missing"));
             }
         };
         Ok(Self::Open(Box::new(Opened { identity, keys, lock: None })))

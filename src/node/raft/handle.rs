@@ -28,19 +28,19 @@ pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Not done. Ask the leader; none is known during an election.
-    #[error("this manager does not lead the cluster")]
+    #[error("this manager is not the leader")]
     NotLeader { leader: Option<NodeId> },
     /// Not done.
     #[error(transparent)]
     Dropped(Dropped),
     /// Not done.
-    #[error("this node takes no part in managing the cluster any more")]
+    #[error("this node is no longer a member of the Raft group")]
     Stopped,
     /// It may still be done, or may have been.
-    #[error("no majority of the managers answered within {} s; the write may still happen", after.as_secs())]
+    #[error("no quorum of managers responded within {} s; the write may still be applied", after.as_secs())]
     Timeout { after: Duration },
     /// It may have been done: the node stopped, or was overtaken by a snapshot.
-    #[error("the outcome of the write is unknown; look before trying again")]
+    #[error("the outcome of the write is unknown; check whether it was applied before you retry")]
     Unknown,
 }
 
@@ -66,11 +66,11 @@ impl From<Dropped> for ProposeError {
 /// Why a linearizable read is not possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    #[error("no leader confirmed the read in time: the managers have lost their majority")]
+    #[error("no leader confirmed the read in time: the managers have lost quorum")]
     NoQuorum,
-    #[error("too many reads are waiting; try again")]
+    #[error("too many pending reads; try again")]
     Overloaded,
-    #[error("this node takes no part in managing the cluster any more")]
+    #[error("this node is no longer a member of the Raft group")]
     Stopped,
 }
 

@@ -71,13 +71,13 @@ pub enum RaftError {
     Consensus(#[from] ConsensusError),
     #[error(transparent)]
     Stopped(#[from] Stop),
-    #[error("log entry {index} cannot be applied: {reason}")]
+    #[error("cannot apply Raft log entry {index}: {reason}")]
     Apply { index: u64, reason: ApplyError },
-    #[error("a snapshot that covers the log up to entry {index} cannot be restored: {reason}")]
+    #[error("cannot restore the Raft snapshot at index {index}: {reason}")]
     Restore { index: u64, reason: ApplyError },
-    #[error("this node and the other managers disagree about the log: raft gave up; restart the daemon")]
+    #[error("Raft stopped because this node's Raft log is inconsistent with the other managers'; restart the daemon")]
     Panicked,
-    #[error("the thread of the raft database ended unexpectedly; restart the daemon")]
+    #[error("the Raft database thread ended unexpectedly; restart the daemon")]
     DiskThread,
 }
 

@@ -113,7 +113,7 @@ pub(super) async fn spawn<S: StateMachine>(
             Ok(()) => {}
             // As leaving and demoting have it.
             Err(error @ RaftError::Stopped(Stop::Removed)) => tracing::info!("{error}"),
-            Err(error) => tracing::error!("this node's part in managing the cluster has ended: {error}"),
+            Err(error) => tracing::error!("Raft stopped on this node: {error}"),
         }
         result
     });
@@ -363,7 +363,7 @@ impl<S: StateMachine> Shell<S> {
                 Ok(())
             }
             None => {
-                tracing::error!("raft: failed to encode a snapshot; the log is not compacted");
+                tracing::error!("raft: failed to encode a snapshot; the Raft log is not compacted");
                 self.input(Input::SnapshotFailed { index: request.index })
             }
         }

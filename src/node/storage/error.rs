@@ -7,27 +7,27 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
     /// Open: nothing was changed.
-    #[error("there is no raft database at {}", path.display())]
+    #[error("there is no Raft database at {}", path.display())]
     Missing { path: PathBuf },
     /// Create: nothing was changed.
-    #[error("there is a raft database at {} already", path.display())]
+    #[error("a Raft database already exists at {}", path.display())]
     Exists { path: PathBuf },
-    #[error("the raft database {} is in use by another process", path.display())]
+    #[error("the Raft database {} is in use by another process", path.display())]
     InUse { path: PathBuf },
-    #[error("{} is not a raft database of this program", path.display())]
+    #[error("{} is not a swarm Raft database", path.display())]
     Foreign { path: PathBuf },
-    #[error("the raft database {} has format {found:?}; this version reads {known:?}", path.display())]
+    #[error("the Raft database {} has format {found:?}; this version supports {known:?}", path.display())]
     Format { path: PathBuf, found: String, known: &'static str },
-    #[error("the raft database {} was sealed with another key", path.display())]
+    #[error("the Raft database {} was encrypted with a different key", path.display())]
     WrongKey { path: PathBuf },
     /// A value was changed or lost after it was written.
-    #[error("the raft database {} is damaged ({what}); remove this manager and add it again", path.display())]
+    #[error("the Raft database {} is damaged ({what}); remove this manager and add it again", path.display())]
     Damaged { path: PathBuf, what: String },
     /// The batch was not written.
     #[error("the disk that holds {} is full; free some space there", path.display())]
     DiskFull { path: PathBuf },
     /// The batch was not written, or may not have reached the disk.
-    #[error("the raft database {} cannot be {action}", path.display())]
+    #[error("the Raft database {} cannot be {action}", path.display())]
     Io {
         path: PathBuf,
         action: &'static str,
@@ -35,7 +35,7 @@ pub enum StorageError {
         source: io::Error,
     },
     /// The batch was not written.
-    #[error("the raft database {} cannot be {action}", path.display())]
+    #[error("the Raft database {} cannot be {action}", path.display())]
     Database {
         path: PathBuf,
         action: &'static str,
@@ -43,7 +43,7 @@ pub enum StorageError {
         source: Box<redb::Error>,
     },
     /// The random source or the cipher of the system failed; nothing was written.
-    #[error("a value could not be sealed: the system's random source or cipher failed")]
+    #[error("cannot encrypt a value: the system's random number generator or cipher failed")]
     Seal,
 }
 

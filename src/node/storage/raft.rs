@@ -40,8 +40,7 @@ pub struct RaftStorage {
 /// redb checks its pages only when it repairs; on a page damaged in another way it may panic. Such a file is damaged,
 /// which is an answer and no reason to take the process down.
 fn guarded<T>(path: &Path, run: impl FnOnce() -> Result<T, StorageError>) -> Result<T, StorageError> {
-    catch_unwind(AssertUnwindSafe(run))
-        .unwrap_or_else(|_| Err(StorageError::damaged(path, "its structure makes no sense")))
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| Err(StorageError::damaged(path, "invalid page structure")))
 }
 
 fn open_file(path: &Path, new: bool) -> Result<(Database, Reserve), StorageError> {

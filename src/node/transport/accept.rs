@@ -179,7 +179,7 @@ impl Acceptor {
                 return;
             }
             Err(_) => {
-                debug!(peer = %address, "handshake of an incoming connection took too long");
+                debug!(peer = %address, "handshake of an incoming connection timed out");
                 return;
             }
         };
@@ -198,12 +198,12 @@ impl Acceptor {
             Ok((registration, Some(_place))) => {
                 let call = one_call(&connection, conversation, peer, &registration);
                 if timeout(self.stranger_time, call).await.is_err() {
-                    debug!(peer = %address, "a peer without a certificate took too long");
+                    debug!(peer = %address, "request of an unauthenticated client timed out");
                 }
                 connection.close(Refusal::Abandoned.code(), b"");
             }
             Err(refusal) => {
-                info!(peer = %address, conversation = conversation.alpn, reason = %refusal, "declined a connection");
+                info!(peer = %address, protocol = conversation.alpn, reason = %refusal, "rejected a connection");
                 connection.close(refusal.code(), b"");
                 // The close must reach the peer before the connection is forgotten.
                 connection.closed().await;

@@ -81,7 +81,7 @@ pub(super) async fn dial(
     let peer = match dialled_peer(&connection) {
         Some(peer) => peer,
         None => {
-            let detail = "its certificate has no node in it".to_owned();
+            let detail = "its certificate has no node identity".to_owned();
             let reason = PeerError::NotASwarmNode { detail };
             return Err(TransportError::Peer { address, reason });
         }
@@ -92,7 +92,7 @@ pub(super) async fn dial(
         Ok(Ok(true)) => Ok(Established { connection, peer, in_use: Arc::new(()) }),
         Ok(Ok(false)) => Err(TransportError::NotASwarmNode {
             address,
-            detail: "it speaks another version of the transport".to_owned(),
+            detail: "it uses a different transport protocol version".to_owned(),
         }),
         Ok(Err(error)) => Err(from_connection(address, &error)),
     }

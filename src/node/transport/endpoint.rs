@@ -246,7 +246,7 @@ impl Endpoint {
         self.inner.closing.cancel();
         self.inner.quic.close(Refusal::ShuttingDown.code(), b"");
         if timeout(CLOSE_TIMEOUT, self.inner.quic.wait_idle()).await.is_err() {
-            debug!("peers did not acknowledge the end of their connections");
+            debug!("peers did not acknowledge the closing of their connections");
         }
     }
 
@@ -328,14 +328,14 @@ where
         Ok(Ok(Some(request))) => request,
         Ok(Ok(None)) | Err(_) => return,
         Ok(Err(error)) => {
-            debug!(conversation = conversation.alpn, %error, "a request did not arrive");
+            debug!(protocol = conversation.alpn, %error, "failed to receive a request");
             return;
         }
     };
     let Some(reply) = answer(peer, request).await else { return };
     match stream.send(reply).await {
         Ok(()) => stream.finish(),
-        Err(error) => debug!(conversation = conversation.alpn, %error, "a reply was not delivered"),
+        Err(error) => debug!(protocol = conversation.alpn, %error, "failed to send a response"),
     }
 }
 

@@ -77,21 +77,21 @@ impl Refusal {
 impl std::fmt::Display for Refusal {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::NoCertificate => "it wants a node certificate first (join the cluster with a token)",
+            Self::NoCertificate => "a node certificate is required (join the cluster with a token)",
             Self::WrongRole => {
-                "this node's certificate has the wrong role for that (promote the node with: swarm node promote)"
+                "this node's certificate does not have the manager role (promote the node with: swarm node promote)"
             }
-            Self::OtherCluster => "this node's certificate is of another cluster (check the address)",
+            Self::OtherCluster => "this node's certificate belongs to another cluster (check the address)",
             Self::Removed => {
                 "this node was removed from the cluster (leave with: swarm leave --force, then join with a token)"
             }
-            Self::NotServed => "it does not serve this conversation (is it a manager, and has it finished starting?)",
-            Self::Busy => "it has too many requests at once (try again)",
+            Self::NotServed => "it does not serve this RPC protocol (is it a manager, and has it finished starting?)",
+            Self::Busy => "it has too many concurrent requests (try again)",
             Self::CertificateExpired => "this node's certificate expired (join again with a token)",
             Self::ShuttingDown => "it is shutting down (try another manager)",
-            Self::Abandoned => "it gave up the request (see its log)",
-            Self::FrameTooLong => "the message is longer than the conversation allows",
-            Self::NoLongerManager => "this node is not a manager any more (promote it with: swarm node promote)",
+            Self::Abandoned => "it aborted the request (see its daemon log)",
+            Self::FrameTooLong => "the message exceeds the size limit of the RPC protocol",
+            Self::NoLongerManager => "this node is no longer a manager (promote it with: swarm node promote)",
         })
     }
 }
@@ -102,7 +102,7 @@ impl std::fmt::Display for Refusal {
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum TransportError {
     /// The socket could not be opened.
-    #[error("cannot listen on UDP {address} (is another daemon using the port, and is the address one of this host?)")]
+    #[error("cannot listen on UDP {address} (is another daemon using the port, and does this host have that address?)")]
     Bind {
         /// Where.
         address: SocketAddr,
@@ -110,7 +110,12 @@ pub enum TransportError {
         source: Arc<io::Error>,
     },
     /// Nothing answered.
-    #[error("no answer from {address} within {:.1} s (check the address, that the daemon runs there, and that the firewall lets UDP port {} through)", waited.as_secs_f64(), address.port())]
+    #[error(
+        "no response from {address} within {:.1} s (check the address, that the daemon is running there, and \
+         that the firewall allows UDP port {})",
+        waited.as_secs_f64(),
+        address.port()
+    )]
     Unreachable {
         /// Who was dialled.
         address: SocketAddr,
@@ -126,7 +131,7 @@ pub enum TransportError {
         detail: String,
     },
     /// The other side's certificate was not accepted.
-    #[error("{address} is refused: {reason}")]
+    #[error("cannot trust {address}: {reason}")]
     Peer {
         /// Who was dialled.
         address: SocketAddr,
@@ -143,7 +148,7 @@ pub enum TransportError {
     },
     /// A node of the cluster, but not the one that was meant.
     #[error(
-        "{address} is node {found}, not {expected} (the address has moved to another node; it is corrected by gossip)"
+        "{address} is node {found}, not {expected} (the address has moved to another node; gossip will correct this)"
     )]
     WrongNode {
         /// Who was dialled.
@@ -161,7 +166,8 @@ pub enum TransportError {
     },
     /// The other side does not accept our certificate.
     #[error(
-        "{address} refuses this node's certificate: {detail} (check the clocks of both hosts, and that both belong to one cluster)"
+        "{address} rejected this node's certificate: {detail} (check the clocks of both hosts, and that both belong \
+         to the same cluster)"
     )]
     CertificateRefused {
         /// Who was dialled.
@@ -173,7 +179,7 @@ pub enum TransportError {
     #[error("this node's own certificate cannot be used: {0}")]
     OwnCertificate(ValidityError),
     /// The other side understood and declined.
-    #[error("{address} declines: {refusal}")]
+    #[error("{address} rejected the request: {refusal}")]
     Refused {
         /// Who was dialled.
         address: SocketAddr,
@@ -181,7 +187,7 @@ pub enum TransportError {
         refusal: Refusal,
     },
     /// The connection broke. The request may or may not have been carried out.
-    #[error("the connection to {address} broke: {detail}")]
+    #[error("the connection to {address} was lost: {detail}")]
     Lost {
         /// The peer.
         address: SocketAddr,
@@ -189,7 +195,10 @@ pub enum TransportError {
         detail: String,
     },
     /// No reply in time. The request may or may not have been carried out.
-    #[error("{address} did not reply within {:.1} s (it is overloaded, or just lost)", waited.as_secs_f64())]
+    #[error(
+        "{address} did not respond within {:.1} s (it is overloaded or has become unreachable)",
+        waited.as_secs_f64()
+    )]
     Deadline {
         /// The peer.
         address: SocketAddr,
@@ -197,13 +206,13 @@ pub enum TransportError {
         waited: Duration,
     },
     /// The peer ended the stream where a reply was due, or in the middle of a frame.
-    #[error("{address} ended the conversation too early")]
+    #[error("{address} closed the stream before the response was complete")]
     EndedEarly {
         /// The peer.
         address: SocketAddr,
     },
     /// A frame of ours or theirs is longer than the conversation allows.
-    #[error("a message of {bytes} bytes is too long for {conversation}, which allows {limit}")]
+    #[error("a message of {bytes} bytes exceeds the limit of {limit} bytes for {conversation}")]
     FrameTooLong {
         /// ALPN name.
         conversation: &'static str,
@@ -213,7 +222,7 @@ pub enum TransportError {
         limit: u32,
     },
     /// This node has no certificate.
-    #[error("this node belongs to no cluster (make one with: swarm init, or join one with: swarm join)")]
+    #[error("this node is not part of a cluster (create one with: swarm init, or join one with: swarm join)")]
     NoIdentity,
     /// The endpoint was closed.
     #[error("the transport is shut down")]
@@ -255,7 +264,7 @@ pub(super) fn from_handshake(address: SocketAddr, error: &ConnectionError, waite
         ConnectionError::TimedOut => TransportError::Unreachable { address, waited },
         ConnectionError::TransportError(error) => TransportError::NotASwarmNode { address, detail: error.to_string() },
         ConnectionError::VersionMismatch => {
-            TransportError::NotASwarmNode { address, detail: "it speaks another version of QUIC".to_owned() }
+            TransportError::NotASwarmNode { address, detail: "it uses a different QUIC version".to_owned() }
         }
         ConnectionError::ConnectionClosed(_)
         | ConnectionError::ApplicationClosed(_)
@@ -285,7 +294,7 @@ pub(super) fn from_connection(address: SocketAddr, error: &ConnectionError) -> T
             None => TransportError::Lost { address, detail: "the peer closed it".to_owned() },
         },
         ConnectionError::Reset => TransportError::Lost { address, detail: "the peer was restarted".to_owned() },
-        ConnectionError::TimedOut => TransportError::Lost { address, detail: "the peer went silent".to_owned() },
+        ConnectionError::TimedOut => TransportError::Lost { address, detail: "the peer stopped responding".to_owned() },
         ConnectionError::LocallyClosed => TransportError::Closed,
         ConnectionError::VersionMismatch | ConnectionError::TransportError(_) | ConnectionError::CidsExhausted => {
             TransportError::Lost { address, detail: error.to_string() }
@@ -296,7 +305,7 @@ pub(super) fn from_connection(address: SocketAddr, error: &ConnectionError) -> T
 fn peer_text(reason: &[u8]) -> String {
     let text = String::from_utf8_lossy(reason);
     let text: String = text.chars().filter(|c| !c.is_control()).take(PEER_TEXT_CHARS_MAX).collect();
-    if text.is_empty() { "without a reason".to_owned() } else { text }
+    if text.is_empty() { "no reason given".to_owned() } else { text }
 }
 
 #[cfg(test)]
@@ -313,7 +322,7 @@ mod tests {
 
     #[test]
     fn a_peers_text_is_cut_and_cleaned() {
-        assert_eq!(peer_text(b""), "without a reason");
+        assert_eq!(peer_text(b""), "no reason given");
         assert_eq!(peer_text(b"a\x1b[2Jb"), "a[2Jb");
         assert_eq!(peer_text(&[b'x'; 500]).len(), PEER_TEXT_CHARS_MAX);
     }

@@ -58,9 +58,9 @@ impl ClusterCa {
         let pair = p256_pair("the CA's key", key_pkcs8.expose())?;
         let bad = |detail: String| TrustError::BadCertificate { what: "the CA certificate", detail };
         let (_, parsed) = x509_parser::parse_x509_certificate(certificate_der)
-            .map_err(|error| bad(format!("it does not parse ({error})")))?;
+            .map_err(|error| bad(format!("cannot parse it ({error})")))?;
         if parsed.public_key().subject_public_key.data.as_ref() != pair.public_key_raw() {
-            return Err(bad("it is not the certificate of the CA's key".to_owned()));
+            return Err(bad("it does not match the CA's key".to_owned()));
         }
         let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(certificate_der), pair)
             .map_err(|error| bad(error.to_string()))?;
@@ -73,17 +73,16 @@ impl ClusterCa {
         let der =
             CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|_| bad("the certificate is not PEM"))?;
         let key = PrivatePkcs8KeyDer::from_pem_slice(key.expose().as_bytes()).map_err(|_| {
-            bad("the key is not PKCS#8 in PEM, without a password (openssl pkcs8 -topk8 -nocrypt makes it that)")
+            bad("the key is not unencrypted PKCS#8 in PEM format (convert it with: openssl pkcs8 -topk8 -nocrypt)")
         })?;
         let ca = Self::load(&der, &Sensitive::new(key.secret_pkcs8_der().to_vec()))?;
-        let (_, parsed) =
-            x509_parser::parse_x509_certificate(&der).map_err(|_| bad("the certificate does not parse"))?;
+        let (_, parsed) = x509_parser::parse_x509_certificate(&der).map_err(|_| bad("cannot parse the certificate"))?;
         if !parsed.is_ca() {
-            return Err(bad("the certificate is not that of an authority (basicConstraints CA:TRUE)"));
+            return Err(bad("the certificate is not a CA certificate (it needs basicConstraints CA:TRUE)"));
         }
         let valid = parsed.validity();
         if wall_time(valid.not_before.timestamp()) > now || wall_time(valid.not_after.timestamp()) <= now {
-            return Err(bad("the certificate is not valid now"));
+            return Err(bad("the certificate has expired or is not valid yet"));
         }
         Ok(ca)
     }
@@ -99,8 +98,8 @@ impl ClusterCa {
         let usable = NodeIdentity::from_issued(&key, certificate, self.certificate_der.clone(), None);
         usable.map(drop).map_err(|_| TrustError::BadAuthority {
             detail:
-                "nodes would refuse the certificates it issues (its subject must have each attribute once, such as \
-                     a single DC, and it must have no name constraints)"
+                "nodes would reject the certificates it issues (its subject must have each attribute once, such as \
+                 a single DC, and it must have no name constraints)"
                     .to_owned(),
         })
     }
@@ -157,7 +156,7 @@ impl ClusterCa {
         names: &ServerNames,
         validity: Validity,
     ) -> Result<Vec<u8>, TrustError> {
-        let make = |source| TrustError::Make { what: "the certificate of the API", source };
+        let make = |source| TrustError::Make { what: "the API server certificate", source };
         let mut params = base_params(validity)?;
         for name in &names.names {
             params.subject_alt_names.push(SanType::DnsName(name.as_str().try_into().map_err(make)?));

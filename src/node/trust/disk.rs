@@ -23,7 +23,7 @@ pub fn write_private_file_soon(path: &Path, contents: &[u8]) -> io::Result<()> {
 
 fn replace(path: &Path, contents: &[u8], fsync: Fsync) -> io::Result<()> {
     if path.file_name().is_none() {
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, "not the path of a file"));
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "not a file path"));
     }
     fsutil::replace(path, &fsutil::temporary_for(path), contents, IDENTITY_FILE_MODE, fsync)
 }

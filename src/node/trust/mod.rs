@@ -35,10 +35,10 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 pub enum TrustError {
     /// The system gave no random bytes. Nothing was made.
-    #[error("no random bytes from the system (is /dev/urandom there?)")]
+    #[error("the system's random number generator failed (is /dev/urandom available?)")]
     NoRandomness,
     /// A certificate or key could not be made. Nothing was made.
-    #[error("cannot make {what}")]
+    #[error("cannot create {what}")]
     Make {
         /// `the CA certificate`, `a node certificate`, ...
         what: &'static str,
@@ -63,7 +63,7 @@ pub enum TrustError {
     #[error("the certificate signing request has a key that is not ECDSA P-256")]
     WrongKeyType,
     /// A certificate that does not parse or lacks what a certificate of ours has.
-    #[error("{what} is not a certificate of a swarm node: {detail}")]
+    #[error("{what} is not a swarm node certificate: {detail}")]
     BadCertificate {
         /// Which certificate.
         what: &'static str,
@@ -71,20 +71,24 @@ pub enum TrustError {
         detail: String,
     },
     /// An authority that an operator gave.
-    #[error("the cluster cannot use this certificate authority: {detail}")]
+    #[error("the cluster cannot use this CA: {detail}")]
     BadAuthority {
         /// What is wrong.
         detail: String,
     },
     /// Certificate and key, or certificate and CA, are not of a piece.
-    #[error("the node's certificate does not fit its {with} (restore both from one backup, or leave and join again)")]
+    #[error(
+        "the node's certificate does not match its {with} (restore both from the same backup, or leave and join \
+         again)"
+    )]
     Mismatch {
         /// `key` or `CA`.
         with: &'static str,
     },
     /// The CA that came with an issued certificate is not the one the token names.
     #[error(
-        "the CA certificate received does not have the digest in the join token (copy the token again from a manager)"
+        "the CA certificate received does not match the digest in the join token (copy the token again from a \
+         manager)"
     )]
     WrongDigest,
     /// A sealed key stays closed.

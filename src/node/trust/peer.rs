@@ -25,7 +25,7 @@ impl PeerIdentity {
     pub fn from_der(what: &'static str, der: &[u8]) -> Result<Self, TrustError> {
         let bad = |detail: String| TrustError::BadCertificate { what, detail };
         let (_, certificate) =
-            X509Certificate::from_der(der).map_err(|error| bad(format!("it does not parse ({error})")))?;
+            X509Certificate::from_der(der).map_err(|error| bad(format!("cannot parse it ({error})")))?;
         let subject = certificate.subject();
         let part = |name: &str, text: Option<String>| text.ok_or_else(|| bad(format!("its subject has no {name}")));
         let node = part("common name", common_name(subject))?;
@@ -65,7 +65,8 @@ pub(super) fn wall_time(unix_secs: i64) -> WallTime {
 pub enum PeerError {
     /// Signed by a CA that is not the cluster's, though it names the same cluster or none.
     #[error(
-        "its certificate is signed by another CA than this cluster's (check the address; if the cluster was made anew, leave with: swarm leave --force, and join again)"
+        "its certificate is not signed by this cluster's CA (check the address; if the cluster was re-created, run \
+         \"swarm leave --force\" and join again)"
     )]
     WrongCa,
     /// A node of another cluster.
@@ -77,13 +78,17 @@ pub enum PeerError {
         own: ClusterId,
     },
     /// No certificate it sent has the digest in the join token.
-    #[error("it does not have the CA that the join token names (copy the token again from a manager of that cluster, and check the address); its CA has digest {}", shown.map_or_else(|| "unknown".to_owned(), |digest| digest.to_string()))]
+    #[error(
+        "its CA does not match the join token (copy the token again from a manager of that cluster, and check \
+         the address); its CA has digest {}",
+        shown.map_or_else(|| "unknown".to_owned(), |digest| digest.to_string())
+    )]
     WrongTokenDigest {
         /// Digest of the CA it sent, if it sent one.
         shown: Option<CaDigest>,
     },
     /// Its certificate is not valid now.
-    #[error("its certificate is refused: {0}")]
+    #[error("its certificate was rejected: {0}")]
     Validity(ValidityError),
     /// It has some certificate, but not one of a swarm node.
     #[error("it is not a swarm node: {detail} (check address and port)")]

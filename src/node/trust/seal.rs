@@ -16,13 +16,13 @@ const HEADER_LEN: usize = 1 + NONCE_LEN;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SealError {
     /// Shorter than a sealed nothing, or of an unknown version.
-    #[error("the {what} is not in sealed form (damaged, or written by a newer version)")]
+    #[error("the {what} is not in a known encrypted format (damaged, or written by a newer version)")]
     Form {
         /// The context.
         what: String,
     },
     /// The tag does not fit: other key, other context, or altered bytes.
-    #[error("the {what} cannot be unsealed: the key is wrong or the data is damaged")]
+    #[error("cannot decrypt the {what}: the key is wrong or the data is damaged")]
     Closed {
         /// The context.
         what: String,

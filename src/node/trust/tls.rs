@@ -159,7 +159,7 @@ impl Verifier {
     /// Turns the library's verdict into words a person can act on.
     fn explain(&self, error: &rustls::Error, end_entity: &CertificateDer<'_>, now: UnixTime) -> PeerError {
         let Ok(shown) = PeerIdentity::from_der("its certificate", end_entity) else {
-            return PeerError::NotASwarmNode { detail: "its certificate is not a swarm node's".to_owned() };
+            return PeerError::NotASwarmNode { detail: "its certificate is not a swarm node certificate".to_owned() };
         };
         if let rustls::Error::InvalidCertificate(
             CertificateError::Expired

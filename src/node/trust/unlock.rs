@@ -17,7 +17,7 @@ pub struct UnlockKey(Sensitive<[u8; 32]>);
 
 /// The text is no such key. It is not repeated: it may be one with a letter missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not an unlock key: it begins with {PREFIX} and has 52 characters")]
+#[error("not an unlock key: expected {PREFIX} followed by the key, 52 characters in all")]
 pub struct NotAnUnlockKey;
 
 impl UnlockKey {

@@ -122,7 +122,10 @@ impl Manager {
             .host_addresses()
             .and_then(|local| conntrack::forget(&self.host, |c| new.misleads(c, &local, &old.links)));
         if let Err(error) = forgotten {
-            tracing::warn!(error = %crate::error::chain(&error), "stale connections to ports of this host stay");
+            tracing::warn!(
+                error = %crate::error::chain(&error),
+                "failed to remove stale conntrack entries for published ports"
+            );
         }
     }
 
@@ -145,7 +148,7 @@ impl Manager {
         let errors = firewall::open(&self.host, &self.names.link_prefix());
         let said: Vec<String> = errors.iter().map(|error| crate::error::chain(error)).collect();
         if said != self.firewalls_said {
-            said.iter().for_each(|error| tracing::warn!(%error, "a firewall of this host may stop containers"));
+            said.iter().for_each(|error| tracing::warn!(%error, "a host firewall may block container traffic"));
             self.firewalls_said = said;
         }
     }

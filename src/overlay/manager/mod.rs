@@ -132,7 +132,7 @@ impl Manager {
 
     fn make_dirs(&self) -> Result<()> {
         for dir in [self.names.netns_dir(), self.names.record_dir(), self.options.state_dir.clone()] {
-            fs::create_dir_all(&dir).map_err(FabricError::file(&dir, "make it"))?;
+            fs::create_dir_all(&dir).map_err(FabricError::file(&dir, "create it"))?;
         }
         Ok(())
     }
@@ -158,7 +158,7 @@ impl Manager {
     async fn adopt(&mut self) -> Result<()> {
         let (records, bad) = Record::load_all(&self.names)?;
         for error in bad {
-            tracing::warn!(error = %crate::error::chain(&error), "an attachment is lost");
+            tracing::warn!(error = %crate::error::chain(&error), "failed to load a network attachment");
         }
         for record in records {
             if Netns::exists(&self.names.task_netns(&record.id)) {
@@ -174,11 +174,15 @@ impl Manager {
         self.tell_names();
         self.remove_strays().await?;
         for error in self.reconcile().await {
-            tracing::warn!(error = %crate::error::chain(&error), "the network as it was cannot be restored as a whole");
+            tracing::warn!(error = %crate::error::chain(&error), "failed to restore part of the saved network state");
         }
         for id in self.attachments.keys().cloned().collect::<Vec<_>>() {
             if let Err(error) = self.readmit(&id).await {
-                tracing::warn!(%id, error = %crate::error::chain(&error), "an attachment cannot be taken over as a whole");
+                tracing::warn!(
+                    %id,
+                    error = %crate::error::chain(&error),
+                    "failed to restore a network attachment completely"
+                );
             }
         }
         Ok(())

@@ -71,7 +71,7 @@ impl Manager {
         tokio::select! {
             // With an error the data path has ended, and has said why.
             Ok(()) = self.shards.narrowest.changed() => {
-                tracing::info!(bytes = self.mtu().tunnel, "the largest packet that reaches all peers");
+                tracing::info!(bytes = self.mtu().tunnel, "tunnel MTU changed (smallest path MTU of all peers)");
             }
             () = reported => {}
         }

@@ -38,7 +38,7 @@ pub(crate) async fn purge(names: &Names, host: Option<(&Netns, &Netlink)>, state
     let mut result = Ok(());
     let mut keep = |step: Result<()>| {
         if let Err(error) = step {
-            tracing::warn!(error = %crate::error::chain(&error), "cannot be removed");
+            tracing::warn!(error = %crate::error::chain(&error), "failed to remove a network resource");
             result = Err(error);
         }
     };

@@ -90,7 +90,10 @@ impl Manager {
             && !net.ingress
             && let Err(error) = self.connect_bypass(&mut network).await
         {
-            tracing::info!(error = %chain(&error), "containers will send in frames of 64 KiB, which is slower");
+            tracing::info!(
+                error = %chain(&error),
+                "BIG TCP is unavailable; GSO packets are limited to 64 KiB, which is slower"
+            );
             // Or each network would wait for the same refusal.
             self.options.offloads.big_tso = false;
         }
@@ -112,7 +115,11 @@ impl Manager {
             network.netlink.set_gso_ipv4_max(&network.netlink.link(UPLINK).await?, FRAME_BYTES_MAX).await?;
             // The kernel has passed the trial, so this says nothing of other networks.
             let refused = |error: &FabricError| {
-                tracing::info!(error = %chain(error), network = network.net.name, "its containers send no big frames");
+                tracing::info!(
+                    error = %chain(error),
+                    network = network.net.name,
+                    "BIG TCP is unavailable on this network"
+                );
             };
             network.outbound = Outbound::watch(&network.place).inspect_err(refused).ok();
         }
@@ -134,7 +141,7 @@ impl Manager {
         if !std::mem::replace(&mut network.is_followed, true) {
             for (id, attachment) in &self.attachments {
                 if let Err(error) = container::follow(&self.names, &attachment.record, network).await {
-                    tracing::warn!(%id, error = %chain(&error), "a container keeps its routes and size of packets");
+                    tracing::warn!(%id, error = %chain(&error), "failed to update the container's routes and MTU");
                     network.is_followed = false;
                 }
             }
@@ -169,7 +176,7 @@ impl Manager {
         if !stale.is_empty()
             && let Err(error) = conntrack::forget(place, |connection| stale.ends(connection, *uplink))
         {
-            tracing::warn!(error = %chain(&error), network = net.name, "stale connections stay");
+            tracing::warn!(error = %chain(&error), network = net.name, "failed to remove stale conntrack entries");
         }
         Ok(())
     }
@@ -190,7 +197,11 @@ impl Manager {
             shares.touched.extend(&shares.weighed);
             let counted = conntrack::list(place, |connection| shares.loads.count(connection));
             if let Err(error) = counted.and(self.sync_shares(plan)) {
-                tracing::debug!(error = %chain(&error), network = plan.net.name, "connections are not balanced by their number");
+                tracing::debug!(
+                    error = %chain(&error),
+                    network = plan.net.name,
+                    "failed to update least-connections load balancing"
+                );
             }
         }
     }
@@ -210,7 +221,7 @@ impl Manager {
             errors.extend(self.remove_stray_links(network).await.err());
         }
         for error in errors {
-            tracing::debug!(error = %chain(&error), "the network is not as it should be");
+            tracing::debug!(error = %chain(&error), "failed to configure the network");
         }
     }
 

@@ -30,7 +30,11 @@ impl Manager {
             Ok(()) => Ok(container::attached(&self.names, &record, &host_resolv)),
             Err(error) => {
                 if let Err(second) = self.detach(id).await {
-                    tracing::warn!(%id, error = %crate::error::chain(&second), "a half-made attachment cannot be removed");
+                    tracing::warn!(
+                        %id,
+                        error = %crate::error::chain(&second),
+                        "failed to remove a partly created network attachment"
+                    );
                 }
                 Err(error)
             }
@@ -51,7 +55,11 @@ impl Manager {
         new.save(&self.names)?;
         if let Err(error) = container::rewire(&self.host(), (&old, &new), &self.networks).await {
             if let Err(second) = container::rewire(&self.host(), (&new, &old), &self.networks).await {
-                tracing::warn!(%id, error = %crate::error::chain(&second), "the networks of a container are not what they were");
+                tracing::warn!(
+                    %id,
+                    error = %crate::error::chain(&second),
+                    "failed to roll back the container's network changes"
+                );
             }
             old.save(&self.names)?;
             return Err(error);
@@ -66,7 +74,11 @@ impl Manager {
         }
         self.tell_names();
         if let Err(error) = self.start_resolver(id) {
-            tracing::error!(%id, error = %crate::error::chain(&error), "a container finds no names on its new networks");
+            tracing::error!(
+                %id,
+                error = %crate::error::chain(&error),
+                "failed to start the DNS resolver for the container's new networks"
+            );
         }
         self.unsettled = true;
         self.settle().await;
@@ -124,7 +136,7 @@ impl Manager {
             return;
         }
         for error in self.reconcile().await {
-            tracing::warn!(error = %crate::error::chain(&error), "the network is not as it should be");
+            tracing::warn!(error = %crate::error::chain(&error), "failed to configure the network");
         }
     }
 

@@ -48,8 +48,7 @@ impl Holder {
                 sent => return sent,
             }
         }
-        let new =
-            self.start().inspect_err(|error| tracing::warn!(%error, "no process for relayed connections starts"))?;
+        let new = self.start().inspect_err(|error| tracing::warn!(%error, "failed to start the relay process"))?;
         send(way.insert(new), &ends).await
     }
 
@@ -62,7 +61,7 @@ impl Holder {
         let mut child = command.stdin(input).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         tokio::spawn(async move {
             if let Some(status) = child.wait().await.ok().filter(|status| !status.success()) {
-                tracing::warn!(%status, "the process for relayed connections has ended, and they with it");
+                tracing::warn!(%status, "the relay process exited; its connections were closed");
             }
         });
         Ok(ours)
@@ -85,7 +84,7 @@ pub fn main() -> ExitCode {
     match tokio::runtime::Runtime::new().and_then(|runtime| runtime.block_on(serve())) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("swarm {COMMAND} is for the daemon to start: {error}");
+            eprintln!("swarm {COMMAND} is an internal command that only the daemon starts: {error}");
             ExitCode::FAILURE
         }
     }

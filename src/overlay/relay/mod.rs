@@ -78,7 +78,7 @@ async fn accept(listener: TcpListener, target: Target, host: Netns, holder: Arc<
         let (host, holder, place) = (host.clone(), holder.clone(), PLACES.acquire().await);
         tokio::spawn(async move {
             if let Err(error) = pass(client, target, host, &holder).await {
-                tracing::debug!(%error, "a connection cannot be relayed");
+                tracing::debug!(%error, "failed to relay a connection");
             }
             drop(place);
         });

@@ -94,9 +94,10 @@ impl Resolver {
             tcp.set_nonblocking(true)?;
             Ok((udp.local_addr()?.port(), tcp.local_addr()?.port(), udp, tcp))
         };
-        let err = |source| FabricError::Socket { what: "open the resolver's sockets in a container".into(), source };
+        let err =
+            |source| FabricError::Socket { what: "open the DNS resolver's sockets in a container".into(), source };
         let (udp_port, tcp_port, udp, tcp) = place.enter(open)?.map_err(err)?;
-        nft::apply(place, "a container's resolver", &rules::resolver(CONTAINER_TABLE, udp_port, tcp_port))?;
+        nft::apply(place, "a container's DNS resolver", &rules::resolver(CONTAINER_TABLE, udp_port, tcp_port))?;
         let shared = Arc::new(Shared {
             upstreams: Upstreams::new(&options, place),
             options,
@@ -137,7 +138,7 @@ async fn serve_udp(socket: Arc<UdpSocket>, shared: Arc<Shared>) {
                 Ok((bytes, from)) => answers.extend(take(&buffer[..bytes], from, &socket, &shared).zip(Some(from))),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 // An ICMP error for an answer sent before (the client has gone) shows here.
-                Err(error) => tracing::debug!(%error, "a resolver's socket"),
+                Err(error) => tracing::debug!(%error, "DNS resolver failed to receive a UDP query"),
             }
             got = if left > 0 { socket.try_recv_from(&mut buffer) } else { break };
         }
@@ -184,7 +185,7 @@ async fn serve_tcp(listener: TcpListener, shared: Arc<Shared>) {
                 });
             }
             Err(error) => {
-                tracing::debug!(%error, "a resolver's listener");
+                tracing::debug!(%error, "DNS resolver failed to accept a TCP connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }

@@ -132,7 +132,7 @@ fn run(mut paths: Paths, inbox: &Receiver<Command>) {
             Ok(false) => continue,
             Ok(true) => {}
             Err(error) => {
-                tracing::error!(%error, "the overlay's data path cannot wait for packets and stops");
+                tracing::error!(%error, "the overlay's data path stopped: polling failed");
                 return;
             }
         }

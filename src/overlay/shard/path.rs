@@ -121,7 +121,7 @@ impl Paths {
 
     fn read_device(&mut self, overlay_id: u32) -> usize {
         self.router.read_device(overlay_id).unwrap_or_else(|error| {
-            tracing::debug!(overlay_id, %error, "the device of a network is gone");
+            tracing::debug!(overlay_id, %error, "the network's tunnel device is gone");
             // It would be ready for ever. Mostly the command to remove its network is on the way.
             self.router.networks.remove(&overlay_id);
             0
@@ -160,7 +160,7 @@ impl Paths {
             Command::Network { overlay_id, tun, subnets, flows } => {
                 match self.epoll.add(&tun.file, EpollEvent::new(EpollFlags::EPOLLIN, overlay_id.into())) {
                     Ok(()) => drop(networks.insert(overlay_id, Network::new(tun, subnets, flows))),
-                    Err(error) => tracing::error!(overlay_id, %error, "cannot wait for packets of a network"),
+                    Err(error) => tracing::error!(overlay_id, %error, "failed to poll the network's tunnel device"),
                 }
             }
             // Closing the descriptor takes it out of epoll.

@@ -24,13 +24,13 @@ const FILES_MAX: usize = 1_000;
 #[derive(Debug, thiserror::Error)]
 pub enum CdiError {
     /// No description has it. `broken`: files that could not be read, each with the reason.
-    #[error("no description of the device {name} is in {looked}{broken}")]
+    #[error("CDI device {name} not found in {looked}{broken}")]
     Unknown { name: String, looked: String, broken: String },
     /// Two files of one directory describe it.
-    #[error("the device {name} is described twice: in {one} and in {other}")]
+    #[error("CDI device {name} is defined twice: in {one} and in {other}")]
     Twice { name: String, one: PathBuf, other: PathBuf },
     /// It asks for something that is not known here.
-    #[error("the device {name} needs {what}, which is not supported")]
+    #[error("CDI device {name} needs {what}, which is not supported")]
     Unsupported { name: String, what: String },
 }
 
@@ -231,7 +231,7 @@ impl Edits {
                 "createRuntime" => HookStage::CreateRuntime,
                 "createContainer" => HookStage::CreateContainer,
                 "startContainer" => HookStage::StartContainer,
-                other => return Err(unsupported(format!("a hook at {other}"))),
+                other => return Err(unsupported(format!("a hook at stage {other}"))),
             };
             let (path, args, env) = (hook.path.clone(), hook.args.clone(), hook.env.clone());
             spec.hooks.push(RuntimeHook { stage, path, args, env, timeout_s: hook.timeout });
@@ -305,9 +305,9 @@ containerEdits:
             "containerEdits": {"netDevices": [{"hostInterfaceName": "eth9", "name": "eth0"}]}}]}"#;
         let (_dir, descriptions) = described(&[("etc/net.json", json), ("run/bad.json", "{\"kind\": 1}")]);
         let said = given(&descriptions, &["example.com/net=a"]).expect_err("unsupported");
-        assert_eq!(said, "the device example.com/net=a needs netDevices, which is not supported");
+        assert_eq!(said, "CDI device example.com/net=a needs netDevices, which is not supported");
         let said = given(&descriptions, &["example.com/net=b"]).expect_err("unknown");
-        assert!(said.starts_with("no description of the device example.com/net=b is in ") && said.contains("bad.json"));
+        assert!(said.starts_with("CDI device example.com/net=b not found in ") && said.contains("bad.json"));
     }
 
     #[test]
@@ -317,6 +317,6 @@ containerEdits:
         let spec = given(&descriptions, &["example.com/gpu=0"]).expect("known");
         assert_eq!(spec.devices[0].host_path, Path::new("/dev/zero"));
         let (_dir, descriptions) = described(&[("etc/a.yaml", GPU), ("etc/b.yaml", &other)]);
-        assert!(given(&descriptions, &["example.com/gpu=0"]).is_err_and(|said| said.contains("is described twice")));
+        assert!(given(&descriptions, &["example.com/gpu=0"]).is_err_and(|said| said.contains("is defined twice")));
     }
 }

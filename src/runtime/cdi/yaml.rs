@@ -22,7 +22,7 @@ fn next<'t>(parser: &mut Parser<'t, saphyr_parser::StrInput<'t>>) -> Result<Even
     match parser.next_event() {
         Some(Ok((event, _))) => Ok(event),
         Some(Err(error)) => Err(error.to_string()),
-        None => Err("the text ends within a value".to_owned()),
+        None => Err("unexpected end of file".to_owned()),
     }
 }
 
@@ -32,7 +32,7 @@ fn value<'t>(
     depth: usize,
 ) -> Result<Value, String> {
     if depth > DEPTH_MAX {
-        return Err(format!("more than {DEPTH_MAX} values within each other"));
+        return Err(format!("values are nested more than {DEPTH_MAX} deep"));
     }
     match event {
         Event::Scalar(text, ScalarStyle::Plain, ..) => Ok(plain(&text)),
@@ -52,13 +52,13 @@ fn value<'t>(
                 let key = match next(parser)? {
                     Event::MappingEnd => return Ok(Value::Object(map)),
                     Event::Scalar(key, ..) => key.into_owned(),
-                    _ => return Err("a key is no text".to_owned()),
+                    _ => return Err("a key is not a string".to_owned()),
                 };
                 let event = next(parser)?;
                 map.insert(key, value(parser, event, depth + 1)?);
             }
         }
-        Event::Alias(_) => Err("aliases are not read here".to_owned()),
+        Event::Alias(_) => Err("YAML aliases are not supported".to_owned()),
         Event::Nothing
         | Event::StreamStart
         | Event::StreamEnd

@@ -85,7 +85,10 @@ impl Containers {
             Response::Failed { code: 0, message } => return Err(Error::Refused { id: id.to_owned(), message }),
             Response::Failed { code, message } => return Err(Error::Exec { id: id.to_owned(), code, message }),
             Response::Done | Response::State { .. } | Response::Exited { .. } => {
-                return Err(Error::Refused { id: id.to_owned(), message: "the shim gave a strange answer".to_owned() });
+                return Err(Error::Refused {
+                    id: id.to_owned(),
+                    message: "unexpected response from the shim".to_owned(),
+                });
             }
         };
         let streams = match link.take_fd() {
@@ -153,7 +156,7 @@ async fn next_frame(
             let length = u32::from_be_bytes([header[4], header[5], header[6], header[7]]) as usize;
             let output = if header[0] == Output::Stderr.number() { Output::Stderr } else { Output::Stdout };
             if length > FRAME_BYTES_MAX {
-                return Err(io::Error::other("the shim sent a frame over the limit"));
+                return Err(io::Error::other("the shim sent a frame that exceeds the size limit"));
             }
             if buffer.len() >= 8 + length {
                 buffer.advance(8);

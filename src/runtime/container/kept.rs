@@ -44,7 +44,7 @@ impl Containers {
             Ok(Response::State { .. }) => return Ok(()),
             Ok(Response::Failed { message, .. }) => message,
             Ok(Response::Done | Response::Running { .. } | Response::Exited { .. }) => {
-                "the shim gave a strange answer".to_owned()
+                "unexpected response from the shim".to_owned()
             }
             Err(error) => {
                 let _ = self.clear(id).await; // The next try does it again.

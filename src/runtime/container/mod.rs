@@ -68,7 +68,7 @@ pub enum Error {
     #[error("invalid container id {0:?}: use 1 to 128 of a-z, A-Z, 0-9, \"_\", \".\" and \"-\"")]
     InvalidId(String),
     /// Nothing was changed.
-    #[error("container {0} exists already")]
+    #[error("container {0} already exists")]
     Exists(String),
     /// There is no such container, or its shim is gone.
     #[error("no such container: {0}")]
@@ -89,7 +89,7 @@ pub enum Error {
     #[error("container {0} is running: stop it first")]
     Running(String),
     /// The shim did not answer in time.
-    #[error("the shim of container {0} does not answer")]
+    #[error("the shim of container {0} is not responding")]
     Timeout(String),
     /// A file or socket failed.
     #[error("cannot {action} {path}")]
@@ -99,7 +99,7 @@ pub enum Error {
         #[source]
         source: io::Error,
     },
-    #[error("cannot use the cgroup of the container")]
+    #[error("cannot access the container's cgroup")]
     Cgroup(#[from] CgroupError),
 }
 
@@ -176,10 +176,7 @@ impl Containers {
     pub async fn create(&self, id: &str, spec: &ContainerSpec) -> Result<()> {
         check_id(id)?;
         if spec.resources.swappiness.is_some() && self.inner.hierarchy.is_v2() {
-            tracing::warn!(
-                container = id,
-                "its memory swappiness is discarded: this host has cgroup v2, which knows none"
-            );
+            tracing::warn!(container = id, "ignoring memory swappiness: cgroup v2 does not support it");
         }
         let (state_dir, run_dir) = (self.state_dir(id), self.run_dir(id));
         match builder().create(&state_dir) {
@@ -211,7 +208,7 @@ impl Containers {
             Response::State { .. } => Ok(()),
             Response::Failed { message, .. } => Err(Error::Create { id: id.to_owned(), message }),
             Response::Done | Response::Running { .. } | Response::Exited { .. } => {
-                Err(Error::Create { id: id.to_owned(), message: "the shim gave a strange answer".to_owned() })
+                Err(Error::Create { id: id.to_owned(), message: "unexpected response from the shim".to_owned() })
             }
         }
     }
@@ -239,9 +236,12 @@ impl Containers {
             Err(_) => return Err(Error::Timeout(id.to_owned())),
         };
         if line.is_empty() {
-            return Err(failed(format!("the shim ended without an answer: is {command:?} the right command?")));
+            let command = command.join(" ".as_ref());
+            let message =
+                format!("the shim exited without a response: is \"{}\" the right command?", command.display());
+            return Err(failed(message));
         }
-        serde_json::from_str(&line).map_err(|error| failed(format!("the shim gave a strange answer: {error}")))
+        serde_json::from_str(&line).map_err(|error| failed(format!("unexpected response from the shim: {error}")))
     }
 
     /// Lets the program run. Returns when it does, or why it does not.
@@ -331,7 +331,7 @@ impl Containers {
             Ok(Response::Exited { exit }) => Ok(exit),
             Ok(Response::Failed { message, .. }) => Err(Error::Refused { id: id.to_owned(), message }),
             Ok(Response::Done | Response::State { .. } | Response::Running { .. }) => {
-                Err(Error::Refused { id: id.to_owned(), message: "the shim gave a strange answer".to_owned() })
+                Err(Error::Refused { id: id.to_owned(), message: "unexpected response from the shim".to_owned() })
             }
             // The shim went between the two looks, having left its record; or it was killed and left none. Or it was
             // not even asked, for want of descriptors here, which says nothing of it.
@@ -353,7 +353,7 @@ impl Containers {
                 false => Status::Running { pid, started_at_ms },
             }),
             Ok(Response::Failed { message, .. }) => Err(Error::Refused { id: id.to_owned(), message }),
-            Ok(_) => Err(Error::Refused { id: id.to_owned(), message: "the shim gave a strange answer".to_owned() }),
+            Ok(_) => Err(Error::Refused { id: id.to_owned(), message: "unexpected response from the shim".to_owned() }),
             Err(error) => self.exit(id)?.map(Status::Exited).ok_or(error),
         }
     }
@@ -375,7 +375,7 @@ impl Containers {
         check_id(id)?;
         let path = self.state_dir(id).join(SPEC_FILE);
         // Written once, when the container is made.
-        let written = std::fs::metadata(&path).and_then(|meta| meta.modified()).map_err(io_error("look at", &path))?;
+        let written = std::fs::metadata(&path).and_then(|meta| meta.modified()).map_err(io_error("stat", &path))?;
         let since_1970 = written.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         Ok(u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX))
     }
@@ -408,7 +408,7 @@ impl Containers {
         let refused = |message: &str| Error::Refused { id: id.to_owned(), message: message.to_owned() };
         match (self.status(id).await?, frozen) {
             (Status::Running { .. }, true) | (Status::Paused { .. }, false) => {}
-            (Status::Paused { .. }, true) => return Err(refused("it is paused already")),
+            (Status::Paused { .. }, true) => return Err(refused("it is already paused")),
             (Status::Running { .. }, false) => return Err(refused("it is not paused")),
             (Status::Created { .. } | Status::Exited(_), _) => return Err(refused("it is not running")),
         }
@@ -547,7 +547,7 @@ impl Containers {
             | io::ErrorKind::BrokenPipe
             | io::ErrorKind::UnexpectedEof => Error::NotFound(id.to_owned()),
             io::ErrorKind::TimedOut => Error::Timeout(id.to_owned()),
-            _ => io_error("talk to the shim in", &self.run_dir(id))(error),
+            _ => io_error("communicate with the shim in", &self.run_dir(id))(error),
         }
     }
 
@@ -569,7 +569,7 @@ impl Containers {
 /// Cgroup files may block for milliseconds.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
     tokio::task::spawn_blocking(work).await.map_err(|error| Error::Io {
-        action: "finish work on",
+        action: "complete an operation on",
         path: "/sys/fs/cgroup".into(),
         source: error.into(),
     })

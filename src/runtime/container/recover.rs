@@ -43,7 +43,7 @@ impl Containers {
                 Ok(found) => out.push(Recovered { id, found }),
                 Err(error) => {
                     let cause = std::error::Error::source(&error).map(ToString::to_string).unwrap_or_default();
-                    tracing::error!(id, %error, cause, "a container cannot be judged and is left as it is");
+                    tracing::error!(id, %error, cause, "cannot determine the container's state; leaving it unchanged");
                 }
             }
         }
@@ -85,7 +85,9 @@ impl Containers {
             oom_killed,
             started_at_ms: 0,
             finished_at_ms: now_ns() / 1_000_000,
-            error: Some("its shim was killed or the host was restarted; how it ended is not known".to_owned()),
+            error: Some(
+                "the container's shim was killed or the host was restarted; its exit status is unknown".to_owned(),
+            ),
         };
         match exit_file::write(&self.state_dir(id), &self.run_dir(id), &exit, "daemon") {
             // Deleted meanwhile, or never made.

@@ -86,7 +86,7 @@ impl Watch {
     pub(super) async fn changed(&mut self) -> io::Result<()> {
         match &mut self.receiver {
             Some(receiver) => {
-                receiver.changed().await.map_err(|_| io::Error::other("the directory is watched no more"))
+                receiver.changed().await.map_err(|_| io::Error::other("the directory is no longer watched"))
             }
             None => Ok(()),
         }
@@ -120,7 +120,7 @@ async fn read(shared: Arc<Shared>, owner: Arc<Mutex<Option<Arc<Shared>>>>) {
         match count {
             Ok(count) => wake(&shared, &buffer[..count]),
             Err(error) => {
-                tracing::error!(%error, "log directories are watched no more; the next reader begins anew");
+                tracing::error!(%error, "the log directory watcher failed; the next log reader restarts it");
                 *lock(&owner) = None;
                 lock(&shared.directories).clear(); // Their readers are told.
                 return;

@@ -60,7 +60,7 @@ impl Catalog {
         let catalog = match parse(path).map_err(|error| (error, parse(&copy_of(path)))) {
             Ok(catalog) => catalog,
             Err((error, Ok(copy))) => {
-                tracing::warn!(path = %path.display(), %error, "cannot read the image catalog; using its copy");
+                tracing::warn!(path = %path.display(), %error, "cannot read the image catalog; using its backup copy");
                 copy
             }
             Err((error, Err(_))) if error.kind() == std::io::ErrorKind::NotFound => Self::default(),
@@ -69,7 +69,10 @@ impl Catalog {
             }
         };
         if catalog.version != CATALOG_VERSION {
-            return Err(bad(format!("version {} is not known to this build, only {CATALOG_VERSION}", catalog.version)));
+            return Err(bad(format!(
+                "unsupported version {} (this build supports version {CATALOG_VERSION})",
+                catalog.version
+            )));
         }
         Ok(catalog)
     }
@@ -88,7 +91,7 @@ impl Catalog {
             Err(error) => return Err(error),
         };
         if let Err(error) = copied {
-            tracing::warn!(error = %error.one_line(), "the copy of the image catalog is out of date");
+            tracing::warn!(error = %error.one_line(), "failed to update the backup copy of the image catalog");
         }
         Ok(())
     }

@@ -15,11 +15,11 @@ impl Digest {
     /// Checks form and length.
     pub fn parse(text: &str) -> Result<Self> {
         let bad = |reason| ImageError::BadReference { text: text.chars().take(200).collect(), reason };
-        let (algorithm, hex) = text.split_once(':').ok_or_else(|| bad("a digest is written algorithm:hex"))?;
+        let (algorithm, hex) = text.split_once(':').ok_or_else(|| bad("a digest must have the form algorithm:hex"))?;
         let digits = match algorithm {
             "sha256" => 64,
             "sha512" => 128,
-            _ => return Err(bad("unknown digest algorithm, sha256 and sha512 are known")),
+            _ => return Err(bad("unsupported digest algorithm: use sha256 or sha512")),
         };
         if hex.len() != digits || !hex.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b)) {
             return Err(bad("the digest has the wrong length or is not lower-case hex"));

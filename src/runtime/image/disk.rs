@@ -17,7 +17,7 @@ pub(crate) fn make_dir(path: &Path) -> Result<()> {
         .recursive(true)
         .mode(0o700)
         .create(path)
-        .map_err(|e| ImageError::io("cannot make the directory", path, e))
+        .map_err(|e| ImageError::io("cannot create the directory", path, e))
 }
 
 /// A name below `dir` that this process has not used before. `tmp` is emptied when the store opens.
@@ -133,7 +133,10 @@ impl Drop for Scratch {
             return;
         }
         if let Err(error) = remove_tree(&self.path) {
-            tracing::warn!(error = %error.one_line(), "temporary files stay until the store is opened again");
+            tracing::warn!(
+                error = %error.one_line(),
+                "failed to remove temporary files; they are removed when the daemon restarts"
+            );
         }
     }
 }

@@ -31,10 +31,10 @@ pub enum ImageError {
     #[error("registry {registry} cannot be reached: {reason}")]
     Unreachable { registry: String, reason: String },
     /// The registry asked to come back later, after all attempts.
-    #[error("registry {registry} limits the rate of requests: try again later or log in")]
+    #[error("registry {registry} is rate-limiting requests: try again later or log in")]
     RateLimited { registry: String },
     /// The registry answered something that is not of the protocol.
-    #[error("registry {registry} answered unexpectedly: {reason}")]
+    #[error("unexpected response from registry {registry}: {reason}")]
     Protocol { registry: String, reason: String },
     /// The content of a blob is not what its digest promises.
     #[error("{what} is corrupt: expected {expected}, got {actual}")]
@@ -61,22 +61,31 @@ pub enum ImageError {
     #[error("no space left on the device that holds {}: free some or remove unused images", .path.display())]
     DiskFull { path: PathBuf },
     /// The image, or a layer of it, is the root of a container.
-    #[error("conflict: unable to delete {name} (must be forced) - image is being used by container {}", .containers.join(", "))]
+    #[error(
+        "conflict: unable to delete {name} (must be forced) - image is being used by container {}",
+        .containers.join(", ")
+    )]
     InUse { name: String, containers: Vec<String> },
     /// Removing by id an image that has several names.
-    #[error("conflict: unable to delete {name} (must be forced) - image is referenced in multiple repositories: {}", .references.join(", "))]
+    #[error(
+        "conflict: unable to delete {name} (must be forced) - image is referenced in multiple repositories: {}",
+        .references.join(", ")
+    )]
     SeveralNames { name: String, references: Vec<String> },
     /// A layer directory of a stored image is gone.
     #[error("image {name} is damaged, layer {layer} is missing: pull or load it again")]
     Damaged { name: String, layer: String },
     /// How the archive of a layer was is not known: an older version stored it, or the archive had a file twice.
-    #[error("the archive of layer {layer} of image {name} was not kept: remove the image, then pull or load it again")]
+    #[error(
+        "the original archive of layer {layer} of image {name} is not stored: remove the image, then pull or load \
+         it again"
+    )]
     NotKept { name: String, layer: String },
     /// The container id cannot name a directory.
     #[error("invalid container id {id:?}")]
     BadContainerId { id: String },
     /// A container id that already has a root made from another image.
-    #[error("container {id} already has a root file system made from {image}")]
+    #[error("container {id} already has a root file system created from {image}")]
     SnapshotExists { id: String, image: String },
     /// Another process has the store open.
     #[error("the image store {} is in use by another process", .path.display())]

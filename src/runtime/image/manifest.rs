@@ -98,7 +98,7 @@ impl Document {
                 Ok(Document::Image(Manifest { config, layers }))
             }
             // Two kinds in one document is how one digest is made to mean two images (CVE-2021-41190).
-            (Some(_), _, _) => Err(bad("it is an index and an image at once".into())),
+            (Some(_), _, _) => Err(bad("it is both an index and an image manifest".into())),
             (None, None, _) => Err(bad(format!("it has no configuration ({})", raw.media_type.unwrap_or_default()))),
         }
     }

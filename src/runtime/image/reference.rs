@@ -47,7 +47,7 @@ impl Reference {
             return Err(bad("the name is empty"));
         }
         if name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit()) {
-            return Err(bad("a name of 64 hex digits cannot be told from an image id"));
+            return Err(bad("a name of 64 hex digits is ambiguous with an image ID"));
         }
         let (registry, repository) = split_registry(name);
         check_registry(&registry).map_err(bad)?;
@@ -189,7 +189,7 @@ fn check_registry(registry: &str) -> std::result::Result<(), &'static str> {
         },
     };
     if port.is_some_and(|p| p.parse::<u16>().is_err() || !p.bytes().all(|b| b.is_ascii_digit())) {
-        return Err("the port of the registry is not a number below 65536");
+        return Err("the registry port is not a number below 65536");
     }
     let label_ok = |label: &str| {
         !label.is_empty()
@@ -206,7 +206,9 @@ fn check_repository(repository: &str) -> std::result::Result<(), &'static str> {
             return Err("the repository name must be lower case");
         }
         if !part_ok(part) {
-            return Err("a repository name has lower-case letters and digits, separated by '.', '_', '__' or '-'");
+            return Err(
+                "a repository name may contain only lower-case letters and digits, separated by '.', '_', '__' or '-'",
+            );
         }
     }
     Ok(())
@@ -234,7 +236,7 @@ fn check_tag(tag: &str) -> std::result::Result<(), &'static str> {
     if ok {
         Ok(())
     } else {
-        Err("a tag has at most 128 letters, digits, '_', '.' and '-', and starts with neither of the last two")
+        Err("a tag may contain at most 128 letters, digits, '_', '.' and '-', and must not start with '.' or '-'")
     }
 }
 

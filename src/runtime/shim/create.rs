@@ -80,7 +80,7 @@ fn work(run_dir: &Path, job: &Job, plan: Plan, stdio: Stdio, tty: bool) -> Resul
     }
     let pid = match job {
         Job::Container { held } => {
-            within::place(held).map_err(|error| format!("cannot mount what is within a volume: {error}"))?;
+            within::place(held).map_err(|error| format!("cannot mount a volume subpath: {error}"))?;
             let mut container = builder
                 .as_init(run_dir)
                 .with_systemd(false)
@@ -146,7 +146,7 @@ impl Console {
         let (stream, _) = self.listener.accept()?;
         let mut byte = [0u8; 64];
         let (_, mut fds) = receive(stream.as_raw_fd(), &mut byte)?;
-        fds.pop().ok_or_else(|| io::Error::other("no terminal came over the console socket"))
+        fds.pop().ok_or_else(|| io::Error::other("no terminal was received on the console socket"))
     }
 }
 
@@ -166,7 +166,7 @@ fn send_pid(fd: RawFd, pid: i32, master: Option<RawFd>) {
     let Ok(mut bytes) = serde_json::to_vec(&Report::Pid(pid)) else { return };
     bytes.push(b'\n');
     if send(fd, &bytes, master.as_slice()).is_err() {
-        report(fd, &Report::Failed { code: RUNTIME_FAILED, message: "cannot hand over the terminal".into() });
+        report(fd, &Report::Failed { code: RUNTIME_FAILED, message: "cannot pass the terminal to the shim".into() });
     }
 }
 

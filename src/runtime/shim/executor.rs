@@ -110,14 +110,15 @@ impl Plan {
 
     fn harden(&self) -> Result<(Vec<CString>, Vec<CString>), Failure> {
         let strings = |list: &[String]| list.iter().map(|text| CString::new(text.as_str())).collect::<Result<_, _>>();
-        let invalid = |_| Failure { code: CANNOT_RUN, message: "an argument or variable holds a NUL byte".into() };
+        let invalid =
+            |_| Failure { code: CANNOT_RUN, message: "an argument or environment variable contains a NUL byte".into() };
         let args: Vec<CString> = strings(&self.args).map_err(invalid)?;
         let env: Vec<CString> = strings(&self.env).map_err(invalid)?;
         reset_signals();
         // SAFETY: umask(2) takes a plain number.
         unsafe { libc::umask(0o022) };
-        new_keyring().map_err(runtime("make a session keyring"))?;
-        self.narrow_mounts().map_err(runtime("set the propagation of the mounts"))?;
+        new_keyring().map_err(runtime("create a session keyring"))?;
+        self.narrow_mounts().map_err(runtime("set mount propagation"))?;
         self.own_stdio();
         self.name_core();
         match std::fs::write("/proc/self/oom_score_adj", self.oom_score_adj.to_string()) {
@@ -135,7 +136,7 @@ impl Plan {
             }
         }
         if let Some(filter) = &self.filter {
-            filter.load().map_err(runtime("load the system call filter"))?;
+            filter.load().map_err(runtime("load the seccomp filter"))?;
         }
         self.caps.apply().map_err(runtime("set the capabilities"))?;
         if self.init {
@@ -196,7 +197,7 @@ impl Plan {
         if self.first && !std::path::Path::new(cwd).exists() {
             std::fs::create_dir_all(cwd).map_err(|error| Failure {
                 code: NOT_FOUND,
-                message: format!("cannot make the working directory {cwd}: {error}"),
+                message: format!("cannot create the working directory {cwd}: {error}"),
             })?;
         }
         std::env::set_current_dir(cwd).map_err(|error| Failure {

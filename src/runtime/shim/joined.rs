@@ -57,6 +57,6 @@ fn copy() -> io::Result<OwnedFd> {
     let tree = File::from(unsafe { OwnedFd::from_raw_fd(fd as i32) });
     match tree.metadata()?.is_dir() {
         true => Ok(tree.into()),
-        false => Err(io::Error::other("/dev/shm is no directory there")),
+        false => Err(io::Error::other("its /dev/shm is not a directory")),
     }
 }

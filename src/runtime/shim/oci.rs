@@ -50,9 +50,9 @@ pub(crate) enum SpecError {
     Target(PathBuf),
     #[error("two mounts have the same target {0:?}: give each its own")]
     Twice(PathBuf),
-    #[error("mount target {0:?} is at or below /proc, which only the kernel may fill (and lxcfs, with some files)")]
+    #[error("mount target {0:?} is at or below /proc, which is not allowed (except for the files that lxcfs provides)")]
     Proc(PathBuf),
-    #[error("mount target {0:?} leads through too many symbolic links")]
+    #[error("mount target {0:?} has too many levels of symbolic links")]
     Links(PathBuf),
     #[error("bind source path does not exist: {0}")]
     Source(PathBuf),
@@ -60,19 +60,19 @@ pub(crate) enum SpecError {
     Within { directory: PathBuf, path: PathBuf, why: String },
     #[error("path {path} is mounted on {on} but it is not a shared mount")]
     Shared { path: PathBuf, on: PathBuf },
-    #[error("{0} cannot be shared both ways beside a path within a volume: use rslave, or the whole volume")]
+    #[error("{0} cannot use shared propagation together with a volume subpath: use rslave, or mount the whole volume")]
     SharedWithin(PathBuf),
-    #[error("{0} is not a device of this host")]
+    #[error("{0} is not a device on this host")]
     Device(PathBuf),
     #[error("unknown ulimit \"{0}\": use a name of getrlimit(2) such as nofile")]
     Ulimit(String),
     #[error("invalid device cgroup rule \"{0}\": write it as \"c 189:* rmw\"")]
     DeviceRule(String),
-    #[error("sysctl {0} needs {1} namespace of the container's own")]
+    #[error("sysctl {0} requires {1} namespace that is private to the container")]
     Sysctl(String, &'static str),
-    #[error("sysctl {0} is of the whole host: set it there")]
+    #[error("sysctl {0} is not namespaced: set it on the host")]
     HostSysctl(String),
-    #[error("the shared memory of process {pid}, whose IPC namespace is to be joined, cannot be mounted: {why}")]
+    #[error("cannot mount the shared memory of process {pid} to join its IPC namespace: {why}")]
     Joined { pid: i32, why: std::io::Error },
     #[error("namespace {0:?} does not exist")]
     Namespace(PathBuf),

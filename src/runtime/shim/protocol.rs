@@ -138,7 +138,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Option<(&[u8], usize)>, FrameTooLon
 
 /// The peer announced a frame beyond the limit.
 #[derive(Debug, thiserror::Error)]
-#[error("a frame of {0} bytes is over the limit of {FRAME_BYTES_MAX}")]
+#[error("a frame of {0} bytes exceeds the limit of {FRAME_BYTES_MAX}")]
 pub(crate) struct FrameTooLong(pub usize);
 
 #[cfg(test)]

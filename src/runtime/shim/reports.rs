@@ -80,12 +80,12 @@ impl Reports {
                 return Ok((pid, self.master.take()));
             }
             if self.ended {
-                return Err("the helper ended without a word".to_owned());
+                return Err("the helper process exited without reporting a result".to_owned());
             }
             let left = give_up.saturating_duration_since(Instant::now()).as_millis() as i32;
             let mut fds = [poll_fd(self.fd.as_raw_fd(), libc::POLLIN)];
             if left == 0 || poll(&mut fds, left) == 0 {
-                return Err(format!("it took longer than {timeout_ms} ms"));
+                return Err(format!("timed out after {timeout_ms} ms"));
             }
             self.read();
         }
@@ -103,7 +103,7 @@ impl Reports {
         match self.failure() {
             Some(failure) => Err(failure),
             None if self.begun => Ok(()),
-            None => Err((RUNTIME_FAILED, "the process ended before its program ran".to_owned())),
+            None => Err((RUNTIME_FAILED, "the process exited before its command was executed".to_owned())),
         }
     }
 }

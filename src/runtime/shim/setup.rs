@@ -115,7 +115,7 @@ fn create_in(arguments: &Arguments, spec: ContainerSpec, cgroup: &Cgroup, path: 
     std::fs::write("config.json", config.to_string()).map_err(|error| failed("write config.json", error))?;
     cgroup.create(&spec.resources, &rules).map_err(|error| failed("set the limits", chain(&error)))?;
     let plan = plan(&spec, &spec.process, &user).map_err(|error| invalid(&error))?;
-    let (stdio, streams) = stdio(spec.process.tty, spec.open_stdin).map_err(|error| failed("make pipes", error))?;
+    let (stdio, streams) = stdio(spec.process.tty, spec.open_stdin).map_err(|error| failed("create pipes", error))?;
     let helper = create::spawn(&arguments.run_dir, Job::Container { held }, plan, stdio, spec.process.tty)
         .map_err(|error| failed("fork", error))?;
     let mut reports = Reports::new(helper.report);
@@ -143,7 +143,7 @@ fn load_spec(state_dir: &Path) -> Result<ContainerSpec, Failure> {
     File::open(state_dir.join(SPEC_FILE))
         .and_then(|file| file.take(SPEC_BYTES_MAX).read_to_end(&mut text))
         .map_err(|error| failed("read spec.json", error))?;
-    serde_json::from_slice(&text).map_err(|error| failed("understand spec.json", error))
+    serde_json::from_slice(&text).map_err(|error| failed("parse spec.json", error))
 }
 
 /// What the executor does for a process of this container.

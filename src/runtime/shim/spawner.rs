@@ -69,7 +69,7 @@ pub(super) fn serve() -> io::Result<Option<Vec<OsString>>> {
             let request: Request = serde_json::from_slice(body)?;
             buffer.drain(..length);
             if fds.is_empty() {
-                return Err(io::Error::other("a request came without its stream"));
+                return Err(io::Error::other("received a request without its file descriptor"));
             }
             let ready: OwnedFd = fds.remove(0);
             // SAFETY: this process has one thread, so the child may do anything. Without a child the stream is

@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn a_namespace_of_the_host_takes_none() {
         let said = of("kernel.shmmax", |spec| spec.namespaces_of_host.ipc = true).unwrap_err();
-        assert_eq!(said, "sysctl kernel.shmmax needs an IPC namespace of the container's own");
+        assert_eq!(said, "sysctl kernel.shmmax requires an IPC namespace that is private to the container");
         assert!(of("net.core.somaxconn", |spec| spec.network = Network::Host).is_err());
     }
 }

@@ -33,7 +33,7 @@ pub(super) fn hold(mounts: &mut [Mount], run_dir: &Path) -> Result<Vec<Held>, Sp
             path: path.clone(),
             why: match error.raw_os_error() {
                 Some(libc::ENOENT | libc::ENOTDIR) => "does not exist".to_owned(),
-                Some(libc::EXDEV | libc::ELOOP) => "leads out of it".to_owned(),
+                Some(libc::EXDEV | libc::ELOOP) => "points outside it".to_owned(),
                 _ => format!("cannot be mounted: {error}"),
             },
         };
@@ -130,10 +130,10 @@ mod tests {
         std::os::unix::fs::symlink("/etc", volume.join("absolute")).expect("link");
         std::os::unix::fs::symlink("..", volume.join("above")).expect("link");
         for (path, why) in [
-            ("absolute", "leads out of it"),
-            ("above", "leads out of it"),
-            ("../volume", "leads out of it"),
-            ("/etc", "leads out of it"),
+            ("absolute", "points outside it"),
+            ("above", "points outside it"),
+            ("../volume", "points outside it"),
+            ("/etc", "points outside it"),
             ("missing", "does not exist"),
         ] {
             let refused = hold(&mut within(&volume, path), dir.path()).map(drop).expect_err(path).to_string();

@@ -93,7 +93,9 @@ async fn a_container_full_of_execs_that_hang_is_still_stopped() {
             .expect("in time")
         {
             Ok(handle) => hung.push(handle),
-            Err(Error::Refused { message, .. }) => assert!(message.contains("by exec"), "{message}"),
+            Err(Error::Refused { message, .. }) => {
+                assert!(message.contains("too many running exec processes"), "{message}")
+            }
             Err(error) => panic!("{error:?}"),
         }
     }
@@ -112,7 +114,9 @@ async fn connections_beyond_the_limit_are_refused_with_words_and_the_container_i
     let silent: Vec<_> =
         (0..128).map(|_| std::os::unix::net::UnixStream::connect(&address).expect("connect")).collect();
     match host.containers.status("a").await {
-        Err(Error::Refused { message, .. }) => assert!(message.contains("128 connections"), "{message}"),
+        Err(Error::Refused { message, .. }) => {
+            assert!(message.contains("open connections (the limit is 128)"), "{message}")
+        }
         other => panic!("{other:?}"),
     }
     let exit = tokio::time::timeout(LONG, host.containers.kill("a")).await.expect("in time").expect("kill");

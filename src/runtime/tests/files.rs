@@ -165,7 +165,7 @@ async fn an_archive_cannot_write_outside_of_the_container() {
     let secret = host.dir.path().join("secret");
     std::fs::write(&secret, "the host's").expect("write");
     let up = write(&host, "/srv", &[("../../secret", FILE, "x")]).await;
-    assert!(matches!(&up, Err(FilesError::Invalid(why)) if why.contains("outside of it")), "{up:?}");
+    assert!(matches!(&up, Err(FilesError::Invalid(why)) if why.contains("outside the destination")), "{up:?}");
     // Links that lead out of the root end at it, as for a process that has it as its root.
     let link = [("out", LINK, "../../../.."), ("out/secret", FILE, "caught")];
     write(&host, "/srv", &link).await.expect("inside");
@@ -193,7 +193,10 @@ async fn what_must_not_be_overwritten_is_not() {
     write(&host, "/srv", &[("dir", FILE, "now a file")]).await.expect("without the option it may");
     for unseen in ["/srv/memory", "/proc", "/dev"] {
         let hidden = write(&host, unseen, &[("x", FILE, "")]).await;
-        assert!(matches!(&hidden, Err(FilesError::Invalid(why)) if why.contains("memory")), "{unseen}: {hidden:?}");
+        assert!(
+            matches!(&hidden, Err(FilesError::Invalid(why)) if why.contains("tmpfs or kernel file system")),
+            "{unseen}: {hidden:?}"
+        );
     }
     let into_file = write(&host, "/srv/mine", &[("x", FILE, "")]).await;
     assert!(matches!(into_file, Err(FilesError::NotADirectory(_))), "{into_file:?}");

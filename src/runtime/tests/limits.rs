@@ -181,7 +181,7 @@ async fn a_path_within_a_volume_is_mounted_and_none_that_leads_out_of_it() {
     assert!(volume.join("sub/deep/file").exists());
     spec.mounts = vec![within("out", "/out", false)];
     let refused = host.containers.create("b", &spec).await.expect_err("leads out").to_string();
-    assert!(refused.contains("leads out of it"), "{refused}");
+    assert!(refused.contains("points outside it"), "{refused}");
 }
 
 /// A tmpfs of the host, shared, that goes with the test.

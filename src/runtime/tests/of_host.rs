@@ -119,7 +119,7 @@ async fn a_directory_of_devices_stands_for_all_in_it() {
     assert_eq!(host.output("a", &spec).await.1, "opened\n");
     spec.devices[0].host_path = host.dir.path().to_owned();
     let refused = host.containers.create("b", &spec).await.expect_err("no device").to_string();
-    assert!(refused.contains("is not a device of this host"), "{refused}");
+    assert!(refused.contains("is not a device on this host"), "{refused}");
 }
 
 #[tokio::test]

@@ -51,7 +51,7 @@ type Links = HashMap<(u64, u64), PathBuf>;
 
 fn directory(from: &Path, to: &Path, meta: &fs::Metadata, links: &mut Links, depth: usize) -> io::Result<()> {
     if depth > DEPTH_MAX {
-        return Err(io::Error::other("the tree is too deep"));
+        return Err(io::Error::other("directories are nested too deep"));
     }
     for entry in fs::read_dir(from)? {
         let entry = entry?;

@@ -86,7 +86,7 @@ impl Device {
         }
         let address = |host: &str| match host.parse::<IpAddr>() {
             Ok(addr) => Ok(addr),
-            Err(_) => resolve(host).map_err(|error| format!("the address of {host} cannot be found: {error}")),
+            Err(_) => resolve(host).map_err(|error| format!("cannot resolve {host}: {error}")),
         };
         if device.is_remote() {
             let named = data.iter_mut().find_map(|word| Some((word.strip_prefix("addr=")?.to_owned(), word)));
@@ -96,7 +96,7 @@ impl Device {
                     let host = device.source.trim_start_matches('/').split('/').next().unwrap_or_default();
                     data.push(format!("ip={}", address(host)?));
                 }
-                (None, _) => return Err("o has no addr=, the address of the server".to_owned()),
+                (None, _) => return Err("the option \"o\" needs addr=, the address of the server".to_owned()),
             }
         }
         device.data = data.join(",");
@@ -130,15 +130,15 @@ impl Device {
     fn words(&self, error: Errno) -> String {
         let kind = &self.kind;
         match error {
-            Errno::ENODEV => format!("the kernel of this host has no file system \"{kind}\""),
+            Errno::ENODEV => format!("this host's kernel does not support the file system type \"{kind}\""),
             Errno::ENOENT => "it does not exist on this host".to_owned(),
-            Errno::ENOTDIR => "it is no directory".to_owned(),
-            Errno::ENOTBLK => format!("it is no disk, which a file system \"{kind}\" is on"),
-            Errno::EACCES | Errno::EPERM if self.is_remote() => "the server refuses it to this host".to_owned(),
+            Errno::ENOTDIR => "it is not a directory".to_owned(),
+            Errno::ENOTBLK => format!("it is not a block device, which the file system type \"{kind}\" requires"),
+            Errno::EACCES | Errno::EPERM if self.is_remote() => "the server denied access to this host".to_owned(),
             Errno::ECONNREFUSED | Errno::EHOSTUNREACH | Errno::ENETUNREACH | Errno::EHOSTDOWN | Errno::ETIMEDOUT => {
-                format!("the server does not answer ({})", error.desc().to_lowercase())
+                format!("the server is unreachable ({})", error.desc().to_lowercase())
             }
-            Errno::EINVAL => format!("the file system \"{kind}\" does not take what o says, or is not there"),
+            Errno::EINVAL => format!("invalid mount options in \"o\", or the device has no \"{kind}\" file system"),
             error => error.desc().to_lowercase(),
         }
     }
@@ -175,11 +175,8 @@ mod tests {
         assert_eq!(data("nfs", ":/data", "rw,addr=files.example"), "addr=192.0.2.7");
         assert_eq!(data("nfs", ":/data", "addr=2001:db8::1"), "addr=2001:db8::1");
         assert_eq!(data("cifs", "//files.example/share", "username=a"), "username=a,ip=192.0.2.7");
-        assert_eq!(
-            data("nfs", ":/data", "addr=gone.example"),
-            "the address of gone.example cannot be found: not known"
-        );
-        assert!(data("nfs", "files.example:/data", "rw").contains("no addr="));
+        assert_eq!(data("nfs", ":/data", "addr=gone.example"), "cannot resolve gone.example: not known");
+        assert!(data("nfs", "files.example:/data", "rw").contains("needs addr="));
         assert_eq!(data("tmpfs", "tmpfs", "size=1m,addr=x"), "size=1m,addr=x", "only servers have addresses");
     }
 
@@ -188,8 +185,8 @@ mod tests {
         let dir = tempfile::tempdir().expect("temp dir");
         let why = |kind, source, o| device(kind, source, o).and_then(|device| device.mount(dir.path())).err();
         assert_eq!(why("none", "/no/such/place", "bind").as_deref(), Some("it does not exist on this host"));
-        let unknown = "the kernel of this host has no file system \"nosuchfs\"";
+        let unknown = "this host's kernel does not support the file system type \"nosuchfs\"";
         assert_eq!(why("nosuchfs", "x", "").as_deref(), Some(unknown));
-        assert!(why("tmpfs", "tmpfs", "size=many").is_some_and(|why| why.contains("does not take what o says")));
+        assert!(why("tmpfs", "tmpfs", "size=many").is_some_and(|why| why.contains("invalid mount options")));
     }
 }

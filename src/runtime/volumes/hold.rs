@@ -128,7 +128,7 @@ pub(super) fn unmount_all(path: &Path) -> io::Result<()> {
 
 fn resolve(host: &str) -> io::Result<IpAddr> {
     let mut found = (host, 0).to_socket_addrs()?;
-    found.next().map(|addr| addr.ip()).ok_or_else(|| io::Error::other("it has none"))
+    found.next().map(|addr| addr.ip()).ok_or_else(|| io::Error::other("no address found"))
 }
 
 #[cfg(test)]

@@ -40,7 +40,8 @@ pub enum VolumeError {
     NotFound(String),
     /// Nothing was changed.
     #[error(
-        "volume {0} exists on this host with other options, and what is in it stays as it is: remove it first, or take another name"
+        "volume {0} already exists on this host with different options and was left unchanged: remove it first, or \
+         use another name"
     )]
     Differs(String),
     /// It is not mounted.

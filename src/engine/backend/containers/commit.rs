@@ -5,6 +5,7 @@ use crate::backend::blocking;
 use crate::backend::images::{failure as image_failure, reader};
 use crate::tasks::{LocalEngine, Notes};
 use api::backend::{CommitRequest, Failure};
+use node::error::chain;
 use runtime::container::Status;
 use runtime::image::{CommitOptions, ImageConfig, Reference, RootParts};
 use runtime::spec::ContainerSpec;
@@ -36,7 +37,7 @@ pub async fn commit(
     if pause {
         // One that was killed meanwhile has nothing to go on with.
         if let Err(error) = engine.containers.resume(id).await {
-            tracing::warn!(container = id, %error, "a container does not go on after its image was made");
+            tracing::warn!(container = id, error = %chain(&error), "failed to unpause the container after commit");
         }
         // Also without an image: health checks, too, wait for this.
         engine.tell("unpause", id, &[]);

@@ -4,6 +4,7 @@ use crate::backend::internal;
 use api::backend::{AttachRequest, AttachSession, ExecRequest, ExecSession, Failure, LogStream};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt};
+use node::error::chain;
 use runtime::Containers;
 use runtime::container::{AttachOptions, Attached, AttachedInput, AttachedOutput, Error, ExecStreams, FdStream};
 use runtime::shim::Output;
@@ -19,7 +20,7 @@ const SIZES_AHEAD: usize = 4;
 
 /// Starts it. A program that cannot be run is a session that says so and ends with 126 or 127, as in Docker.
 pub async fn start(containers: &Containers, id: &str, request: ExecRequest) -> Result<ExecSession, Failure> {
-    let own = containers.spec(id).map_err(|error| Failure::NotFound(error.to_string()))?.process;
+    let own = containers.spec(id).map_err(|error| Failure::NotFound(chain(&error)))?.process;
     let or = |given: String, own: String| if given.is_empty() { own } else { given };
     // Groups belong to the user they were given with.
     let additional_groups = if request.user.is_empty() { own.additional_groups } else { Vec::new() };

@@ -263,7 +263,7 @@ impl Containers for BoundLocal {
 
 impl BoundLocal {
     fn parts(&self, id: &str) -> Result<RootParts, Failure> {
-        self.engine.images.parts(id).ok_or_else(|| Failure::NotFound(format!("container {id} has no files of its own")))
+        self.engine.images.parts(id).ok_or_else(|| Failure::NotFound(format!("container {id} has no root file system")))
     }
 }
 

@@ -91,7 +91,7 @@ pub async fn log_in(images: &ImageStore, server: &str, auth: RegistryAuth) -> Re
     let none = || Failure::Unauthorized("no basic auth credentials".to_owned());
     let auth = credentials(Some(auth)).ok_or_else(none)?;
     let asked = tokio::time::timeout(LOG_IN_TIME_MAX, images.log_in(server, &auth)).await;
-    let late = |_| Failure::Unavailable(format!("{server} did not answer within {} s", LOG_IN_TIME_MAX.as_secs()));
+    let late = |_| Failure::Unavailable(format!("{server} did not respond within {} s", LOG_IN_TIME_MAX.as_secs()));
     match asked.map_err(late)? {
         Ok(identity) => Ok(identity.unwrap_or_else(|| Sensitive::new(String::new()))),
         Err(error @ ImageError::Unauthorized { .. }) => Err(Failure::Unauthorized(error.one_line())),

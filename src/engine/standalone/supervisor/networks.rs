@@ -54,7 +54,7 @@ impl Keeper {
             NetworkAsk::Rewire { id, change, answer } => match self.entries.get_mut(&id) {
                 None => drop(answer.send(Err(Refused::NotFound(format!("No such container: {id}"))))),
                 Some(entry) if entry.rewiring.len() >= CLIENTS_MAX => {
-                    drop(answer.send(Err(Refused::NotNow(format!("too much is asked of container {id}")))));
+                    drop(answer.send(Err(Refused::NotNow(format!("too many pending requests for container {id}")))));
                 }
                 Some(entry) => {
                     entry.rewiring.push_back((change, Some(answer)));
@@ -68,7 +68,7 @@ impl Keeper {
         let id = NetworkId::random(&mut rand::rng());
         let network = create(&self.networks(), spec, id, taken, self.clock.wall())?;
         let saved = save(&self.network_dir, &network).await;
-        saved.map_err(|error| Refused::Failed(format!("the network cannot be written down: {error}")))?;
+        saved.map_err(|error| Refused::Failed(format!("cannot save the network: {error}")))?;
         self.tell_network("create", &network, None);
         self.networks.send_modify(|all| drop(Arc::make_mut(all).insert(id, Arc::new(network))));
         Ok(id)
@@ -92,7 +92,7 @@ impl Keeper {
             )));
         }
         let removed = remove(&self.network_dir, id).await;
-        removed.map_err(|error| Refused::Failed(format!("the network {name} cannot be removed: {error}")))?;
+        removed.map_err(|error| Refused::Failed(format!("cannot remove network {name}: {error}")))?;
         self.networks.send_modify(|all| drop(Arc::make_mut(all).remove(&id)));
         self.tell_network("destroy", network, None);
         Ok(())
@@ -131,9 +131,11 @@ impl Keeper {
             if !self.maker.places.are_there() {
                 return Err(Refused::NotFound(format!("network {} not found", other.network)));
             }
-            let words =
-                "is of this host, and the other is not: a container is on networks of its host, or of the cluster";
-            return Err(Refused::Invalid(format!("networks {} and {}: the first {words}", own.network, other.network)));
+            let words = "a container cannot be on both a local network and a swarm network";
+            return Err(Refused::Invalid(format!(
+                "cannot combine networks {} and {}: {words}",
+                own.network, other.network
+            )));
         }
         let mut places: Vec<TaskAttachment> = Vec::new();
         for (wish, network) in own.into_iter().filter_map(|(wish, network)| Some((wish, network?))) {
@@ -219,8 +221,8 @@ impl Keeper {
         if runs {
             record.places = places;
             if on_cluster != self.is_on_cluster(&record) {
-                let words =
-                    "cannot come to its first network of the cluster, or leave its last, while it runs: stop it first";
+                let words = "cannot connect to its first swarm network or disconnect from its last while running: \
+                             stop it first";
                 return Err(Refused::Invalid(format!("container {} {words}", record.name)));
             }
         }
@@ -269,7 +271,7 @@ impl Keeper {
             containers.describe(id, &spec).await.map_err(|error| chain(&error))
         };
         if let Err(error) = noted.await {
-            tracing::error!(container = id, error, "the networks of a container cannot be written down");
+            tracing::error!(container = id, error, "failed to save the container's networks");
         }
     }
 
@@ -304,7 +306,7 @@ impl Keeper {
             Ok::<_, String>(())
         };
         if let Err(error) = cleaned.await {
-            tracing::error!(error, "the networks of this host were not taken up as a whole");
+            tracing::error!(error, "failed to restore some local networks");
         }
     }
 }

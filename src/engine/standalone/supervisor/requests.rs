@@ -88,7 +88,7 @@ impl Keeper {
         if entry.put_off.len() < CLIENTS_MAX {
             entry.put_off.push_back(ask);
         } else if let Ask::Rename { id, answer, .. } | Ask::Update { id, answer, .. } = ask {
-            drop(answer.send(Err(Refused::NotNow(format!("too much is asked of container {id}")))));
+            drop(answer.send(Err(Refused::NotNow(format!("too many pending requests for container {id}")))));
         }
         None
     }

@@ -41,7 +41,9 @@ pub(super) async fn read(mut receiver: FrameReceiver, incoming: mpsc::Sender<Res
 /// still to come.
 fn understand(frame: &[u8], parts: &mut Option<pb::dispatch::Assignments>) -> Result<Option<Heard>, String> {
     use pb::dispatch::to_node::Message as To;
-    let wrong = |error: WireError| format!("the manager sent what this version does not understand: {error}");
+    let wrong = |error: WireError| {
+        format!("cannot decode the manager's message (it may run a newer version of swarm): {error}")
+    };
     let message = pb::dispatch::ToNode::decode(frame).map_err(|error| wrong(error.into()))?;
     let message = match message.message {
         Some(To::Assignments(part)) => {
@@ -82,7 +84,7 @@ fn join(
     gathered.secrets.extend(part.secrets);
     gathered.configs.extend(part.configs);
     if gathered.encoded_len() > ASSIGNMENTS_BYTES_MAX {
-        return Err(format!("the manager assigned more than {ASSIGNMENTS_BYTES_MAX} bytes"));
+        return Err(format!("the manager's assignments exceed the limit of {ASSIGNMENTS_BYTES_MAX} bytes"));
     }
     Ok(gathered)
 }

@@ -135,7 +135,7 @@ async fn a_frame_beyond_the_limit_is_refused_on_both_sides() {
     let (client, _) = bind(cluster.worker(11));
     let too_long = Bytes::from(vec![0u8; TRUST.frame_bytes_max as usize + 1]);
     let error = client.call(address, Expect::Manager, &TRUST, too_long, WITHIN).await.unwrap_err();
-    assert!(error.to_string().contains("too long for swarm-trust/1"), "{error}");
+    assert!(error.to_string().contains("bytes for swarm-trust/1"), "{error}");
     // The echo adds the caller's id, so this reply is too long although the request is not.
     let just_fits = Bytes::from(vec![b'x'; TRUST.frame_bytes_max as usize]);
     let error = client.call(address, Expect::Manager, &TRUST, just_fits, WITHIN).await.unwrap_err();

@@ -157,7 +157,7 @@ async fn an_address_that_does_not_answer_is_unreachable_and_then_fails_fast() {
     let within = Duration::from_millis(300);
     let error = client.call(address, Expect::Anyone, &CONTROL, "x", within).await.unwrap_err();
     assert!(matches!(error, TransportError::Unreachable { .. }), "{error}");
-    assert!(error.to_string().starts_with("no answer from 127.0.0.1:"), "{error}");
+    assert!(error.to_string().starts_with("no response from 127.0.0.1:"), "{error}");
     let start = Instant::now();
     let again = client.call(address, Expect::Anyone, &CONTROL, "x", WITHIN).await.unwrap_err();
     assert!(matches!(again, TransportError::Unreachable { .. }), "{again}");

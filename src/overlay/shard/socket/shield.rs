@@ -66,7 +66,10 @@ impl Shield {
             // First, since the kernel allows a socket little memory for filters. It fails where there is none.
             let _ = SockRef::from(socket).detach_filter();
             if let Some(Err(error)) = wanted.as_ref().map(|it| SockRef::from(socket).attach_filter(&it.program())) {
-                tracing::warn!(%error, "the kernel does not filter a flood at the overlay's port, which slows traffic");
+                tracing::warn!(
+                    %error,
+                    "failed to attach the flood filter to the overlay's port; a packet flood will slow traffic"
+                );
             }
             self.raised = wanted;
         }

@@ -106,13 +106,12 @@ impl Walk {
     fn dir(&mut self, upper: &OwnedFd, lower: Option<&OwnedFd>, path: &[u8], depth: usize) -> Result<()> {
         let failed = |error: io::Error| fault(error, path);
         if depth > DEPTH_MAX {
-            return Err(FilesError::Invalid(format!("more than {DEPTH_MAX} directories within each other")));
+            return Err(FilesError::Invalid(format!("directories are nested more than {DEPTH_MAX} deep")));
         }
         if mark(upper, c"trusted.overlay.redirect").is_some() {
             // Its files are below another name in the layers, where they would be missed, and here they would be none.
             let path = String::from_utf8_lossy(path);
-            let words =
-                "was renamed where the kernel kept no more than its name (redirect_dir): make the container anew";
+            let words = "was renamed with overlayfs redirect_dir, which is not supported: re-create the container";
             return Err(FilesError::Invalid(format!("/{path} {words}")));
         }
         let mut names = children(upper).map_err(failed)?;

@@ -39,13 +39,13 @@ pub enum FilesError {
     #[error("{0}: not a directory")]
     NotADirectory(String),
     /// The root file system or the mount is read-only.
-    #[error("{0} is on a file system that is read-only")]
+    #[error("{0} is on a read-only file system")]
     ReadOnly(String),
     /// The path or the archive is wrong.
     #[error("{0}")]
     Invalid(String),
     /// Nothing was changed.
-    #[error("{FILES_AT_ONCE_MAX} copies to and from containers are under way already: try again")]
+    #[error("too many container copies in progress (the limit is {FILES_AT_ONCE_MAX}): try again")]
     Busy,
     #[error("{path}")]
     Io {
@@ -140,7 +140,7 @@ impl Containers {
                 finding.await.ok()
             }
         };
-        let stat = stat.ok_or_else(|| FilesError::Invalid("nothing was found".to_owned()))?;
+        let stat = stat.ok_or_else(|| FilesError::Invalid("the path was not found".to_owned()))?;
         Ok((stat, stream))
     }
 
@@ -166,7 +166,7 @@ impl Containers {
             let dest = resolve::inside(&root, &dir.parent).map_err(failed)?;
             if view::is_out_of_view(spec, &dest) {
                 let shown = resolve::shown(&dest);
-                let words = "is in the container's memory or the kernel's, where nothing can be copied to";
+                let words = "is on a tmpfs or kernel file system, which cannot be copied to";
                 return Err(FilesError::Invalid(format!("/{shown} {words}")));
             }
             let plain = decompress(archive).map_err(|error| FilesError::Invalid(error.to_string()))?;
@@ -220,8 +220,8 @@ impl Containers {
             // Whoever asked may be gone: then nobody minds.
             let _ = done.send(view::open(&spec, scope).map_err(failed).and_then(|root| work(&spec, root)));
         };
-        let failed = |source| FilesError::Io { path: "a thread for files".to_owned(), source };
+        let failed = |source| FilesError::Io { path: "file copy thread".to_owned(), source };
         std::thread::Builder::new().name("container-files".to_owned()).spawn(run).map_err(failed)?;
-        waiting.await.map_err(|_| failed(io::Error::other("it ended early")))?
+        waiting.await.map_err(|_| failed(io::Error::other("the thread ended unexpectedly")))?
     }
 }

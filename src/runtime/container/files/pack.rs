@@ -71,7 +71,7 @@ impl<W: Write> Packer<W> {
             let device = level.device;
             let Some(below) = self.entry(&level.dir, &name, &path, &stat)? else { continue };
             if levels.len() >= DEPTH_MAX {
-                return Err(io::Error::other(format!("more than {DEPTH_MAX} directories within each other")));
+                return Err(io::Error::other(format!("directories are nested more than {DEPTH_MAX} deep")));
             }
             if below.device == device || !is_kernel_view(&below.dir) {
                 levels.push(below);

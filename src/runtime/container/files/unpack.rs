@@ -60,7 +60,9 @@ fn inside(path: &[u8]) -> Result<Vec<u8>> {
         match part {
             b"" | b"." => {}
             b".." => {
-                let out = || FilesError::Invalid(format!("the archive names {}, which is outside of it", shown(path)));
+                let out = || {
+                    FilesError::Invalid(format!("archive entry {} is outside the destination directory", shown(path)))
+                };
                 depth = depth.checked_sub(1).ok_or_else(out)?;
             }
             _ => depth += 1,
@@ -97,7 +99,7 @@ impl Unpacking<'_> {
         let failed = |error: io::Error| fault(error, &full);
         if path.is_empty() {
             if entry.kind != Kind::Directory {
-                return Err(FilesError::Invalid("the top of the archive is not a directory".to_owned()));
+                return Err(FilesError::Invalid("the root of the archive is not a directory".to_owned()));
             }
             return Ok(()); // It is where the archive is unpacked, and stays as it is.
         }
@@ -227,7 +229,10 @@ fn set_attribute(fd: i32, key: &[u8], value: &[u8]) -> io::Result<()> {
         _ => match io::Error::last_os_error() {
             // Docker leaves out what the file system does not take, too.
             error if error.raw_os_error() == Some(libc::ENOTSUP) => {
-                tracing::debug!(key = ?key, "an extended attribute was not copied: its file system has none");
+                tracing::debug!(
+                    key = %shown(key.as_bytes()),
+                    "skipped an extended attribute: the file system does not support it"
+                );
                 Ok(())
             }
             error => Err(error),

@@ -37,7 +37,7 @@ fn set(config: &mut ConfigSection, change: &str) -> std::result::Result<(), Stri
     match word.to_ascii_uppercase().as_str() {
         "CMD" => config.cmd = command(config, rest)?,
         "ENTRYPOINT" => config.entrypoint = command(config, rest)?,
-        "SHELL" => config.shell = list(rest).ok_or("it is written as a list: [\"/bin/sh\", \"-c\"]")?,
+        "SHELL" => config.shell = list(rest).ok_or("expected a JSON array such as [\"/bin/sh\", \"-c\"]")?,
         "ENV" => {
             for (name, value) in pairs(rest)? {
                 config.env.retain(|e| e.split('=').next() != Some(name.as_str()));
@@ -59,9 +59,8 @@ fn set(config: &mut ConfigSection, change: &str) -> std::result::Result<(), Stri
         }
         "HEALTHCHECK" => config.healthcheck = Some(health(config, rest)?),
         _ => {
-            let known =
-                "CMD, ENTRYPOINT, ENV, EXPOSE, HEALTHCHECK, LABEL, SHELL, STOPSIGNAL, USER, VOLUME and WORKDIR are";
-            return Err(format!("this instruction is not supported; {known}"));
+            let known = "CMD, ENTRYPOINT, ENV, EXPOSE, HEALTHCHECK, LABEL, SHELL, STOPSIGNAL, USER, VOLUME or WORKDIR";
+            return Err(format!("this instruction is not supported; use {known}"));
         }
     }
     Ok(())
@@ -75,7 +74,7 @@ fn list(text: &str) -> Option<Vec<String>> {
 /// The list form as it is, the shell form in the shell.
 fn command(config: &ConfigSection, rest: &str) -> std::result::Result<Vec<String>, String> {
     if rest.starts_with('[') {
-        return list(rest).ok_or_else(|| "the list is not valid JSON; its words need double quotes".to_owned());
+        return list(rest).ok_or_else(|| "the list is not valid JSON; its strings need double quotes".to_owned());
     }
     let shell = if config.shell.is_empty() { SHELL.map(str::to_owned).to_vec() } else { config.shell.clone() };
     Ok(shell.into_iter().chain([rest.to_owned()]).collect())
@@ -111,7 +110,7 @@ fn check_port(text: &str) -> std::result::Result<String, String> {
 fn pairs(rest: &str) -> std::result::Result<Vec<(String, String)>, String> {
     let first = rest.split_whitespace().next().unwrap_or_default();
     if !first.contains('=') {
-        let (name, value) = rest.split_once(char::is_whitespace).ok_or("it is written NAME=value")?;
+        let (name, value) = rest.split_once(char::is_whitespace).ok_or("expected NAME=value")?;
         return Ok(vec![(name.to_owned(), value.trim().to_owned())]);
     }
     let pair = |word: String| match word.split_once('=') {
@@ -142,7 +141,7 @@ fn split_words(text: &str) -> std::result::Result<Vec<String>, String> {
         }
     }
     if quote.is_some() {
-        return Err("a quote is not closed".into());
+        return Err("unterminated quote".into());
     }
     words.extend(word);
     Ok(words)
@@ -162,7 +161,7 @@ fn health(config: &ConfigSection, rest: &str) -> std::result::Result<HealthSecti
             "start-period" => health.start_period = nanoseconds(value)?,
             "start-interval" => health.start_interval = nanoseconds(value)?,
             "retries" => health.retries = value.parse().map_err(|_| "retries is not a number")?,
-            _ => return Err(format!("--{name} is not known")),
+            _ => return Err(format!("unknown option --{name}")),
         }
     }
     let (word, command) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
@@ -174,7 +173,7 @@ fn health(config: &ConfigSection, rest: &str) -> std::result::Result<HealthSecti
             ["CMD".to_owned()].into_iter().chain(self::command(config, list_form)?).collect()
         }
         ("CMD", shell_form) => vec!["CMD-SHELL".to_owned(), shell_form.to_owned()],
-        _ => return Err("it is written HEALTHCHECK NONE or HEALTHCHECK [options] CMD command".into()),
+        _ => return Err("expected HEALTHCHECK NONE or HEALTHCHECK [options] CMD command".into()),
     };
     Ok(health)
 }

@@ -143,7 +143,7 @@ fn check_file(what: &str, expected: &Digest, file: &Found<'_>) -> Result<()> {
 fn saved_images(spool: &Spool) -> Result<Vec<Source>> {
     let bytes = spool.small("manifest.json", MANIFEST_BYTES_MAX)?;
     let saved: Vec<SavedImage> =
-        serde_json::from_slice(&bytes).map_err(|e| bad(format!("manifest.json does not parse: {e}")))?;
+        serde_json::from_slice(&bytes).map_err(|e| bad(format!("cannot parse manifest.json: {e}")))?;
     check_count(saved.len())?;
     let source = |image: SavedImage| -> Result<Source> {
         let tags = image.repo_tags.unwrap_or_default();
@@ -231,7 +231,7 @@ fn follow(spool: &Spool, digest: &Digest, platform: &Platform, shown: &str) -> R
     }
     Err(ImageError::TooBig {
         what: format!("the index of {shown}"),
-        limit: format!("{INDEX_DEPTH_MAX} indexes within each other"),
+        limit: format!("{INDEX_DEPTH_MAX} nested indexes"),
     })
 }
 

@@ -43,7 +43,7 @@ impl ImageStore {
     /// there are none), [`ImageError::NotKept`], [`ImageError::Damaged`].
     pub fn save(&self, names: &[String], platforms: &[Platform]) -> Result<Archive> {
         if names.is_empty() || names.len() > NAMES_MAX {
-            let reason = format!("1 to {NAMES_MAX} images can be written, not {}", names.len());
+            let reason = format!("an archive must contain 1 to {NAMES_MAX} images, not {}", names.len());
             return Err(ImageError::BadArchive { reason });
         }
         let export = self.inner.export(names, platforms)?;
@@ -51,7 +51,7 @@ impl ImageStore {
         // Waits for its reader, as long as that likes.
         let thread = std::thread::Builder::new().name("image-save".to_owned());
         let spawned = thread.spawn(move || pieces.fill(|out| export.write(out)));
-        spawned.map_err(|e| ImageError::io("no thread to write an archive of", &self.inner.dir, e))?;
+        spawned.map_err(|e| ImageError::io("cannot start a thread to save images from", &self.inner.dir, e))?;
         Ok(archive)
     }
 }
@@ -124,7 +124,8 @@ impl Inner {
         let copied = io::copy(&mut BufReader::with_capacity(READ_BYTES, &mut tar), &mut io::sink());
         let (actual, read) = tar.finish();
         if copied.is_err() || (&actual, read) != (&meta.diff_id, bytes) {
-            tracing::warn!(image, layer, ?copied, "a layer is not as it came");
+            let error = copied.err().map(tracing::field::display);
+            tracing::warn!(image, layer, error, "the stored layer does not match its digest");
             return Err(ImageError::Damaged { name, layer });
         }
         Ok(bytes)

@@ -90,7 +90,7 @@ impl Spool {
 
     /// A file that must be there.
     pub(super) fn get(&self, name: &str) -> Result<Found<'_>> {
-        self.find(name).ok_or_else(|| bad(format!("{name} is missing in it")))
+        self.find(name).ok_or_else(|| bad(format!("it does not contain {name}")))
     }
 
     /// The content of a small file.
@@ -136,7 +136,7 @@ fn clean(name: &[u8]) -> Result<String> {
     for part in text.split('/') {
         match part {
             "" | "." => {}
-            ".." => drop(parts.pop().ok_or_else(|| bad(format!("{text:?} leads out of it")))?),
+            ".." => drop(parts.pop().ok_or_else(|| bad(format!("{text:?} points outside the archive")))?),
             part => parts.push(part),
         }
     }

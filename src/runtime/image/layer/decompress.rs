@@ -43,7 +43,7 @@ impl<R: Read> Read for LimitedReader<R> {
         self.left = self.left.checked_sub(n as u64).ok_or_else(|| {
             io::Error::new(
                 io::ErrorKind::FileTooLarge,
-                format!("it unpacks to more than the limit of {} bytes", self.limit),
+                format!("its uncompressed size exceeds the limit of {} bytes", self.limit),
             )
         })?;
         Ok(n)

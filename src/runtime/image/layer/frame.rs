@@ -115,7 +115,7 @@ impl Rebuilt {
         let mut version = [0];
         frame.read_exact(&mut version)?;
         if version[0] != VERSION {
-            return Err(io::Error::other(format!("its version {} is not known to this build", version[0])));
+            return Err(io::Error::other(format!("unsupported layer metadata version {}", version[0])));
         }
         let files = InRoot::new(super::in_root::open_host_dir(files)?)?;
         Ok(Self { frame, files, left: 0, file: None })
@@ -138,11 +138,11 @@ impl Rebuilt {
                 let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
                 let file = self.files.open(&path, flags)?;
                 if !is_regular(&file)? {
-                    return Err(io::Error::other("a file of the layer is no file any more"));
+                    return Err(io::Error::other("a file in the layer is no longer a regular file"));
                 }
                 self.file = Some(file.into());
             }
-            _ => return Err(io::Error::other("the frame of the layer is damaged")),
+            _ => return Err(io::Error::other("the layer's tar metadata is damaged")),
         }
         Ok(true)
     }
@@ -168,7 +168,7 @@ impl Read for Rebuilt {
             None => self.frame.read(buffer)?,
         };
         if count == 0 {
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "a file of the layer is shorter than it was"));
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "a file in the layer has been truncated"));
         }
         self.left -= count as u64;
         Ok(count)

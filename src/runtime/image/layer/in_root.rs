@@ -75,7 +75,7 @@ impl InRoot {
     pub(crate) fn open_or_make_dir(&self, path: &[u8]) -> io::Result<OwnedFd> {
         let dir = self.find_or_make_dir(path)?;
         if host_path(&dir)?.components().count() > self.path.components().count() + DEPTH_MAX {
-            return Err(io::Error::other(format!("more than {DEPTH_MAX} directories within each other")));
+            return Err(io::Error::other(format!("directories are nested more than {DEPTH_MAX} deep")));
         }
         Ok(dir)
     }
@@ -83,7 +83,7 @@ impl InRoot {
     /// Where a directory inside lies, links resolved; empty for the root.
     pub(crate) fn place(&self, dir: &OwnedFd) -> io::Result<Vec<u8>> {
         let path = host_path(dir)?;
-        let inside = path.strip_prefix(&self.path).map_err(|_| io::Error::other("a directory is not inside"))?;
+        let inside = path.strip_prefix(&self.path).map_err(|_| io::Error::other("a directory is outside the root"))?;
         Ok(inside.as_os_str().as_bytes().to_vec())
     }
 

@@ -50,7 +50,10 @@ struct Mounted(PathBuf);
 impl Drop for Mounted {
     fn drop(&mut self) {
         if let Err(error) = overlay::unmount(&self.0) {
-            tracing::warn!(error = %error.one_line(), "a mount stays until the store is opened again");
+            tracing::warn!(
+                error = %error.one_line(),
+                "failed to remove a mount; it is removed when the daemon restarts"
+            );
         }
     }
 }

@@ -170,7 +170,7 @@ impl<R: Read> TarStream<R> {
         io::copy(self, &mut io::sink())?;
         let padding = std::mem::take(&mut self.padding);
         if io::copy(&mut (&mut self.inner).take(padding), &mut io::sink())? != padding {
-            return bad("the archive is cut short");
+            return bad("the archive is truncated");
         }
         if self.ended {
             return Ok(None);
@@ -179,7 +179,7 @@ impl<R: Read> TarStream<R> {
         match read_block(&mut self.inner, header.as_mut_bytes())? {
             0 => self.ended = true,
             BLOCK => self.ended = header.as_bytes().iter().all(|b| *b == 0),
-            _ => return bad("the archive is cut short"),
+            _ => return bad("the archive is truncated"),
         }
         if self.ended {
             return Ok(None);
@@ -200,7 +200,7 @@ impl<R: Read> TarStream<R> {
             return bad(format!("a path is longer than {PATH_BYTES_MAX} bytes"));
         }
         if path.contains(&0) || link.contains(&0) {
-            return bad("a path contains a zero byte");
+            return bad("a path contains a NUL byte");
         }
         let shown = String::from_utf8_lossy(&path).into_owned();
         let kind = match kind {
@@ -215,7 +215,7 @@ impl<R: Read> TarStream<R> {
             EntryType::GNUSparse => {
                 return bad(format!("{shown}: sparse entries are not supported, pack without --sparse"));
             }
-            other => return bad(format!("{shown}: unknown type of entry {:?}", char::from(other.as_byte()))),
+            other => return bad(format!("{shown}: unknown entry type {:?}", char::from(other.as_byte()))),
         };
         let content = if kind == Kind::File { size } else { 0 };
         // Only files have content; some writers leave the target's size on a hard link.

@@ -273,7 +273,7 @@ impl Layer {
         stream: &mut Stream<'_, R>,
     ) -> std::result::Result<(), Fault> {
         if entry.kind == Kind::CharDevice && (entry.major, entry.minor) == (0, 0) {
-            return Err(Fault::Bad("character device 0:0 is how overlayfs marks removed files".into()));
+            return Err(Fault::Bad("character device 0:0 is reserved for overlayfs whiteouts".into()));
         }
         let there = in_root::stat(parent, name)?;
         let keep = entry.kind == Kind::Directory && there.as_ref().is_some_and(in_root::is_dir);
@@ -392,13 +392,13 @@ fn clean(path: &[u8]) -> std::result::Result<Vec<u8>, Fault> {
         match part {
             b"" | b"." => {}
             b".." => {
-                parts.pop().ok_or_else(|| Fault::Bad("a path leads out of the image".into()))?;
+                parts.pop().ok_or_else(|| Fault::Bad("a path points outside the image".into()))?;
             }
             part => parts.push(part),
         }
     }
     if parts.len() > PATH_PARTS_MAX {
-        return Err(Fault::Bad(format!("a path has more than {PATH_PARTS_MAX} parts")));
+        return Err(Fault::Bad(format!("a path has more than {PATH_PARTS_MAX} components")));
     }
     Ok(parts.join(&b'/'))
 }

@@ -236,9 +236,9 @@ fn a_later_entry_replaces_an_earlier_one_of_another_kind() {
 
 #[test]
 fn names_that_lead_out_of_the_image_write_nothing_outside() {
-    assert!(Fixture::refused(TarBuilder::new().file("../evil", 0o644, "")).contains("leads out"));
-    assert!(Fixture::refused(TarBuilder::new().file("a/../../evil", 0o644, "")).contains("leads out"));
-    assert!(Fixture::refused(TarBuilder::new().hard_link("x", "../../etc/passwd")).contains("leads out"));
+    assert!(Fixture::refused(TarBuilder::new().file("../evil", 0o644, "")).contains("points outside"));
+    assert!(Fixture::refused(TarBuilder::new().file("a/../../evil", 0o644, "")).contains("points outside"));
+    assert!(Fixture::refused(TarBuilder::new().hard_link("x", "../../etc/passwd")).contains("points outside"));
     assert!(Fixture::refused(TarBuilder::new().hard_link("x", "/etc/passwd")).contains("not in the image"));
     assert!(
         Fixture::refused(TarBuilder::new().symlink("e", "/etc").hard_link("x", "e/passwd"))
@@ -255,7 +255,7 @@ fn names_that_lead_out_of_the_image_write_nothing_outside() {
 fn a_hostile_name_is_shown_short_and_on_one_line() {
     assert_eq!(shown(&[b'a'; 4000]), "a".repeat(SHOWN_CHARS_MAX) + "…");
     let escape = Fixture::refused(TarBuilder::new().file("../\u{1b}[2J\nok", 0o644, ""));
-    assert!(escape.contains("../?[2J?ok: a path leads out"), "{escape}");
+    assert!(escape.contains("../?[2J?ok: a path points outside"), "{escape}");
 }
 
 #[test]
@@ -384,7 +384,7 @@ fn an_image_cannot_nest_directories_without_end_by_way_of_links() {
         tar.dir(&format!("{from}/{deep}"), 0o755).symlink(&to.to_string(), &format!("{from}/{deep}"))
     });
     let error = Fixture::refused(tar);
-    assert!(error.contains("within each other"), "{error}");
+    assert!(error.contains("directories are nested more than"), "{error}");
 }
 
 #[test]

@@ -219,8 +219,10 @@ impl RegistryClient {
         let registry = self.endpoint.host.clone();
         if let Some(tls) = tls_error(error) {
             let hint = match tls {
-                rustls::Error::InvalidCertificate(_) => "add its certificate authority, or list it as insecure",
-                rustls::Error::InvalidMessage(_) => "if it speaks plain http, list it as insecure",
+                rustls::Error::InvalidCertificate(_) => {
+                    "add its CA certificate to this host's trust store, or start the daemon with --insecure-registry"
+                }
+                rustls::Error::InvalidMessage(_) => "if it uses plain http, start the daemon with --insecure-registry",
                 _ => "the TLS handshake failed",
             };
             return Fault::Final(ImageError::Unreachable { registry, reason: format!("{tls} ({hint})") });
@@ -229,7 +231,7 @@ impl RegistryClient {
         if error.is_redirect() || error.is_builder() {
             return Fault::Final(self.protocol(error_text));
         }
-        let reason = if error.is_timeout() { "no answer in time".to_owned() } else { error_text };
+        let reason = if error.is_timeout() { "the request timed out".to_owned() } else { error_text };
         passing(ImageError::Unreachable { registry, reason })
     }
 }
@@ -317,7 +319,7 @@ pub(super) fn http_client(
         if downgrade {
             attempt.error("the registry redirects from https to http")
         } else if attempt.previous().len() > REDIRECTS_MAX {
-            attempt.error("the registry redirects too often")
+            attempt.error("too many redirects")
         } else {
             attempt.follow()
         }

@@ -49,7 +49,9 @@ pub(super) async fn fetch_small(
             Ok(done) => return Ok(done),
             Err(fault) => {
                 attempts
-                    .again(fault, |attempt, error| tracing::debug!(attempt, error = %error.one_line(), what, "asking the registry again"))
+                    .again(fault, |attempt, error| {
+                        tracing::debug!(attempt, error = %error.one_line(), what, "retrying the registry request")
+                    })
                     .await?;
             }
         }
@@ -206,7 +208,7 @@ impl Download<'_> {
             position.bytes += chunk.len() as u64;
             if position.bytes > self.blob.size {
                 self.restart(position).await?;
-                let reason = format!("{} is longer than its manifest says", self.what);
+                let reason = format!("{} is larger than the size in its manifest", self.what);
                 return Err(self.client.protocol(reason).into());
             }
             position.hasher.update(&chunk);

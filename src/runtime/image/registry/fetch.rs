@@ -74,7 +74,7 @@ fn pieces(begun: Begun) -> Fetched {
 
 impl Begun {
     async fn next(&mut self) -> std::result::Result<Option<Bytes>, String> {
-        const LATE: &str = "it takes too long";
+        const LATE: &str = "the download timed out";
         if Instant::now() >= self.deadline {
             return Err(LATE.to_owned()); // Where something is always ready, the clock below never rings.
         }

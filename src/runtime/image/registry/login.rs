@@ -145,17 +145,16 @@ impl RegistryClient {
         let identity = token.refresh_token.filter(|token| !token.is_empty()).map(Sensitive::new);
         match token.token.or(token.access_token).filter(|token| !token.is_empty()) {
             Some(token) => Ok((Login::Bearer(Sensitive::new(token)), identity)),
-            None => Err(self.protocol("its token service gave no token".to_owned()).into()),
+            None => Err(self.protocol("its token service returned no token".to_owned()).into()),
         }
     }
 
     async fn ask_for_token(&self, access: &Access, realm: &str, service: &str) -> std::result::Result<Response, Fault> {
-        let mut url = Url::parse(realm).map_err(|error| {
-            self.protocol(format!("its token service is at {realm:?}, which is no address: {error}"))
-        })?;
+        let mut url = Url::parse(realm)
+            .map_err(|error| self.protocol(format!("its token service has the invalid URL {realm:?}: {error}")))?;
         let is_allowed = url.scheme() == "https" || url.scheme() == "http" && self.is_plain();
         if !is_allowed {
-            let reason = format!("its token service {realm} would get the password in plain text");
+            let reason = format!("its token service {realm} would receive the password in plain text");
             return Err(self.protocol(reason).into());
         }
         let request = if let Some(RegistryAuth::Identity(token)) = &self.auth {
@@ -199,22 +198,22 @@ impl RegistryClient {
             return Err(self.unauthorized(&access.repository).into());
         }
         if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
-            return Err(passing(self.protocol(format!("its token service said {status}"))));
+            return Err(passing(self.protocol(format!("its token service returned {status}"))));
         }
         if !status.is_success() {
             let body = error_body(response).await;
-            return Err(self.protocol(format!("its token service said {status}: {body}")).into());
+            return Err(self.protocol(format!("its token service returned {status}: {body}")).into());
         }
         let mut bytes = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|e| self.fault(&e))? {
             if bytes.len() + chunk.len() > TOKEN_BYTES_MAX {
-                return Err(self.protocol("the answer of its token service is too long".to_owned()).into());
+                return Err(self.protocol("the response of its token service is too large".to_owned()).into());
             }
             bytes.extend_from_slice(&chunk);
         }
         // The words of serde could quote a token.
         serde_json::from_slice(&bytes)
-            .map_err(|_| self.protocol("the answer of its token service is no JSON".to_owned()).into())
+            .map_err(|_| self.protocol("the response of its token service is not valid JSON".to_owned()).into())
     }
 }
 
@@ -251,9 +250,9 @@ impl Registries {
             return Ok(Endpoint { host: DOCKER_HUB_HOST.to_owned(), plain_http: false });
         }
         let bad = |reason| ImageError::BadReference { text: server.chars().take(200).collect(), reason };
-        let url = Url::parse(&format!("https://{host}/")).map_err(|_| bad("it is no address of a registry"))?;
+        let url = Url::parse(&format!("https://{host}/")).map_err(|_| bad("not a valid registry address"))?;
         if !url.username().is_empty() || url.password().is_some() || url.query().is_some() || url.fragment().is_some() {
-            return Err(bad("a registry is named by its host and port alone"));
+            return Err(bad("a registry address must contain only a host and an optional port"));
         }
         Ok(Endpoint { host: host.to_owned(), plain_http: self.is_plain_http(host) })
     }

@@ -117,7 +117,7 @@ impl Registries {
     /// Those trusted beside the system's, in PEM.
     fn authorities(&self) -> Result<Vec<Vec<u8>>> {
         let read = |path: &std::path::PathBuf| {
-            std::fs::read(path).map_err(|e| ImageError::io("cannot read the certificate authority", path, e))
+            std::fs::read(path).map_err(|e| ImageError::io("cannot read the CA certificate", path, e))
         };
         self.options.ca_files.iter().map(read).collect()
     }

@@ -192,7 +192,7 @@ impl Pull {
                 }
             }
         }
-        let limit = format!("{} indexes within each other", manifest::INDEX_DEPTH_MAX);
+        let limit = format!("{} nested indexes", manifest::INDEX_DEPTH_MAX);
         Err(ImageError::TooBig { what: format!("the index of {shown}"), limit })
     }
 
@@ -208,7 +208,11 @@ impl Pull {
             let auth = auth.filter(|_| i == last);
             match self.document_at(endpoint, auth).await {
                 Err(error) if i < last => {
-                    tracing::warn!(mirror = %endpoint.host, error = %error.one_line(), "the mirror does not serve the image");
+                    tracing::warn!(
+                        mirror = %endpoint.host,
+                        error = %error.one_line(),
+                        "failed to pull the image from the mirror"
+                    );
                 }
                 done => return done,
             }

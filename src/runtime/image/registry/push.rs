@@ -126,7 +126,7 @@ impl ImageStore {
         let shown = push.reference.familiar();
         push.run(layers).await.map_err(|error| match error {
             ImageError::NotInRegistry { registry, .. } => {
-                ImageError::Protocol { registry, reason: format!("it has no place for {shown}") }
+                ImageError::Protocol { registry, reason: format!("repository not found for {shown}") }
             }
             ImageError::Unauthorized { registry, hint, .. } => {
                 ImageError::Unauthorized { registry, reference: shown, hint }
@@ -214,7 +214,7 @@ impl Push {
     /// Brings a layer to the registry, in a form that it has if there is one.
     async fn layer(&self, layer: &Layer) -> Result<Packed> {
         let (inner, chain_id) = (self.inner.clone(), layer.chain_id.clone());
-        let known = blocking("reading what is known of a layer", move || Ok(inner.layers.packed(&chain_id))).await?;
+        let known = blocking("reading layer metadata", move || Ok(inner.layers.packed(&chain_id))).await?;
         let registry = format!("{}/", self.reference.registry());
         for form in layer.original.iter().chain(&known) {
             let upload = self.upload(&form.digest, form.size);
@@ -262,7 +262,7 @@ impl Push {
         );
         form.repositories = vec![self.reference.name()];
         let (inner, chain_id, remembered) = (self.inner.clone(), layer.chain_id.clone(), form.clone());
-        blocking("remembering a layer", move || {
+        blocking("saving layer metadata", move || {
             // Only what is known to be this layer: a manifest alone may say anything.
             let known =
                 how == Arrived::Sent || inner.layers.packed(&chain_id).iter().any(|k| k.digest == remembered.digest);

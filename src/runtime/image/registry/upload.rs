@@ -147,12 +147,12 @@ impl Upload<'_> {
         let access = self.access();
         let Ok(done) = tokio::time::timeout(CLOSE_TIME_MAX, self.client.ask(&access, request)).await else {
             let registry = self.client.endpoint.host.clone();
-            let reason = format!("it does not close an upload within {} min", CLOSE_TIME_MAX.as_secs() / 60);
+            let reason = format!("it did not complete the upload within {} min", CLOSE_TIME_MAX.as_secs() / 60);
             return Err(passing(ImageError::Unreachable { registry, reason }));
         };
         let done = done?;
         if done.status() == StatusCode::NOT_FOUND || done.status() == StatusCode::RANGE_NOT_SATISFIABLE {
-            return Err(passing(self.client.protocol("it forgot an upload".to_owned())));
+            return Err(passing(self.client.protocol("the upload session no longer exists".to_owned())));
         }
         self.client.check(&self.access(), "an upload", done).await.map(drop)
     }
@@ -164,7 +164,7 @@ impl Upload<'_> {
         let response = self.client.ask(&self.access(), request).await?;
         let response = self.client.check(&self.access(), "an upload", response).await?;
         let location = self.location(&response)?;
-        let location = location.ok_or_else(|| self.client.protocol("it names no place to upload to".to_owned()))?;
+        let location = location.ok_or_else(|| self.client.protocol("it returned no upload location".to_owned()))?;
         Ok(Session { location, offset: 0, fresh: true })
     }
 
@@ -173,9 +173,12 @@ impl Upload<'_> {
         let Some(text) = response.headers().get(header::LOCATION).and_then(|value| value.to_str().ok()) else {
             return Ok(None);
         };
-        let url = response.url().join(text).map_err(|e| self.client.protocol(format!("the location {text:?}: {e}")))?;
+        let url = response
+            .url()
+            .join(text)
+            .map_err(|e| self.client.protocol(format!("invalid upload location {text:?}: {e}")))?;
         if url.scheme() != "https" && response.url().scheme() == "https" {
-            let reason = format!("it is spoken to in https and wants the upload at {}://", url.scheme());
+            let reason = format!("it uses https but redirects the upload to {}://", url.scheme());
             return Err(self.client.protocol(reason).into());
         }
         Ok(Some(url))
@@ -242,7 +245,7 @@ impl Upload<'_> {
             }
         };
         if matches!(response.status(), StatusCode::NOT_FOUND | StatusCode::RANGE_NOT_SATISFIABLE) {
-            return Err(passing(self.client.protocol("it forgot an upload".to_owned())));
+            return Err(passing(self.client.protocol("the upload session no longer exists".to_owned())));
         }
         let response = self.client.check(&access, "an upload", response).await?;
         if let Some(location) = self.location(&response)? {

@@ -76,7 +76,11 @@ pub(crate) fn read_all(dir: &Path, state: &mut State) -> Result<()> {
             continue;
         }
         let until = if mounted { "; until then no image layer is deleted" } else { "" };
-        tracing::error!(path = %path.display(), %error, "damaged container: remove it with \"swarm rm -f {id}\"{until}");
+        tracing::error!(
+            path = %path.display(),
+            %error,
+            "damaged container: remove it with \"swarm rm -f {id}\"{until}"
+        );
         state.damaged_roots.insert(id, mounted);
     }
     Ok(())
@@ -250,7 +254,7 @@ impl Inner {
         let file = scratch.path().join("snapshot.json");
         let json = serde_json::to_vec(meta).map_err(|e| ImageError::io("cannot write", &file, e.into()))?;
         disk::write_atomic(&file, &json)?;
-        fs::rename(scratch.path(), dir).map_err(|e| ImageError::io("cannot make", dir, e))?;
+        fs::rename(scratch.path(), dir).map_err(|e| ImageError::io("cannot create", dir, e))?;
         scratch.keep();
         disk::sync_dir(&self.snapshots_dir())
     }

@@ -33,7 +33,7 @@ const INPUT_BYTES_MAX: usize = 64 << 10;
 const STARTING_MS_MAX: u128 = 20_000;
 /// Why a container ended whose lease was not renewed.
 const LEASE_PASSED: &str =
-    "no manager was heard of for as long as it may run without: it may run elsewhere (at-most-one)";
+    "lease expired: no contact with a manager, so the task may now run on another node (at-most-one)";
 /// Ends of processes remembered until their helper has told their number.
 const ORPHANS_MAX: usize = 1_024;
 /// Longest time given to clients to take the last output after the end, in milliseconds.
@@ -251,7 +251,7 @@ impl Shim {
         {
             if self.clients.len() >= CLIENTS_MAX {
                 // Told rather than kept waiting: a daemon that hears nothing takes the shim for dead.
-                refuse(&mut client, 0, &format!("{CLIENTS_MAX} connections are open already: try again"));
+                refuse(&mut client, 0, &format!("too many open connections (the limit is {CLIENTS_MAX}): try again"));
                 return client.write();
             }
             self.next_client += 1;
@@ -396,7 +396,7 @@ impl Shim {
                     }
                 }
             }
-            (Ok(()), None) => refuse(client, RUNTIME_FAILED, "the process has no number"),
+            (Ok(()), None) => refuse(client, RUNTIME_FAILED, "the process has no PID"),
             (Err((code, message)), _) => refuse(client, code, &message),
         }
     }
@@ -434,7 +434,7 @@ impl Shim {
             kill_group(pid);
         }
         if let Some(client) = self.clients.iter_mut().find(|client| client.number == starting.client) {
-            refuse(client, RUNTIME_FAILED, &format!("the process did not begin within {STARTING_MS_MAX} ms"));
+            refuse(client, RUNTIME_FAILED, &format!("the process did not start within {STARTING_MS_MAX} ms"));
         }
     }
 
@@ -503,7 +503,7 @@ impl Shim {
             match client.role {
                 Role::Waiting => finish(client, &Response::Exited { exit: exit.clone() }),
                 Role::Attached { .. } | Role::Answered => client.role = Role::Answered,
-                Role::Starting | Role::Executing { .. } => refuse(client, 0, "the container has ended"),
+                Role::Starting | Role::Executing { .. } => refuse(client, 0, "the container has exited"),
                 // Closed without an answer: the daemon then reads the record, which says more.
                 Role::Asking => client.ended = true,
             }

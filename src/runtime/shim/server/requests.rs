@@ -58,7 +58,9 @@ impl Shim {
                 client.input.drain(..length);
                 match parsed {
                     Ok(request) => request,
-                    Err(error) => return refuse(client, 0, &format!("this shim does not know the request: {error}")),
+                    Err(error) => {
+                        return refuse(client, 0, &format!("this shim does not support the request: {error}"));
+                    }
                 }
             }
             Err(error) => return refuse(client, 0, &error.to_string()),
@@ -78,7 +80,7 @@ impl Shim {
                     self.clients.iter().filter(|client| matches!(client.role, Role::Attached { .. })).count();
                 let client = &mut self.clients[index];
                 if attached >= ATTACHED_MAX {
-                    return refuse(client, 0, &format!("{ATTACHED_MAX} clients are attached already"));
+                    return refuse(client, 0, &format!("too many attached clients (the limit is {ATTACHED_MAX})"));
                 }
                 client.answer(&Response::Done);
                 client.role = Role::Attached { stdin, stdout, stderr, keep_input_open };
@@ -87,7 +89,7 @@ impl Shim {
                 let renewed = self.lease.renew(boot_ms(), lease);
                 match renewed {
                     true => finish(&mut self.clients[index], &Response::Done),
-                    false => refuse(&mut self.clients[index], 0, "its lease has passed already"),
+                    false => refuse(&mut self.clients[index], 0, "its lease has already expired"),
                 }
             }
             Request::Resize { rows, columns } => self.resize(index, rows, columns),
@@ -97,10 +99,10 @@ impl Shim {
     fn start(&mut self, index: usize) {
         let client = &mut self.clients[index];
         if self.started || self.reports.is_none() {
-            return refuse(client, 0, "the container has been started already");
+            return refuse(client, 0, "the container has already been started");
         }
         if self.lease.has_passed(boot_ms()) {
-            return refuse(client, RUNTIME_FAILED, "its lease has passed before it was started");
+            return refuse(client, RUNTIME_FAILED, "its lease expired before it was started");
         }
         if let Err(error) = create::start(&self.arguments.run_dir) {
             return refuse(client, RUNTIME_FAILED, &format!("cannot start the created process: {error}"));
@@ -152,10 +154,14 @@ impl Shim {
             return refuse(client, 0, "the container is paused: unpause it first");
         }
         if self.execs.len() + self.starting.len() >= EXECS_MAX {
-            return refuse(client, 0, &format!("{EXECS_MAX} processes were started in it by exec and run still"));
+            return refuse(client, 0, &format!("too many running exec processes (the limit is {EXECS_MAX})"));
         }
         if self.starting.len() >= STARTING_MAX {
-            return refuse(client, 0, &format!("{STARTING_MAX} processes are being started already: try again"));
+            return refuse(
+                client,
+                0,
+                &format!("too many exec processes are starting (the limit is {STARTING_MAX}): try again"),
+            );
         }
         let stdio = if process.tty {
             None

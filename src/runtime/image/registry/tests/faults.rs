@@ -133,7 +133,7 @@ async fn a_blob_longer_than_promised_is_cut_off() {
     .await;
     let (_dir, store) = quick_store(StoreOptions::default());
     let error = pull(&store, &format!("{}/x:1", server.host)).await.expect_err("too long");
-    assert!(error.to_string().contains("longer than its manifest says"), "{error}");
+    assert!(error.to_string().contains("larger than the size in its manifest"), "{error}");
     assert_nothing_left(&store);
 }
 

@@ -45,7 +45,7 @@ async fn what_is_not_there_or_no_web_address_says_so_without_the_password() {
 async fn what_is_too_large_or_too_slow_ends_with_that() {
     let (server, (_dir, store)) = (server().await, quick_store(StoreOptions::default()));
     let address = format!("http://{}/root.tar", server.host);
-    for (bytes_max, time_max, why) in [(99, Duration::from_secs(60), "too large"), (100, Duration::ZERO, "too long")] {
+    for (bytes_max, time_max, why) in [(99, Duration::from_secs(60), "too large"), (100, Duration::ZERO, "timed out")] {
         let fetched = store.fetch_within(&address, bytes_max, time_max).await;
         let error = content(fetched.expect("it begins")).await.expect_err("it ends");
         assert!(error.to_string().contains(why), "{error}");

@@ -109,10 +109,7 @@ async fn tls_is_used_where_it_is_spoken_and_its_certificate_is_checked() {
 
     let (_dir, store) = quick_store(StoreOptions::default());
     let error = store.pull(&name, None, Some(&auth), |_| {}).await.expect_err("unknown authority");
-    assert!(
-        matches!(&error, ImageError::Unreachable { reason, .. } if reason.contains("certificate authority")),
-        "{error}"
-    );
+    assert!(matches!(&error, ImageError::Unreachable { reason, .. } if reason.contains("CA certificate")), "{error}");
     assert_nothing_left(&store);
 
     let options = StoreOptions { ca_files: vec![registry.dir.path().join("cert.pem")], ..StoreOptions::default() };
