@@ -78,7 +78,7 @@ fn docker_has_over_tls_what_its_token_is_for_and_nothing_else() {
     let reader = Remote::new(&cluster, "reader", &["--read-only"]);
     assert!(reader.docker(3, &["node", "ls"]).contains("Leader"));
     let words = reader.denied(3, &["service", "scale", "shop_web=1"]);
-    assert!(words.contains("this token is read-only: it has not POST /services/"), "{words}");
+    assert!(words.contains("read-only token: POST /services/"), "{words}");
     cluster.swarm(1, &["token", "rm", "reader"]);
     for host in [1, 2, 3] {
         let words = reader.denied(host, &["node", "ls"]);
@@ -116,11 +116,14 @@ fn a_stack_s_token_stays_in_its_stack(cluster: &Cluster) {
     let names = ci.docker(3, &["ps", "--format", "{{.Names}}"]);
     assert!(names.lines().count() == 3 && names.lines().all(|name| name.starts_with("shop_web.")), "{names}");
     let words = ci.denied(3, &["service", "rm", "blog_web"]);
-    assert!(words.contains("service blog_web is not of the stack shop, which this token is for"), "{words}");
+    assert!(words.contains("service blog_web is outside this token's scope (stack shop)"), "{words}");
     // Whatever node it is on: the manager that was asked decides.
     for container in cluster.docker(1, &["ps", "--format", "{{.Names}}", "--filter", "name=blog_web"]).lines() {
         let words = ci.denied(1, &["exec", container, "true"]);
-        assert!(words.contains(&format!("container {container} is not of the stack shop")), "{words}");
+        assert!(
+            words.contains(&format!("container {container} is outside this token's scope (stack shop)")),
+            "{words}"
+        );
     }
     let file = |name: &str, text: &str| {
         let path = cluster.dir.path().join(name);
@@ -136,10 +139,10 @@ fn a_stack_s_token_stays_in_its_stack(cluster: &Cluster) {
     ci.docker(2, &["stack", "deploy", "--detach=true", "-c", &good, "shop"]);
     cluster.wait_running(1, "shop_db", 1, SOON);
     let words = ci.denied(2, &["stack", "deploy", "--detach=true", "-c", &good, "other"]);
-    assert!(words.contains("is not of the stack shop"), "{words}");
+    assert!(words.contains("is outside this token's scope (stack shop)"), "{words}");
     let bad = file("bad.yml", "services:\n  root: {image: 'app:1', volumes: ['/:/host']}\n");
     let words = ci.denied(2, &["stack", "deploy", "--detach=true", "-c", &bad, "shop"]);
-    assert!(words.contains("the host's / is more than a token for the stack shop can give to a service"), "{words}");
+    assert!(words.contains("a bind mount of / is not allowed for a token scoped to stack shop"), "{words}");
 }
 
 fn a_node_is_no_client(cluster: &Cluster, admin: &Remote<'_>) {
@@ -154,5 +157,5 @@ fn a_node_is_no_client(cluster: &Cluster, admin: &Remote<'_>) {
     copy(&identity, "key.pem");
     let node = Remote { cluster, certificates: folder };
     let words = node.denied(1, &["node", "ls"]);
-    assert!(words.contains("this certificate is not one of a client of the API"), "{words}");
+    assert!(words.contains("this certificate is not an API client certificate"), "{words}");
 }

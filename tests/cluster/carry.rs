@@ -135,7 +135,7 @@ fn a_host_that_is_cut_off_is_named_and_its_containers_stay_listed() {
     let listed = cluster.docker(1, &["ps", "--format", "{{.Names}} {{.Status}}"]);
     let row =
         listed.lines().find(|row| row.starts_with(&name)).unwrap_or_else(|| panic!("{name} is not in {listed:?}"));
-    let why = [format!("(node {host} did not answer)"), format!("(node {host} is down)")];
+    let why = [format!("(node {host} did not respond)"), format!("(node {host} is down)")];
     assert!(row.contains(" Up ") && why.iter().any(|why| row.ends_with(why)), "{row}");
     // Whoever sits at a terminal there is not left waiting, and docker says why it cannot tell how it ended.
     let (status, screen) = terminal.end();

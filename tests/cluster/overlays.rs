@@ -50,8 +50,8 @@ networks: {{apart: , default: {{x-policy: {{allow: [{allow}]}}}}}}"
     assert!(works(&cluster, "ping shop_web shop_db:8080").contains("policy ok open to shop_web at 8080-8081/tcp"));
     fails(&cluster, "ping shop_web.1 shop_db:8081", "nothing listens there");
     fails(&cluster, "ping shop_other shop_db:8080", "policy failed denied");
-    fails(&cluster, "ping shop_alone shop_db", "one is on shop_apart, the other on shop_default");
-    fails(&cluster, "ping shop_web nobody", "nobody is no service");
+    fails(&cluster, "ping shop_alone shop_db", "the source is on shop_apart, the target on shop_default");
+    fails(&cluster, "ping shop_web nobody", "service, task or container nobody not found");
     assert_eq!(works(&cluster, "trace shop_web").matches("port ok").count(), 2);
     fails(&cluster, "trace shop_db", "listens failed");
 

@@ -14,7 +14,7 @@ const REQUESTS: usize = 20;
 fn unready(cluster: &Cluster, image: &str, count: usize, but: Option<&Task>) -> Vec<Task> {
     wait_for(&format!("{count} of {image} say that they are not ready"), SOON, || {
         let tasks = cluster.running(1, "web");
-        let unready = |t: &Task| t.image == image && t.error.contains("not ready: GET :8080/ready answered 404");
+        let unready = |t: &Task| t.image == image && t.error.contains("not ready: GET :8080/ready returned 404");
         let tasks: Vec<Task> =
             tasks.into_iter().filter(unready).filter(|t| but.is_none_or(|but| but.id != t.id)).collect();
         (tasks.len() == count).then_some(tasks)
