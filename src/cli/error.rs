@@ -109,6 +109,9 @@ fn daemon_hint(message: &str) -> Option<&'static str> {
     if message.contains("Worker nodes can't be used") {
         return Some("run the command on a manager (\"swarm node ls\" there lists them)");
     }
+    if message.starts_with("Swarm is encrypted") {
+        return Some("run \"swarm unlock\" on this manager");
+    }
     if message.starts_with("This node is not a swarm manager") {
         return Some("create a cluster with \"swarm init\", or join one with \"swarm join\"");
     }
