@@ -177,8 +177,9 @@ impl<'a> Census<'a> {
         census
     }
 
+    /// A sidecar is not counted: it follows the task whose network it is in, so the two would be moved back and forth.
     fn count(&mut self, task: &Task) {
-        if let Some(node) = task.node {
+        if let Some(node) = task.node.filter(|_| task.network_of.is_none()) {
             *self.totals.entry(node).or_default() += 1;
             *self.of_service.entry((task.service, node)).or_default() += 1;
         }

@@ -321,3 +321,15 @@ fn tasks_do_not_move_for_their_number_to_a_node_of_which_more_is_in_use() {
     assert_eq!([1, 2].map(|node| view.tasks_of_node(NodeId(node)).count()), [1, 4]);
     assert_eq!(shifts(&world), []);
 }
+
+#[test]
+fn a_task_with_a_sidecar_is_not_moved_back_and_forth() {
+    let mut world = world(2, 60);
+    let web = up(&mut world, start_first("web", 1));
+    let mut sidecar = replicated("sidecar", "proxy:1", 1);
+    sidecar.task.network_of = "web".into();
+    let sidecar = up(&mut world, sidecar);
+    world.pass(120 * SECOND);
+    assert_eq!(world.running(sidecar).len(), 1);
+    assert_eq!(world.tasks(web).iter().filter(|task| task.origin == TaskOrigin::Move).count(), 0);
+}
