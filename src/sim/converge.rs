@@ -240,7 +240,16 @@ impl World {
         }
         job_settled(view, service, found);
         if let Some(replicas) = service.wanted_replicas() {
-            let slots: BTreeSet<u64> = wanted.iter().map(|task| task.slot).collect();
+            let mut slots: BTreeSet<u64> = wanted.iter().map(|task| task.slot).collect();
+            // A task of an earlier version that forbids restarts leaves its slot empty until the update reaches it.
+            let is_final = |task: &&Arc<Task>| {
+                task.spec_version != service.spec_version
+                    && task.desired == TaskState::Shutdown
+                    && task.spec.restart.condition == RestartCondition::None
+            };
+            if waits {
+                slots.extend(view.tasks_of_service(service.id).filter(is_final).map(|task| task.slot));
+            }
             if has_policy && !fails && slots.len() as u64 != replicas {
                 found.push(format!("service {name} has {} slots of {replicas}", slots.len()));
             }
