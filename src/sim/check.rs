@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use swarm_core::audit::{Violation, audit, audit_resting, audit_settled};
 use swarm_core::model::*;
-use swarm_core::store::{Change, Conflict, Event, Object, Txn, View};
+use swarm_core::store::{Change, Conflict, Event, Object, Store, Txn, View};
 use swarm_core::{NodeId, ServiceId, TaskId};
 
 pub const ONE_LEADER: &str = "a term has one leader";
@@ -385,7 +385,7 @@ impl Checks {
             if had + change > (there as i64).max(1)
                 && !moves
                 && !starts_first(service)
-                && !rolls_back_start_first(service, txns)
+                && !starts_first_after(view, service, txns)
             {
                 self.fail(
                     ONE_BY_ONE,
@@ -430,12 +430,12 @@ fn starts_first(service: &Service) -> bool {
     configs.into_iter().flatten().any(|config| config.order == UpdateOrder::StartFirst)
 }
 
-/// `txns` begin a rollback that starts first. Its settings are those of the spec that it returns to.
-fn rolls_back_start_first(service: &Service, txns: &[Txn]) -> bool {
-    let begins = |change: &Change| matches!(change, Change::ServiceRollback { service: id, .. } if *id == service.id);
-    let config = service.previous_spec.as_ref().and_then(|previous| previous.rollback.as_ref());
-    config.is_some_and(|config| config.order == UpdateOrder::StartFirst)
-        && txns.iter().flat_map(|txn| &txn.changes).any(begins)
+/// Whether the service starts first once `txns` are applied. One decision can begin or reopen a rollback, and take its
+/// first step by the rollback's settings.
+fn starts_first_after(view: &View, service: &Service, txns: &[Txn]) -> bool {
+    let mut store = Store::from_view(view.clone());
+    let applies = (view.index() + 1..).zip(txns).all(|(index, txn)| store.apply(index, 0, txn).is_ok());
+    applies && store.view().service(service.id).is_some_and(|after| starts_first(after))
 }
 
 fn summary(object: &Object) -> String {
