@@ -154,7 +154,7 @@ impl World {
         Some((leader, view))
     }
 
-    fn has_manager(&self, host: HostId) -> bool {
+    pub fn has_manager(&self, host: HostId) -> bool {
         self.hosts[host].daemon.as_ref().is_some_and(|daemon| daemon.manager.is_some())
     }
 

@@ -165,6 +165,28 @@ impl World {
         }
     }
 
+    /// Adds the managers that gossip knows to those that a node asks. The daemon does so at every gossip change; here it
+    /// is the last resort of a node whose managers were all replaced while it was away.
+    pub fn learn_managers(&mut self, host: HostId) {
+        let found: Vec<NodeId> = match self.hosts[host].daemon.as_ref().map(|daemon| &daemon.gossip) {
+            Some(Gossip::Real { membership, .. }) => {
+                let members = membership.members().values().map(|member| &member.identity);
+                members
+                    .filter(|identity| identity.info.role == NodeRole::Manager)
+                    .map(|identity| identity.node)
+                    .collect()
+            }
+            Some(Gossip::Modelled { .. }) => (0..self.hosts.len())
+                .filter(|other| self.has_manager(*other) && self.net.is_linked(host, *other))
+                .map(|other| self.hosts[other].node)
+                .collect(),
+            None => return,
+        };
+        if let Some(daemon) = self.daemon(host) {
+            daemon.book.managers.extend(found);
+        }
+    }
+
     fn model_reach(&mut self, host: HostId) {
         if self.manager(host).is_none() {
             return;

@@ -108,6 +108,9 @@ impl World {
                 session.state = State::Waiting;
                 let after = session.retry_us;
                 session.retry_us = (after * 2).min(RETRY_MAX_US);
+                if after == RETRY_MAX_US {
+                    self.learn_managers(host);
+                }
                 self.session_later(host, after);
             }
         }
