@@ -261,7 +261,8 @@ fn one_running_per_slot(view: &View, found: &mut Vec<String>) {
             let is_pair = tasks.iter().any(|task| begun_before(task) || restarted_beside(task));
             let most = if start_first(service) || is_pair { 2 } else { 1 };
             // Of a paused update both tasks may have to leave their nodes, one after the other.
-            let moving = usize::from(tasks.iter().any(|task| is_moving(task, &tasks)));
+            // A move that has just come up counts too: the task it replaces stops with the leader's next decision.
+            let moving = usize::from(tasks.iter().any(|task| takes_over(task, &tasks)));
             let wanted = tasks.iter().filter(|task| task.desired == TaskState::Running).count();
             if wanted > most + moving {
                 found.push(format!("service {} slot {slot}: {wanted} tasks", service.spec.name));
@@ -270,10 +271,14 @@ fn one_running_per_slot(view: &View, found: &mut Vec<String>) {
     }
 }
 
-/// Made to take over from an older one of its slot that still serves.
 fn is_moving(task: &Task, slot: &[Arc<Task>]) -> bool {
+    !task.is_up() && takes_over(task, slot)
+}
+
+/// Made to take over from an older one of its slot that still serves.
+fn takes_over(task: &Task, slot: &[Arc<Task>]) -> bool {
     let older = |other: &&Arc<Task>| other.meta.created.index < task.meta.created.index && serves(other);
-    task.origin == TaskOrigin::Move && !task.is_up() && slot.iter().any(|other| older(&other))
+    task.origin == TaskOrigin::Move && slot.iter().any(|other| older(&other))
 }
 
 /// It came up and runs, though it may not be ready now.
