@@ -69,7 +69,7 @@ async fn an_update_waits_with_its_canaries_and_a_client_that_knows_none_updates_
     assert_eq!(images(&world).await, ["web:1", "web:1", "web:2"]);
     let status = world.get("/services/web").await.json()["UpdateStatus"].clone();
     assert_eq!(status["State"], "updating");
-    assert!(status["Message"].as_str().unwrap().starts_with("canary: 1 of 3 updated; waits for "), "{status}");
+    assert!(status["Message"].as_str().unwrap().starts_with("canary: 1 of 3 updated; waiting for "), "{status}");
     assert!(status["Message"].as_str().unwrap().contains(" (up for "), "{status}");
     assert_eq!(status["Canary"]["Tasks"], 1);
     assert!(status["Canary"]["Since"].is_string());

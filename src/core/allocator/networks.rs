@@ -85,7 +85,7 @@ impl<'a> Taken<'a> {
         }
         let drawn = spec.draws(Family::V4).then(|| self.draw(view.cluster())).transpose()?;
         let given = NetworkAllocation::of(network.id, spec, drawn, self.overlay_id(network)?);
-        given.inspect(|given| self.hold(network, given)).ok_or_else(|| "it has neither IPv4 nor IPv6".to_owned())
+        given.inspect(|given| self.hold(network, given)).ok_or_else(|| "neither IPv4 nor IPv6 is enabled".to_owned())
     }
 
     /// With one more subnet: as large as all before it together, or the largest below that which is free.
@@ -124,7 +124,8 @@ impl<'a> Taken<'a> {
         let in_pools = |net: &IpNet| spec.address_pools.iter().any(|pool| overlap(&IpNet::V4(*pool), net));
         let used = self.subnets.iter().filter(|(net, _)| in_pools(net)).count();
         Err(format!(
-            "no free subnet /{} in the address pools {}: {used} of {total} in use by networks, others cover addresses of hosts",
+            "no free subnet /{} in the address pools {}: {used} of {total} in use by networks, the rest overlap \
+             host addresses",
             spec.subnet_size,
             pools.join(", "),
         ))
@@ -161,6 +162,6 @@ impl<'a> Taken<'a> {
         (0..ids)
             .map(|step| (start + step) % ids + 1)
             .find(|id| !self.overlay_ids.contains(id))
-            .ok_or_else(|| format!("no free network number: {ids} of {ids} in use"))
+            .ok_or_else(|| format!("no free overlay network ID: {ids} of {ids} in use"))
     }
 }

@@ -237,7 +237,7 @@ impl<'a> Draw<'a> {
         }
         let holder = holders.into_iter().find(|other| !is_given_up(view, other));
         let holder = holder.map_or("a service".to_owned(), |holder| holder.name());
-        Err(format!("waits for the address {addr}, which {holder} has"))
+        Err(format!("waiting for address {addr}, which is in use by {holder}"))
     }
 
     fn pool(&mut self, id: NetworkId, family: Family) -> Result<&mut Pool<'a>, String> {

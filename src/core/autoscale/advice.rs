@@ -206,7 +206,7 @@ pub(super) fn settle(
         let seconds = quiet.as_secs();
         return stays(
             Standing::Fewer,
-            format!("{wanted} would be enough, stays at {current} until that has held for {seconds} s"),
+            format!("{wanted} would be enough, stays at {current} until the load has stayed low for {seconds} s"),
         );
     }
     let limit = if *wanted < min && replicas == min { format!(", limited to min {min}") } else { String::new() };

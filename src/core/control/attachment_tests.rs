@@ -134,7 +134,7 @@ fn a_node_speaks_for_its_own_containers_alone_unless_the_other_is_down() {
     let ask = |world: &World, id, node| attach_container(&world.view(), (TaskId(id), node), "mine", &wish("open"), NOW);
     let refused = |asked: Result<Option<Txn>, Refusal>| asked.unwrap_err().to_string();
     assert_eq!(refused(ask(&world, 5, NODE)), "container box belongs to another node, which is not down");
-    assert_eq!(refused(ask(&world, 6, NodeId(77))), "this node is not part of the swarm any more");
+    assert_eq!(refused(ask(&world, 6, NodeId(77))), "this node is no longer part of the swarm");
     // The host left without a word, and joined again.
     let status = NodeStatus { state: NodeState::Down, ..world.view().node(OTHER).unwrap().status.clone() };
     world.commit(Txn { changes: vec![Change::NodeStatus { node: OTHER, status }], ..Txn::default() }).unwrap();
@@ -142,7 +142,7 @@ fn a_node_speaks_for_its_own_containers_alone_unless_the_other_is_down() {
     assert_eq!(world.view().attachment(TaskId(5)).unwrap().node, NODE);
     let task = Object::Task(Arc::new(Task::new(TaskId(9), crate::ServiceId(1), 1, Arc::default())));
     world.commit(Txn { changes: vec![Change::Create(task)], ..Txn::default() }).unwrap();
-    assert!(refused(ask(&world, 9, NODE)).ends_with("is a task of a service, not a container"));
+    assert!(refused(ask(&world, 9, NODE)).ends_with("is a service task, not a standalone container"));
 }
 
 #[test]

@@ -65,8 +65,8 @@ pub fn attach_container(
 ) -> Result<Option<Txn>, Refusal> {
     if wanted.is_empty() || wanted.len() > CONTAINER_NETWORKS_MAX || name.len() > CONTAINER_NAME_BYTES_MAX {
         let words = format!(
-            "a container is limited to a name of {CONTAINER_NAME_BYTES_MAX} bytes and to {CONTAINER_NETWORKS_MAX} \
-             networks"
+            "a container must have a name of at most {CONTAINER_NAME_BYTES_MAX} bytes and 1 to \
+             {CONTAINER_NETWORKS_MAX} networks"
         );
         return Err(Refusal::Invalid(words));
     }
@@ -104,10 +104,10 @@ pub fn attach_container(
 /// down or gone.
 fn check_owner(view: &View, id: TaskId, node: NodeId) -> Result<(), Refusal> {
     if view.node(node).is_none() {
-        return Err(Refusal::Forbidden("this node is not part of the swarm any more".to_owned()));
+        return Err(Refusal::Forbidden("this node is no longer part of the swarm".to_owned()));
     }
     if view.task(id).is_some() {
-        return Err(Refusal::Forbidden(format!("{id} is a task of a service, not a container")));
+        return Err(Refusal::Forbidden(format!("{id} is a service task, not a standalone container")));
     }
     let is_there = |owner: NodeId| view.node(owner).is_some_and(|node| node.status.state != NodeState::Down);
     match view.attachment(id).filter(|one| one.node != node && is_there(one.node)) {

@@ -36,7 +36,7 @@ pub fn gate(view: &View, service: &Service) -> Result<(), String> {
     }
     let waits: Vec<String> =
         service.spec.depends_on.iter().filter_map(|dependency| unmet(view, dependency).err()).collect();
-    if waits.is_empty() { Ok(()) } else { Err(format!("waits for {}", waits.join(", and for "))) }
+    if waits.is_empty() { Ok(()) } else { Err(format!("waiting for {}", waits.join(", and for "))) }
 }
 
 fn of_this_run<'a>(view: &'a View, service: &Service) -> impl Iterator<Item = &'a Arc<Task>> {
@@ -113,7 +113,7 @@ fn has_started(task: &Task) -> bool {
 fn completed(name: &str, service: &Service, tasks: &[&Arc<Task>]) -> Result<(), String> {
     if service.job.is_none() && service.spec.task.restart.condition == RestartCondition::Any {
         return Err(format!(
-            "service {name} to complete, which it never does: it is restarted whenever it ends; make it a job (mode \
+            "service {name} to complete, which cannot happen: it is restarted whenever it exits; make it a job (mode \
              replicated-job), or set its restart condition to none or on-failure"
         ));
     }
@@ -132,7 +132,7 @@ fn completed(name: &str, service: &Service, tasks: &[&Arc<Task>]) -> Result<(), 
     }
     let lost = match failed {
         0 => String::new(),
-        failed => format!(", {failed} failed for good (run it again with \"service update --force {name}\")"),
+        failed => format!(", {failed} failed permanently (rerun it with \"service update --force {name}\")"),
     };
     Err(format!("service {name} to complete: {done} of {all} tasks completed{lost}"))
 }

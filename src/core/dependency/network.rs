@@ -45,21 +45,23 @@ impl<'a> Lenders<'a> {
 impl<'a> Free<'a> {
     fn of(view: &'a View, service: &Service, name: &str) -> Result<Self, String> {
         let Some(other) = view.service_by_name(name) else {
-            return Err(format!("waits for service {name}, whose network it is to be in: it does not exist"));
+            return Err(format!("cannot join the network namespace of service {name}: it does not exist"));
         };
         // Who may write to one stack is not to listen to another's traffic.
         let stack = |service: &Service| service.spec.labels.get(LABEL_NAMESPACE).cloned();
         if stack(other) != stack(service) {
-            return Err(format!(
-                "waits for a service {name} of its own stack, to be in its network; this one is another's"
-            ));
+            return Err(format!("cannot join the network namespace of service {name}: it is not in the same stack"));
         }
         let next = &other.spec.task.network_of;
         if !next.is_empty() {
-            return Err(format!("waits for {name} to have a network: that is in the network of {next}; name {next}"));
+            return Err(format!(
+                "cannot join the network namespace of service {name}: it uses that of {next}; name {next} instead"
+            ));
         }
         if service.spec.mode.is_global() && !other.spec.mode.is_global() {
-            return Err(format!("waits for {name} to be global, as this service is: it is to be in its network"));
+            return Err(format!(
+                "cannot join the network namespace of service {name}: this service is global, so {name} must be too"
+            ));
         }
         let own = || view.tasks_of_service(service.id).filter(|task| is_there(task));
         let taken: BTreeSet<TaskId> = own().filter_map(|task| task.network_of).collect();
@@ -80,22 +82,23 @@ impl<'a> Free<'a> {
         let found = match self.tasks.get(&own) {
             Some((true, _)) => own,
             Some((false, lender)) => {
-                return Err(format!("waits for {} to run, whose network it is to be in", lender.name()));
+                return Err(format!("waiting for {} to run, to join its network namespace", lender.name()));
             }
             None => match self.tasks.iter().find(left_over) {
                 Some((at, _)) => *at,
                 None if task.slot == 0 => {
-                    return Err(format!("waits for {name} to run on its node, whose network it is to be in"));
+                    return Err(format!("waiting for {name} to run on this node, to join its network namespace"));
                 }
                 None => {
                     return Err(format!(
-                        "waits for one more task of {name}, to be in its network: each has room for one of this service"
+                        "waiting for another task of {name}: each shares its network namespace with one task of \
+                         this service"
                     ));
                 }
             },
         };
         self.waiting.remove(&own);
-        self.tasks.remove(&found).map(|(_, lender)| lender.id).ok_or_else(|| format!("waits for {name} to run"))
+        self.tasks.remove(&found).map(|(_, lender)| lender.id).ok_or_else(|| format!("waiting for {name} to run"))
     }
 }
 

@@ -90,7 +90,7 @@ impl Conditions {
         }
         if let Some(table) = &reading.missing_table {
             let message = format!(
-                "the nftables table \"{table}\" is gone, so published ports and egress fail (restart the daemon)"
+                "the nftables table \"{table}\" is missing, so published ports and egress fail (restart the daemon)"
             );
             found.insert(NETWORK_RULES.to_owned(), message);
         }

@@ -96,7 +96,7 @@ fn a_stopped_daemon_is_disconnected_for_the_grace_also_under_a_new_leader() {
     bench.change_leader();
     bench.gossip(Liveness::Down);
     bench.assert_down_after(GRACE - SECOND * 20, NodeState::Disconnected);
-    assert_eq!(bench.status().message, "it did not return within the restart grace of 60 s");
+    assert_eq!(bench.status().message, "did not reconnect within the restart grace period of 60 s");
     bench.gossip(Liveness::Restarting);
     assert_eq!(bench.state(), NodeState::Down, "an announcement revives nobody");
 }

@@ -479,7 +479,7 @@ impl Dispatch {
         let gone: Vec<SessionId> =
             self.sessions.iter().filter(|(_, session)| silent(session)).map(|(id, _)| *id).collect();
         for id in gone {
-            out.sends.push((id, Message::End { reason: "no heartbeat arrived in time".to_owned() }));
+            out.sends.push((id, Message::End { reason: "heartbeat timed out".to_owned() }));
             self.close(now, id, out);
         }
     }

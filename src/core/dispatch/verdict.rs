@@ -112,11 +112,12 @@ impl Presence {
             }
             (_, false) => None,
             (NodeState::Disconnected, true) if announced == Some(LOCKED) => down(LOCKED.to_owned()),
-            (NodeState::Disconnected, true) => {
-                down(format!("it did not return within the restart grace of {} s", timeouts.restart_grace.as_secs()))
-            }
+            (NodeState::Disconnected, true) => down(format!(
+                "did not reconnect within the restart grace period of {} s",
+                timeouts.restart_grace.as_secs()
+            )),
             (_, true) if seen_by_gossip => down(format!("no session for {} s", now.since(self.lost_since).as_secs())),
-            (_, true) => down("its session is lost and gossip does not see it".to_owned()),
+            (_, true) => down("session lost, and unreachable by gossip".to_owned()),
         }
     }
 }

@@ -69,7 +69,8 @@ impl Oversize {
             self.0.clear();
         }
         let words = format!(
-            "too large to be written: {bytes} bytes, at most {limit} fit; make labels, environment and lists of the spec smaller"
+            "too large for a Raft log entry: {bytes} bytes, the limit is {limit}; reduce the spec's labels, \
+             environment variables and lists"
         );
         self.0.insert(Subject::of(change), words).is_none()
     }
@@ -108,7 +109,7 @@ impl Oversize {
                 task,
                 node: None,
                 message: view.task(task).map(|task| task.status.message.clone()).unwrap_or_default(),
-                reason: format!("its place is {words}"),
+                reason: format!("its node assignment is {words}"),
                 resources: BTreeMap::new(),
             }]),
             Subject::Endpoint(service) => Some(view.service(service).map_or_else(Vec::new, |service| {

@@ -55,7 +55,8 @@ pub(super) fn reach(
 fn waiting(name: &str, count: u64, slots: u64, after: Option<Duration>) -> String {
     let time = after.map_or(String::new(), |after| format!("{}, ", words(after)));
     format!(
-        "canary: {count} of {slots} updated; waits for {time}\"swarm service promote {name}\" or \"swarm service rollback {name}\""
+        "canary: {count} of {slots} updated; waiting for {time}\"swarm service promote {name}\" or \
+         \"swarm service rollback {name}\""
     )
 }
 

@@ -30,7 +30,7 @@ pub(super) fn left_behind(view: &View, service: &Service, slots: &BTreeMap<SlotK
     let ended: Vec<&Arc<Task>> = slots.values().filter_map(|slot| stays_behind(view, service, slot)).collect();
     let (behind, stay) = (ended.len(), if ended.len() == 1 { "stays" } else { "stay" });
     let why = why(view, service, &ended);
-    (behind > 0).then(|| format!("{behind} of {} slots {stay} at the version before: {why}", slots.len()))
+    (behind > 0).then(|| format!("{behind} of {} slots {stay} on the previous version: {why}", slots.len()))
 }
 
 /// Slots in which nothing runs and nothing will.
@@ -54,14 +54,14 @@ pub(super) fn given_up(view: &View, service: &Service) -> Option<String> {
         return None;
     }
     let what = if is_job(service) { "runs" } else { "slots" };
-    let are = if ended.len() == 1 { "is" } else { "are" };
     let how = match ended.iter().all(|task| task.status.state == TaskState::Complete) {
-        true => "over",
-        false => "given up",
+        true if ended.len() == 1 => "has finished",
+        true => "have finished",
+        false => "will not be restarted",
     };
     let (count, why, name) = (ended.len(), why(view, service, &ended), &service.spec.name);
     Some(format!(
-        "{count} of {expected} {what} {are} {how}: {why}; run \"swarm service update --force {name}\" to start again"
+        "{count} of {expected} {what} {how}: {why}; run \"swarm service update --force {name}\" to start again"
     ))
 }
 
@@ -86,10 +86,10 @@ fn cause(policy: &RestartPolicy, task: &Task) -> String {
         (RestartCondition::None, false) => "failed, with restart condition none".to_owned(),
         (RestartCondition::OnFailure, true) => "completed, with restart condition on-failure".to_owned(),
         (RestartCondition::OnFailure | RestartCondition::Any, _) if policy.window.is_zero() => {
-            format!("attempts used up ({} of {max})", task.restarts.total)
+            format!("restart attempts exhausted ({} of {max})", task.restarts.total)
         }
         (RestartCondition::OnFailure | RestartCondition::Any, _) => {
-            format!("attempts used up ({max} within {} s)", policy.window.as_secs_f64())
+            format!("restart attempts exhausted ({max} within {} s)", policy.window.as_secs_f64())
         }
     }
 }

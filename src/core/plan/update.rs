@@ -119,7 +119,7 @@ impl Failures {
                     status.message = format!("{what} paused due to failure or early termination of task {}", task.id);
                     let lacking = lacking.flatten().filter(|_| action == FailureAction::Rollback && !rolling_back);
                     if let Some(lacking) = lacking {
-                        status.message += &format!("; it can not be rolled back: {lacking} is gone");
+                        status.message += &format!("; cannot roll back: {lacking} no longer exists");
                     }
                 }
             }
@@ -341,7 +341,7 @@ fn begin(status: Option<&UpdateStatus>, service: &Service, dirty: u64, now: Wall
         Some(status) if is_over(status.state) => UpdateStatus {
             state: reopened(status.state),
             completed: None,
-            message: "update in progress again".to_owned(),
+            message: "update resumed".to_owned(),
             slots: dirty,
             failures: 0,
             promoted: true,

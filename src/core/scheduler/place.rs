@@ -198,7 +198,7 @@ impl<'a> Run<'a> {
         };
         let name = nodes.get(node).map(|info| info.node.display_name()).unwrap_or_default();
         nodes.add(node, task);
-        Some(format!("waits for tasks to stop on {name}"))
+        Some(format!("waiting for preempted tasks to stop on {name}"))
     }
 
     fn find(&mut self, nodes: &mut NodeTable, stuck: &mut Stuck, task: &Arc<Task>) -> Result<Found, String> {
@@ -272,7 +272,10 @@ pub(super) fn why_none(nodes: &NodeTable, demand: &Demand) -> String {
     };
     match demand.task.network_of {
         Some(_) => {
-            format!("{words}; it is bound to the node of {}, whose network it is in", demand.task.spec.network_of)
+            format!(
+                "{words}; it must run on the node of {}, whose network namespace it shares",
+                demand.task.spec.network_of
+            )
         }
         None => words,
     }

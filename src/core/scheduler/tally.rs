@@ -106,7 +106,7 @@ impl Tally {
         let mut reasons: Vec<String> =
             self.causes.iter().map(|(cause, left_out)| cause.words(demand, left_out)).collect();
         if self.nodes == 0 {
-            let what = if demand.task.node.is_some() { "its node is gone" } else { "the cluster has no nodes" };
+            let what = if demand.task.node.is_some() { "its node was removed" } else { "the cluster has no nodes" };
             reasons.push(what.to_owned());
         }
         format!("{NO_NODE}{}", reasons.join(", "))

@@ -428,8 +428,8 @@ fn each_filter_says_how_many_nodes_it_left_out_and_why() {
         };
     });
     table.place();
-    let expected = "no node fits: 1 down, 1 drained, 1 paused, 1 have another platform (want linux/amd64), \
-                    1 do not match node.labels.disk==ssd, 1 have the most replicas allowed per node (1), \
+    let expected = "no node fits: 1 down, 1 drained, 1 paused, 1 have a different platform (want linux/amd64), \
+                    1 do not match node.labels.disk==ssd, 1 reached max replicas per node (1), \
                     1 lack CPUs (want 1, free 0), 2 lack memory (want 2 GiB, free 1, 1.5)";
     assert_eq!(table.reason(task), expected);
     assert!(table.place().is_empty(), "the reason is written once");

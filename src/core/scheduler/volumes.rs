@@ -41,7 +41,7 @@ impl NewHomes {
         match volume::obstacle(view, node).or(in_another_network.then_some("is not the node that the task is bound to"))
         {
             Some(obstacle) if view.node(node).is_none() => Binding::Wait(format!(
-                "{}; \"swarm volume release {name}\" gives its data up",
+                "{}; run \"swarm volume release {name}\" to start without its data",
                 volume::waiting_for(view, name, node, obstacle)
             )),
             Some(obstacle) => Binding::Wait(volume::waiting_for(view, name, node, obstacle)),

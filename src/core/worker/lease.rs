@@ -86,6 +86,6 @@ impl Managed {
 
     pub(super) fn lapse_reason(&self) -> String {
         let lease = self.task.spec.at_most_one.unwrap_or_default();
-        format!("no contact with a manager for {lease:?}: stopped because it may be started elsewhere (at-most-one)")
+        format!("at-most-one lease expired: no contact with a manager for {lease:?}, so the task was stopped")
     }
 }

@@ -324,7 +324,7 @@ impl Worker {
             Observation::Hooked { failed } => self.hooked(now, wall, id, failed, out),
             Observation::Health(health, words) => self.health(now, wall, id, health, &words, out),
             Observation::Readiness { ready, words } => self.readiness(wall, id, ready, &words, out),
-            Observation::NotAlive(words) => self.condemn(now, wall, id, format!("not alive: {words}"), out),
+            Observation::NotAlive(words) => self.condemn(now, wall, id, format!("liveness probe failed: {words}"), out),
             Observation::Exited { code, oom_killed, error } => self.exited(wall, id, code, oom_killed, error, out),
             Observation::Cleaned => {
                 if managed.dropped {
@@ -333,7 +333,7 @@ impl Worker {
                     managed.phase = Phase::Ended;
                     if !managed.status.state.is_terminal() {
                         // Taken away while it was made ready, and wanted again since: a task runs once.
-                        let reason = "the task was taken from the node before it was started".to_owned();
+                        let reason = "the task was unassigned from the node before it was started".to_owned();
                         self.report(wall, id, TaskState::Failed, "preparing", reason, out);
                     }
                 }

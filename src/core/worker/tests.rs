@@ -306,7 +306,7 @@ fn a_task_with_a_readiness_probe_runs_without_traffic_until_it_is_ready_and_when
     let out = bench.see(1, Observation::Started { pid: 7, host_ports: vec![] });
     let status = &out.statuses[0].1;
     assert!(status.state == TaskState::Running && !up(status), "{status:?}");
-    assert_eq!(status.err, "not ready: the first probe is under way");
+    assert_eq!(status.err, "not ready: waiting for the first readiness probe");
     let out = bench.see(1, readiness(false, "connect :80: connection refused"));
     assert_eq!(out.statuses[0].1.err, "not ready: connect :80: connection refused");
     let out = bench.see(1, readiness(true, "connected"));
@@ -349,7 +349,7 @@ fn a_task_that_is_not_alive_is_drained_stopped_and_has_failed_with_the_reason() 
     let out = bench.see(1, exited(137));
     let status = &out.statuses[0].1;
     assert_eq!(status.state, TaskState::Failed);
-    assert_eq!(status.err, "not alive: GET :80/live answered 500 (3 in a row)");
+    assert_eq!(status.err, "liveness probe failed: GET :80/live answered 500 (3 in a row)");
 }
 
 /// The worker of a daemon that starts anew, with what the one before had recorded.
@@ -390,7 +390,11 @@ fn what_an_earlier_daemon_was_stopping_is_stopped_by_the_next_one() {
     assert!(matches!(next.give(Input::Tick).commands[..], [Command::Stop { .. }]));
     let (_, out) = restarted(&task(1, TaskState::Running), &condemned, exited(0));
     let status = &out.statuses[0].1;
-    assert_eq!((status.state, status.err.as_str()), (TaskState::Failed, "not alive: no"), "it ended meanwhile");
+    assert_eq!(
+        (status.state, status.err.as_str()),
+        (TaskState::Failed, "liveness probe failed: no"),
+        "it ended meanwhile"
+    );
 }
 
 #[test]
@@ -501,10 +505,7 @@ fn a_task_that_needs_a_lease_starts_with_it_and_is_stopped_without_drain_when_it
     let out = bench.see(1, exited(143));
     let (_, status) = &out.statuses[0];
     assert_eq!(status.state, TaskState::Failed);
-    assert_eq!(
-        status.err,
-        "no contact with a manager for 30s: stopped because it may be started elsewhere (at-most-one)"
-    );
+    assert_eq!(status.err, "at-most-one lease expired: no contact with a manager for 30s, so the task was stopped");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::{Mono, TaskId, WallTime};
 use std::time::Duration;
 
 /// What is said of a task whose first readiness probe has not ended.
-const NOT_PROBED: &str = "not ready: the first probe is under way";
+const NOT_PROBED: &str = "not ready: waiting for the first readiness probe";
 
 /// The verdict that an earlier daemon had acted on.
 pub(super) fn condemned_before(status: &TaskStatus) -> Option<String> {
@@ -60,7 +60,7 @@ impl Worker {
         let container = managed.status.container.get_or_insert_default();
         if managed.health_checked && container.health != Health::Healthy {
             container.health = Health::Starting;
-            self.report(wall, id, TaskState::Starting, "waiting for the first healthy check", String::new(), out);
+            self.report(wall, id, TaskState::Starting, "waiting for the health check to pass", String::new(), out);
         } else {
             self.running(wall, id, out);
         }

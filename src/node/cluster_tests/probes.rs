@@ -55,7 +55,7 @@ async fn a_task_that_is_not_alive_is_replaced() {
     let failed = |view: &View| view.task(task).is_some_and(|task| task.status.state == TaskState::Failed);
     let view = hosts[0].until("it failed", failed).await;
     let status = &view.task(task).expect("the task").status;
-    assert_eq!(status.err, "not alive: no answer (3 in a row)");
+    assert_eq!(status.err, "liveness probe failed: no answer (3 in a row)");
     hosts[1].engine.mute.store(false, Ordering::Relaxed);
     hosts[0].until("another runs", |view| running(view, web).iter().any(|other| other.id != task)).await;
 }

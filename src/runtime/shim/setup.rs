@@ -129,8 +129,8 @@ fn create_in(arguments: &Arguments, spec: ContainerSpec, cgroup: &Cgroup, path: 
         failure
     };
     cgroup.adopt(pid).map_err(|error| kill(failed("move the process into its cgroup", chain(&error))))?;
-    let log =
-        LogWriter::open(arguments.state_dir.clone(), spec.log).map_err(|error| kill(failed("open the log", error)))?;
+    let log = LogWriter::open(arguments.state_dir.clone(), spec.log)
+        .map_err(|error| kill(failed("open the container log", error)))?;
     let listener = listen().map_err(|error| kill(failed("open shim.sock", error)))?;
     write_pid_file().map_err(|error| kill(failed("write shim.pid", error)))?;
     let streams = Streams { master, ..streams };

@@ -127,7 +127,7 @@ fn progress(state: &Value, target: &str, size: i64) -> Result<String> {
             let (name, reason) = (text(state, "/Name"), text(state, "/Error"));
             return Err(CliError::usage(format!("volume {name} was not moved and stays on {node}: {reason}")));
         }
-        "copy" if copied < 0 => format!("waiting for {to}, which does not respond"),
+        "copy" if copied < 0 => format!("waiting for {to}, which is not responding"),
         "copy" if copied < size => format!("copying to {to}: {} of {}", human_size(copied, 3), human_size(size, 3)),
         "copy" => format!("copying recent changes to {to}"),
         _ => format!("stopping its tasks and copying the last changes to {to}"),

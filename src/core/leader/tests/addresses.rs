@@ -161,7 +161,7 @@ fn a_task_whose_address_another_has_says_so_and_waits() {
     let db = world.create(spec);
     world.settle();
     let holder = world.running(web).into_iter().find(|task| task.attachments[0].addr.to_string() == "10.9.0.5");
-    let said = format!("waits for the address 10.9.0.5, which {} has", holder.expect("one has it").name());
+    let said = format!("waiting for address 10.9.0.5, which is in use by {}", holder.expect("one has it").name());
     assert_eq!(world.tasks(db)[0].status.err, said);
     world.remove(web);
     world.settle();

@@ -66,7 +66,8 @@ fn canaries_are_updated_and_the_rest_waits_for_a_person() {
     assert_eq!(state(&world.view(), web), Some(UpdateState::Updating));
     assert_eq!(
         message(&world, web),
-        "canary: 2 of 5 updated; waits for \"swarm service promote web\" or \"swarm service rollback web\" (up for 35s)"
+        "canary: 2 of 5 updated; waiting for \"swarm service promote web\" or \
+         \"swarm service rollback web\" (up for 35s)"
     );
     assert_eq!(world.wake_at, None);
     world.promote(web).expect("it waits");
@@ -94,7 +95,7 @@ fn canaries_that_stay_up_for_the_time_given_are_promoted() {
     let web = begun(&mut world, 4, config);
     world.pass(299 * SECOND);
     assert_eq!(images(&world, web), both(2, 2));
-    assert!(message(&world, web).contains("waits for 5m, \"swarm service promote web\""), "{}", message(&world, web));
+    assert!(message(&world, web).contains("waiting for 5m, \"swarm service promote web\""), "{}", message(&world, web));
     world.pass(SECOND);
     assert_eq!(images(&world, web), [("web:2".into(), 4)].into());
     world.pass(5 * SECOND);

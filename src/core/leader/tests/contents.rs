@@ -194,7 +194,7 @@ fn an_update_that_fails_is_paused_when_what_it_would_go_back_to_is_gone() {
     world.apply(&txn);
     assert!(world.wait(60 * SECOND, |view| state(view, web) == Some(UpdateState::Paused)));
     let (_, message) = world.update_state(web).expect("a status");
-    assert!(message.ends_with("; it can not be rolled back: secret \"key\" is gone"), "{message}");
+    assert!(message.ends_with("; cannot roll back: secret \"key\" no longer exists"), "{message}");
     let service = world.service(web);
     let refused = control::rollback_service(&world.view(), web, service.meta.version, world.now).expect_err("refused");
     assert!(refused.to_string().contains("secret \"key\", which that version uses, no longer exists"), "{refused}");

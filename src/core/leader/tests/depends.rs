@@ -29,11 +29,11 @@ fn a_service_waits_until_what_it_depends_on_is_there_and_has_started() {
     let id = world.create(web(vec![on("db", DependencyCondition::Started)]));
     assert_eq!(
         waits(&mut world, id),
-        ["waits for service db, which does not exist: create it, or make the dependency optional"]
+        ["waiting for service db, which does not exist: create it, or make the dependency optional"]
     );
     world.fate("db", Fate::Rejected);
     world.create(replicated("db", "db", 3));
-    assert_eq!(waits(&mut world, id), ["waits for service db to start: 0 of 3 tasks started"]);
+    assert_eq!(waits(&mut world, id), ["waiting for service db to start: 0 of 3 tasks started"]);
     world.fate("db", Fate::Runs);
     world.pass(Duration::from_secs(11));
     assert_eq!(world.running(id).len(), 2);
@@ -49,7 +49,7 @@ fn an_optional_dependency_is_waited_for_only_when_it_is_there() {
     world.fate("db", Fate::Rejected);
     world.create(replicated("db", "db", 1));
     let second = world.create(ServiceSpec { name: "web2".into(), ..web(vec![optional]) });
-    assert_eq!(waits(&mut world, second), ["waits for service db to start: 0 of 1 tasks started"]);
+    assert_eq!(waits(&mut world, second), ["waiting for service db to start: 0 of 1 tasks started"]);
 }
 
 #[test]
@@ -61,12 +61,11 @@ fn a_service_waits_for_health_and_for_each_of_several_others() {
     world.create(replicated("db", "db", 1));
     assert_eq!(
         waits(&mut world, id),
-        [
-            "waits for service db to be healthy: 0 of 1 tasks healthy, and for service cache, which does not exist: create it, or make the dependency optional"
-        ]
+        ["waiting for service db to be healthy: 0 of 1 tasks healthy, and for service cache, \
+          which does not exist: create it, or make the dependency optional"]
     );
     world.create(replicated("cache", "cache", 1));
-    assert_eq!(waits(&mut world, id), ["waits for service db to be healthy: 0 of 1 tasks healthy"]);
+    assert_eq!(waits(&mut world, id), ["waiting for service db to be healthy: 0 of 1 tasks healthy"]);
     world.fate("db", Fate::Runs);
     world.pass(Duration::from_secs(11));
     assert_eq!(world.running(id).len(), 2);
@@ -81,18 +80,17 @@ fn a_service_waits_for_a_job_to_complete_and_says_when_it_will_not() {
     let mut migrate = ServiceSpec { mode, ..replicated("migrate", "migrate", 0) };
     migrate.task.restart.condition = RestartCondition::None;
     let job = world.create(migrate);
-    assert_eq!(waits(&mut world, id), ["waits for service migrate to complete: 0 of 2 tasks completed"]);
+    assert_eq!(waits(&mut world, id), ["waiting for service migrate to complete: 0 of 2 tasks completed"]);
     world.pass(Duration::from_secs(9));
     assert_eq!(
         waits(&mut world, id),
-        [
-            "waits for service migrate to complete: 0 of 2 tasks completed, 2 failed for good (run it again with \"service update --force migrate\")"
-        ]
+        ["waiting for service migrate to complete: 0 of 2 tasks completed, 2 failed permanently \
+          (rerun it with \"service update --force migrate\")"]
     );
     world.fate("migrate", Fate::CompletesAfter(Duration::from_secs(1)));
     world.update(job, |spec| spec.task.force_update += 1);
     world.pass(Duration::from_secs(1));
-    assert_eq!(waits(&mut world, id), ["waits for service migrate to complete: 1 of 2 tasks completed"]);
+    assert_eq!(waits(&mut world, id), ["waiting for service migrate to complete: 1 of 2 tasks completed"]);
     world.pass(Duration::from_secs(1));
     assert_eq!(world.running(id).len(), 2);
 }
@@ -104,7 +102,7 @@ fn a_service_that_never_completes_is_said_to_be_one() {
     world.fate("init", Fate::CompletesAfter(Duration::from_secs(1)));
     let init = world.create(replicated("init", "init", 1));
     let said = waits(&mut world, id);
-    assert!(said[0].starts_with("waits for service init to complete, which it never does"), "{said:?}");
+    assert!(said[0].starts_with("waiting for service init to complete, which cannot happen"), "{said:?}");
     world.update(init, |spec| spec.task.restart.condition = RestartCondition::OnFailure);
     world.pass(Duration::from_secs(20));
     assert_eq!(world.running(id).len(), 2, "one that is no job completes as well when it is left down");
@@ -159,5 +157,5 @@ fn what_an_autoscaled_service_is_to_have_is_what_its_load_asks_for() {
         ..Autoscale::default()
     };
     world.create(ServiceSpec { autoscale: Some(autoscale), ..replicated("db", "db", 1) });
-    assert_eq!(waits(&mut world, id), ["waits for service db to start: 0 of 3 tasks started"]);
+    assert_eq!(waits(&mut world, id), ["waiting for service db to start: 0 of 3 tasks started"]);
 }

@@ -152,7 +152,7 @@ fn a_failed_update_that_can_not_be_rolled_back_is_paused_and_says_why() {
     world.pass(20 * SECOND);
     let (state, message) = world.update_state(web).expect("a status");
     assert_eq!(state, UpdateState::Paused);
-    assert!(message.ends_with("; it can not be rolled back: secret \"tls\" is gone"), "{message}");
+    assert!(message.ends_with("; cannot roll back: secret \"tls\" no longer exists"), "{message}");
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn each_task_is_in_the_network_of_the_one_of_its_slot_and_goes_where_that_goes()
     let inside = world.create(beside(ServiceMode::Replicated { replicas: 3 }));
     world.settle();
     let said = |world: &World| world.tasks(inside).last().expect("a task").status.err.clone();
-    assert_eq!(said(&world), "waits for service web, whose network it is to be in: it does not exist");
+    assert_eq!(said(&world), "cannot join the network namespace of service web: it does not exist");
     let web = world.create(replicated("web", "web:1", 3));
     world.settle();
     assert_together(&world, web, inside, 3);
@@ -50,7 +50,7 @@ fn each_task_is_in_the_network_of_the_one_of_its_slot_and_goes_where_that_goes()
     world.update(web, |spec| spec.mode = ServiceMode::Replicated { replicas: 2 });
     world.pass(Duration::from_secs(60));
     assert_eq!(world.running(inside).len(), 2);
-    let one_more = "waits for one more task of web, to be in its network: each has room for one of this service";
+    let one_more = "waiting for another task of web: each shares its network namespace with one task of this service";
     assert_eq!(said(&world), one_more);
     world.remove(web);
     world.pass(Duration::from_secs(60));
@@ -153,7 +153,10 @@ fn the_network_of_another_stack_is_not_lent() {
     let inside = world.create(beside(ServiceMode::Replicated { replicas: 1 }));
     world.settle();
     let said = world.tasks(inside)[0].status.err.clone();
-    assert!(said.starts_with("waits for a service web of its own stack"), "{said}");
+    assert!(
+        said.starts_with("cannot join the network namespace of service web: it is not in the same stack"),
+        "{said}"
+    );
 }
 
 #[test]
@@ -208,7 +211,7 @@ fn a_network_that_is_another_s_itself_is_not_lent_on() {
     let third = world.create(spec);
     world.settle();
     let said = world.tasks(third)[0].status.err.clone();
-    assert_eq!(said, "waits for beside to have a network: that is in the network of web; name web");
+    assert_eq!(said, "cannot join the network namespace of service beside: it uses that of web; name web instead");
 }
 
 #[test]

@@ -123,7 +123,7 @@ fn canaries_end_the_tale_unless_they_are_promoted_by_themselves() {
     };
     let told = canary(None);
     assert_eq!(lines(&told), ["1 0s web.1 replace 1 by 1"]);
-    assert!(told.services[0].message.starts_with("canary: 1 of 3 updated; waits for "));
+    assert!(told.services[0].message.starts_with("canary: 1 of 3 updated; waiting for "));
     let told = canary(Some(300 * SECOND));
     let expected = ["1 0s web.1 replace 1 by 1", "2 300s web.2 replace 2 by 2", "3 300s web.3 replace 1 by 1"];
     assert_eq!(lines(&told), expected);

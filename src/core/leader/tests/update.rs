@@ -112,7 +112,8 @@ fn a_slot_that_stays_at_the_version_before_is_named_by_the_update_that_completed
     world.update(web, |spec| spec.task.container.image = "web:2".into());
     world.pass(60 * SECOND);
     assert_eq!(images(&world, web), [("web:1".into(), 3)].into());
-    let words = "3 of 3 slots stay at the version before: attempts used up (1 of 1); last error: executable file not found in $PATH";
+    let words = "3 of 3 slots stay on the previous version: restart attempts exhausted (1 of 1); \
+                 last error: executable file not found in $PATH";
     assert_eq!(world.update_state(web), Some((UpdateState::Completed, format!("update completed; {words}"))));
     let reason = |world: &World| service_reason(&world.view(), &world.service(web));
     assert_eq!(reason(&world).as_deref(), Some(words));

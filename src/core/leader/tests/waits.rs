@@ -123,7 +123,7 @@ fn a_task_its_agent_works_at_says_how_far_it_is() {
     for (state, message) in [
         (TaskState::Accepted, "accepted"),
         (TaskState::Preparing, "pulling web:1: 40 of 120 MiB"),
-        (TaskState::Starting, "waiting for the first healthy check"),
+        (TaskState::Starting, "waiting for the health check to pass"),
     ] {
         let mut world = World::new(1);
         let web = world.create(replicated("web", "web:1", 1));
@@ -254,27 +254,27 @@ fn a_service_whose_slots_are_given_up_says_why_and_what_to_do() {
         (
             fails,
             policy(RestartCondition::Any, 2, 0),
-            "3 of 3 slots are given up: attempts used up (2 of 2); last error: exit code 1",
+            "3 of 3 slots will not be restarted: restart attempts exhausted (2 of 2); last error: exit code 1",
         ),
         (
             fails,
             policy(RestartCondition::OnFailure, 2, 300),
-            "3 of 3 slots are given up: attempts used up (2 within 300 s); last error: exit code 1",
+            "3 of 3 slots will not be restarted: restart attempts exhausted (2 within 300 s); last error: exit code 1",
         ),
         (
             fails,
             policy(RestartCondition::None, 0, 0),
-            "3 of 3 slots are given up: failed, with restart condition none; last error: exit code 1",
+            "3 of 3 slots will not be restarted: failed, with restart condition none; last error: exit code 1",
         ),
         (
             completes,
             policy(RestartCondition::OnFailure, 0, 0),
-            "3 of 3 slots are over: completed, with restart condition on-failure",
+            "3 of 3 slots have finished: completed, with restart condition on-failure",
         ),
         (
             completes,
             policy(RestartCondition::None, 0, 0),
-            "3 of 3 slots are over: completed, with restart condition none",
+            "3 of 3 slots have finished: completed, with restart condition none",
         ),
     ] {
         let (mut world, web) = ended(three.clone(), fate, policy);
@@ -307,10 +307,15 @@ fn a_job_whose_runs_are_given_up_says_why_and_one_that_completed_says_nothing() 
     let job = || ServiceMode::ReplicatedJob { max_concurrent: 2, total_completions: 5 };
     let (world, web) = ended(job(), Fate::FailsAfter(SECOND), policy());
     let said = service_says(&world, web).expect("a reason");
-    assert!(said.starts_with("5 of 5 runs are given up: attempts used up (1 of 1); last error: exit code 1"), "{said}");
+    assert!(
+        said.starts_with(
+            "5 of 5 runs will not be restarted: restart attempts exhausted (1 of 1); last error: exit code 1"
+        ),
+        "{said}"
+    );
     let (world, web) = ended(ServiceMode::GlobalJob, Fate::FailsAfter(SECOND), policy());
     let said = service_says(&world, web).expect("a reason");
-    assert!(said.starts_with("1 of 1 runs is given up"), "{said}");
+    assert!(said.starts_with("1 of 1 runs will not be restarted"), "{said}");
     let (world, web) = ended(job(), Fate::CompletesAfter(SECOND), policy());
     assert_eq!(service_says(&world, web), None);
 }
@@ -326,7 +331,10 @@ fn what_does_not_fit_into_the_log_says_so_and_keeps_nothing_else_from_going_on()
     assert_eq!((world.running(db).len(), world.tasks(web).len()), (1, 0));
     let reason = |world: &World| service_reason(&world.view(), &world.service(web));
     let said = reason(&world).expect("a reason");
-    assert!(said.contains("its tasks are too large to be written: 9000000 bytes, at most 8000000 fit"), "{said}");
+    assert!(
+        said.contains("its tasks are too large for a Raft log entry: 9000000 bytes, the limit is 8000000"),
+        "{said}"
+    );
     let before = world.view().index();
     world.pass(60 * SECOND);
     assert_eq!(world.view().index(), before, "it is told once");
@@ -339,7 +347,7 @@ fn what_does_not_fit_into_the_log_says_so_and_keeps_nothing_else_from_going_on()
 #[test]
 fn an_address_or_a_place_that_does_not_fit_into_the_log_is_the_reason_of_its_task() {
     for (state, words) in
-        [(TaskState::New, "its addresses are too large"), (TaskState::Pending, "its place is too large")]
+        [(TaskState::New, "its addresses are too large"), (TaskState::Pending, "its node assignment is too large")]
     {
         let mut world = World::new(1);
         let web = world.create(replicated("web", "web:1", 1));

@@ -12,5 +12,5 @@ pub fn accepts(demand: &Demand, node: &NodeInfo) -> bool {
 }
 
 pub fn words(demand: &Demand) -> String {
-    format!("have the most replicas allowed per node ({})", limit(demand))
+    format!("reached max replicas per node ({})", limit(demand))
 }

@@ -9,5 +9,5 @@ pub fn accepts(demand: &Demand, node: &NodeInfo) -> bool {
 
 pub fn words(demand: &Demand) -> String {
     let wanted: Vec<String> = demand.platforms().iter().map(|p| format!("{}/{}", p.os, p.architecture)).collect();
-    format!("have another platform (want {})", wanted.join(" or "))
+    format!("have a different platform (want {})", wanted.join(" or "))
 }

@@ -20,7 +20,7 @@ impl Obstacle {
             Self::Drained => "drained",
             Self::Paused => "paused",
             Self::Disconnected => "disconnected",
-            Self::Unheard => "not heard of yet",
+            Self::Unheard => "not connected yet",
         }
     }
 }

@@ -298,7 +298,7 @@ pub(super) fn roots(endpoint: &Endpoint, mut authorities: Vec<Vec<u8>>) -> Resul
 }
 
 fn no_authorities(endpoint: &Endpoint) -> ImageError {
-    let reason = "this host has no certificate authorities, install ca-certificates".to_owned();
+    let reason = "this host has no CA certificates, install ca-certificates".to_owned();
     ImageError::Unreachable { registry: endpoint.host.clone(), reason }
 }
 

@@ -240,7 +240,7 @@ impl Upload<'_> {
             response = self.client.ask(&access, request) => response?,
             () = pulse.stalled() => {
                 let registry = self.client.endpoint.host.clone();
-                let reason = "it takes no more of an upload".to_owned();
+                let reason = "the upload stalled".to_owned();
                 return Err(passing(ImageError::Unreachable { registry, reason }));
             }
         };
