@@ -21,8 +21,8 @@ use measure::Figures;
 /// Odd, so that the median is a run.
 const RUNS: usize = 3;
 /// Text of BENCHMARKS.md between which the table is replaced.
-const BEGIN: &str = "<!-- figures: written by make bench -->";
-const END: &str = "<!-- end of figures -->";
+const BEGIN: &str = "<!-- results: written by make bench -->";
+const END: &str = "<!-- end of results -->";
 
 /// What is measured, in the order of the table, and in what.
 const ROWS: [(&str, &str, &str); 20] = [
@@ -31,21 +31,21 @@ const ROWS: [(&str, &str, &str); 20] = [
     ("start30", "3 to 30 tasks, running", "s"),
     ("start100", "30 to 100 tasks, running", "s"),
     ("rate", "start rate from 30 to 100 tasks", "tasks/s"),
-    ("update", "rolling update of 6, one by one, no delay", "s"),
+    ("update", "rolling update of 6 tasks, parallelism 1, no delay", "s"),
     ("leader", "leader killed, next write acknowledged", "s"),
-    ("noticed", "host cut off, seen as down", "s"),
-    ("elsewhere", "host cut off, its tasks run elsewhere", "s"),
-    ("healed", "cut mended, the wanted number of containers runs", "s"),
+    ("noticed", "host partitioned, marked down", "s"),
+    ("elsewhere", "host partitioned, its tasks rescheduled and running", "s"),
+    ("healed", "partition healed, back at the desired container count", "s"),
     ("creates", "services created through three managers", "services/s"),
     ("services_p50", "list of 1,000 services, median", "ms"),
-    ("services_p99", "list of 1,000 services, slowest of a hundred", "ms"),
+    ("services_p99", "list of 1,000 services, 99th percentile", "ms"),
     ("tasks_p50", "list of 10,000 tasks, median", "ms"),
-    ("tasks_p99", "list of 10,000 tasks, slowest of a hundred", "ms"),
+    ("tasks_p99", "list of 10,000 tasks, 99th percentile", "ms"),
     ("idle_pss", "idle manager, PSS", "MB"),
-    ("idle_rss", "idle manager, resident", "MB"),
+    ("idle_rss", "idle manager, RSS", "MB"),
     ("busy_pss", "manager with a third of 100 containers, PSS", "MB"),
     ("shim_pss", "per container (its shim), PSS", "MB"),
-    ("total_pss", "three nodes and 100 containers without their programs, PSS", "MB"),
+    ("total_pss", "three nodes and 100 containers excluding container processes, PSS", "MB"),
 ];
 
 struct Wishes {
@@ -87,7 +87,7 @@ fn main() {
     let wishes = wishes();
     let version = wishes.peer.then(peer::version).flatten();
     if wishes.peer && version.is_none() {
-        eprintln!("no dockerd is at hand: Docker Swarm is not measured beside (scripts/setup.sh bench fetches it)");
+        eprintln!("dockerd not found: skipping the comparison with Docker Swarm (scripts/setup.sh bench fetches it)");
     }
     let (mut ours, mut peers) = (Vec::new(), Vec::new());
     for run in 1..=wishes.runs {
@@ -121,8 +121,8 @@ fn cell(key: &str, unit: &str, all: &[Figures]) -> (f64, String) {
 
 fn table(ours: &[Figures], peer: Option<(&str, &[Figures])>) -> String {
     let mut out = match peer {
-        Some((version, _)) => format!("| what | swarm | Docker Swarm {version} | ratio |\n|---|---|---|---|\n"),
-        None => "| what | swarm |\n|---|---|\n".to_owned(),
+        Some((version, _)) => format!("| Measurement | swarm | Docker Swarm {version} | Ratio |\n|---|---|---|---|\n"),
+        None => "| Measurement | swarm |\n|---|---|\n".to_owned(),
     };
     for (key, what, unit) in ROWS.into_iter().filter(|(key, ..)| ours[0].contains_key(key)) {
         let (median, words) = cell(key, unit, ours);
@@ -147,7 +147,11 @@ fn with_others(new: &str, old: &str) -> String {
     let head: Vec<&str> = new.lines().take(2).collect();
     let others =
         ROWS.iter().filter(|(_, what, _)| row(new, what).is_none()).any(|(_, what, _)| row(old, what).is_some());
-    assert!(!others || old.contains(head[0]), "the file has other columns than {}: measure all, or the like", head[0]);
+    assert!(
+        !others || old.contains(head[0]),
+        "the existing table does not have the columns {}: run all phases",
+        head[0]
+    );
     let rows = ROWS.iter().filter_map(|(_, what, _)| row(new, what).or_else(|| row(old, what)));
     head.iter().map(|line| (*line).to_owned()).chain(rows).collect::<Vec<_>>().join("\n")
 }
@@ -158,5 +162,5 @@ fn machine() -> String {
     let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
     let model = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = model.lines().find_map(|l| l.strip_prefix("model name")?.split_once(": ")).map_or("", |(_, m)| m);
-    format!("Taken on {cores} cores ({model}), kernel {}.\n", kernel.trim())
+    format!("Measured on {cores} cores ({model}), kernel {}.\n", kernel.trim())
 }

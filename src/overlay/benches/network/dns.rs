@@ -35,7 +35,7 @@ pub fn measure(netns: &Path, name: &str) -> [Figure; 2] {
     }
     waits.sort();
     [
-        ("DNS, thousand answers/s", waits.len() as f64 / DURATION.as_secs_f64() / 1e3),
-        ("DNS, slowest of a hundred, ms", waits[waits.len() * 99 / 100].as_secs_f64() * 1e3),
+        ("DNS, thousand responses/s", waits.len() as f64 / DURATION.as_secs_f64() / 1e3),
+        ("DNS latency, 99th percentile, ms", waits[waits.len() * 99 / 100].as_secs_f64() * 1e3),
     ]
 }

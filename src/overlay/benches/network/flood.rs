@@ -53,9 +53,9 @@ pub async fn measure(way: &Way, lab: &Lab) -> [Figure; 4] {
     let calm = (before + way.gigabits(STREAMS)) / 2.0;
     [
         ("8 streams without a flood, Gbit/s", calm),
-        ("beside 50,000 bad datagrams/s to a port that nobody reads, Gbit/s", unread),
-        ("beside as many to the data port, Gbit/s", flooded),
-        ("what those cost, %", 100.0 * (1.0 - flooded / calm)),
+        ("with 50,000 invalid datagrams/s to an unused port, Gbit/s", unread),
+        ("with the same flood to the data port, Gbit/s", flooded),
+        ("throughput lost to that flood, %", 100.0 * (1.0 - flooded / calm)),
     ]
 }
 

@@ -32,7 +32,7 @@ async fn main() {
         match PARTS.into_iter().find(|part| *part == arg) {
             Some(part) => parts.push(part),
             None if arg == "awake" => wanted_awake = true,
-            None => runs = arg.parse().unwrap_or_else(|_| panic!("{arg} is no number of runs, nor one of {PARTS:?}")),
+            None => runs = arg.parse().unwrap_or_else(|_| panic!("{arg} is not a number of runs or one of {PARTS:?}")),
         }
     }
     let wanted = |part| parts.is_empty() || parts.contains(&part);
@@ -53,10 +53,10 @@ async fn main() {
     let [from, to] = [1, 2].map(|host| lab.host(host).netns.clone());
     let bare = Way { from, to, addr: lab.host(2).addr(), pids: Vec::new() };
     let peers = peers::start(&lab);
-    let mut ways = vec![("swarm", &ours, false), ("to the outside", &outside, false)];
-    ways.push(("swarm, after that", &fallen, false));
+    let mut ways = vec![("swarm", &ours, false), ("egress", &outside, false)];
+    ways.push(("swarm, after fallback", &fallen, false));
     if overlay::has_aes() {
-        ways.extend([("AES-GCM", &ours, true), ("AES-GCM, after that", &fallen, true)]);
+        ways.extend([("AES-GCM", &ours, true), ("AES-GCM, after fallback", &fallen, true)]);
     }
     ways.extend(peers.iter().map(|peer| (peer.name.as_str(), &peer.way, false)));
     ways.push(("no tunnel", &bare, false));
@@ -83,7 +83,7 @@ async fn main() {
     }
     println!("With {shards} shards, by {}.\n", lab::run("iperf3 --version").split(" (").next().unwrap_or_default());
     let names: Vec<&str> = ways.iter().map(|(name, ..)| *name).collect();
-    println!("| what | {} |\n|---|{}", names.join(" | "), "---|".repeat(names.len()));
+    println!("| Measurement | {} |\n|---|{}", names.join(" | "), "---|".repeat(names.len()));
     for (what, _) in &columns[0][..columns[0].len() / runs] {
         let cells: Vec<String> = columns.iter().map(|column| cell(column, what, runs)).collect();
         println!("| {what} | {} |", cells.join(" | "));

@@ -27,7 +27,7 @@ fn connect(lab: &Lab, name: &str, args: &[&str], number: u8) -> Option<Peer> {
     let tool = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/tools").join(name);
     let program = if tool.exists() { tool } else { name.into() };
     let Ok(version) = Command::new(&program).arg("--version").output() else {
-        eprintln!("no {name} in target/tools or the path: it is NOT measured beside");
+        eprintln!("{name} not found in target/tools or PATH: skipping the comparison with it");
         return None;
     };
     let key_file = |host: u8| lab.dir.path().join(format!("{name}-{host}.key"));

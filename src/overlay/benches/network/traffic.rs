@@ -96,7 +96,7 @@ impl Way {
             ("with the cores far apart", if_near(false)),
             ("8 TCP streams, Gbit/s", self.gigabits(8)),
             ("CPU of both ends, % of a core per Gbit/s", 100.0 * cores / one),
-            ("mean round trip beside one stream, ms", round_trip),
+            ("mean RTT during one TCP stream, ms", round_trip),
         ]
     }
 
