@@ -1,9 +1,9 @@
 # Three services that find each other by name. Runs as it is wherever busybox and redis images can be
-# pulled; `make demo` loads images of the same names that it makes itself.
+# pulled; `make demo` loads locally built images with the same names.
 #
 #   swarm stack deploy -c compose/demo.yml demo
 #
-# web     answers on port 8080 of every host; each page asks the store
+# web     listens on port 8080 of every host; each request queries the store
 # worker  does a job every second and counts it in the store
 # store   keeps the counts in a volume
 
@@ -19,14 +19,14 @@ services:
         mkdir -p /www/cgi-bin
         cat > /www/cgi-bin/index.cgi <<'PAGE'
         #!/bin/sh
-        answer=$$(printf 'INCR visits\r\nGET jobs\r\nQUIT\r\n' | nc -w 2 store 6379 | tr -d '\r')
-        visits=$$(echo "$$answer" | sed -n '1s/^://p')
-        jobs=$$(echo "$$answer" | sed -n 3p)
+        response=$$(printf 'INCR visits\r\nGET jobs\r\nQUIT\r\n' | nc -w 2 store 6379 | tr -d '\r')
+        visits=$$(echo "$$response" | sed -n '1s/^://p')
+        jobs=$$(echo "$$response" | sed -n 3p)
         printf 'Content-Type: text/html\r\n\r\n'
         cat <<HTML
         <!doctype html><title>swarm demo</title>
-        <h1>$${visits:-The store does not answer}</h1>
-        <p>pages were asked for; this one came from container $$(hostname).
+        <h1>$${visits:-The store is not responding}</h1>
+        <p>pages were requested; this one was served by container $$(hostname).
         <p>The workers have done $${jobs:-no} jobs.
         HTML
         PAGE
@@ -49,7 +49,7 @@ services:
           if job=$$(printf 'INCR jobs\r\nQUIT\r\n' | nc -w 2 store 6379 | sed -n '1s/^:\([0-9]*\).*/\1/p') && [ -n "$$job" ]; then
             echo "job $$job done"
           else
-            echo "the store does not answer" >&2
+            echo "the store is not responding" >&2
           fi
           sleep 1 & wait
         done

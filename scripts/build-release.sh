@@ -11,7 +11,7 @@ if [ ! -x "$cache/swarm" ]; then
         echo "build-release: commit $release is not in this clone; run: git fetch --unshallow" >&2
         exit 1
     }
-    echo "build-release: building $release into $cache (once, some minutes)" >&2
+    echo "build-release: building $release into $cache (first run only, takes a few minutes)" >&2
     mkdir -p "$cache/source"
     git -C "$top" archive "$release" | tar -x -C "$cache/source"
     (cd "$cache/source" && cargo build --locked --quiet -p swarm --target-dir target)

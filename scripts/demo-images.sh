@@ -86,9 +86,9 @@ load_images() {
 }
 
 case ${1-} in
-    make) make_images "${2:?folder}" ;;
+    make) make_images "${2:?directory}" ;;
     load) shift; load_images "$@" ;;
     postgres) postgres_image "${2:?server binary}" "${3:?archive}" ;;
-    base) base "${2:?folder}" ;;
+    base) base "${2:?directory}" ;;
     *) sed -n '4,6p' "$0" >&2; exit 2 ;;
 esac

@@ -34,7 +34,7 @@ await() {
     local what=$1 end=$((SECONDS + LIMIT_S)); shift
     until "$@" >/dev/null; do
         if [ $SECONDS -ge $end ]; then
-            echo "demo: $what: not within $LIMIT_S s; the logs are in /run/swarm-dev/$name" >&2
+            echo "demo: timed out after $LIMIT_S s waiting until $what; the logs are in /run/swarm-dev/$name" >&2
             "$swarm" -H "unix://$first" stack ps --no-trunc "$name" >&2 || true
             exit 1
         fi
@@ -46,20 +46,22 @@ up() {
     local address
     "$swarm" dev up --name "$name" --nodes "$nodes"
     images=$(mktemp -d); trap 'rm -rf "$images"' EXIT
-    echo "making images from packages of this distribution, loading them into each host" >&2
+    echo "building images from this distribution's packages and loading them into each host" >&2
     scripts/demo-images.sh make "$images"
     # shellcheck disable=SC2046
     scripts/demo-images.sh load "$images" "$swarm" $(sockets) >&2
     first=$(sockets | head -n 1)
     "$swarm" -H "unix://$first" stack deploy -c compose/demo.yml "$name" >&2
-    await "the stack runs" converged "$first"
-    for address in $(addresses); do await "$address answers on port $PORT with the store's count" whole_page "$address"; done
+    await "the stack is running" converged "$first"
+    for address in $(addresses); do
+        await "$address responds on port $PORT with the store's count" whole_page "$address"
+    done
 
     echo
     "$swarm" -H "unix://$first" stack ps "$name"
     cat <<TEXT
 
-The stack runs. Open it at any of its hosts:
+The stack is running. Open it on any of its hosts:
 $(addresses | sed "s|.*|  http://&:$PORT|")
 
 What to try next ($([ "$(id -u)" = 0 ] && echo "as root"); the docker command line works as well):
@@ -68,10 +70,10 @@ What to try next ($([ "$(id -u)" = 0 ] && echo "as root"); the docker command li
   swarm node ls
   swarm service logs -f ${name}_worker
   swarm service scale ${name}_web=6
-  swarm dev kill 2 --name $name && swarm dev start 2 --name $name   # a daemon dies, its containers go on
-  swarm dev partition 3 --name $name  # a host is cut off, its tasks run elsewhere
+  swarm dev kill 2 --name $name && swarm dev start 2 --name $name   # kill a daemon; its containers keep running
+  swarm dev partition 3 --name $name  # partition a host; its tasks are rescheduled
   swarm dev heal --name $name
-  make demo-down                      # nothing stays
+  make demo-down                      # remove the demo cluster
 TEXT
 }
 

@@ -27,7 +27,7 @@ packages() {
     [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
     [ -e /etc/ssl/certs/ca-certificates.crt ] || missing+=(ca-certificates)
     [ ${#missing[@]} = 0 ] && return
-    command -v apt-get >/dev/null || die "no apt-get here; install by hand what gives these packages on Debian: ${missing[*]}"
+    command -v apt-get >/dev/null || die "apt-get not found; install these Debian packages by hand: ${missing[*]}"
     say "installing ${missing[*]}"
     as_root apt-get -qq update >&2
     apt_install "${missing[@]}"
@@ -36,7 +36,7 @@ packages() {
 # cargo_tool COMMAND CRATE: built from source, once; nothing prebuilt is downloaded.
 cargo_tool() {
     cargo "$1" --version >/dev/null 2>&1 && return
-    say "building $2 (once, some minutes)"
+    say "building $2 (first run only, takes a few minutes)"
     cargo install --quiet --locked "$2"
 }
 
@@ -45,7 +45,7 @@ cargo_tool() {
 take_out() {
     local tools=$top/target/tools command=$1 work package; shift
     command -v "$command" >/dev/null || [ -x "$tools/$command" ] || {
-        say "fetching the program $command (not its service) into target/tools"
+        say "fetching $command (not its service) into target/tools"
         as_root apt-get -qq update >&2
         work=$(mktemp -d); mkdir -p "$tools"
         for package in "$@"; do
@@ -76,7 +76,7 @@ take_conda() {
     mkdir -p "$tools"
     if found=$(command -v "$1"); then ln -sf "$found" "$tools/$1"; return; fi
     command -v micromamba >/dev/null || return 1
-    say "fetching the program $1 into target/tools"
+    say "fetching $1 into target/tools"
     work=$(mktemp -d)
     micromamba create --quiet --yes --root-prefix "$work/root" --prefix "$work/env" --override-channels --channel conda-forge "$2" >&2 \
         && install -m 755 "$work/env/bin/$1" "$tools/$1"
@@ -148,7 +148,7 @@ for part in "$@"; do
         bench-network) packages cc=gcc nft=nftables ip=iproute2 sysctl=procps iperf3=iperf3 ping=iputils-ping wg=wireguard-tools
             take_out wireguard-go wireguard-go
             [ -x "$top/target/tools/boringtun-cli" ] || {
-                say "building boringtun-cli into target/tools (once, a minute)"
+                say "building boringtun-cli into target/tools (first run only, takes about a minute)"
                 cargo install --quiet --root "$top/target/tools" boringtun-cli@0.7.1
                 ln -s bin/boringtun-cli "$top/target/tools/boringtun-cli"
             } ;;

@@ -103,5 +103,5 @@ echo "leader terms: $(logged 'this manager leads'); sessions lost: $(logged 'ses
 killed=$SECONDS
 "$swarm" dev kill --name "$name" 4
 await 15 "the killed worker is down" states_are "Down Ready Ready Ready"
-[ "$(logged 'node is down')" != 0 ] || die "gossip's verdict is not in the logs"
+[ "$(logged 'node is down')" != 0 ] || die "the logs do not show that gossip declared the node down"
 echo "a killed worker was down after about $((SECONDS - killed)) s"

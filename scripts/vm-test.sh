@@ -18,7 +18,7 @@ die() { say "$*"; exit 1; }
 
 top=$(cd "$(dirname "$0")/.." && pwd)
 vm=$top/target/vm root=$top/target/vm/root boot=$top/target/vm/boot
-[ "$(uname -m)" = x86_64 ] || die "only x86_64 is known here"
+[ "$(uname -m)" = x86_64 ] || die "only x86_64 is supported"
 [ $# -gt 0 ] || set -- runtime overlay swarm
 # Seconds until a machine that does not end is ended; emulated on two cores the longest part takes half of its share.
 bound=${VM_SECONDS_MAX:-$((1800 * $#))}
@@ -28,7 +28,7 @@ unpack() {
     local package version
     for package in "$@"; do
         version=$(apt-cache policy "$package" | awk '$1 == "Candidate:" { print $2 }')
-        case $version in ''|'(none)') die "the package $package is not to be had: run apt-get update" ;; esac
+        case $version in ''|'(none)') die "the package $package is not available: run apt-get update" ;; esac
         [ -e "$vm/$package/.is-$version" ] && continue
         say "fetching $package $version"
         rm -rf "${vm:?}/$package" "$vm/$package"_*.deb; mkdir -p "$vm/$package"
@@ -45,7 +45,7 @@ fetch_kernel() {
         image=$(apt-cache depends "$meta" 2>/dev/null | awk '/Depends: linux-image-[0-9]/ { print $2; exit }')
         [ -z "$image" ] || break
     done
-    [ -n "$image" ] || die "no kernel package is to be had: run apt-get update"
+    [ -n "$image" ] || die "no kernel package is available: run apt-get update"
     release=${image#linux-image-} kernel=$vm/$image/boot/vmlinuz-${image#linux-image-} modules=$vm/$image
     unpack "$image"
     if [ ! -d "$vm/$image/lib/modules" ]; then unpack "linux-modules-$release"; modules=$vm/linux-modules-$release; fi
@@ -139,9 +139,9 @@ run_machine() {
         -display none -serial stdio -serial "file:$vm/verdict" -nic none \
         -drive "file=$vm/disk.img,if=virtio,format=raw,cache=unsafe" -drive "file=$vm/swap.img,if=virtio,format=raw,cache=unsafe" \
         -kernel "$kernel" -initrd "$vm/boot.img" -append "console=ttyS0 quiet panic=-1 cgroup_no_v1=all parts=$(IFS=,; echo "$*") filter=${VM_FILTER-}" \
-        < /dev/null | tr -d '\r' | tee "$vm/console.log" || say "the machine did not end by itself"
+        < /dev/null | tr -d '\r' | tee "$vm/console.log" || say "the VM did not shut down cleanly"
     verdict=$(tr -d '\r\n' < "$vm/verdict" 2>/dev/null || true)
-    [ "$verdict" = passed ] || die "FAILED after $((SECONDS - began)) s: ${verdict:-no verdict came}"
+    [ "$verdict" = passed ] || die "FAILED after $((SECONDS - began)) s: ${verdict:-the VM reported no result}"
     say "passed in $((SECONDS - began)) s"
 }
 

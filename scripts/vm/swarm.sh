@@ -17,7 +17,10 @@ await() {
         sleep 1
     done
 }
-daemon() { swarm daemon --log-level info >> /tmp/daemon.log 2>&1 & daemon=$!; await 60 "the daemon answers" swarm version; }
+daemon() {
+    swarm daemon --log-level info >> /tmp/daemon.log 2>&1 & daemon=$!
+    await 60 "the daemon responds" swarm version
+}
 replicas() { [ "$(swarm service ls --filter name="$1" --format '{{.Replicas}}')" = "$2" ]; }
 # Not by wget: busybox's asks for the libraries of name services, which this machine has not.
 page() { printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 5 10.77.0.1 8080 | grep -q page; }
@@ -35,10 +38,10 @@ swarm image load -i /tests/busybox.tar
 swarm service create --detach --name web --replicas 2 --limit-memory 32M --limit-cpu 0.5 --limit-pids 20 --publish 8080:80 \
     busybox:vm sh -c 'mkdir /www; echo page > /www/index.html; echo serving; exec httpd -f -v -h /www'
 await 120 "the service converges" replicas web 2/2
-said "converged $(($(cut -d. -f1 /proc/uptime) - began)) s after the daemon answered"
-await 60 "the published port answers" page
+said "converged $(($(cut -d. -f1 /proc/uptime) - began)) s after the daemon responded"
+await 60 "the published port responds" page
 swarm service ls; swarm service ps web
-await 30 "the log has come" sh -c 'swarm service logs web | grep -q serving'; swarm service logs web
+await 30 "the service logs are available" sh -c 'swarm service logs web | grep -q serving'; swarm service logs web
 
 parent=$(echo /sys/fs/cgroup/swarm-*)
 said "daemon in $(cut -d: -f3 /proc/$daemon/cgroup), groups: $(cd "$parent" && echo */)"
@@ -54,6 +57,6 @@ await 90 "a task over its memory fails" sh -c 'swarm service ps --no-trunc greed
 swarm service ps --no-trunc greedy
 
 swarm service rm web greedy
-await 60 "every container's group is gone" sh -c "! ls -d $parent/*/ | grep -qv shims/"
+await 60 "every container's cgroup is removed" sh -c "! ls -d $parent/*/ | grep -qv shims/"
 kill $daemon; wait $daemon || true
 said "left: $(cd "$parent" && echo */) with $(cat "$parent"/shims/cgroup.procs | wc -l) processes"
