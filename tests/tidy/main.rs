@@ -3,6 +3,8 @@
 //!
 //! Each test prints every place that breaks its rule, not only the first.
 
+mod terms;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidy::{Manifest, Source, manifest, names_after, root, sources};
@@ -181,7 +183,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("fabric", &["spec", "store"]),
     ("feature", &["spec", "store"]),
     ("health", &["dispatch", "plan", "store", "trust"]),
-    ("leader", &["allocator", "dependency", "feature", "plan", "scheduler", "store", "volume"]),
+    ("leader", &["allocator", "consensus", "dependency", "feature", "plan", "scheduler", "store", "trust", "volume"]),
     ("lease", &[]),
     ("membership", &[]),
     ("plan", &["dependency", "feature", "lease", "scheduler", "spec", "store", "volume"]),
