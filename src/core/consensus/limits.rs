@@ -13,6 +13,10 @@ pub const ELECTION_TICKS_MIN: usize = 10;
 /// Each voter draws its own silence from `ELECTION_TICKS_MIN..ELECTION_TICKS_MAX`, so that two rarely ask at once.
 pub const ELECTION_TICKS_MAX: usize = 20;
 
+/// After a split vote, the preferred candidate campaigns again this many ticks after it learns of its rival. Otherwise
+/// both would wait a whole election timeout, and a failover could take twice `ELECTION_TICKS_MAX`.
+pub const SPLIT_VOTE_RETRY_TICKS: usize = 3;
+
 /// Bytes of entries in one append message (one larger entry still travels alone).
 pub const APPEND_BYTES_MAX: u64 = 512 * 1024;
 

@@ -92,6 +92,7 @@ impl Consensus {
             return;
         }
         self.heard.insert(message.from, self.now);
+        self.detect_split_vote(&message);
         if let Err(error) = self.raw.step(message) {
             tracing::trace!("raft: rejected a message from node {from}: {error}");
         }

@@ -33,6 +33,7 @@ mod progress;
 mod reads;
 mod ready;
 mod snapshot;
+mod split_vote;
 #[cfg(test)]
 mod tests;
 

@@ -19,6 +19,26 @@ fn a_killed_leader_is_replaced_within_three_seconds_and_no_acknowledged_write_is
 }
 
 #[test]
+fn a_split_vote_is_resolved_without_a_second_election_timeout() {
+    for seed in 0..20 {
+        let mut cluster = Cluster::of(3, seed);
+        cluster.write("before");
+        cluster.run(500);
+        let term = cluster.status(1).role.term;
+        // Both survivors time out in isolation, then campaign at the same moment.
+        cluster.kill(1);
+        cluster.cut.extend([2, 3]);
+        cluster.run(2_500);
+        cluster.cut.clear();
+        cluster.input(2, Input::Campaign);
+        cluster.input(3, Input::Campaign);
+        cluster.run_until("a new leader", 600, |c| c.leader().is_some());
+        assert_eq!(cluster.status(3).role.term, term + 2, "seed {seed}: one term was lost to the split vote");
+        assert_eq!(cluster.leader(), Some(3));
+    }
+}
+
+#[test]
 fn a_member_that_was_cut_off_does_not_disturb_the_leader_when_it_returns() {
     let mut cluster = Cluster::of(3, 21);
     let term = cluster.status(1).role.term;
