@@ -6,6 +6,7 @@ MAKEFLAGS += --no-print-directory
 
 CARGO ?= cargo
 SWARM := target/release/swarm
+DEMO_SWARM := target/demo/swarm
 NAME ?= demo
 NODES ?= 3
 # Where `make install` puts the program.
@@ -38,46 +39,46 @@ skipped = $(if $(filter 0,$(MAKELEVEL)),@sort -u $(1:%=$(SKIPS)/%) | awk '{ prin
 
 .PHONY: help install demo demo-down test test-unit test-sim test-cluster test-upgrade release-fixture chaos test-vm soak fuzz check tidy deny bench bench-network build clean
 
-help: ## what can be made
+help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-build: ## the release binary, target/release/swarm
+build: ## build the release binary, target/release/swarm
 	scripts/setup.sh build
 	$(CARGO) build --release --locked -p swarm
 
-install: build ## the program, its manual pages and completions, below PREFIX (/usr/local)
+install: build ## install the binary, man pages and completions under PREFIX (/usr/local)
 	$(AS_ROOT) install -Dm 755 $(SWARM) $(DESTDIR)$(PREFIX)/bin/swarm
 	$(AS_ROOT) $(SWARM) man --dir $(DESTDIR)$(PREFIX)/share/man/man1
 	$(AS_ROOT) install -Dm 644 src/swarm/completion/swarm.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/swarm
 	$(AS_ROOT) install -Dm 644 src/swarm/completion/swarm.zsh $(DESTDIR)$(PREFIX)/share/zsh/site-functions/_swarm
 	$(AS_ROOT) install -Dm 644 src/swarm/completion/swarm.fish $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/swarm.fish
 
-demo: ## set-up, build, a cluster of three hosts on this machine, and a stack that runs on it
+demo: ## start a three-host cluster on this machine and deploy a demo stack
 	scripts/setup.sh demo
-	$(CARGO) build --release --locked -p swarm
-	$(AS_ROOT) scripts/demo.sh up $(SWARM) $(NAME) $(NODES)
+	$(CARGO) build --profile demo --locked -p swarm
+	$(AS_ROOT) scripts/demo.sh up $(DEMO_SWARM) $(NAME) $(NODES)
 
-demo-down: ## take the demo's hosts down; nothing of them stays
-	$(AS_ROOT) scripts/demo.sh down $(SWARM) $(NAME)
+demo-down: ## remove the demo cluster
+	$(AS_ROOT) scripts/demo.sh down $(DEMO_SWARM) $(NAME)
 
-test: ## set-up, build, every test (runs tests as root)
+test: ## install prerequisites, build and run all tests (as root)
 	scripts/setup.sh test
 	$(MAKE) test-unit
 	$(MAKE) test-sim
 	$(MAKE) test-cluster
 	$(call skipped,unit cluster)
 
-test-unit: ## the tests of every crate, without the three-host runs
+test-unit: ## run each crate's tests, without the cluster tests
 	$(CARGO) build --locked --workspace --bins --tests
 	$(call nextest,unit)
 	$(CARGO) test --locked --workspace --doc --quiet
 	$(call skipped,unit)
 
-test-sim: ## 500 virtual clusters with faults, and that what is broken on purpose is noticed
+test-sim: ## run 500 simulated clusters with faults, and the mutation checks
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..500
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --mutations
 
-soak: ## a minute for each fuzz target, five for the overlay's timers, then virtual clusters with faults until it is stopped or something is found; SEEDS=n: that many
+soak: ## fuzz, test the overlay's timers, then simulate until stopped or a failure; SEEDS=n limits the runs
 	@if scripts/setup.sh fuzz; then $(MAKE) fuzz; \
 	else echo "soak: NOTHING WAS FUZZED: cargo-fuzz cannot be had here, see above" >&2; fi
 	scripts/setup.sh test
@@ -95,7 +96,7 @@ fuzz: ## the fuzz targets, a minute each; FUZZ_SECONDS=n, FUZZ_TARGETS="compose 
 	    -- -max_total_time=$(FUZZ_SECONDS) -artifact_prefix=target/fuzz/found/$$target- -print_final_stats=1 -verbosity=0; \
 	done
 
-test-cluster: ## the real binary on three hosts made of network namespaces
+test-cluster: ## test the real binary on three hosts in network namespaces
 	$(call nextest,cluster,--profile cluster)
 	$(call skipped,cluster)
 
@@ -117,11 +118,11 @@ chaos: ## PostgreSQL on five hosts under random faults; SEED=n, DURATION=seconds
 	CI=true SWARM_CHAOS_SEED=$(SEED) SWARM_CHAOS_SECONDS=$(DURATION) \
 	  $(CARGO) nextest run --locked --workspace --profile chaos --no-capture
 
-test-vm: ## the tests of runtime and overlay and one whole node on a cgroup v2 host, a virtual machine (minutes; not in `make test`)
+test-vm: ## run the runtime, overlay and single-node tests in a cgroup v2 VM (not in `make test`)
 	scripts/setup.sh vm
 	scripts/vm-test.sh
 
-check: ## formatting, lints, that the fuzz targets compile, licences and advisories, documentation, tidy, 50 virtual clusters
+check: ## formatting, lints, fuzz target build, licences, advisories, docs, tidy and 50 simulated clusters
 	scripts/setup.sh check
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --locked --workspace --all-targets --quiet -- -D warnings
@@ -134,7 +135,7 @@ ifeq ($(filter test,$(MAKECMDGOALS)),)
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..50
 endif
 
-tidy: ## the rules of the tree: imports, file sizes, unsafe
+tidy: ## check source tree rules: imports, file sizes, unsafe, terminology
 	$(CARGO) test --locked --quiet -p tidy
 
 # The advisory database comes from a git host, not from a package registry: where it cannot be had,
@@ -146,7 +147,7 @@ deny:
 	  $(CARGO) deny --log-level error check advisories; \
 	else echo "deny: advisories NOT checked: the advisory database cannot be fetched from here" >&2; fi
 
-bench: ## time the leader's decisions; measure start rate, failover and memory beside Docker Swarm; WRITE=1 puts those into BENCHMARKS.md, ONLY="lists creates" is a part of them
+bench: ## benchmark the scheduler and compare with Docker Swarm; WRITE=1 updates BENCHMARKS.md, ONLY="lists creates" selects phases
 	scripts/setup.sh bench
 	$(if $(ONLY),,$(CARGO) bench --locked -p swarm-core --bench speed --bench memory)
 	$(CARGO) bench --locked -p swarm --bench figures -- $(ONLY:%=--only %) $(if $(WRITE),--write $(CURDIR)/BENCHMARKS.md)
@@ -158,9 +159,9 @@ test-wan: ## four hosts for ten minutes at 250 ms round trip with 2% loss: no no
 	$(CARGO) build --locked --workspace --bin swarm
 	$(AS_ROOT) scripts/test-wan.sh target/debug/swarm
 
-bench-network: ## the overlay beside wireguard-go and boringtun-cli; ONLY="tcp udp flood dns updates" is a part of it, and "awake" there keeps cores from halting
+bench-network: ## compare the overlay with wireguard-go and boringtun-cli; ONLY="tcp udp flood dns updates" selects parts, "awake" keeps cores from idling
 	scripts/setup.sh bench-network
 	$(CARGO) bench --locked -p overlay --bench network -- $(ONLY)
 
-clean: ## remove what was built
+clean: ## remove build output
 	$(CARGO) clean

@@ -1,24 +1,18 @@
 //! What consensus puts on disk and between managers, as protobuf. Opaque to storage and transport.
 //!
-//! Raft's own messages are those of `eraftpb.proto` (raft-rs). Ours around them:
-//! ```proto
-//! message Frame     { bytes raft = 1; uint64 removed = 2; uint64 asks = 3; bytes left = 4; } // one of them
-//! message Left      { uint64 raft_id = 1; uint64 index = 2; uint64 term = 3; }
-//! message Members   { repeated Member member = 1; repeated uint64 removed = 2; }
-//! message Member    { uint64 raft_id = 1; bytes node = 2; }               // node: 16 bytes, big endian
-//! message Meta      { uint64 index = 1; uint64 term = 2; bytes conf_state = 3; bytes members = 4; }
-//! message Transfer  { bytes members = 1; bytes state = 2; }               // data of a sent snapshot
-//! message Hard      { uint64 term = 1; uint64 vote = 2; uint64 commit = 3; }
-//! message Floor     { uint64 index = 1; uint64 term = 2; }                // last entry cut from the log
-//! ```
-//! Fields this version does not know are skipped.
+//! The schema is `proto/consensus.proto`. Fields this version does not know are skipped.
 
 use super::members::Members;
 use crate::ids::NodeId;
 use bytes::Bytes;
-use protobuf::wire_format::WireType;
-use protobuf::{CodedInputStream, CodedOutputStream, Message as _, ProtobufResult};
+use prost::Message as _;
+use prost::encoding::{WireType, encode_key, encode_varint};
+use protobuf::Message as _;
 use raft::eraftpb::{ConfState, Entry, HardState, Message};
+
+#[rustfmt::skip]
+#[path = "generated/swarm.consensus.rs"]
+mod pb;
 
 /// Bytes that are not what they should be.
 #[derive(Debug, thiserror::Error)]
@@ -26,7 +20,7 @@ use raft::eraftpb::{ConfState, Entry, HardState, Message};
 pub struct CodecError {
     what: &'static str,
     #[source]
-    source: Option<protobuf::ProtobufError>,
+    source: Option<Box<dyn std::error::Error + Send + Sync>>,
 }
 
 impl CodecError {
@@ -35,33 +29,22 @@ impl CodecError {
     }
 }
 
-fn bad(what: &'static str) -> impl FnOnce(protobuf::ProtobufError) -> CodecError {
-    move |source| CodecError { what, source: Some(source) }
+fn bad<E: std::error::Error + Send + Sync + 'static>(what: &'static str) -> impl FnOnce(E) -> CodecError {
+    move |source| CodecError { what, source: Some(Box::new(source)) }
 }
 
-/// Writing into a `Vec` cannot fail; the result exists because the stream type also serves files.
-fn write(fill: impl FnOnce(&mut CodedOutputStream<'_>) -> ProtobufResult<()>) -> Bytes {
-    let mut bytes = Vec::new();
-    let mut stream = CodedOutputStream::vec(&mut bytes);
-    let done = fill(&mut stream).and_then(|()| stream.flush());
+fn encode(message: &impl prost::Message) -> Bytes {
+    message.encode_to_vec().into()
+}
+
+/// Appends one of raft-rs's messages to `bytes`.
+fn append(mut bytes: Vec<u8>, message: &impl protobuf::Message) -> Bytes {
+    bytes.reserve_exact(message.compute_size() as usize);
+    let mut stream = protobuf::CodedOutputStream::vec(&mut bytes);
+    let done = message.write_to_with_cached_sizes(&mut stream).and_then(|()| stream.flush());
     assert!(done.is_ok(), "writing protobuf into memory failed: {done:?}");
     drop(stream);
     bytes.into()
-}
-
-/// Calls `field(number, wire type, stream)` for each field; a callback returning `false` gets the field skipped.
-fn read(
-    bytes: &Bytes,
-    mut field: impl FnMut(u32, WireType, &mut CodedInputStream<'_>) -> ProtobufResult<bool>,
-) -> ProtobufResult<()> {
-    let mut stream = CodedInputStream::from_carllerche_bytes(bytes);
-    while !stream.eof()? {
-        let (number, wire) = stream.read_tag_unpack()?;
-        if !field(number, wire, &mut stream)? {
-            stream.skip_field(wire)?;
-        }
-    }
-    Ok(())
 }
 
 /// What travels between two managers.
@@ -77,21 +60,20 @@ pub(super) enum Frame {
     Left { raft_id: u64, index: u64, term: u64 },
 }
 
+/// Writes `Frame.raft` in place: the message can hold a snapshot, which would otherwise be copied once more.
 pub(super) fn encode_frame(message: &Message) -> Bytes {
-    write(|out| {
-        let len = message.compute_size();
-        out.write_tag(1, WireType::WireTypeLengthDelimited)?;
-        out.write_raw_varint32(len)?;
-        message.write_to_with_cached_sizes(out)
-    })
+    let mut header = Vec::new();
+    encode_key(1, WireType::LengthDelimited, &mut header);
+    encode_varint(message.compute_size().into(), &mut header);
+    append(header, message)
 }
 
 pub(super) fn encode_removed(raft_id: u64) -> Bytes {
-    write(|out| out.write_uint64(2, raft_id))
+    encode(&pb::Frame { removed: Some(raft_id), ..pb::Frame::default() })
 }
 
 pub(super) fn encode_asks(raft_id: u64) -> Bytes {
-    write(|out| out.write_uint64(3, raft_id))
+    encode(&pb::Frame { asks: Some(raft_id), ..pb::Frame::default() })
 }
 
 /// What is left of a message whose sender may not be believed: the question whether it still is a member. `None`: it
@@ -106,74 +88,29 @@ pub fn as_question(message: &Bytes) -> Option<Bytes> {
 }
 
 pub(super) fn encode_left(raft_id: u64, index: u64, term: u64) -> Bytes {
-    let left = write(|out| {
-        out.write_uint64(1, raft_id)?;
-        out.write_uint64(2, index)?;
-        out.write_uint64(3, term)
-    });
-    write(|out| out.write_bytes(4, &left))
-}
-
-fn decode_left(bytes: &Bytes) -> Result<Frame, CodecError> {
-    let mut parts = [0; 3];
-    read(bytes, |number, wire, input| {
-        let part = number.checked_sub(1).and_then(|at| parts.get_mut(at as usize));
-        let (WireType::WireTypeVarint, Some(part)) = (wire, part) else { return Ok(false) };
-        *part = input.read_uint64()?;
-        Ok(true)
-    })
-    .map_err(bad("manager-to-manager message"))?;
-    let [raft_id, index, term] = parts;
-    Ok(Frame::Left { raft_id, index, term })
+    encode(&pb::Frame { left: Some(pb::Left { raft_id, index, term }), ..pb::Frame::default() })
 }
 
 pub(super) fn decode_frame(bytes: &Bytes) -> Result<Frame, CodecError> {
-    let mut raft = None;
-    let mut other = None;
-    read(bytes, |number, wire, input| {
-        match (number, wire) {
-            (1, WireType::WireTypeLengthDelimited) => raft = Some(input.read_carllerche_bytes()?),
-            (2, WireType::WireTypeVarint) => other = Some(Ok(Frame::Removed(input.read_uint64()?))),
-            (3, WireType::WireTypeVarint) => other = Some(Ok(Frame::Asks(input.read_uint64()?))),
-            (4, WireType::WireTypeLengthDelimited) => other = Some(decode_left(&input.read_carllerche_bytes()?)),
-            _ => return Ok(false),
+    const WHAT: &str = "manager-to-manager message";
+    let frame = pb::Frame::decode(bytes.clone()).map_err(bad(WHAT))?;
+    match (frame.raft, frame.removed, frame.asks, frame.left) {
+        (Some(raft), None, None, None) => {
+            Ok(Frame::Raft(Box::new(Message::parse_from_carllerche_bytes(&raft).map_err(bad("raft message"))?)))
         }
-        Ok(true)
-    })
-    .map_err(bad("manager-to-manager message"))?;
-    match (raft, other) {
-        (Some(raft), None) => {
-            let message = Message::parse_from_carllerche_bytes(&raft).map_err(bad("raft message"))?;
-            Ok(Frame::Raft(Box::new(message)))
-        }
-        (None, Some(frame)) => frame,
-        (None, None) | (Some(_), Some(_)) => Err(CodecError::missing("manager-to-manager message")),
+        (None, Some(raft_id), None, None) => Ok(Frame::Removed(raft_id)),
+        (None, None, Some(raft_id), None) => Ok(Frame::Asks(raft_id)),
+        (None, None, None, Some(pb::Left { raft_id, index, term })) => Ok(Frame::Left { raft_id, index, term }),
+        _ => Err(CodecError::missing(WHAT)),
     }
 }
 
 pub(super) fn encode_entry(entry: &Entry) -> Bytes {
-    write(|out| {
-        entry.compute_size();
-        entry.write_to_with_cached_sizes(out)
-    })
+    append(Vec::new(), entry)
 }
 
 pub(super) fn decode_entry(bytes: &Bytes) -> Result<Entry, CodecError> {
     Entry::parse_from_carllerche_bytes(bytes).map_err(bad("Raft log entry"))
-}
-
-/// Index and kind of a log entry, read without raft's own parser, which refuses kinds it does not know.
-fn entry_kind(bytes: &Bytes) -> ProtobufResult<(u64, u64)> {
-    let (mut index, mut kind) = (0, 0);
-    read(bytes, |number, wire, input| {
-        match (number, wire) {
-            (1, WireType::WireTypeVarint) => kind = input.read_uint64()?,
-            (3, WireType::WireTypeVarint) => index = input.read_uint64()?,
-            _ => return Ok(false),
-        }
-        Ok(true)
-    })?;
-    Ok((index, kind))
 }
 
 /// The kinds of eraftpb.proto: normal, ConfChange, ConfChangeV2.
@@ -181,82 +118,31 @@ const KNOWN_ENTRY_KINDS: u64 = 3;
 
 /// Whether what could not be read is an entry of a later version's kind: its index and kind.
 pub(super) fn unknown_entry(bytes: &Bytes) -> Option<(u64, u64)> {
-    entry_kind(bytes).ok().filter(|(_, kind)| *kind >= KNOWN_ENTRY_KINDS)
+    let pb::EntryHeader { kind, index } = pb::EntryHeader::decode(bytes.clone()).ok()?;
+    (kind >= KNOWN_ENTRY_KINDS).then_some((index, kind))
 }
 
 /// The same for the entries of a raft message, given the bytes of the frame around it.
 pub(super) fn unknown_entry_in_frame(frame: &Bytes) -> Option<(u64, u64)> {
-    let mut found = None;
-    let inner = |wanted: u32, bytes: &Bytes, each: &mut dyn FnMut(Bytes)| {
-        read(bytes, |number, wire, input| {
-            let take = number == wanted && wire == WireType::WireTypeLengthDelimited;
-            if take {
-                each(input.read_carllerche_bytes()?);
-            }
-            Ok(take)
-        })
-    };
-    let mut entry = |bytes: Bytes| found = found.or_else(|| unknown_entry(&bytes));
-    // A message that cannot even be scanned holds no entry to speak of.
-    let _ = inner(1, frame, &mut |message| {
-        let _ = inner(7, &message, &mut entry);
-    });
-    found
+    let message = pb::Frame::decode(frame.clone()).ok()?.raft?;
+    pb::MessageEntries::decode(message).ok()?.entries.iter().find_map(unknown_entry)
 }
 
 /// The kind of a membership change that raft's own parser refuses because it does not know it.
 pub(super) fn unknown_change(bytes: &Bytes) -> Option<u64> {
-    let mut kind = 0;
-    let read_all = read(bytes, |number, wire, input| {
-        let take = number == 2 && wire == WireType::WireTypeVarint;
-        if take {
-            kind = input.read_uint64()?;
-        }
-        Ok(take)
-    });
-    read_all.ok().map(|()| kind).filter(|kind| *kind >= KNOWN_ENTRY_KINDS)
+    pb::ConfChangeHeader::decode(bytes.clone()).ok().map(|change| change.kind).filter(|kind| *kind >= KNOWN_ENTRY_KINDS)
 }
 
-pub(super) fn encode_members(members: &Members) -> Bytes {
-    write(|out| {
-        for (raft_id, node) in members.iter() {
-            let member = write(|m| {
-                m.write_uint64(1, raft_id)?;
-                m.write_bytes(2, &node.to_bytes())
-            });
-            out.write_bytes(1, &member)?;
-        }
-        for id in members.removed() {
-            out.write_uint64(2, id)?;
-        }
-        Ok(())
-    })
+fn members_to_pb(members: &Members) -> pb::Members {
+    let member = |(raft_id, node): (u64, NodeId)| pb::Member { raft_id, node: node.to_bytes().to_vec().into() };
+    pb::Members { member: members.iter().map(member).collect(), removed: members.removed().collect() }
 }
 
-pub(super) fn decode_members(bytes: &Bytes) -> Result<Members, CodecError> {
+fn members_from_pb(encoded: pb::Members) -> Result<Members, CodecError> {
     let mut members = Members::default();
-    let mut encoded = Vec::new();
-    read(bytes, |number, wire, input| {
-        match (number, wire) {
-            (1, WireType::WireTypeLengthDelimited) => encoded.push(input.read_carllerche_bytes()?),
-            (2, WireType::WireTypeVarint) => members.note_removed(input.read_uint64()?),
-            _ => return Ok(false),
-        }
-        Ok(true)
-    })
-    .map_err(bad("Raft member list"))?;
-    for member in encoded {
-        let (mut raft_id, mut node) = (0, None);
-        read(&member, |number, wire, input| {
-            match (number, wire) {
-                (1, WireType::WireTypeVarint) => raft_id = input.read_uint64()?,
-                (2, WireType::WireTypeLengthDelimited) => node = NodeId::from_bytes(&input.read_bytes()?),
-                _ => return Ok(false),
-            }
-            Ok(true)
-        })
-        .map_err(bad("member"))?;
-        members.insert(raft_id, node.ok_or_else(|| CodecError::missing("member"))?);
+    encoded.removed.into_iter().for_each(|raft_id| members.note_removed(raft_id));
+    for pb::Member { raft_id, node } in encoded.member {
+        members.insert(raft_id, NodeId::from_bytes(&node).ok_or_else(|| CodecError::missing("Raft member"))?);
     }
     Ok(members)
 }
@@ -271,104 +157,59 @@ pub(super) struct Meta {
 }
 
 pub(super) fn encode_meta(meta: &Meta) -> Bytes {
-    write(|out| {
-        out.write_uint64(1, meta.index)?;
-        out.write_uint64(2, meta.term)?;
-        out.write_bytes(3, &meta.conf_state.write_to_bytes()?)?;
-        out.write_bytes(4, &encode_members(&meta.members))
-    })
+    let (conf_state, members) = (append(Vec::new(), &meta.conf_state), members_to_pb(&meta.members));
+    encode(&pb::Meta { index: meta.index, term: meta.term, conf_state, members })
 }
 
 pub(super) fn decode_meta(bytes: &Bytes) -> Result<Meta, CodecError> {
-    let mut meta = Meta::default();
-    let (mut conf_state, mut members) = (Bytes::new(), Bytes::new());
-    read(bytes, |number, wire, input| {
-        match (number, wire) {
-            (1, WireType::WireTypeVarint) => meta.index = input.read_uint64()?,
-            (2, WireType::WireTypeVarint) => meta.term = input.read_uint64()?,
-            (3, WireType::WireTypeLengthDelimited) => conf_state = input.read_carllerche_bytes()?,
-            (4, WireType::WireTypeLengthDelimited) => members = input.read_carllerche_bytes()?,
-            _ => return Ok(false),
-        }
-        Ok(true)
-    })
-    .map_err(bad("Raft snapshot metadata"))?;
-    meta.conf_state = ConfState::parse_from_carllerche_bytes(&conf_state).map_err(bad("Raft voter list"))?;
-    meta.members = decode_members(&members)?;
-    Ok(meta)
+    let meta = pb::Meta::decode(bytes.clone()).map_err(bad("Raft snapshot metadata"))?;
+    let conf_state = ConfState::parse_from_carllerche_bytes(&meta.conf_state).map_err(bad("Raft voter list"))?;
+    Ok(Meta { index: meta.index, term: meta.term, conf_state, members: members_from_pb(meta.members)? })
 }
 
 pub(super) fn encode_transfer(members: &Members, state: &Bytes) -> Bytes {
-    write(|out| {
-        out.write_bytes(1, &encode_members(members))?;
-        out.write_bytes(2, state)
-    })
+    encode(&pb::Transfer { members: members_to_pb(members), state: state.clone() })
 }
 
 /// Members and state machine bytes of a snapshot that was sent.
 pub(super) fn decode_transfer(bytes: &Bytes) -> Result<(Members, Bytes), CodecError> {
-    let (mut members, mut state) = (Bytes::new(), Bytes::new());
-    read(bytes, |number, wire, input| {
-        match (number, wire) {
-            (1, WireType::WireTypeLengthDelimited) => members = input.read_carllerche_bytes()?,
-            (2, WireType::WireTypeLengthDelimited) => state = input.read_carllerche_bytes()?,
-            _ => return Ok(false),
-        }
-        Ok(true)
-    })
-    .map_err(bad("snapshot"))?;
-    Ok((decode_members(&members)?, state))
+    let transfer = pb::Transfer::decode(bytes.clone()).map_err(bad("snapshot"))?;
+    Ok((members_from_pb(transfer.members)?, transfer.state))
 }
 
 pub(super) fn encode_hard(hard: &HardState) -> Bytes {
-    write(|out| {
-        out.write_uint64(1, hard.term)?;
-        out.write_uint64(2, hard.vote)?;
-        out.write_uint64(3, hard.commit)
-    })
+    encode(&pb::Hard { term: hard.term, vote: hard.vote, commit: hard.commit })
 }
 
 pub(super) fn decode_hard(bytes: &Bytes) -> Result<HardState, CodecError> {
-    let mut hard = HardState::default();
-    read(bytes, |number, wire, input| {
-        match (number, wire) {
-            (1, WireType::WireTypeVarint) => hard.term = input.read_uint64()?,
-            (2, WireType::WireTypeVarint) => hard.vote = input.read_uint64()?,
-            (3, WireType::WireTypeVarint) => hard.commit = input.read_uint64()?,
-            _ => return Ok(false),
-        }
-        Ok(true)
-    })
-    .map_err(bad("Raft hard state"))?;
-    Ok(hard)
+    let pb::Hard { term, vote, commit } = pb::Hard::decode(bytes.clone()).map_err(bad("Raft hard state"))?;
+    Ok(HardState { term, vote, commit, ..HardState::default() })
 }
 
 pub(super) fn encode_floor(index: u64, term: u64) -> Bytes {
-    write(|out| {
-        out.write_uint64(1, index)?;
-        out.write_uint64(2, term)
-    })
+    encode(&pb::Floor { index, term })
 }
 
 /// Index and term of the last entry cut from the log.
 pub(super) fn decode_floor(bytes: &Bytes) -> Result<(u64, u64), CodecError> {
-    let (mut index, mut term) = (0, 0);
-    read(bytes, |number, wire, input| {
-        match (number, wire) {
-            (1, WireType::WireTypeVarint) => index = input.read_uint64()?,
-            (2, WireType::WireTypeVarint) => term = input.read_uint64()?,
-            _ => return Ok(false),
-        }
-        Ok(true)
-    })
-    .map_err(bad("Raft log compaction point"))?;
-    Ok((index, term))
+    let floor = pb::Floor::decode(bytes.clone()).map_err(bad("Raft log compaction point"))?;
+    Ok((floor.index, floor.term))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use protobuf::{CodedOutputStream, ProtobufResult};
+
+    /// Writes fields by hand, independently of the generated code.
+    fn write(fill: impl FnOnce(&mut CodedOutputStream<'_>) -> ProtobufResult<()>) -> Bytes {
+        let mut bytes = Vec::new();
+        let mut stream = CodedOutputStream::vec(&mut bytes);
+        fill(&mut stream).and_then(|()| stream.flush()).unwrap();
+        drop(stream);
+        bytes.into()
+    }
 
     fn members() -> Members {
         let mut members = Members::default();
@@ -385,6 +226,21 @@ mod tests {
         let state = Bytes::from_static(b"state");
         assert_eq!(decode_transfer(&encode_transfer(&members(), &state)).unwrap(), (members(), state));
         assert_eq!(decode_floor(&encode_floor(4, 2)).unwrap(), (4, 2));
+    }
+
+    #[test]
+    fn the_bytes_are_those_of_format_version_1() {
+        let first = [&[0x0a, 20, 0x08, 7, 0x12, 16][..], &[0; 15], &[1]].concat();
+        let list = [&first[..], &[0x0a, 20, 0x08, 9, 0x12, 16], &[0xff; 16], &[0x10, 3]].concat();
+        let meta = Meta { index: 12, term: 0, conf_state: ConfState::default(), members: members() };
+        assert_eq!(encode_meta(&meta), [&[0x08, 12, 0x10, 0, 0x1a, 0, 0x22, 46][..], &list].concat());
+        assert_eq!(encode_transfer(&members(), &"s".into()), [&[0x0a, 46][..], &list, &[0x12, 1, b's']].concat());
+        assert_eq!(encode_hard(&HardState { term: 4, ..Default::default() }), [0x08, 4, 0x10, 0, 0x18, 0][..]);
+        assert_eq!(encode_floor(0, 2), [0x08, 0, 0x10, 2][..]);
+        assert_eq!(encode_frame(&Message { to: 1, ..Default::default() }), [0x0a, 2, 0x10, 1][..]);
+        assert_eq!(encode_removed(7), [0x10, 7][..]);
+        assert_eq!(encode_asks(7), [0x18, 7][..]);
+        assert_eq!(encode_left(7, 5, 0), [0x22, 6, 0x08, 7, 0x10, 5, 0x18, 0][..]);
     }
 
     #[test]

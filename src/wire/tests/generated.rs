@@ -1,6 +1,6 @@
-//! Keeps `generated/` true to `proto/`: run with REGENERATE=1 to write it anew.
+//! Keeps the `generated/` directories of `wire` and `core` true to `proto/`: run with REGENERATE=1 to write it anew.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 const FILES: [&str; 8] = [
     "objects.proto",
@@ -13,26 +13,20 @@ const FILES: [&str; 8] = [
     "backup.proto",
 ];
 
-fn generate(out: &Path) {
-    let proto = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto");
-    let descriptors = protox::compile(FILES, [&proto]).expect("proto/ compiles");
-    prost_build::Config::new()
-        .btree_map(["."])
-        .bytes(["swarm.raft.Envelope.message", "swarm.logs.LogRecord.data"])
-        .out_dir(out)
-        .compile_fds(descriptors)
-        .expect("code is generated");
-}
-
-#[test]
-fn generated_code_is_what_proto_says() {
-    let checked_in: PathBuf = Path::new(env!("CARGO_MANIFEST_DIR")).join("generated");
+/// Compares the code for `files` with the directory `checked_in`. Fields listed in `shared` are `Bytes`, not `Vec<u8>`.
+fn check(files: &[&str], shared: &[&str], checked_in: &str) {
+    let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let checked_in = top.join(checked_in);
+    let generate = |out: &Path| {
+        let descriptors = protox::compile(files, [top.join("proto")]).expect("proto/ compiles");
+        let mut config = prost_build::Config::new();
+        config.btree_map(["."]).bytes(shared).out_dir(out).compile_fds(descriptors).expect("code is generated");
+    };
     if std::env::var_os("REGENERATE").is_some() {
-        generate(&checked_in);
-        return;
+        return generate(&checked_in);
     }
-    let fresh = std::env::temp_dir().join(format!("swarm-proto-{}", std::process::id()));
-    std::fs::create_dir_all(&fresh).expect("a folder for the fresh code");
+    let fresh = std::env::temp_dir().join(format!("swarm-proto-{}-{}", std::process::id(), files[0]));
+    std::fs::create_dir_all(&fresh).expect("a directory for the fresh code");
     generate(&fresh);
     let mut compared = 0;
     for entry in std::fs::read_dir(&fresh).expect("fresh code") {
@@ -43,6 +37,12 @@ fn generated_code_is_what_proto_says() {
         assert!(same, "{name:?} differs: run REGENERATE=1 cargo test -p wire --test generated");
         compared += 1;
     }
-    assert_eq!(compared, FILES.len());
-    std::fs::remove_dir_all(&fresh).expect("the folder goes");
+    assert_eq!(compared, files.len());
+    std::fs::remove_dir_all(&fresh).expect("the directory is removed");
+}
+
+#[test]
+fn generated_code_is_what_proto_says() {
+    check(&FILES, &["swarm.raft.Envelope.message", "swarm.logs.LogRecord.data"], "src/wire/generated");
+    check(&["consensus.proto"], &["."], "src/core/consensus/generated");
 }
