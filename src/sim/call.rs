@@ -46,7 +46,7 @@ pub enum Reply {
     Submitted { index: u64 },
     NotLeader { leader: Option<NodeId> },
     Uncertain,
-    Renewed { manager: bool },
+    Renewed { manager: bool, issuer: Vec<u8> },
     Joined { members: Vec<NodeId> },
     Failed,
 }

@@ -125,6 +125,7 @@ impl World {
         }
         found.extend(audit_settled(&view).into_iter().map(|violation| violation.to_string()));
         self.nodes_settled(&view, &mut found);
+        self.rotation_settled(&view, &mut found);
         for service in view.services() {
             self.service_settled(&view, service, &mut found);
         }

@@ -4,6 +4,7 @@
 //! leaves what was synced: the log, and of the agent's records whatever made it to the disk.
 
 use crate::agent::Agent;
+use crate::ca::{FIRST_CA, Trust};
 use crate::disk::{Disk, Fate};
 use crate::engine::Engine;
 use crate::gossip::Gossip;
@@ -88,6 +89,7 @@ pub struct Host {
     pub joined: bool,
     /// The role in its certificate, the managers it knew, and its generation in gossip; on disk.
     pub certificate: NodeRole,
+    pub trust: Trust,
     pub known: BTreeSet<NodeId>,
     pub generation: u64,
     pub records: Records,
@@ -146,7 +148,7 @@ fn cluster(asks: Asks) -> Cluster {
         id: ClusterId(1),
         meta: Meta::default(),
         spec: ClusterSpec::default(),
-        ca: ClusterCa { certificate_der: vec![1], sealed_key: Sensitive::new(vec![1]) },
+        ca: ClusterCa { certificate_der: FIRST_CA.to_vec(), sealed_key: Sensitive::new(vec![1]) },
         ca_rotation: None,
         worker_secret: secret(),
         manager_secret: secret(),
@@ -182,6 +184,7 @@ impl World {
                 raft_id: None,
                 joined: false,
                 certificate,
+                trust: Trust::default(),
                 known: BTreeSet::new(),
                 generation: 1,
                 records: Records::default(),

@@ -1,30 +1,25 @@
 //! A leadership: the loops that only a leader runs (`node::manager::leader`, `orchestrate`), begun and ended as one.
 
+use crate::agent::micros;
 use crate::manager::{ManagerWake, Waiter, Written};
-use crate::members::Members;
 use crate::mutate::Mutation;
 use crate::net::HostId;
 use crate::scaling::Scaling;
 use crate::sessions::Sessions;
-use crate::settings::{MS, SECOND};
+use crate::settings::SECOND;
 use crate::table::{Entry, Source};
 use crate::world::World;
 use rand::rngs::StdRng;
-use std::collections::VecDeque;
 use std::sync::Arc;
-use swarm_core::leader::{Clock, Ledger, Scope, Step, step};
+use swarm_core::leader::{Action, Clock, Driver, Ledger, Membership, Scope, Step, WriteOutcome, step};
 use swarm_core::model::{LABEL_PLACEMENT, Mount, MountSource, PLACEMENT_ANY, ServiceSpec, UpdateConfig};
 use swarm_core::store::{Change, Object, Store, Txn, View};
 use swarm_core::{TaskId, WallTime};
 
-/// As the daemon's: after a write that did not come through.
-const RETRY_US: u64 = 200 * MS;
-/// As the daemon's: longest sleep without a look.
-const LOOK_US: u64 = 5 * SECOND;
 /// After its clock was set, the ledger looks at the times it waits for again, and at a part of the rest at a time.
 const CLOCK_NOTICED_US: u64 = 60 * SECOND;
-/// As the daemon's: refusals in a row that writes of others explain.
-const REFUSALS: u32 = 8;
+/// From the end of one write to the leader's next action.
+const WRITE_GAP_US: u64 = 20;
 
 /// What wakes a leader's loops.
 #[derive(Debug)]
@@ -44,32 +39,17 @@ pub enum TermWake {
     Scale,
 }
 
-/// Where the orchestration stands.
-#[derive(Debug)]
-enum Orchestration {
-    /// Waits for what its predecessor left on the way.
-    Barrier,
-    /// Writes what it decided, one after the other.
-    Writing(VecDeque<Txn>),
-    /// Looks again when something changes, or when its time has come.
-    Idle,
-    /// Looks again when its time has come.
-    Pausing,
-}
-
 /// A leadership of one manager.
 pub struct Term {
     pub number: u64,
-    orchestration: Orchestration,
+    driver: Driver,
+    /// The driver waits for the store to change.
+    is_idle: bool,
     token: u64,
-    behind: bool,
-    refused: u32,
     told: bool,
-    ledger: Ledger,
     clock: Clock,
-    looked: u64,
     pub sessions: Sessions,
-    pub members: Members,
+    pub members: Membership,
     pub scaling: Scaling,
 }
 
@@ -94,16 +74,13 @@ impl World {
         clock.begin(now, wall, &view);
         let term = Term {
             number,
-            orchestration: Orchestration::Pausing,
+            driver: Driver::new(number, now),
+            is_idle: false,
             token: 0,
-            behind: true,
-            refused: 0,
             told: false,
-            ledger: Ledger::default(),
             clock,
-            looked: 0,
             sessions: Sessions::new(now, view),
-            members: Members::default(),
+            members: Membership::default(),
             scaling: Scaling::default(),
         };
         if let Some(manager) = self.manager(host) {
@@ -140,7 +117,7 @@ impl World {
         match wake {
             TermWake::Views => {
                 term.told = false;
-                let idle = matches!(term.orchestration, Orchestration::Idle);
+                let idle = term.is_idle;
                 self.sessions_committed(host, number);
                 if idle {
                     self.orchestrate(host, number);
@@ -175,44 +152,36 @@ impl World {
         self.wake_manager(host, lag, ManagerWake::Propose { entry, fence, waiter });
     }
 
-    /// One round of the loop: what is on the way first, then a decision, then its writes.
+    /// Carries out the driver's next action.
     fn orchestrate(&mut self, host: HostId, number: u64) {
-        let wall = self.leader_wall(host);
+        let (now, wall) = (self.mono(host), self.leader_wall(host));
         let Some(view) = self.manager(host).map(|manager| manager.store.view()) else { return };
         let Some(term) = self.term(host, number) else { return };
         term.token += 1;
-        if term.behind {
-            term.orchestration = Orchestration::Barrier;
-            let txn = Txn { wall, ..Txn::default() };
-            self.propose_in_term(host, number, txn, Source::Barrier, Waiter::Barrier { term: number });
-            return;
-        }
-        let decided = self.decide(host, number, &view, wall);
-        let due = decided
-            .wake_at
-            .map_or(LOOK_US, |at| u64::try_from(at.since(wall).as_micros()).unwrap_or(LOOK_US).clamp(MS, LOOK_US));
+        let mut driver = std::mem::take(&mut term.driver);
+        // The simulated store has no quota.
+        let action = driver.next(now, wall, 0, |ledger| self.decide(host, ledger, &view, wall));
         let Some(term) = self.term(host, number) else { return };
-        if decided.txns.is_empty() {
-            term.orchestration = Orchestration::Idle;
-            self.orchestrate_after(host, number, due);
-            return;
+        (term.driver, term.is_idle) = (driver, matches!(action, Action::Idle(_)));
+        let waiter = Waiter::Decision { term: number };
+        match action {
+            Action::Barrier(txn) => self.propose_in_term(host, number, txn, Source::Barrier, waiter),
+            Action::Write(txn) => match self.settings.entry_changes_max.filter(|limit| txn.changes.len() > *limit) {
+                Some(limit) => {
+                    self.note(&format!("h{host} transaction of {} changes is too large", txn.changes.len()));
+                    self.resume_driver(host, number, WriteOutcome::TooLarge { bytes: txn.changes.len(), limit });
+                }
+                None => self.propose_in_term(host, number, txn, Source::Decision, waiter),
+            },
+            Action::Backoff(delay) | Action::Idle(delay) => self.orchestrate_after(host, number, micros(delay)),
         }
-        term.orchestration = Orchestration::Writing(decided.txns.into());
-        self.write_next(host, number);
     }
 
-    fn decide(&mut self, host: HostId, number: u64, view: &View, wall: WallTime) -> Step {
+    fn decide(&mut self, host: HostId, ledger: &mut Ledger, view: &View, wall: WallTime) -> Step {
         let (now, clock_set_at) = (self.now, self.hosts[host].clock_set_at);
-        let mut rng = self.rng.clone();
-        let Some(term) = self.term(host, number) else { return Step::default() };
-        if now >= term.looked + LOOK_US {
-            term.looked = now;
-            term.ledger.look();
-        }
-        let mut decided = term.ledger.step(view, wall, &mut rng);
+        let mut decided = ledger.step(view, wall, &mut self.rng);
         let rests = decided.txns.is_empty() && now > clock_set_at + CLOCK_NOTICED_US;
-        let anew = rests.then(|| term.ledger.anew(view));
-        self.rng = rng;
+        let anew = rests.then(|| ledger.anew(view));
         if let Some(seen) = self.settings.mutation.and_then(|mutation| distorted(view, mutation)) {
             decided = step(&seen, wall, &Scope::All, &mut self.rng);
         } else if let Some(mut anew) = anew {
@@ -231,56 +200,19 @@ impl World {
         decided
     }
 
-    fn write_next(&mut self, host: HostId, number: u64) {
-        let wall = self.leader_wall(host);
-        let Some(term) = self.term(host, number) else { return };
-        let Orchestration::Writing(rest) = &mut term.orchestration else { return };
-        match rest.pop_front() {
-            Some(txn) => {
-                let txn = Txn { wall, ..txn };
-                self.propose_in_term(host, number, txn, Source::Decision, Waiter::Decision { term: number });
-            }
-            None => self.round_again(host, number),
-        }
-    }
-
-    fn round_again(&mut self, host: HostId, number: u64) {
-        let Some(term) = self.term(host, number) else { return };
-        term.orchestration = Orchestration::Pausing;
-        let after = if term.refused > REFUSALS { RETRY_US } else { 20 };
-        self.orchestrate_after(host, number, after);
-    }
-
     pub fn decision_written(&mut self, host: HostId, number: u64, written: &Written) {
-        let Some(term) = self.term(host, number) else { return };
-        match written {
-            Written::Done(_, Ok(())) => {
-                term.refused = 0;
-                self.write_next(host, number);
-            }
-            // Someone wrote in between: decided anew on what is there now.
-            Written::Done(_, Err(_)) => {
-                term.refused = term.refused.saturating_add(1);
-                self.round_again(host, number);
-            }
-            Written::NotDone | Written::Uncertain => {
-                term.behind = true;
-                self.round_again(host, number);
-            }
-        }
+        let outcome = match written {
+            Written::Done(_, Ok(())) => WriteOutcome::Applied,
+            Written::Done(_, Err(_)) => WriteOutcome::Conflict,
+            Written::NotDone | Written::Uncertain => WriteOutcome::Failed,
+        };
+        self.resume_driver(host, number, outcome);
     }
 
-    pub fn barrier_written(&mut self, host: HostId, number: u64, written: &Written) {
+    fn resume_driver(&mut self, host: HostId, number: u64, outcome: WriteOutcome) {
         let Some(term) = self.term(host, number) else { return };
-        term.orchestration = Orchestration::Pausing;
-        let after = match written {
-            Written::Done(_, Ok(())) => {
-                term.behind = false;
-                20
-            }
-            Written::Done(_, Err(_)) | Written::NotDone | Written::Uncertain => RETRY_US,
-        };
-        self.orchestrate_after(host, number, after);
+        term.driver.written(outcome);
+        self.orchestrate_after(host, number, WRITE_GAP_US);
     }
 }
 

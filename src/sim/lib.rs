@@ -7,6 +7,7 @@
 
 mod agent;
 mod attempts;
+mod ca;
 mod call;
 mod check;
 mod check_nodes;

@@ -78,9 +78,6 @@ pub enum Waiter {
     Decision {
         term: u64,
     },
-    Barrier {
-        term: u64,
-    },
     Statuses {
         term: u64,
     },
@@ -101,7 +98,7 @@ pub enum Waiter {
 pub enum ChangeFor {
     Member {
         term: u64,
-        raft_id: u64,
+        change: Change,
     },
     /// An old membership of a node that asks to be let in goes first.
     Replace {
@@ -430,13 +427,12 @@ impl World {
     pub fn written(&mut self, host: HostId, waiter: Waiter, written: Written) {
         match waiter {
             Waiter::Decision { term } => self.decision_written(host, term, &written),
-            Waiter::Barrier { term } => self.barrier_written(host, term, &written),
             Waiter::Statuses { term } => self.statuses_written(host, term, &written),
             Waiter::Scaling { term } => self.scaling_written(host, term),
-            Waiter::Correct { term } => self.corrected(host, term),
+            Waiter::Correct { term } => self.poll_members_later(host, term),
             Waiter::Call(call) => self.written_for_other(host, call, &written),
             Waiter::Submission(submission) => self.submission_written(submission, &written),
-            Waiter::Change(ChangeFor::Member { term, raft_id }) => self.member_changed(host, term, raft_id),
+            Waiter::Change(ChangeFor::Member { term, change }) => self.member_changed(host, term, change),
             Waiter::Change(ChangeFor::Replace { call, node, raft_id }) => match written {
                 Written::Done(..) => {
                     self.change(host, Change::AddLearner { raft_id, node }, ChangeFor::Join { call });

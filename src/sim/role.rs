@@ -23,6 +23,8 @@ const MANAGER_RETRY_US: u64 = 2 * SECOND;
 #[derive(Debug)]
 pub struct Role {
     pub wanted: NodeRole,
+    /// The CA that its certificate should be from, once a leader has named it.
+    issuer: Option<Vec<u8>>,
     /// Managers by the leader's last word.
     listed: Option<BTreeSet<NodeId>>,
     unlisted_since: Option<u64>,
@@ -32,7 +34,7 @@ pub struct Role {
 
 impl Role {
     pub fn new(certificate: NodeRole) -> Self {
-        Self { wanted: certificate, listed: None, unlisted_since: None, asking: false, retry: false }
+        Self { wanted: certificate, issuer: None, listed: None, unlisted_since: None, asking: false, retry: false }
     }
 }
 
@@ -46,6 +48,8 @@ impl World {
         }
         daemon.role.wanted = info.role;
         daemon.role.listed = Some(managers);
+        daemon.role.issuer = info.authorities.first().cloned();
+        self.trust_cas(host, &info.authorities);
         self.follow(host);
     }
 
@@ -59,7 +63,7 @@ impl World {
     /// Brings certificate and manager to the role wanted.
     pub fn follow(&mut self, host: HostId) {
         let (certificate, joined, own) = (self.hosts[host].certificate, self.hosts[host].joined, self.hosts[host].node);
-        let now = self.now;
+        let (now, needs_issuer) = (self.now, self.has_outdated_issuer(host));
         let Some(daemon) = self.daemon(host) else { return };
         daemon.role.retry = false;
         if daemon.role.asking {
@@ -89,6 +93,9 @@ impl World {
         } else if certificate == NodeRole::Manager && !manages {
             if joined {
                 self.start_manager(host);
+                if needs_issuer {
+                    self.follow_later(host, RETRY_US);
+                }
             } else {
                 let raft_id = self.number() << 8 | 1;
                 let here = &mut self.hosts[host];
@@ -96,7 +103,15 @@ impl World {
                 here.disk.wipe();
                 self.ask_manager(host, Request::JoinRaft { raft_id }, Then::Join);
             }
+        } else if needs_issuer {
+            self.ask_manager(host, Request::Renew, Then::Renew);
         }
+    }
+
+    fn has_outdated_issuer(&self, host: HostId) -> bool {
+        let here = &self.hosts[host];
+        let wanted = here.daemon.as_ref().and_then(|daemon| daemon.role.issuer.as_ref());
+        wanted.is_some_and(|ca| !here.trust.is_issued_by(ca))
     }
 
     fn ask_manager(&mut self, host: HostId, request: Request, then: Then) {
@@ -119,14 +134,15 @@ impl World {
     pub fn renewed(&mut self, host: HostId, answer: &Answer) {
         let Some(daemon) = self.daemon(host) else { return };
         daemon.role.asking = false;
-        if let Answer::Reply(Reply::Renewed { manager }) = answer {
+        if let Answer::Reply(Reply::Renewed { manager, issuer }) = answer {
+            self.issued_by(host, issuer);
             self.hosts[host].certificate = if *manager { NodeRole::Manager } else { NodeRole::Worker };
             self.gossip_role(host);
             let again = self.daemon(host).is_some_and(|daemon| {
                 daemon.role.wanted == NodeRole::Manager && *manager
                     || daemon.role.wanted == NodeRole::Worker && !manager
             });
-            if again {
+            if again && !self.has_outdated_issuer(host) {
                 self.follow(host);
                 return;
             }
@@ -145,6 +161,7 @@ impl World {
                 self.hosts[host].joined = true;
                 self.note(&format!("h{host} is a manager now"));
                 self.start_manager(host);
+                self.follow_later(host, RETRY_US);
             }
             Answer::Reply(Reply::NotLeader { leader: Some(leader) }) => {
                 daemon.book.set_leader(*leader);
@@ -197,7 +214,8 @@ impl World {
                 if role != certified {
                     self.certify(host, from, role);
                 }
-                self.reply(call, Reply::Renewed { manager: role == NodeRole::Manager });
+                let issuer = self.check.newest().cluster().map(|c| c.ca.certificate_der.clone()).unwrap_or_default();
+                self.reply(call, Reply::Renewed { manager: role == NodeRole::Manager, issuer });
             }
             Request::JoinRaft { raft_id } => self.join_asked(host, call, from, raft_id),
         }

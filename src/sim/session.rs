@@ -122,7 +122,8 @@ impl World {
         let life = daemon.life;
         daemon.agent.session.state = State::Asking { attempt, asked, rest, redirected };
         if let Some(to) = self.nodes.get(&asked).copied() {
-            let description = Box::new(description(self.settings.asks, host));
+            let mut description = Box::new(description(self.settings.asks, host));
+            description.authorities.splice(..0, self.hosts[host].trust.digests());
             self.send_reliably(host, to, Packet::Open { from: host, life, attempt, description });
         }
         self.wake(host, OPEN_US + self.allowance_us(host, asked), Wake::SessionTimeout { attempt });

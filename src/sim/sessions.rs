@@ -15,6 +15,7 @@ use std::time::Duration;
 use swarm_core::dispatch::{Dispatch, Effects, Input, Liveness, Message, SessionId};
 use swarm_core::model::{NodeDescription, NodeRole};
 use swarm_core::store::{Txn, View};
+use swarm_core::trust::authorities;
 use swarm_core::{Mono, NodeId};
 
 /// A session that is open.
@@ -207,7 +208,7 @@ impl World {
         let mut tell = Vec::new();
         for open in term.sessions.open.values_mut() {
             let role = view.node(open.node).map_or(NodeRole::Worker, |node| node.spec.role);
-            let info = Info { managers: managers.clone(), role, gossip_key };
+            let info = Info { managers: managers.clone(), role, gossip_key, authorities: authorities(cluster) };
             if open.told.as_ref() != Some(&info) {
                 open.told = Some(info.clone());
                 tell.push((open.stream, info));

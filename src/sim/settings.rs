@@ -31,6 +31,8 @@ pub struct Settings {
     pub workers: usize,
     /// Bytes added to each log entry: many make snapshots frequent.
     pub padding: usize,
+    /// The leader's transactions with more changes than this count as too large for a log entry.
+    pub entry_changes_max: Option<usize>,
     /// One-way delay of a message, microseconds: at least, and at most in most cases.
     pub delay_us: (u64, u64),
     /// Of 1000 messages, how many are lost, come twice, or come seconds late.
@@ -81,6 +83,8 @@ pub struct Asks {
     pub replace_after: bool,
     /// One node runs an older binary, which keeps the cluster at feature level 1 until it is removed.
     pub old_node: bool,
+    /// CA rotations.
+    pub ca_rotation: bool,
 }
 
 /// Of a host's clock at most, in millionths: half of what leases allow one clock to go ahead of another.
@@ -106,6 +110,7 @@ impl Asks {
             volumes: some(),
             replace_after: some(),
             old_node: some() && some(),
+            ca_rotation: some(),
         };
         // Without records a volume does not outlive its service.
         Self { old_node: asks.old_node && !asks.volumes, ..asks }
@@ -147,6 +152,7 @@ impl Settings {
                 5 => Trouble::Leaders,
                 _ => Trouble::Any,
             },
+            entry_changes_max: [None, None, None, Some(6), Some(16)][rng.random_range(0..5)],
             mutation: None,
             scenario: None,
         }
@@ -158,6 +164,7 @@ impl Settings {
             managers: scenario.managers,
             workers: scenario.workers,
             padding: 0,
+            entry_changes_max: None,
             delay_us: (100, 3 * MS),
             lost_permille: 0,
             doubled_permille: 0,

@@ -63,6 +63,8 @@ pub struct Info {
     pub managers: Vec<NodeId>,
     pub role: NodeRole,
     pub gossip_key: u8,
+    /// The CAs to trust, first the one that issues.
+    pub authorities: Vec<Vec<u8>>,
 }
 
 /// Who has an end. The epoch is that of the daemon's life, and on the leader's side that of its manager.

@@ -2,7 +2,9 @@
 
 use crate::mutate::Mutation;
 use crate::run::{Outcome, run};
-use crate::settings::Settings;
+use crate::settings::{Asks, Settings};
+use std::cell::RefCell;
+use std::rc::Rc;
 
 fn small(seed: u64) -> Outcome {
     run(Settings::small(seed), None)
@@ -30,6 +32,21 @@ fn small_clusters_keep_the_invariants_and_converge() {
     }
     let [_, entries, terms, containers] = total;
     assert!(entries > 100 && terms > 4 && containers > 10, "they test nothing: {total:?}");
+}
+
+#[test]
+fn runs_rotate_the_ca_and_split_oversized_transactions() {
+    let log = Rc::new(RefCell::new(String::new()));
+    for seed in 20..24 {
+        let small = Settings::small(seed);
+        let asks = Asks { ca_rotation: true, ..small.asks };
+        let lines = Rc::clone(&log);
+        let sink = Box::new(move |line: &str| lines.borrow_mut().push_str(line));
+        assert_good(&run(Settings { asks, entry_changes_max: Some(6), ..small }, Some(sink)));
+    }
+    for event in ["changes is too large", "trusts 2 CAs", "trusts 1 CAs"] {
+        assert!(log.borrow().contains(event), "no run logged {event:?}");
+    }
 }
 
 #[test]

@@ -43,6 +43,7 @@ pub enum Action {
     CreateNetwork,
     RemoveNetwork,
     ClusterSettings,
+    RotateCa,
     ChangeSecret,
     ChangeConfig,
     /// Move a volume, cancel its move or release it.
@@ -83,6 +84,7 @@ fn actions(asks: Asks) -> Vec<(Action, u32)> {
     let more = contents.into_iter().filter(|_| asks.contents);
     let more = more.chain([(Action::Load, 10)].into_iter().filter(|_| asks.autoscale));
     let more = more.chain([(Action::Volume, 14), (Action::AdvanceMove, 30)].into_iter().filter(|_| asks.volumes));
+    let more = more.chain([(Action::RotateCa, 6)].into_iter().filter(|_| asks.ca_rotation));
     ACTIONS.into_iter().chain(more).collect()
 }
 
@@ -247,6 +249,7 @@ impl World {
             | Action::CreateNetwork
             | Action::RemoveNetwork => self.word_content(host, view, action),
             Action::ClusterSettings => word_cluster(rng, view, now),
+            Action::RotateCa => crate::ca::rotate(rng, view, now),
         }
     }
 

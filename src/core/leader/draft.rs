@@ -1,7 +1,7 @@
 //! The transactions of one step so far, and the view they lead to.
 
+use super::STEP_CHANGES_MAX;
 use super::oversize::Oversize;
-use super::{STEP_CHANGES_MAX, TXN_CHANGES_MAX};
 use crate::model::{ResourceNames, Task, TaskAttachment, TaskOrigin, TaskState, TaskStatus};
 use crate::store::{Change, Object, ObjectRef, Precondition, Store, Txn, View};
 use crate::{WallTime, feature, volume};
@@ -24,6 +24,8 @@ pub(super) struct Draft {
     /// Estimated bytes of the last transaction.
     bytes: usize,
     oversize: Oversize,
+    /// Groups are added to one transaction until it has this many changes.
+    batch_changes: usize,
     /// Log index of the view the step began with. Versions above it exist in this draft only.
     committed: u64,
     /// The view that the last transaction applies to.
@@ -122,10 +124,21 @@ fn unit_bytes(kind: &str, units: &ResourceNames) -> usize {
 }
 
 impl Draft {
-    pub fn new(view: &View, now: WallTime, oversize: Oversize) -> Self {
+    pub fn new(view: &View, now: WallTime, oversize: Oversize, batch_changes: usize) -> Self {
         let (store, view) = (Store::from_view(view.clone()), view.clone());
         let (committed, before_last) = (view.index(), view.clone());
-        Self { store, view, now, txns: Vec::new(), changes: 0, bytes: 0, oversize, committed, before_last }
+        Self {
+            store,
+            view,
+            now,
+            txns: Vec::new(),
+            changes: 0,
+            bytes: 0,
+            oversize,
+            batch_changes,
+            committed,
+            before_last,
+        }
     }
 
     /// Changes that may be added.
@@ -150,7 +163,7 @@ impl Draft {
         let before = self.store.view();
         let bytes: usize = changes.iter().map(bytes).sum();
         let joins_last = self.txns.last().is_some_and(|last| {
-            last.changes.len() + changes.len() <= TXN_CHANGES_MAX && self.bytes + bytes <= TXN_BYTES_MAX
+            last.changes.len() + changes.len() <= self.batch_changes && self.bytes + bytes <= TXN_BYTES_MAX
         });
         let base = if joins_last { &self.before_last } else { &before };
         let Some(preconditions) = self.preconditions(base, &changes) else { return };

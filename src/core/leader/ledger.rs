@@ -10,7 +10,7 @@ use super::affected::affected;
 use super::draft::Draft;
 use super::evening::Evening;
 use super::oversize::Oversize;
-use super::{ROUNDS_MAX, STEP_CHANGES_MAX, Step};
+use super::{ROUNDS_MAX, STEP_CHANGES_MAX, Step, TXN_CHANGES_MAX};
 use crate::allocator::{self, Books};
 use crate::model::ContentId;
 use crate::plan::{self, Memo, Phase, ROUND_MOVES_MAX};
@@ -48,6 +48,8 @@ pub struct Ledger {
     wakes: Wakes,
     evening: Evening,
     oversize: Oversize,
+    /// A lower limit than [`TXN_CHANGES_MAX`], set by the driver after a transaction was too large.
+    pub(super) batch_changes: Option<usize>,
     /// The last service that was looked at where not all were.
     reconciled: Option<ServiceId>,
     /// Where the next look over all services goes on.
@@ -96,7 +98,7 @@ impl Ledger {
         self.follow(view);
         self.dirty.extend(self.wakes.due(now));
         self.evening.note(now);
-        let mut draft = Draft::new(view, now, self.oversize.clone());
+        let mut draft = Draft::new(view, now, self.oversize.clone(), self.batch_changes.unwrap_or(TXN_CHANGES_MAX));
         let mut is_evened = false;
         for _ in 0..ROUNDS_MAX {
             let before = draft.changes;

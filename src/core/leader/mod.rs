@@ -1,6 +1,6 @@
 //! What the leader does about the cluster as it is: allocate, plan, place and clean up, as transactions.
 //!
-//! The leader's shell calls [`Ledger::step`] with its newest view whenever something changed or
+//! The [`Driver`] calls [`Ledger::step`] with its newest view whenever something changed or
 //! [`Step::wake_at`] has come, proposes the transactions in order under its term, and calls again with
 //! the view they led to until there are none. Each decision sees the result of the ones before it, so
 //! a whole deployment goes through in one step. Level-triggered: a transaction that is lost, or made
@@ -10,12 +10,16 @@
 mod affected;
 mod clock;
 mod draft;
+mod driver;
 mod evening;
 mod ledger;
+mod members;
 mod oversize;
 
 pub use clock::Clock;
+pub use driver::{Action, Driver, WriteOutcome};
 pub use ledger::Ledger;
+pub use members::{Membership, MembershipPlan};
 
 use crate::store::{Txn, View};
 use crate::{ServiceId, WallTime};

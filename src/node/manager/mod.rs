@@ -8,7 +8,6 @@ mod alone;
 mod autoscale;
 mod control;
 mod join;
-mod keys;
 mod leader;
 mod machine;
 mod measure;

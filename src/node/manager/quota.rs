@@ -119,7 +119,7 @@ fn check(view: &View, txn: &Txn, entry_bytes: u64, Usage { used, limit, legacy }
     let is_routine = match (txn.term, largest_new_task(txn)) {
         // Statuses, placements and addresses: bounded for each object that was admitted.
         (Some(_), None) => return Ok(()),
-        (Some(_), Some((_, bytes))) => bytes <= ROUTINE_BYTES_MAX,
+        (Some(_), Some(bytes)) => bytes <= ROUTINE_BYTES_MAX,
         (None, _) => needed <= ROUTINE_BYTES_MAX && !txn.changes.iter().any(creates_workload),
     };
     let limit = if is_routine { limit + limit / 2 } else { limit };
@@ -143,13 +143,13 @@ fn creates_workload(change: &Change) -> bool {
     matches!(change, Change::Create(object) if !matches!(object, Object::Node(_)))
 }
 
-/// The change of `txn` that creates its largest task, and the size of that task.
-pub fn largest_new_task(txn: &Txn) -> Option<(&Change, u64)> {
+/// The size of the largest task that `txn` creates.
+fn largest_new_task(txn: &Txn) -> Option<u64> {
     let sized = txn.changes.iter().filter_map(|change| match change {
-        Change::Create(task @ Object::Task(_)) => Some((change, object_bytes(task))),
+        Change::Create(task @ Object::Task(_)) => Some(object_bytes(task)),
         _ => None,
     });
-    sized.max_by_key(|(_, bytes)| *bytes)
+    sized.max()
 }
 
 fn growth(events: &[Event]) -> i64 {

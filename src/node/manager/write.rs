@@ -78,7 +78,8 @@ impl Writer {
     /// Commits a transaction and waits until it is applied here. Returns its index.
     pub async fn submit(&self, txn: &Txn) -> Result<u64, WriteError> {
         let entry = encode_entry(txn);
-        let limit = if is_removal(txn) { REMOVAL_BYTES_MAX } else { TXN_BYTES_MAX };
+        let is_removal = is_removal(txn);
+        let limit = if is_removal { REMOVAL_BYTES_MAX } else { TXN_BYTES_MAX };
         if entry.len() > limit {
             return Err(WriteError::TooLarge { bytes: entry.len(), limit });
         }
@@ -86,7 +87,7 @@ impl Writer {
         let deadline = Instant::now() + LEADER_WAIT;
         loop {
             let attempt = match self.raft.leader() {
-                Some((_, true)) => self.propose_here(txn, entry.clone()).await,
+                Some((_, true)) => self.propose_here(entry.clone(), is_removal).await,
                 Some((leader, false)) => self.propose_there(leader, txn).await,
                 None => Attempt::Again(None),
             };
@@ -149,8 +150,8 @@ impl Writer {
         }
     }
 
-    async fn propose_here(&self, txn: &Txn, entry: Vec<u8>) -> Attempt {
-        match self.raft.propose(entry, None, is_removal(txn)).await {
+    async fn propose_here(&self, entry: Vec<u8>, is_removal: bool) -> Attempt {
+        match self.raft.propose(entry, None, is_removal).await {
             Ok(applied) => Attempt::Applied(applied),
             Err(ProposeError::NotDone) => Attempt::Again(None),
             Err(ProposeError::Overloaded) => Attempt::Overloaded,

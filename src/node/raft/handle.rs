@@ -82,7 +82,7 @@ pub struct LeaderState {
     pub raft_id: u64,
     pub term: u64,
     /// This node leads and its state machine has everything of earlier terms: leader loops may run, and every write
-    /// they make goes through [`Handle::propose_in_term`] with this term.
+    /// they make goes through [`Handle::propose_with`] with this term.
     pub is_leader: bool,
 }
 
