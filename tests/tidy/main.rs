@@ -57,6 +57,7 @@ const IMPORTS: [Imports; 12] = [
             "foca",
             "raft",
             "protobuf",
+            "prost",
             "slog",
             "imbl",
             "rand",
@@ -255,6 +256,17 @@ fn handlers_of_the_api_do_not_use_the_route_table() {
         found.extend(["routes", "dispatch"].iter().filter(|m| used.contains(*m)).map(|m| format!("{}: {m}", s.path)));
     }
     assert_none("the route table calls handlers, never the other way round", &found);
+}
+
+#[test]
+fn only_the_route_table_imports_the_handlers_of_the_api() {
+    let is_below = |s: &&Source| {
+        ["backend", "json", "proxy", "server"].iter().any(|m| s.path.starts_with(&format!("src/api/{m}/")))
+    };
+    let imports =
+        |s: &&Source| s.path != "src/api/server/routes.rs" && names_after(&s.code(), "crate::").contains("handlers");
+    let found: Vec<String> = read_sources().iter().filter(is_below).filter(imports).map(|s| s.path.clone()).collect();
+    assert_none("handlers use these modules, never the other way round", &found);
 }
 
 #[test]

@@ -4,11 +4,10 @@
 //! manager asks of them ([`proxy::events`]). A client too slow to follow is cut off rather than left with a gap it does not
 //! know of.
 
-pub mod record;
-
 use crate::backend::{Cluster, LocalEvent, Watched};
+use crate::json::event::{self, Record, describe};
 use crate::json::{Fields, parse_timestamp_ns};
-use crate::proxy::events::{Mark, Others};
+use crate::proxy::events::{BEHIND_EVENTS_MAX, HISTORY_EVENTS, Mark, Others};
 use crate::proxy::fan_out::{NODE_ID_LABEL, NODE_NAME_LABEL};
 use crate::proxy::{self, Origin};
 use crate::server::error::ApiError;
@@ -20,7 +19,6 @@ use axum::body::Body;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::response::IntoResponse as _;
 use futures_util::{StreamExt as _, stream};
-use record::{Record, describe};
 use serde_json::Value;
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -30,10 +28,6 @@ use swarm_core::access::Scope;
 use tokio::sync::{broadcast, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-/// Events kept for `since` (as dockerd keeps).
-pub const HISTORY_EVENTS: usize = 256;
-/// Events a client may be behind before it is cut off.
-pub const BEHIND_EVENTS_MAX: usize = 1024;
 /// Clients that may wait to be let in at once.
 const SUBSCRIBE_QUEUE: usize = 64;
 
@@ -232,7 +226,7 @@ fn end_at(left_ns: i64, end: CancellationToken) {
 /// Whether these filters let through anything that other nodes tell.
 fn may_be_elsewhere(filters: &Filters) -> bool {
     let of_nodes = |kind: &str| matches!(kind, "container" | "image" | "network" | "volume");
-    filters.any("scope", |scope| scope == record::LOCAL) && filters.any("type", of_nodes)
+    filters.any("scope", |scope| scope == event::LOCAL) && filters.any("type", of_nodes)
 }
 
 impl Drop for Client {

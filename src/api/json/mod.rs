@@ -8,6 +8,7 @@ mod container;
 mod content;
 mod data_path;
 mod endpoint;
+pub(crate) mod event;
 mod fields;
 mod network;
 mod node;

@@ -7,8 +7,7 @@
 //! A node writes a [`Mark`] to a manager where its past ends, which no client sees.
 
 use crate::backend::Cluster;
-use crate::handlers::events::record::Record;
-use crate::handlers::events::{BEHIND_EVENTS_MAX, HISTORY_EVENTS};
+use crate::json::event::Record;
 use crate::proxy::fan_out::{NODE_ID_LABEL, NODE_NAME_LABEL};
 use crate::proxy::{self, Elsewhere};
 use crate::server::error::ApiError;
@@ -27,6 +26,10 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+/// Events kept for `since` (as dockerd keeps).
+pub const HISTORY_EVENTS: usize = 256;
+/// Events a client may be behind before it is cut off.
+pub const BEHIND_EVENTS_MAX: usize = 1024;
 /// For all nodes together: a client waits for it.
 const DEADLINE: Duration = Duration::from_secs(2);
 /// To reach a node, and for the head of its answer.

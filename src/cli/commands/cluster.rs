@@ -158,13 +158,13 @@ pub struct LeaveArgs {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Role {
+pub(crate) enum Role {
     Worker,
     Manager,
 }
 
 impl Role {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Worker => "worker",
             Self::Manager => "manager",

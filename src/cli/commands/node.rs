@@ -3,7 +3,7 @@
 use crate::Context;
 use crate::client::filter;
 use crate::client::{Client, segment};
-use crate::commands::cluster::Availability;
+use crate::commands::cluster::{Availability, Role};
 use crate::commands::common::{InspectArgs, ListArgs, capitalized, each, label_lines, natural, own_node, pairs, tell};
 use crate::commands::drain;
 use crate::commands::tasks::{self, TaskListArgs};
@@ -12,7 +12,7 @@ use crate::json::{self, flag, int, object, object_mut, set, text};
 use crate::output::go_names::Object;
 use crate::output::table::{Table, write_out};
 use crate::units::{binary_size, go_time};
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,21 +79,6 @@ pub struct NodePsArgs {
 pub struct Names {
     #[arg(required = true, value_name = "NODE")]
     nodes: Vec<String>,
-}
-
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum Role {
-    Worker,
-    Manager,
-}
-
-impl Role {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Worker => "worker",
-            Self::Manager => "manager",
-        }
-    }
 }
 
 #[derive(Debug, Args)]

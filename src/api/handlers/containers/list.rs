@@ -1,10 +1,10 @@
 //! `GET /containers/json`: which containers, and one line of each.
 
+use super::cluster_list::ClusterList;
 use super::filter::{FILTERS, Wanted};
 use super::{is_active, state_word, write_mount, write_networks};
 use crate::backend::{ContainerRecord, ContainerState};
 use crate::json::{Fields, strings};
-use crate::proxy::fan_out::Gather;
 use crate::server::compat;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
@@ -22,7 +22,7 @@ pub async fn list(call: Call) -> Outcome {
         }
     };
     let mut filters = Filters::read(&call.query, &FILTERS)?;
-    let gather = Gather::new(&call, &mut filters).await?;
+    let gather = ClusterList::new(&call, &mut filters).await?;
     if gather.is_none() && !filters.values("node").is_empty() {
         return Err(ApiError::bad("invalid filter 'node': only managers list the containers of other nodes"));
     }

@@ -1,7 +1,8 @@
-//! `/containers`: the containers of this host, and through [`crate::proxy`] and [`crate::proxy::fan_out`] those of the others.
+//! `/containers`: the containers of this host, and through [`crate::proxy`] and [`cluster_list`] those of the others.
 
 pub mod archive;
 pub mod attach;
+mod cluster_list;
 mod commit;
 mod filter;
 pub mod inspect;
