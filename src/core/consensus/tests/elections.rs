@@ -39,6 +39,21 @@ fn a_split_vote_is_resolved_without_a_second_election_timeout() {
 }
 
 #[test]
+fn the_survivor_with_the_newer_log_campaigns_again_as_soon_as_the_other_one_is_ready() {
+    for seed in 0..20 {
+        let mut cluster = Cluster::of(3, seed);
+        cluster.cut.insert(3);
+        cluster.write("only on 1 and 2");
+        // The first request of member 2 is lost.
+        cluster.kill(1);
+        cluster.run(2_500);
+        cluster.cut.clear();
+        cluster.input(3, Input::Campaign);
+        cluster.run_until("member 2 leads", 600, |c| c.leader() == Some(2));
+    }
+}
+
+#[test]
 fn a_member_that_was_cut_off_does_not_disturb_the_leader_when_it_returns() {
     let mut cluster = Cluster::of(3, 21);
     let term = cluster.status(1).role.term;
