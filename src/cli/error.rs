@@ -119,7 +119,10 @@ fn daemon_hint(message: &str) -> Option<&'static str> {
         return Some("run \"swarm leave\" before joining another cluster");
     }
     if message.contains("does not have a leader") {
-        return Some("start the managers that are down; running containers are not affected");
+        return Some(
+            "start the managers that are down, or run \"swarm init --force-new-cluster\" on one survivor if they are lost \
+             for good; running containers are not affected",
+        );
     }
     if message.contains("update out of sequence") {
         return Some("the object was modified concurrently: run the command again");

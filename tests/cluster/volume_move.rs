@@ -144,4 +144,14 @@ fn a_drain_moves_volumes_only_when_asked_and_nothing_else_deletes_them() {
 
     cluster.swarm(1, &["volume", "release", "--force", "restored"]);
     assert!(fails(&["volume", "move", "restored"]).contains("no record of volume restored"));
+
+    // An import must not be sent to a holder that has been removed.
+    cluster.swarm(1, &["volume", "import", "--input", &archive, "--node", &cluster.node_id(2), "orphan"]);
+    let removed = cluster.node_id(2);
+    cluster.swarm(1, &["node", "demote", &removed]);
+    wait_until("the node is removed", SOON, || {
+        cluster.try_swarm(1, &["node", "rm", "--force", &removed]).status.success()
+    });
+    let refusal = cluster.try_swarm(1, &["volume", "import", "--input", &archive, "orphan"]).stderr;
+    assert!(String::from_utf8_lossy(&refusal).contains("held by a node that was removed"));
 }

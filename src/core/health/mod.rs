@@ -101,11 +101,12 @@ pub fn assess(view: &View, confirmed: bool, measured: &Measurements, now: WallTi
     let quorum = quorum(view, confirmed, &measured.replicating);
     if !confirmed {
         let message = "no leader: nothing can be changed or rescheduled, and this report may be out of date; start the \
-                       managers that are down";
+                       managers that are down, or run \"swarm init --force-new-cluster\" if they are lost for good";
         report(Kind::Quorum, cluster(), message.to_owned());
     }
     for node in view.nodes().filter(|node| node.raft.is_some() && !measured.replicating.contains(&node.id)) {
-        let message = "unreachable: its Raft log is not advancing; see \"swarm info\" and the daemon's log there";
+        let message =
+            "unreachable: its Raft log is not advancing; if its host is up, see \"swarm info\" and the log there";
         report(Kind::Manager, node.display_name(), message.to_owned());
     }
     for node in view.nodes() {

@@ -164,7 +164,10 @@ fn report(answer: &Value) -> String {
     let mut out = format!("Swarm restored: current node ({}) is now its only manager.\n", text(answer, "/NodeID"));
     for (field, label) in [
         ("/Survivors", "Rejoining"),
-        ("/Unreachable", "Not responding (they rejoin when they return; remove lost ones with \"swarm node rm\")"),
+        (
+            "/Unreachable",
+            "Not responding (they rejoin when they return; \"swarm node rm\" removes lost ones once Down)",
+        ),
         ("/Unknown", "Not in the backup (run \"swarm leave --force\" there and join again)"),
     ] {
         let names = texts(answer, field);
