@@ -1,7 +1,6 @@
 //! CA rotation on simulated nodes, after `node::member::authorities`. A CA certificate is a few distinct bytes.
 
 use crate::net::HostId;
-use crate::stream::Side;
 use crate::world::World;
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -81,10 +80,7 @@ impl World {
         ));
         self.hosts[host].trust = trust;
         self.check_mutual_trust(host);
-        if let Some(stream) = self.session(host).and_then(|session| session.stream()) {
-            self.stream_close(stream, Side::Agent);
-            self.session_over(host, stream);
-        }
+        self.reopen_session(host);
     }
 
     fn check_mutual_trust(&mut self, host: HostId) {

@@ -218,6 +218,8 @@ impl World {
         // A task that waits for its volume on a lost node reports no load, and without that nothing is scaled down.
         let is_silent = |task: &Arc<Task>| task.is_wanted() && task.node.is_some_and(|id| view.is_node_down(id));
         let many = many && !view.tasks_of_service(service.id).any(is_silent);
+        // Scaling up needs a report from at least one task.
+        let few = few && !view.tasks_of_service(service.id).filter(|task| task.is_wanted()).all(is_silent);
         if few && replicas < autoscale.max || many && replicas > autoscale.min {
             found.push(format!("service {} has {replicas} replicas under {demand:?}", service.spec.name));
         }

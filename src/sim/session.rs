@@ -294,6 +294,22 @@ impl World {
         self.session_later(host, after);
     }
 
+    /// The node's description changed. A request that is in flight carries the old one, so it is abandoned too.
+    pub fn reopen_session(&mut self, host: HostId) {
+        let Some(session) = self.session(host) else { return };
+        match session.state {
+            State::Open { stream, .. } => {
+                self.stream_close(stream, Side::Agent);
+                self.session_over(host, stream);
+            }
+            State::Asking { .. } => {
+                session.state = State::Waiting;
+                self.session_later(host, RETRY_MIN_US);
+            }
+            State::Waiting => {}
+        }
+    }
+
     /// The manager of this host knows who leads: a session with another one ends.
     pub fn session_leader_known(&mut self, host: HostId) {
         let Some(daemon) = self.daemon(host) else { return };

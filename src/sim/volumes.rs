@@ -170,6 +170,8 @@ impl World {
         let volume = view.volumes().filter(|volume| volume.moving.is_some()).choose(&mut self.rng)?;
         let moving = volume.moving.as_ref()?;
         let (from, to) = (*self.nodes.get(&volume.node)?, *self.nodes.get(&moving.to)?);
+        // The mover gives up when either node has been removed.
+        view.node(volume.node).and(view.node(moving.to))?;
         // The nodes reject a pass of a move that is over.
         let is_current = self.check.newest().volume(volume.id) == Some(volume);
         if !is_current || self.hosts[from].daemon.is_none() || self.hosts[to].daemon.is_none() {
