@@ -2,6 +2,9 @@
 
 use std::str::FromStr;
 
+#[cfg(not(all(any(target_arch = "x86_64", target_arch = "aarch64"), target_endian = "little")))]
+compile_error!("swarm supports only x86-64 and arm64: its seccomp filter has no system call table for this processor");
+
 /// AUDIT_ARCH_* of linux/audit.h.
 const X86_64: u32 = 0xc000_003e;
 const X86: u32 = 0x4000_0003;
@@ -51,6 +54,22 @@ const X32_OWN: [(&str, u32); 36] = [
     ("pwritev2", 547),
 ];
 
+/// Calls of 32-bit Arm that the `syscalls` crate lacks: the private ones from `__ARM_NR_BASE` on, and the second name of
+/// `arm_sync_file_range` (arch/arm/include/uapi/asm/unistd.h).
+const ARM_OWN: [(&str, u32); 7] = [
+    ("sync_file_range2", 341),
+    ("breakpoint", 0xf_0001),
+    ("cacheflush", 0xf_0002),
+    ("usr26", 0xf_0003),
+    ("usr32", 0xf_0004),
+    ("set_tls", 0xf_0005),
+    ("get_tls", 0xf_0006),
+];
+
+fn find(table: &[(&str, u32)], name: &str) -> Option<u32> {
+    table.iter().find(|(own, _)| *own == name).map(|(_, number)| *number)
+}
+
 /// One way of numbering system calls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Abi {
@@ -76,23 +95,23 @@ impl Abi {
     pub(super) fn number(self, name: &str) -> Option<u32> {
         match self {
             Self::X86_64 => syscalls::x86_64::Sysno::from_str(name).ok().map(|call| call.id() as u32),
-            Self::X32 => X32_OWN
-                .iter()
-                .find(|(own, _)| *own == name)
-                .map(|(_, number)| *number)
-                .or_else(|| Self::X86_64.number(name))
-                .map(|number| number | X32_BIT),
+            Self::X32 => find(&X32_OWN, name).or_else(|| Self::X86_64.number(name)).map(|number| number | X32_BIT),
             Self::X86 => syscalls::x86::Sysno::from_str(name).ok().map(|call| call.id() as u32),
-            Self::Aarch64 => syscalls::aarch64::Sysno::from_str(name).ok().map(|call| call.id() as u32),
-            Self::Arm => syscalls::arm::Sysno::from_str(name).ok().map(|call| call.id() as u32),
+            Self::Aarch64 => {
+                // The kernel and seccomp profiles call it `newfstatat`, the `syscalls` crate does not.
+                let name = if name == "newfstatat" { "fstatat" } else { name };
+                syscalls::aarch64::Sysno::from_str(name).ok().map(|call| call.id() as u32)
+            }
+            Self::Arm => {
+                find(&ARM_OWN, name).or_else(|| syscalls::arm::Sysno::from_str(name).ok().map(|call| call.id() as u32))
+            }
         }
     }
 
     /// Numbers above this one are newer than this table: they get ENOSYS, so that programs fall back.
-    /// The kernel gives new calls the same number everywhere since 5.1, so one name serves.
+    /// The kernel gives new calls the same number everywhere since 5.1, so one name serves; x32's own come after it.
     pub(super) fn newest(self) -> u32 {
-        const NEWEST: &str = "file_setattr";
-        self.number(NEWEST).unwrap_or(u32::MAX >> 2)
+        self.number(if self == Self::X32 { "pwritev2" } else { "file_setattr" }).unwrap_or(u32::MAX >> 2)
     }
 
     /// The first number of this numbering.

@@ -67,7 +67,7 @@ pub(super) fn assemble(abis: &[Abi], verdicts: &BTreeMap<&'static str, Verdict>)
     out
 }
 
-/// (first number, verdict) of each number of a numbering, gaps included, in ascending order.
+/// (first number, verdict) of each number of a numbering, gaps included.
 fn table(abi: Abi, verdicts: &BTreeMap<&'static str, Verdict>) -> Vec<(u32, Verdict)> {
     let mut known: BTreeMap<u32, Verdict> = BTreeMap::new();
     for (name, verdict) in verdicts {
@@ -75,13 +75,13 @@ fn table(abi: Abi, verdicts: &BTreeMap<&'static str, Verdict>) -> Vec<(u32, Verd
             known.insert(number, verdict.clone());
         }
     }
-    let newest = abi.newest().max(known.keys().next_back().copied().unwrap_or(0));
-    let mut out = vec![(abi.base(), Verdict::Errno(libc::EPERM as u16))];
+    let newest = abi.newest();
+    let gap = |first: u32| (first, Verdict::Errno(if first > newest { libc::ENOSYS } else { libc::EPERM } as u16));
+    let mut out = vec![gap(abi.base()), gap(newest + 1)];
     for (number, verdict) in known {
         out.push((number, verdict));
-        out.push((number + 1, Verdict::Errno(libc::EPERM as u16)));
+        out.push(gap(number + 1));
     }
-    out.push((newest + 1, Verdict::Errno(libc::ENOSYS as u16)));
     out
 }
 

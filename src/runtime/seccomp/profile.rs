@@ -376,7 +376,7 @@ const ALWAYS: &[&str] = &[
 /// Allowed on every kernel this runtime supports (the profile asks for 4.8).
 const SINCE_4_8: &[&str] = &["process_vm_readv", "process_vm_writev", "ptrace"];
 
-/// Allowed on one family of processors only.
+/// Calls that only one family of processors has.
 const X86: &[&str] = &["arch_prctl", "modify_ldt"];
 const ARM: &[&str] =
     &["arm_fadvise64_64", "arm_sync_file_range", "sync_file_range2", "breakpoint", "cacheflush", "set_tls"];
@@ -456,8 +456,7 @@ pub(super) fn verdicts(caps: CapSet) -> BTreeMap<&'static str, Verdict> {
     out.insert("clone3", Verdict::Errno(libc::ENOSYS as u16));
     let no_namespaces = Test::Masked { argument: 0, mask: NEW_NAMESPACES, value: 0 };
     out.insert("clone", Verdict::AllowIf(vec![no_namespaces], eperm));
-    let processor = if cfg!(target_arch = "aarch64") { ARM } else { X86 };
-    for list in [ALWAYS, SINCE_4_8, processor] {
+    for list in [ALWAYS, SINCE_4_8, X86, ARM] {
         out.extend(list.iter().map(|name| (*name, Verdict::Allow)));
     }
     for (capability, list) in BY_CAPABILITY {

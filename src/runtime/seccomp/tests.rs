@@ -66,6 +66,55 @@ fn every_call_of_every_numbering_gets_its_verdict() {
     }
 }
 
+/// Calls that 32-bit processors need for large files, 32-bit user IDs and old C libraries.
+const ONLY_32_BIT: &str = "_llseek _newselect chown32 fchown32 fcntl64 fstat64 fstatat64 fstatfs64 ftruncate64 getegid32 \
+    geteuid32 getgid32 getgroups32 getresgid32 getresuid32 getuid32 lchown32 lstat64 mmap2 sendfile64 setfsgid32 \
+    setfsuid32 setgid32 setgroups32 setregid32 setresgid32 setresuid32 setreuid32 setuid32 sigprocmask sigreturn stat64 \
+    statfs64 truncate64 ugetrlimit";
+const ONLY_32_BIT_TIME: &str = "clock_adjtime64 clock_getres_time64 clock_gettime64 clock_nanosleep_time64 \
+    clock_settime64 futex_time64 io_pgetevents_time64 mq_timedreceive_time64 mq_timedsend_time64 ppoll_time64 \
+    pselect6_time64 recvmmsg_time64 rt_sigtimedwait_time64 sched_rr_get_interval_time64 semtimedop_time64 \
+    timer_gettime64 timer_settime64 timerfd_gettime64 timerfd_settime64 utimensat_time64";
+const ONLY_ARM: &str = "arm_fadvise64_64 arm_sync_file_range breakpoint cacheflush recv send set_tls sync_file_range2";
+const ONLY_I386: &str = "fadvise64_64 ipc socketcall stime umount waitpid";
+const ONLY_X86_64: &str = "epoll_ctl_old epoll_wait_old uretprobe";
+const ONLY_X86_FAMILY: &str =
+    "alarm arch_prctl get_thread_area ioperm iopl modify_ldt select set_thread_area time utime";
+/// Calls that arm64 left out in favour of `openat`, `ppoll` and the like.
+const NOT_ARM64: &str = "access chmod chown creat dup2 epoll_create epoll_wait eventfd fork futimesat getdents getpgrp \
+    inotify_init lchown link lstat mkdir mknod open pause pipe poll readlink rename rmdir signalfd stat symlink unlink \
+    utimes vfork";
+
+/// A name that does not resolve is silently denied, so each must be one that the architecture really lacks.
+#[test]
+fn every_name_of_the_profile_resolves_unless_the_architecture_lacks_the_call() {
+    let x86_64 = [ONLY_32_BIT, ONLY_32_BIT_TIME, ONLY_ARM, ONLY_I386];
+    let arm = "fadvise64 getrlimit memfd_secret mmap newfstatat sync_file_range";
+    let lacks: [(Abi, &[&str]); 5] = [
+        (Abi::X86_64, &x86_64),
+        (Abi::X32, &x86_64),
+        (Abi::X86, &[ONLY_ARM, ONLY_X86_64, "accept newfstatat semop semtimedop"]),
+        (Abi::Aarch64, &[ONLY_32_BIT, ONLY_ARM, ONLY_I386, ONLY_X86_64, ONLY_X86_FAMILY, NOT_ARM64]),
+        (Abi::Arm, &[ONLY_I386, ONLY_X86_64, ONLY_X86_FAMILY, arm]),
+    ];
+    let verdicts = profile::verdicts(CapSet::resolve(&[], &[], true).expect("no names"));
+    for (abi, lists) in lacks {
+        let mut expected: Vec<&str> = lists.iter().flat_map(|list| list.split(' ')).chain(["riscv_hwprobe"]).collect();
+        expected.sort_unstable();
+        let unresolved: Vec<&str> = verdicts.keys().copied().filter(|name| abi.number(name).is_none()).collect();
+        assert_eq!(unresolved, expected, "{abi:?}");
+    }
+}
+
+#[test]
+fn arm_programs_can_stat_files_and_set_up_threads() {
+    let program = program(default_caps());
+    // Numbers from the kernel's headers: newfstatat, cacheflush, set_tls.
+    for (abi, number) in [(Abi::Aarch64, 79), (Abi::Arm, 0xf_0002), (Abi::Arm, 0xf_0005)] {
+        assert_eq!(run(&program, abi, number, [0; 6]), ALLOW, "{abi:?} {number:#x}");
+    }
+}
+
 #[test]
 fn what_is_not_listed_is_refused() {
     let program = program(default_caps());
