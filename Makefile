@@ -11,6 +11,14 @@ NAME ?= demo
 NODES ?= 3
 # Where `make install` puts the program.
 PREFIX ?= /usr/local
+# The architecture of `make dist`.
+ARCH := $(shell uname -m)
+# A prebuilt binary for `install`, `dist`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
+BINARY :=
+# $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
+with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
+# $(call cross,ARCH): the part of scripts/setup.sh that a build for ARCH needs.
+cross = $(if $(filter $(1),$(shell uname -m)),build,cross)
 # Containers and namespaces need root. A user's build stays the user's: only what runs is given root.
 AS_ROOT := $(shell [ "$$(id -u)" = 0 ] || echo sudo)
 ifneq ($(AS_ROOT),)
@@ -37,21 +45,36 @@ nextest = mkdir -p $(SKIPS); : > $(SKIPS)/$(1); SWARM_SKIP_LOG=$(SKIPS)/$(1) $(C
 # $(call skipped,NAME...): lists the tests that those runs skipped. A nested make leaves that to its caller.
 skipped = $(if $(filter 0,$(MAKELEVEL)),@sort -u $(1:%=$(SKIPS)/%) | awk '{ print } END { print NR " skipped for a missing prerequisite" }')
 
-.PHONY: help install demo demo-down test test-unit test-sim test-cluster test-upgrade release-fixture chaos test-vm soak fuzz check tidy deny bench bench-network build clean
+.PHONY: install uninstall dist check-dist publish lint-scripts test-vm-kernel test-vm-systemd test-vm-arm64
+.PHONY: help demo demo-down test test-unit test-sim test-cluster test-upgrade release-fixture chaos test-vm soak fuzz check tidy deny bench bench-network build clean
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## build the release binary, target/release/swarm
 	scripts/setup.sh build
 	$(CARGO) build --release --locked -p swarm
 
-install: build ## install the binary, man pages and completions under PREFIX (/usr/local)
-	$(AS_ROOT) install -Dm 755 $(SWARM) $(DESTDIR)$(PREFIX)/bin/swarm
-	$(AS_ROOT) $(SWARM) man --dir $(DESTDIR)$(PREFIX)/share/man/man1
-	$(AS_ROOT) install -Dm 644 src/swarm/completion/swarm.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/swarm
-	$(AS_ROOT) install -Dm 644 src/swarm/completion/swarm.zsh $(DESTDIR)$(PREFIX)/share/zsh/site-functions/_swarm
-	$(AS_ROOT) install -Dm 644 src/swarm/completion/swarm.fish $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/swarm.fish
+install: $(if $(BINARY),,build) ## install the binary, systemd units, man pages and completions under PREFIX (/usr/local)
+	scripts/dist.sh tree $(or $(BINARY),$(SWARM)) target/install
+	$(AS_ROOT) env DESTDIR=$(DESTDIR) scripts/install.sh --prefix $(PREFIX) target/install/tree
+
+uninstall: ## stop all containers and undo `make install`; keeps /var/lib/swarm
+	$(AS_ROOT) env DESTDIR=$(DESTDIR) scripts/install.sh --prefix $(PREFIX) --uninstall
+
+dist: ## build a .deb, an .rpm and a tarball in target/dist; ARCH=x86_64|aarch64
+	scripts/setup.sh dist $(call cross,$(ARCH))
+	$(call with_binary,$(ARCH),release) scripts/dist.sh packages "$$binary" target/dist
+
+check-dist: ## check target/dist with lintian and systemd-analyze, and test install.sh
+	scripts/setup.sh check-dist
+	scripts/check-dist.sh target/dist
+
+publish: ## upload target/dist as a draft GitHub release; TAG=vVERSION
+	@[ -f target/dist/swarm-$(TAG:v%=%)-linux-$(ARCH).tar.gz ] || \
+	  { echo "publish: target/dist has no packages for TAG='$(TAG)'; check the version in Cargo.toml and run: make dist" >&2; exit 1; }
+	scripts/setup.sh publish
+	gh release create $(TAG) --draft --title $(TAG) --notes "See CHANGELOG.md." target/dist/*
 
 demo: ## start a three-host cluster on this machine and deploy a demo stack
 	scripts/setup.sh demo
@@ -118,13 +141,28 @@ chaos: ## PostgreSQL on five hosts under random faults; SEED=n, DURATION=seconds
 	CI=true SWARM_CHAOS_SEED=$(SEED) SWARM_CHAOS_SECONDS=$(DURATION) \
 	  $(CARGO) nextest run --locked --workspace --profile chaos --no-capture
 
-test-vm: ## run the runtime, overlay and single-node tests in a cgroup v2 VM (not in `make test`)
+test-vm: test-vm-kernel test-vm-systemd ## run the next two targets (not in `make test`)
+
+test-vm-kernel: ## run the runtime, overlay and single-node tests in a cgroup v2 VM
 	scripts/setup.sh vm
 	scripts/vm-test.sh
+
+test-vm-systemd: ## install, upgrade, reboot and purge the .deb in a Debian VM; ONLY="package release" selects parts
+	scripts/setup.sh vm-systemd dist
+	mkdir -p target/vm
+	$(call with_binary,x86_64,demo) scripts/dist.sh packages "$$binary" target/vm-dist
+	release=$${SWARM_RELEASE_BINARY:-$$(scripts/build-release.sh)}; \
+	  $(AS_ROOT) env VM_ACCEL=$(VM_ACCEL) scripts/vm-debian.sh systemd target/vm-dist "$$release" $(ONLY)
+
+test-vm-arm64: ## cross-build for arm64 and run a node in an emulated VM (not in `make test`)
+	scripts/setup.sh vm-arm64 $(call cross,aarch64)
+	mkdir -p target/vm
+	$(call with_binary,aarch64,demo) $(AS_ROOT) scripts/vm-debian.sh arm64 "$$binary"
 
 check: ## formatting, lints, fuzz target build, licences, advisories, docs, tidy and 50 simulated clusters
 	scripts/setup.sh check
 	$(CARGO) fmt --all --check
+	$(MAKE) lint-scripts
 	$(CARGO) clippy --locked --workspace --all-targets --quiet -- -D warnings
 	$(CARGO) check --locked --quiet --manifest-path fuzz/Cargo.toml --target-dir target
 	$(MAKE) deny
@@ -134,6 +172,12 @@ ifeq ($(filter test,$(MAKECMDGOALS)),)
 	$(MAKE) tidy
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..50
 endif
+
+lint-scripts: ## run shellcheck on the packaging scripts and actionlint on the workflow
+	scripts/setup.sh lint-scripts
+	shellcheck -x packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,vm-debian}.sh scripts/vm/debian/*.sh
+	@if [ -x target/tools/actionlint ]; then target/tools/actionlint .github/workflows/*.yml; \
+	else echo "lint-scripts: workflow NOT checked: install actionlint or micromamba" >&2; fi
 
 tidy: ## check source tree rules: imports, file sizes, unsafe, terminology
 	$(CARGO) test --locked --quiet -p tidy
@@ -164,4 +208,5 @@ bench-network: ## compare the overlay with wireguard-go and boringtun-cli; ONLY=
 	$(CARGO) bench --locked -p overlay --bench network -- $(ONLY)
 
 clean: ## remove build output
+	$(if $(wildcard target/vm/debian-*),$(AS_ROOT) rm -rf --one-file-system target/vm/debian-*)
 	$(CARGO) clean

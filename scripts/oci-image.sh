@@ -3,6 +3,7 @@
 # holds the manifest.json of `docker save`, so that either kind of reader takes it.
 # usage: scripts/oci-image.sh ROOTFS NAME:TAG OUT.tar [--cmd JSON] [--env K=V]... [--workdir DIR] [--volume DIR]... [--expose PORT/PROTO]...
 # Needs tar, gzip and sha256sum. The same folder gives the same archive, byte for byte.
+# IMAGE_ARCH=aarch64 labels the image for another architecture than this machine's.
 set -euo pipefail
 [ $# -ge 3 ] || { sed -n '4p' "$0" >&2; exit 2; }
 rootfs=$1 name=$2 out=$3; shift 3
@@ -18,10 +19,11 @@ while [ $# -gt 0 ]; do
     esac
     shift 2
 done
-case $(uname -m) in
+machine=${IMAGE_ARCH:-$(uname -m)}
+case $machine in
     x86_64) arch=amd64 ;;
     aarch64) arch=arm64 ;;
-    *) echo "oci-image: no image architecture known for $(uname -m)" >&2; exit 1 ;;
+    *) echo "oci-image: no image architecture known for $machine" >&2; exit 1 ;;
 esac
 
 work=$(mktemp -d)

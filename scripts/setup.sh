@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs what building, testing and the demo need and the machine lacks. Debian 12, Ubuntu 24.04.
-# usage: scripts/setup.sh build|test|check|demo|bench|bench-network|fuzz|vm|wan ...
+# usage: scripts/setup.sh PART...    (the parts are at the end of this file)
 # Prints nothing when nothing is missing. Run as root, or as a user who may use sudo.
 set -euo pipefail
 
@@ -18,11 +18,11 @@ apt_install() {
     as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 install "$@" >/dev/null
 }
 
-# The package of each command, so that a machine which has the command by other means is left alone.
+# The package of each command or absolute path, so that a machine which has the command by other means is left alone.
 packages() {
     local missing=() pair
     for pair in "$@"; do
-        command -v "${pair%%=*}" >/dev/null || PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%=*}" >/dev/null || missing+=("${pair#*=}")
+        [[ $pair = /* && -e ${pair%%=*} ]] || command -v "${pair%%=*}" >/dev/null || PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%=*}" >/dev/null || missing+=("${pair#*=}")
     done
     [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
     [ -e /etc/ssl/certs/ca-certificates.crt ] || missing+=(ca-certificates)
@@ -122,7 +122,7 @@ take_peer() {
 
 top=$(cd "$(dirname "$0")/.." && pwd)
 command -v cargo >/dev/null || die "no cargo in PATH; install Rust first: https://rustup.rs"
-[ $# -gt 0 ] || die "usage: scripts/setup.sh build|test|check|demo|bench|bench-network|fuzz|vm|wan ..."
+[ $# -gt 0 ] || die "usage: scripts/setup.sh PART..."
 # A C linker for Rust; nft, which the daemon drives; ip and iptables, with which tests make hosts and
 # their firewalls; busybox and redis, of which the images of the demo and of the tests are made
 # (redis-tools holds the server too and starts no service).
@@ -155,10 +155,21 @@ for part in "$@"; do
         # A machine to boot, what makes its disks, and what goes onto them.
         vm) packages cc=gcc qemu-system-x86_64=qemu-system-x86 mke2fs=e2fsprogs cpio=cpio depmod=kmod zstd=zstd strip=binutils \
             busybox=busybox-static ip=iproute2 nft=nftables ethtool=ethtool pgrep=procps ;;
+        vm-systemd) packages qemu-system-x86_64=qemu-system-x86 mmdebstrap=mmdebstrap mke2fs=e2fsprogs busybox=busybox-static
+            take_postgres || die "cannot get PostgreSQL" ;;
+        vm-arm64) packages qemu-system-aarch64=qemu-system-arm mmdebstrap=mmdebstrap mke2fs=e2fsprogs cpio=cpio depmod=kmod xz=xz-utils ;;
+        cross) case $(uname -m) in
+                aarch64) packages cc=gcc x86_64-linux-gnu-gcc=gcc-x86-64-linux-gnu /usr/x86_64-linux-gnu/include/stdlib.h=libc6-dev-amd64-cross ;;
+                *) packages cc=gcc aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu /usr/aarch64-linux-gnu/include/stdlib.h=libc6-dev-arm64-cross ;;
+            esac ;;
+        dist) packages cc=gcc dpkg-deb=dpkg rpmbuild=rpm ;;
+        check-dist) packages lintian=lintian rpm=rpm systemd-analyze=systemd python3=python3 curl=curl ;;
+        publish) packages gh=gh ;;
+        lint-scripts) packages shellcheck=shellcheck; take_conda actionlint actionlint || true ;;
         wan) packages cc=gcc nft=nftables ip=iproute2 ping=iputils-ping vde_switch=vde-switch wirefilter=vde-wirefilter ;;
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build test check demo bench bench-network fuzz vm wan" ;;
+        *) die "unknown part '$part'; known: build test check demo bench bench-network fuzz vm vm-systemd vm-arm64 cross dist check-dist publish lint-scripts wan" ;;
     esac
 done

@@ -29,7 +29,7 @@ on 2 swarm node ls
 say "the demo's stack, deployed from host 2"
 for i in 1 2 3; do
     on $i /swarm/scripts/demo-images.sh make /tmp/images
-    on $i /swarm/scripts/demo-images.sh load /tmp/images /usr/local/bin/swarm /run/swarm/swarm.sock
+    on $i /swarm/scripts/demo-images.sh load /tmp/images /usr/bin/swarm /run/swarm/swarm.sock
 done
 on 2 swarm stack deploy -c /swarm/compose/demo.yml demo
 await "three tasks of the front end" has_tasks 3

@@ -1,0 +1,63 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+
+permissions:
+  contents: read
+
+# In a container job the checkout belongs to another user, and git would refuse to read it.
+env:
+  GIT_CONFIG_COUNT: 1
+  GIT_CONFIG_KEY_0: safe.directory
+  GIT_CONFIG_VALUE_0: "*"
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      # A hosted runner lacks the data sets of docs/testing.md. With CI empty, their tests are listed as skipped.
+      - run: make check test CI=
+
+  vm:
+    if: github.event_name == 'push'
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1.95-bookworm
+      # For building the root file systems.
+      options: --privileged
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test-vm-systemd, test-vm-arm64]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade test builds the last release from history.
+          fetch-depth: 0
+      - run: make ${{ matrix.target }}
+
+  release:
+    if: github.ref_type == 'tag'
+    needs: [test, vm]
+    runs-on: ubuntu-24.04
+    # The binary requires the glibc symbols of the system it is built on. Debian 12 gives 2.34.
+    container: rust:1.95-bookworm
+    timeout-minutes: 120
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+      - run: make dist ARCH=x86_64
+      - run: make dist ARCH=aarch64 NATIVE_BINARY=target/release/swarm
+      - run: make check-dist
+      - run: make publish TAG="$GITHUB_REF_NAME"
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}

@@ -1,0 +1,76 @@
+#!/usr/bin/env bash
+# Checks the output of `make dist` without installing it: checksums, lintian, the rpm's metadata, the units, and
+# install.sh (with DESTDIR) against a web server on the loopback interface.
+# usage: scripts/check-dist.sh DIR
+set -euo pipefail
+
+say() { printf 'check-dist: %s\n' "$*" >&2; }
+die() { say "FAILED: $*"; exit 1; }
+
+cd "${1:?usage: scripts/check-dist.sh DIR}"
+[ -f SHA256SUMS ] || die "no packages in $1; run: make dist"
+work=$(mktemp -d) server=''
+trap '[ -z "$server" ] || kill "$server"; rm -rf "$work"' EXIT
+tarball=$(echo swarm-*-linux-"$(uname -m)".tar.gz)
+[ -f "$tarball" ] || die "no tarball for this machine's architecture; run: make dist"
+
+sha256sum --check --quiet SHA256SUMS
+say "lintian"
+lintian --allow-root --fail-on error --tag-display-limit 3 ./*.deb
+say "rpm"
+for package in *.rpm; do
+    requires=$(rpm --dbpath "$work/rpmdb" -qp --requires "$package")
+    [[ $requires = *GLIBC_* && $requires = *nftables* ]] || die "$package does not require glibc and nftables"
+done
+
+say "systemd-analyze verify"
+DESTDIR=$work/verify ./install.sh --prefix /usr "$tarball"
+sed -i "s|/usr/bin/swarm|$work/verify&|g" "$work"/verify/usr/lib/systemd/system/*
+# Unknown settings are only warnings, so any output about our units counts.
+output=$(MANPATH=$work/verify/usr/share/man systemd-analyze verify "$work"/verify/usr/lib/systemd/system/* 2>&1) || die "$output"
+[[ $output != *swarm* ]] || die "$output"
+
+say "install.sh"
+mkdir "$work/www"; cp "$tarball" SHA256SUMS "$work/www/"
+exec 3< <(exec python3 -u -m http.server --bind 127.0.0.1 --directory "$work/www" 0 2>/dev/null); server=$!
+read -r -t 60 -u 3 _ _ _ _ _ port _
+url=http://127.0.0.1:$port
+export DESTDIR=$work/root no_proxy=127.0.0.1
+files() { [ ! -d "$DESTDIR" ] || find "$DESTDIR" -type f -printf '%P %s %m\n' | sort; }
+# rejects MESSAGE ARGUMENT...: install.sh fails with that message and changes nothing.
+rejects() {
+    local before output
+    before=$(files)
+    ! output=$(./install.sh "${@:2}" 2>&1) || die "install.sh accepted ${*:2}"
+    [[ $output = *"$1"* ]] || die "expected '$1', got: $output"
+    [ "$(files)" = "$before" ] || die "install.sh ${*:2} changed files"
+}
+
+rejects "usage:"
+rejects "absolute path" --prefix relative "$tarball"
+rejects "cannot read $url/missing.tar.gz" "$url/missing.tar.gz"
+./install.sh "$url/$tarball"
+"$DESTDIR/usr/local/bin/swarm" --version >/dev/null
+grep -q '^ExecStart=/usr/local/bin/swarm daemon' "$DESTDIR/usr/local/lib/systemd/system/swarm.service" || die "the unit has the wrong prefix"
+first=$(files)
+touch "$DESTDIR/usr/local/share/man/man1/swarm-obsolete.1.gz"
+echo /usr/local/share/man/man1/swarm-obsolete.1.gz >> "$DESTDIR/usr/local/lib/swarm/manifest"
+./install.sh --sha256 "$(sha256sum "$tarball" | cut -d ' ' -f 1)" "$tarball"
+[ "$(files)" = "$first" ] || die "an upgrade does not give the files of a new installation"
+
+echo damage >> "$work/www/$tarball"
+rejects "checksum mismatch" "$url/$tarball"
+cp install.sh "$work/www/other.tar.gz"
+rejects "does not list other.tar.gz" "$url/other.tar.gz"
+rejects "not a gzip-compressed tarball" --sha256 "$(sha256sum install.sh | cut -d ' ' -f 1)" "$url/other.tar.gz"
+rm "$work/www/SHA256SUMS"
+rejects "pass --sha256" "$url/$tarball"
+rejects "not a swarm release" "$work/www"
+
+./install.sh --prefix /opt/swarm "$tarball"
+grep -q '^ExecStart=/opt/swarm/bin/swarm daemon' "$DESTDIR/etc/systemd/system/swarm.service" || die "the unit has the wrong prefix"
+./install.sh --prefix /opt/swarm --uninstall
+./install.sh --uninstall
+./install.sh --uninstall
+[ -z "$(files)" ] || die "left after --uninstall: $(files)"
+say "passed"

@@ -1,0 +1,128 @@
+#!/bin/sh
+# Installs, upgrades or removes swarm from a release tarball. Needs only POSIX tools, sha256sum, and curl or wget for a URL.
+set -eu
+umask 022
+
+usage() {
+    cat <<'USAGE'
+usage: install.sh [--prefix DIR] [--sha256 HEX] TARBALL|URL|DIRECTORY
+       install.sh [--prefix DIR] --uninstall
+
+  --prefix DIR   install below DIR (default: /usr/local)
+  --sha256 HEX   the tarball's checksum (default: its line in the SHA256SUMS next to it)
+  --uninstall    stop all containers and remove swarm; /var/lib/swarm and /etc/swarm are kept
+
+DIRECTORY is an unpacked tarball. With DESTDIR set, files go below it and the host is left alone.
+USAGE
+}
+say() { printf 'install: %s\n' "$*" >&2; }
+die() { say "$*"; exit 1; }
+
+prefix=/usr/local source='' checksum='' uninstall='' destdir=${DESTDIR-}
+while [ $# -gt 0 ]; do
+    case $1 in
+        --prefix) [ $# -gt 1 ] || die "--prefix needs a directory"; prefix=${2%/}; shift ;;
+        --sha256) [ -n "${2-}" ] || die "--sha256 needs a checksum"; checksum=$2; shift ;;
+        --uninstall) uninstall=1 ;;
+        -h | --help) usage; exit ;;
+        -*) die "unknown option $1; see --help" ;;
+        *) [ -z "$source" ] || die "more than one tarball given"; source=$1 ;;
+    esac
+    shift
+done
+case $uninstall,$source in , | 1,?*) usage >&2; exit 2 ;; esac
+# The prefix is written into the units without quoting.
+case $prefix in '' | [!/]* | *[!A-Za-z0-9/._+-]*) die "--prefix must be an absolute path of letters, digits and /._+-" ;; esac
+[ -n "$destdir" ] || [ "$(id -u)" = 0 ] || die "must run as root; use sudo"
+hook=$prefix/lib/swarm/package-hook
+# The installed files, one path per line.
+manifest=$destdir$prefix/lib/swarm/manifest
+
+# fetch PATH|URL FILE
+fetch() {
+    case $1 in
+        http://* | https://*)
+            if command -v curl >/dev/null; then curl -fsSL -o "$2" "$1"
+            elif command -v wget >/dev/null; then wget -q -O "$2" "$1"
+            else die "cannot download $1: install curl or wget"
+            fi ;;
+        *) cp -- "$1" "$2" ;;
+    esac
+}
+
+unpack() {
+    fetch "$source" "$work/tarball" || die "cannot read $source"
+    if [ -z "$checksum" ]; then
+        name=${source##*/}
+        sums=${source%"$name"}SHA256SUMS
+        fetch "$sums" "$work/sums" || die "cannot read $sums; put it next to the tarball, or pass --sha256"
+        checksum=$(awk -v name="$name" '$2 == name || $2 == "*" name { print $1; exit }' "$work/sums")
+        [ -n "$checksum" ] || die "$sums does not list $name; pass --sha256"
+    fi
+    actual=$(sha256sum < "$work/tarball" | cut -d ' ' -f 1)
+    [ "$actual" = "$(echo "$checksum" | tr A-F a-f)" ] || die "checksum mismatch for $source: expected $checksum, got $actual; download it again"
+    mkdir "$work/unpacked"
+    tar -xzf "$work/tarball" -C "$work/unpacked" || die "$source is not a gzip-compressed tarball"
+    for tree in "$work"/unpacked/*; do break; done
+}
+
+# destination FILE: where a file of the tarball goes. systemd searches only two prefixes for units.
+destination() {
+    case $prefix:$1 in
+        *:etc/*) echo "/$1" ;;
+        /usr:* | /usr/local:*) echo "$prefix/$1" ;;
+        *:lib/systemd/*) echo "/etc/${1#lib/}" ;;
+        *) echo "$prefix/$1" ;;
+    esac
+}
+
+# Writes the new version beside the old one and renames it, because the daemon and its shims are running the old one.
+install_file() {
+    to=$(destination "$1")
+    if [ "$to" = /etc/systemd/system/swarm.service ] && [ -f "$destdir$to" ] && ! grep -qxF "$to" "$manifest" 2>/dev/null; then
+        mv "$destdir$to" "$destdir$to.old"
+        say "renamed $to to swarm.service.old; move any options in it to /etc/swarm/daemon.json"
+    fi
+    [ -d "$destdir${to%/*}" ] || mkdir -p "$destdir${to%/*}"
+    case $1 in
+        lib/systemd/*) sed "s|/usr/bin/swarm|$prefix/bin/swarm|g" "$tree/$1" > "$destdir$to.new" ;;
+        *) cp "$tree/$1" "$destdir$to.new" ;;
+    esac
+    mv -f "$destdir$to.new" "$destdir$to"
+    echo "$to"
+}
+
+remove_listed() { while read -r file; do rm -f "$destdir$file"; done; }
+
+if [ -n "$uninstall" ]; then
+    [ -f "$manifest" ] || { say "nothing to remove: this script has not installed swarm in $prefix"; exit; }
+    [ -n "$destdir" ] || "$hook" removing || die "no file was removed; fix the error above and try again"
+    remove_listed < "$manifest"
+    rm "$manifest"
+    rmdir "${manifest%/*}" "$destdir$prefix/share/doc/swarm-engine" 2>/dev/null || true
+    if [ -z "$destdir" ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
+    say "removed swarm; kept /var/lib/swarm, which holds volumes and cluster state"
+    exit
+fi
+
+if [ -f "$destdir/usr/lib/swarm/package-hook" ] && [ ! -f "$destdir/usr/lib/swarm/manifest" ]; then
+    die "the package swarm-engine is installed; upgrade it with the package manager"
+fi
+# /var/tmp is less often mounted noexec than /tmp.
+work=$(mktemp -d "${TMPDIR:-/var/tmp}/swarm-install.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+trap 'exit 1' HUP INT TERM
+if [ -d "$source" ]; then tree=$source; else unpack; fi
+for file in bin/swarm lib/swarm/package-hook; do [ -f "$tree/$file" ] || die "$source is not a swarm release: it has no $file"; done
+[ -n "$destdir" ] || "$tree/bin/swarm" --version >/dev/null ||
+    die "the binary does not run here; use the tarball for $(uname -m), check the glibc version, and set TMPDIR if ${work%/*} is noexec"
+
+(cd "$tree" && find bin etc lib share -type f) | sort > "$work/files"
+while read -r file; do install_file "$file"; done < "$work/files" > "$work/manifest"
+if [ -f "$manifest" ]; then grep -vxFf "$work/manifest" "$manifest" | remove_listed; fi
+cp "$work/manifest" "$manifest"
+if [ -z "$destdir" ]; then
+    "$hook" installed
+    PATH=$PATH:/usr/sbin:/sbin command -v nft >/dev/null || say "WARNING: nft not found; install the package nftables"
+fi
+say "installed $prefix/bin/swarm"
