@@ -209,7 +209,8 @@ async fn one(place: &Place<'_>, mount: &TaskMount) -> Result<Mount, EngineError>
                 )));
             }
             let propagation = match propagation.as_str() {
-                "" | "rprivate" | "private" => Propagation::Rprivate,
+                "" => default_propagation(&source, place.rootfs),
+                "rprivate" | "private" => Propagation::Rprivate,
                 "rslave" | "slave" => Propagation::Rslave,
                 "rshared" | "shared" => Propagation::Rshared,
                 other => return Err(EngineError(format!("invalid mount: unknown propagation {other}"))),
@@ -231,6 +232,15 @@ async fn one(place: &Place<'_>, mount: &TaskMount) -> Result<Mount, EngineError>
             let volume = Volume { name, labels, options, subpath, copy, read_only: mount.read_only };
             volume.mount(place, &path).await
         }
+    }
+}
+
+/// A bind mount that contains the containers' root file systems follows the host, as in Docker. A private one would miss
+/// later mounts, and keep those of removed containers in use.
+fn default_propagation(source: &Path, rootfs: &Path) -> Propagation {
+    match (source.canonicalize(), rootfs.canonicalize()) {
+        (Ok(source), Ok(rootfs)) if rootfs.starts_with(&source) => Propagation::Rslave,
+        _ => Propagation::Rprivate,
     }
 }
 

@@ -18,8 +18,10 @@ const CPU_QUOTA_US_MIN: u64 = 1_000;
 type Setting = (&'static str, &'static str, String);
 
 /// Files that some hosts have not, and then there is nothing to limit: those without swap accounting, and those whose
-/// disks have a scheduler without shares.
-const OPTIONAL: [&str; 6] = [
+/// disks have a scheduler without shares. A memory reservation is only a hint.
+const OPTIONAL: [&str; 8] = [
+    "memory.soft_limit_in_bytes",
+    "memory.low",
     "memory.memsw.limit_in_bytes",
     "memory.swap.max",
     "blkio.weight",
@@ -27,6 +29,17 @@ const OPTIONAL: [&str; 6] = [
     "io.weight",
     "io.bfq.weight",
 ];
+
+impl Hierarchy {
+    /// Whether memory can be limited. Raspberry Pi OS, for one, boots with the controller disabled.
+    pub fn has_memory_controller(&self) -> bool {
+        match self {
+            Self::V1 { mounts, .. } => mounts.iter().flat_map(|mount| &mount.controllers).any(|name| name == "memory"),
+            Self::V2 { root } => std::fs::read_to_string(root.join("cgroup.controllers"))
+                .is_ok_and(|names| names.split_whitespace().any(|name| name == "memory")),
+        }
+    }
+}
 
 impl Cgroup {
     pub(super) fn set_limits(&self, resources: &Resources) -> Result<()> {
@@ -42,10 +55,13 @@ impl Cgroup {
     }
 
     fn settings(&self, resources: &Resources) -> Vec<Setting> {
-        match &self.hierarchy {
+        let mut settings = match &self.hierarchy {
             Hierarchy::V1 { .. } => v1(resources),
             Hierarchy::V2 { .. } => v2(resources),
-        }
+        };
+        // The daemon warns about these.
+        settings.retain(|(controller, ..)| *controller != "memory" || self.hierarchy.has_memory_controller());
+        settings
     }
 
     fn set(&self, settings: Vec<Setting>) -> Result<()> {
@@ -144,6 +160,13 @@ fn cpuset(resources: &Resources) -> Vec<Setting> {
     asked.map(|(file, set)| ("cpuset", *file, (*set).clone())).collect()
 }
 
+/// The conversion of runc and crun: on logarithmic scales, the parabola through the minimum (2 shares, weight 1), the
+/// default (1024, 100) and the maximum (262144, 10000).
+fn cpu_weight(shares: u64) -> u64 {
+    let log = (shares.clamp(2, 262_144) as f64).log2();
+    10_f64.powf((log - 1.0) * (log + 126.0) / 612.0).ceil() as u64
+}
+
 fn v2(resources: &Resources) -> Vec<Setting> {
     let mut out: Vec<Setting> = Vec::new();
     if let Some((quota, period)) = cpu_time(resources) {
@@ -151,9 +174,7 @@ fn v2(resources: &Resources) -> Vec<Setting> {
         out.push(("cpu", "cpu.max", format!("{quota} {period}")));
     }
     if resources.cpu_shares > 0 {
-        // The conversion every OCI runtime uses: shares 2..262144 onto weight 1..10000.
-        let shares = resources.cpu_shares.clamp(2, 262_144);
-        out.push(("cpu", "cpu.weight", (1 + (shares - 2) * 9_999 / 262_142).to_string()));
+        out.push(("cpu", "cpu.weight", cpu_weight(resources.cpu_shares).to_string()));
     }
     if resources.memory > 0 {
         out.push(("memory", "memory.max", resources.memory.to_string()));
@@ -223,7 +244,24 @@ mod tests {
     #[test]
     fn docker_s_default_shares_become_the_usual_weight() {
         let resources = Resources { cpu_shares: 1024, ..Resources::default() };
-        assert_eq!(value(&v2(&resources), "cpu.weight"), Some("39"));
+        assert_eq!(value(&v2(&resources), "cpu.weight"), Some("100"));
+        assert_eq!([1, 2, 512, 2048, 262_144, u64::MAX].map(cpu_weight), [1, 1, 59, 174, 10_000, 10_000]);
+    }
+
+    #[test]
+    fn memory_settings_are_skipped_only_where_the_host_has_no_memory_controller() {
+        let root = tempfile::tempdir().expect("temp dir");
+        let on = |hierarchy| Cgroup::new(hierarchy, "/swarm/a").expect("path");
+        let reserved = Resources { memory_reservation: 32 * MIB, ..Resources::default() };
+        let limited = Resources { memory: 64 * MIB, swappiness: Some(0), ..reserved.clone() };
+        on(Hierarchy::V1 { mounts: Vec::new(), others: Vec::new() }).set_limits(&limited).expect("v1");
+        let v2 = on(Hierarchy::V2 { root: root.path().into() });
+        std::fs::write(root.path().join("cgroup.controllers"), "cpu pids\n").expect("write");
+        v2.set_limits(&limited).expect("v2");
+        // The host has the controller, but it is not enabled for our cgroup.
+        std::fs::write(root.path().join("cgroup.controllers"), "cpu memory pids\n").expect("write");
+        v2.set_limits(&reserved).expect("a reservation never fails");
+        assert!(matches!(v2.set_limits(&limited), Err(CgroupError::Controller("memory"))));
     }
 
     #[test]
@@ -269,6 +307,7 @@ mod tests {
         let root = tempfile::tempdir().expect("temp dir");
         let dir = root.path().join("swarm/a");
         std::fs::create_dir_all(&dir).expect("mkdir");
+        std::fs::write(root.path().join("cgroup.controllers"), "memory pids").expect("write");
         for file in ["memory.max", "memory.swap.max", "pids.max"] {
             std::fs::write(dir.join(file), "max").expect("write");
         }

@@ -83,7 +83,7 @@ async fn a_program_runs_on_its_processors_with_its_share_and_swappiness() {
     let dirs = cgroup_dirs(&format!("{}/a", host.cgroup_parent));
     let written = |file: &str| dirs.iter().find_map(|dir| std::fs::read_to_string(dir.join(file)).ok());
     let share = written("cpu.weight").or_else(|| written("cpu.shares")).expect("a share");
-    assert!(["20", "512"].contains(&share.trim()), "{share}");
+    assert!(["59", "512"].contains(&share.trim()), "{share}");
     // Only v1 has it.
     if let Some(swappiness) = written("memory.swappiness") {
         assert_eq!(swappiness, "10\n");
