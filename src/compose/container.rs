@@ -55,6 +55,8 @@ pub(crate) fn container(context: &mut Context<'_>, node: &Node, path: &str) -> C
         oom_score_adj: oom_score(context, node, path),
         no_new_privileges: security.no_new_privileges,
         seccomp: security.seccomp,
+        seccomp_profile: security.seccomp_profile,
+        apparmor_profile: security.apparmor_profile,
         privileged: flag(node, "privileged"),
         shm_size_bytes: shm_size(context, node, path),
         host: host::access(context, node, path, security.unmasked),

@@ -15,6 +15,8 @@ use swarm_core::model::{Device, Hook, HostAccess, IpcMode, Namespace, PullPolicy
 pub(crate) struct Security {
     pub no_new_privileges: bool,
     pub seccomp: Seccomp,
+    pub seccomp_profile: String,
+    pub apparmor_profile: String,
     pub unmasked: bool,
 }
 
@@ -111,31 +113,40 @@ fn devices(context: &mut Context<'_>, node: &Node, path: &str) -> Vec<Device> {
     out
 }
 
-/// `no-new-privileges`, `seccomp=unconfined` and the like; docker takes a colon for the equals sign, too.
+/// Splits an entry of `security_opt`. Docker accepts a colon in place of the equals sign.
+pub(crate) fn security_option(written: &str) -> (&str, &str) {
+    written.split_once(['=', ':']).unwrap_or((written, ""))
+}
+
+/// `no-new-privileges`, `seccomp=unconfined` and the like. `resolve` has replaced seccomp files by their content.
 pub(crate) fn security(context: &mut Context<'_>, node: &Node, path: &str) -> Security {
     let mut out = Security::default();
     for (index, item) in node.get("security_opt").map_or(&[][..], Node::items).iter().enumerate() {
         let written = item.as_text().unwrap_or_default();
-        let (name, value) = written.split_once('=').or_else(|| written.split_once(':')).unwrap_or((written, ""));
+        let (name, value) = security_option(written);
         let refusal = match (name, value) {
             ("no-new-privileges", "" | "true" | "false") => {
                 out.no_new_privileges = value != "false";
                 continue;
             }
-            ("seccomp", "unconfined" | "builtin") => {
+            ("seccomp" | "apparmor", "") => "the profile is missing",
+            ("seccomp", _) => {
                 out.seccomp = if value == "unconfined" { Seccomp::Unconfined } else { Seccomp::Default };
+                out.seccomp_profile = if value.starts_with('{') { value.to_owned() } else { String::new() };
+                continue;
+            }
+            ("apparmor", _) => {
+                value.clone_into(&mut out.apparmor_profile);
                 continue;
             }
             ("systempaths", "unconfined") => {
                 out.unmasked = true;
                 continue;
             }
-            // No profile and no label is ever applied.
-            ("apparmor", "unconfined") | ("label", "disable") => continue,
-            ("seccomp", _) => "custom seccomp profiles are not supported; use seccomp=unconfined, or cap_add",
-            ("apparmor", _) => "AppArmor profiles are not supported; remove it",
+            // No SELinux label is ever applied.
+            ("label", "disable") => continue,
             ("label", _) => "SELinux labels are not supported; remove it",
-            _ => "unknown option; use no-new-privileges, seccomp=unconfined or systempaths=unconfined",
+            _ => "unknown option; use no-new-privileges, seccomp=FILE, apparmor=NAME or systempaths=unconfined",
         };
         let message = format!("\"{}\": {refusal}", brief(written));
         context.report.error(item.pos, &format!("{path}.security_opt[{index}]"), message);

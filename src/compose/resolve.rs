@@ -5,12 +5,14 @@
 //! means depends on the file that it is written in. Reads files only through [`Files`].
 
 use super::budget::VALUE_BYTES;
+use super::host::security_option;
 use super::interpolate::join;
 use super::origin::Origins;
 use super::parse::brief;
 use super::report::Report;
 use super::value::{Entry, Map, Mark, Node, Value};
 use super::{Files, words};
+use swarm_core::seccomp;
 
 /// Most bytes of an environment file.
 const ENV_FILE_BYTES_MAX: usize = 1024 * 1024;
@@ -44,6 +46,35 @@ impl Resolver<'_> {
             self.hooks(service);
             self.labels(service, path);
             self.mounts(service);
+            self.seccomp(service, path);
+        }
+    }
+
+    /// Replaces `seccomp=FILE` by `seccomp=JSON`, the form in which the API takes a profile.
+    fn seccomp(&mut self, service: &mut Map, path: &str) {
+        let Some(Node { value: Value::List(options), .. }) = service.get_mut("security_opt") else { return };
+        for (index, option) in options.iter_mut().enumerate() {
+            let ("seccomp", value) = security_option(option.as_text().unwrap_or_default()) else { continue };
+            if matches!(value, "" | "unconfined" | "builtin") || self.report.budget.is_exceeded() {
+                continue;
+            }
+            let at = format!("{path}.security_opt[{index}]");
+            let profile = if value.starts_with('{') {
+                seccomp::compact(value).map_err(|error| error.to_string())
+            } else {
+                let full = self.origins.of(option.pos).path(value);
+                let read = self.files.read(&full).map_err(|why| format!("cannot read {full}: {why}"));
+                if self.report.spend(read.as_ref().map_or(0, Vec::len), option.pos, &at).is_none() {
+                    return;
+                }
+                read.and_then(|bytes| {
+                    seccomp::compact(&String::from_utf8_lossy(&bytes)).map_err(|error| format!("{full}: {error}"))
+                })
+            };
+            match profile {
+                Ok(profile) => *option = Node::text(option.pos, format!("seccomp={profile}")).marked(option.mark),
+                Err(message) => self.report.error(option.pos, &at, message),
+            }
         }
     }
 

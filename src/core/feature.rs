@@ -4,8 +4,8 @@
 //! while an older binary is a member. Each node advertises the highest level it supports. The leader raises the
 //! cluster's level once all nodes do, and from then on older binaries cannot join. The level never falls.
 //!
-//! Level 1 is the first release. Level 2 adds volume records, revivable tasks, image pulls ahead of an update, and the
-//! settings `ReplaceAfter` and `RestartGrace`.
+//! Level 1 is the first release. Level 2 adds volume records, revivable tasks, image pulls ahead of an update, the
+//! settings `ReplaceAfter` and `RestartGrace`, and services' seccomp and AppArmor profiles.
 
 use crate::model::{Node, NodeDescription};
 use crate::spec::Refusal;

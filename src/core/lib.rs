@@ -29,6 +29,7 @@ pub mod platform;
 pub mod rehearsal;
 pub mod restore;
 pub mod scheduler;
+pub mod seccomp;
 pub mod sensitive;
 pub mod spec;
 pub mod standalone;

@@ -1,5 +1,6 @@
 //! runtime: containers of one host.
 
+pub mod apparmor;
 pub mod caps;
 pub mod cdi;
 pub mod cgroup;

@@ -30,6 +30,10 @@ pub struct ContainerSpec {
     pub cap_drop: Vec<String>,
     pub privileged: bool,
     pub seccomp: Seccomp,
+    /// Unless it is empty, this profile in Docker's JSON format replaces the default, also for privileged processes.
+    pub seccomp_profile: String,
+    /// As [`crate::apparmor::choose`] returns it. Empty is none.
+    pub apparmor_profile: String,
     pub no_new_privileges: bool,
     pub read_only_rootfs: bool,
     /// Run a reaper as process 1 that forwards signals (`docker run --init`).
@@ -77,6 +81,8 @@ impl Default for ContainerSpec {
             cap_drop: Vec::new(),
             privileged: false,
             seccomp: Seccomp::Default,
+            seccomp_profile: String::new(),
+            apparmor_profile: String::new(),
             no_new_privileges: false,
             read_only_rootfs: false,
             init: false,
@@ -117,7 +123,7 @@ pub struct ProcessSpec {
     /// Rows and columns of the terminal at its start; 0 leaves the kernel's.
     pub tty_rows: u16,
     pub tty_columns: u16,
-    /// Only for exec: all capabilities and no system call filter.
+    /// Only for exec: all capabilities, and neither the default system call filter nor the default AppArmor profile.
     pub privileged: bool,
     /// Only for exec: kill it, with its process group, when its [`crate::container::ExecHandle`] is dropped or the
     /// daemon goes. For checks, which nobody would ever end otherwise.

@@ -98,6 +98,8 @@ pub struct HostSettings {
     pub read_only: bool,
     /// As `docker run --security-opt` takes them.
     pub security_options: Vec<String>,
+    /// Empty where the host has no AppArmor.
+    pub apparmor_profile: String,
     pub sysctls: BTreeMap<String, String>,
     pub ulimits: Vec<model::Ulimit>,
     pub shm_bytes: u64,

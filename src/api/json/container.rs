@@ -3,12 +3,15 @@
 use super::fields::{Fields, strings};
 use super::object::Object;
 use crate::server::error::ApiError;
+use crate::server::request::decode_base64;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use std::time::Duration;
 use swarm_core::model::*;
 use swarm_core::spec::unheeded_log_options;
 use swarm_core::store::View;
-use swarm_core::{ConfigId, SecretId};
+use swarm_core::{ConfigId, SecretId, feature};
 
 type Read<T> = Result<T, ApiError>;
 
@@ -17,11 +20,13 @@ pub(super) fn nanos(duration: Duration) -> i64 {
     i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
 }
 
-const SECCOMP: [(&str, Seccomp); 2] = [("default", Seccomp::Default), ("unconfined", Seccomp::Unconfined)];
+/// `None`: the mode comes with a profile.
+const SECCOMP: [(&str, Option<Seccomp>); 3] =
+    [("default", Some(Seccomp::Default)), ("unconfined", Some(Seccomp::Unconfined)), ("custom", None)];
 
 /// Reads a container spec. `Privileged` and `ShmSize` are ours, beyond the API.
 pub(super) fn read_container(mut object: Object, view: &View, warnings: &mut Vec<String>) -> Read<ContainerSpec> {
-    let (no_new_privileges, seccomp) = read_privileges(&mut object)?;
+    let privileges = read_privileges(&mut object, view, warnings)?;
     object.word("Isolation", &[("", ()), ("default", ())])?;
     let spec = ContainerSpec {
         image: object.string("Image")?,
@@ -50,12 +55,10 @@ pub(super) fn read_container(mut object: Object, view: &View, warnings: &mut Vec
         cap_drop: object.strings("CapabilityDrop")?,
         ulimits: object.objects("Ulimits")?.into_iter().map(read_ulimit).collect::<Read<_>>()?,
         oom_score_adj: object.number("OomScoreAdj", "-1000 to 1000")?,
-        no_new_privileges,
-        seccomp,
         privileged: object.bool("Privileged")?,
         shm_size_bytes: object.u64("ShmSize")?,
         // The rest is of `Swarm`, and of the request's header.
-        ..ContainerSpec::default()
+        ..privileges
     };
     object.finish()?;
     warnings.extend(spec.mounts.iter().filter_map(docker_socket));
@@ -69,36 +72,49 @@ fn docker_socket(mount: &Mount) -> Option<String> {
     is_docker_socket(path).then(|| format!("{path}: {on_nodes}"))
 }
 
-/// Whether there shall be no new privileges, and the system call filter. No profile of AppArmor and no label of SELinux
-/// is ever applied, so who turns them off has what he wants; others than the default are refused by `finish`.
-fn read_privileges(object: &mut Object) -> Read<(bool, Seccomp)> {
-    let Some(mut privileges) = object.object("Privileges")? else {
-        return Ok((false, Seccomp::Default));
-    };
-    let mut filter = Seccomp::Default;
+/// An otherwise empty spec with the settings of `Privileges`. No SELinux label is ever applied, so labelling may be
+/// disabled but not configured.
+fn read_privileges(object: &mut Object, view: &View, warnings: &mut Vec<String>) -> Read<ContainerSpec> {
+    let mut spec = ContainerSpec::default();
+    let Some(mut privileges) = object.object("Privileges")? else { return Ok(spec) };
     if let Some(mut seccomp) = privileges.object("Seccomp")? {
-        filter = seccomp.word("Mode", &SECCOMP)?;
+        let (mode, encoded) = (seccomp.word("Mode", &SECCOMP)?, seccomp.string("Profile")?);
+        let bad = |problem: &str| ApiError::bad(format!("{}: {problem}", seccomp.path("Profile")));
+        let profile = decode_base64(&encoded).and_then(|bytes| String::from_utf8(bytes).ok());
+        spec.seccomp_profile = profile.ok_or_else(|| bad("must be JSON, encoded in base64"))?;
+        if mode.is_some() != spec.seccomp_profile.is_empty() {
+            return Err(bad("is required with the mode \"custom\", and not allowed with other modes"));
+        }
+        spec.seccomp = mode.unwrap_or_default();
         seccomp.finish()?;
     }
     if let Some(mut armor) = privileges.object("AppArmor")? {
-        armor.word("Mode", &[("default", ()), ("disabled", ())])?;
+        if armor.word("Mode", &[("default", false), ("disabled", true)])? {
+            // The first release accepted this without storing it, so it must not fail during an upgrade.
+            match feature::require(view, "disabling AppArmor") {
+                Ok(()) => APPARMOR_UNCONFINED.clone_into(&mut spec.apparmor_profile),
+                Err(why) => warnings.push(format!("{} is ignored: {why}", armor.path("Mode"))),
+            }
+        }
         armor.finish()?;
     }
     if let Some(mut labels) = privileges.object("SELinuxContext")? {
         labels.bool("Disable")?;
         labels.finish()?;
     }
-    let no_new = privileges.bool("NoNewPrivileges")?;
+    spec.no_new_privileges = privileges.bool("NoNewPrivileges")?;
     privileges.finish()?;
-    Ok((no_new, filter))
+    Ok(spec)
 }
 
 fn write_privileges(spec: &ContainerSpec) -> Fields {
     let seccomp = match spec.seccomp {
-        Seccomp::Default => Fields::new(),
+        Seccomp::Default if spec.seccomp_profile.is_empty() => Fields::new(),
+        Seccomp::Default => Fields::new().set("Mode", "custom").set("Profile", STANDARD.encode(&spec.seccomp_profile)),
         Seccomp::Unconfined => Fields::new().set("Mode", "unconfined"),
     };
-    Fields::new().filled("Seccomp", seccomp).filled("NoNewPrivileges", spec.no_new_privileges)
+    let armor = Fields::new().opt("Mode", (spec.apparmor_profile == APPARMOR_UNCONFINED).then_some("disabled"));
+    Fields::new().filled("Seccomp", seccomp).filled("AppArmor", armor).filled("NoNewPrivileges", spec.no_new_privileges)
 }
 
 pub(super) fn read_mount(mut object: Object, warnings: &mut Vec<String>) -> Read<Mount> {

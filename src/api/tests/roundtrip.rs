@@ -323,6 +323,10 @@ fn extended(spec: impl Strategy<Value = ServiceSpec>) -> impl Strategy<Value = S
             (container.host, container.post_start, container.pull_policy) = host;
             container.pre_stop = container.post_start.iter().skip(1).cloned().collect();
             container.domainname.clone_from(&limits.1);
+            ["", APPARMOR_UNCONFINED, "web"][limits.0 as usize % 3].clone_into(&mut container.apparmor_profile);
+            if container.seccomp == Seccomp::Default {
+                container.seccomp_profile.clone_from(&limits.2);
+            }
             for network in &mut spec.task.networks {
                 network.address = (priority < 0).then_some([10, 0, 1, 9].into());
                 network.address6 = Some([0, 0, 0, 0, 0, 0, 0, 9].into());

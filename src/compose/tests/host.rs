@@ -84,12 +84,13 @@ fn security_options_are_taken_or_refused_by_name() {
     assert!(container.no_new_privileges && container.host.unmasked);
     assert_eq!(container.seccomp, Seccomp::Unconfined);
     assert!(!task("security_opt: ['no-new-privileges:false', apparmor=unconfined]").container.no_new_privileges);
-    refused(
-        "security_opt: [seccomp=own.json]",
-        "services.web.security_opt[0]: ",
-        "\"seccomp=own.json\": custom seccomp profiles",
-    );
-    refused("security_opt: [apparmor=web]", "services.web.security_opt[0]: ", "AppArmor");
+    let container = task("security_opt: ['seccomp:./seccomp.json', apparmor=web]").container;
+    assert_eq!(container.seccomp_profile, r#"{"defaultAction":"SCMP_ACT_LOG"}"#);
+    assert_eq!(container.apparmor_profile, "web");
+    refused("security_opt: [seccomp=own.json]", "services.web.security_opt[0]: ", "cannot read /project/own.json");
+    refused("security_opt: [seccomp=token.txt]", "services.web.security_opt[0]: ", "token.txt: invalid seccomp");
+    refused("security_opt: ['seccomp={}']", "services.web.security_opt[0]: ", "missing field `defaultAction`");
+    refused("security_opt: [apparmor]", "services.web.security_opt[0]: ", "the profile is missing");
     refused("security_opt: [no-new-privs]", "services.web.security_opt[0]: ", "unknown");
 }
 

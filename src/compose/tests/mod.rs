@@ -35,6 +35,7 @@ impl Files for Memory {
 pub(super) fn memory() -> Memory {
     let files = [
         ("/project/web.env", "# of the web\nMODE=from-file\nONLY_FILE=a b\nFROM_FILE_CALLER\nNOT_SET\n"),
+        ("/project/seccomp.json", r#"{ "defaultAction": "SCMP_ACT_LOG" }"#),
         ("/project/token.txt", "t0k3n"),
         ("/project/web.labels", "# of the web\ntier=front\nteam=file\nplain\n"),
     ];

@@ -56,7 +56,7 @@ const RESTRICTED: &[(&str, &str)] = &[
     ("ipc", "Not `service:NAME` or `container:NAME`."),
     ("pid", "Not `service:NAME` or `container:NAME`."),
     ("pull_policy", "Not `build`, `daily`, `weekly` or `every_*`."),
-    ("security_opt", "No custom seccomp profiles, AppArmor profiles or SELinux labels."),
+    ("security_opt", "[Seccomp and AppArmor profiles](security.md#container-isolation), but no SELinux labels."),
     ("logging.driver", "Only `json-file`, `local` and `none`."),
     ("volumes[].type", "Only `volume`, `bind` and `tmpfs`."),
     ("depends_on.<name>.restart", "`true` is ignored with a warning."),

@@ -76,6 +76,8 @@ fn check_container(view: &View, scope: &Scope, container: &ContainerSpec) -> Res
         oom_score_adj,
         no_new_privileges: _,
         seccomp,
+        seccomp_profile,
+        apparmor_profile,
         privileged,
         shm_size_bytes: _,
         host,
@@ -90,8 +92,11 @@ fn check_container(view: &View, scope: &Scope, container: &ContainerSpec) -> Res
     if *privileged || post_start.iter().chain(pre_stop).any(|hook| hook.privileged) {
         return refuse(scope, "a privileged container or command");
     }
-    if *seccomp != Seccomp::Default {
+    if *seccomp != Seccomp::Default || !seccomp_profile.is_empty() {
         return refuse(scope, "a container without the default seccomp profile");
+    }
+    if !apparmor_profile.is_empty() {
+        return refuse(scope, "a container without the default AppArmor profile");
     }
     if !is_apart(host) {
         return refuse(scope, "a host device or host namespace");

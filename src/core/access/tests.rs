@@ -196,12 +196,14 @@ fn nothing_gives_a_stack_s_container_the_host() {
     assert!(mounted(volume("blog_data", &[])).is_err());
     assert_eq!(mounted(volume("shop_data", &[])), Ok(()));
     assert_eq!(mounted(volume("", &[])), Ok(()));
-    let powers: [fn(&mut TaskSpec); 9] = [
+    let powers: [fn(&mut TaskSpec); 11] = [
         |task| task.container.privileged = true,
         |task| task.container.cap_add = vec!["CAP_SYS_ADMIN".to_owned()],
         |task| task.container.oom_score_adj = -500,
         |task| task.placement.priority = 1,
         |task| task.container.seccomp = Seccomp::Unconfined,
+        |task| task.container.seccomp_profile = r#"{"defaultAction": "SCMP_ACT_ALLOW"}"#.to_owned(),
+        |task| task.container.apparmor_profile = APPARMOR_UNCONFINED.to_owned(),
         |task| task.container.host.pid = Namespace::Host,
         |task| task.container.host.devices = vec![Device { path: "/dev/sda".to_owned(), ..Device::default() }],
         |task| task.container.post_start = vec![Hook { privileged: true, ..Hook::default() }],

@@ -135,6 +135,9 @@ pub struct DnsConfig {
     pub options: Vec<String>,
 }
 
+/// The name that turns AppArmor off for a container.
+pub const APPARMOR_UNCONFINED: &str = "unconfined";
+
 /// API `TaskSpec.ContainerSpec`. As there, `command` replaces the image's entrypoint and `args` its command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -174,6 +177,12 @@ pub struct ContainerSpec {
     /// API `Privileges.NoNewPrivileges`.
     pub no_new_privileges: bool,
     pub seccomp: Seccomp,
+    /// A profile in Docker's JSON format ([`crate::seccomp`]) that replaces the default one, unless it is empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub seccomp_profile: String,
+    /// The name of a profile that is loaded on the host, or [`APPARMOR_UNCONFINED`]. Empty: the default profile.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub apparmor_profile: String,
     /// Beyond the API: all devices and capabilities, no filters.
     pub privileged: bool,
     /// Beyond the API: bytes of /dev/shm, 0 is the default of 64 MiB.

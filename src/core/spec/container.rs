@@ -52,6 +52,7 @@ pub(super) fn container(container: &ContainerSpec) -> Result<(), Refusal> {
     mounts(&container.mounts, is_template)?;
     references(container)?;
     super::host::host(container)?;
+    super::security_profiles("TaskTemplate.ContainerSpec.Privileges.Seccomp", "Swarm.Host.AppArmorProfile", container)?;
     health(container.health_check.as_ref())
 }
 

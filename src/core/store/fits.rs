@@ -105,6 +105,9 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if spec.task.placement.replace_after.is_some() {
         feature::require(view, "Swarm.ReplaceAfter")?;
     }
+    if !(spec.task.container.seccomp_profile.is_empty() && spec.task.container.apparmor_profile.is_empty()) {
+        feature::require(view, "a seccomp or AppArmor profile")?;
+    }
     no_cycle(view, spec)?;
     networks::networks(view, spec, id)?;
     port_conflicts(view, spec, id)?;

@@ -2,6 +2,7 @@
 
 use super::{EngineError, line};
 use runtime::cdi::{DIRECTORIES, Descriptions};
+use runtime::cgroup::Hierarchy;
 use runtime::spec::{BlockRate, ContainerSpec, Device, HostNamespaces, RateOf, Resources, Seccomp};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
@@ -66,6 +67,15 @@ pub(super) fn give(task: &Task, spec: &mut ContainerSpec) {
         model::Seccomp::Default => Seccomp::Default,
         model::Seccomp::Unconfined => Seccomp::Unconfined,
     };
+    spec.seccomp_profile.clone_from(&container.seccomp_profile);
+    runtime::apparmor::choose(&container.apparmor_profile, container.privileged).clone_into(&mut spec.apparmor_profile);
+    if spec.resources.memory > 0 && Hierarchy::known().is_ok_and(|hierarchy| !hierarchy.has_memory_controller()) {
+        tracing::warn!(
+            task = %task.id,
+            "ignoring the memory limit: the host has no memory controller; add cgroup_enable=memory to the kernel \
+             command line"
+        );
+    }
     let access = &container.host;
     spec.devices = access.devices.iter().filter(|device| !device.is_described()).map(device).collect();
     spec.device_rules.clone_from(&access.device_rules);

@@ -114,6 +114,22 @@ impl Abi {
         self.number(if self == Self::X32 { "pwritev2" } else { "file_setattr" }).unwrap_or(u32::MAX >> 2)
     }
 
+    /// The name in seccomp profiles.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::X86_64 => "SCMP_ARCH_X86_64",
+            Self::X32 => "SCMP_ARCH_X32",
+            Self::X86 => "SCMP_ARCH_X86",
+            Self::Aarch64 => "SCMP_ARCH_AARCH64",
+            Self::Arm => "SCMP_ARCH_ARM",
+        }
+    }
+
+    /// Whether the high half of an argument counts.
+    pub(super) fn is_64_bit(self) -> bool {
+        matches!(self, Self::X86_64 | Self::Aarch64)
+    }
+
     /// The first number of this numbering.
     pub(super) fn base(self) -> u32 {
         match self {
@@ -123,7 +139,7 @@ impl Abi {
     }
 }
 
-/// The numberings a process of this machine may use.
+/// The numberings a process of this machine may use, its own first.
 pub(super) fn native() -> Vec<Abi> {
     if cfg!(target_arch = "aarch64") { vec![Abi::Aarch64, Abi::Arm] } else { vec![Abi::X86_64, Abi::X32, Abi::X86] }
 }

@@ -6,8 +6,10 @@
 
 use std::collections::BTreeMap;
 
+use swarm_core::seccomp::{Condition, Operator};
+
 use super::arch::Abi;
-use super::{Test, Verdict};
+use super::{ENOSYS, Enosys, Policy, Verdict};
 
 /// `struct sock_filter`.
 #[repr(C)]
@@ -22,13 +24,15 @@ pub struct Instruction {
 const LOAD: u16 = 0x20; // BPF_LD | BPF_W | BPF_ABS
 const JUMP: u16 = 0x05; // BPF_JMP | BPF_JA
 const JUMP_EQUAL: u16 = 0x15; // BPF_JMP | BPF_JEQ | BPF_K
+const JUMP_GREATER: u16 = 0x25; // BPF_JMP | BPF_JGT | BPF_K
 const JUMP_AT_LEAST: u16 = 0x35; // BPF_JMP | BPF_JGE | BPF_K
 const AND: u16 = 0x54; // BPF_ALU | BPF_AND | BPF_K
 const RETURN: u16 = 0x06; // BPF_RET | BPF_K
 
-const ALLOW: u32 = 0x7fff_0000;
-const ERRNO: u32 = 0x0005_0000;
-const KILL_PROCESS: u32 = 0x8000_0000;
+const KILL_PROCESS: u32 = libc::SECCOMP_RET_KILL_PROCESS;
+
+/// The instructions for the calls from this number up to the next range.
+type Range = (u32, Vec<Instruction>);
 
 /// Offsets in `struct seccomp_data`.
 const NUMBER: u32 = 0;
@@ -43,8 +47,8 @@ fn branch(code: u16, value: u32, jump_true: u8, jump_false: u8) -> Instruction {
     Instruction { code, jump_true, jump_false, value }
 }
 
-/// The whole program. A call without a verdict gets EPERM, a foreign architecture is killed.
-pub(super) fn assemble(abis: &[Abi], verdicts: &BTreeMap<&'static str, Verdict>) -> Vec<Instruction> {
+/// The whole program. A call of any other ABI kills the process.
+pub(super) fn assemble(abis: &[Abi], policy: &Policy<'_>) -> Vec<Instruction> {
     let mut out = vec![step(LOAD, ARCHITECTURE)];
     let mut seen = Vec::new();
     for abi in abis {
@@ -52,10 +56,15 @@ pub(super) fn assemble(abis: &[Abi], verdicts: &BTreeMap<&'static str, Verdict>)
             continue;
         }
         seen.push(abi.audit());
-        let mut ranges: Vec<(u32, Verdict)> = Vec::new();
+        let mut ranges: Vec<Range> = Vec::new();
+        if *abi == Abi::X86_64 && !abis.contains(&Abi::X32) {
+            // -1 is not an x32 call: tracers set it to skip a call.
+            ranges.push((Abi::X32.base(), vec![step(RETURN, KILL_PROCESS)]));
+            ranges.push((u32::MAX, vec![step(RETURN, policy.default)]));
+        }
         // Numberings that share an architecture word (x86_64, x32) follow one another by number.
         for abi in abis.iter().filter(|other| other.audit() == abi.audit()) {
-            ranges.extend(table(*abi, verdicts));
+            ranges.extend(table(*abi, policy));
         }
         let mut body = vec![step(LOAD, NUMBER)];
         body.extend(search(&merge(ranges)));
@@ -67,28 +76,35 @@ pub(super) fn assemble(abis: &[Abi], verdicts: &BTreeMap<&'static str, Verdict>)
     out
 }
 
-/// (first number, verdict) of each number of a numbering, gaps included.
-fn table(abi: Abi, verdicts: &BTreeMap<&'static str, Verdict>) -> Vec<(u32, Verdict)> {
-    let mut known: BTreeMap<u32, Verdict> = BTreeMap::new();
-    for (name, verdict) in verdicts {
-        if let Some(number) = abi.number(name) {
-            known.insert(number, verdict.clone());
+/// A range for each number of a numbering, gaps included.
+fn table(abi: Abi, policy: &Policy<'_>) -> Vec<Range> {
+    let numbered = policy.verdicts.iter().filter_map(|(name, verdict)| Some((abi.number(name)?, leaf(abi, verdict))));
+    let known: BTreeMap<u32, Vec<Instruction>> = numbered.collect();
+    let newest = match policy.enosys {
+        Enosys::Never => None,
+        Enosys::AfterTable => Some(abi.newest()),
+        // The numbers of x32's and Arm's own calls say nothing about their age.
+        Enosys::AfterProfile => {
+            known.range(..=abi.base() + Abi::X86_64.newest()).next_back().map(|(number, _)| *number)
         }
-    }
-    let newest = abi.newest();
-    let gap = |first: u32| (first, Verdict::Errno(if first > newest { libc::ENOSYS } else { libc::EPERM } as u16));
-    let mut out = vec![gap(abi.base()), gap(newest + 1)];
-    for (number, verdict) in known {
-        out.push((number, verdict));
+    };
+    let gap = |first: u32| {
+        let is_newer = newest.is_some_and(|newest| first > newest);
+        (first, vec![step(RETURN, if is_newer { ENOSYS } else { policy.default })])
+    };
+    let mut out = vec![gap(abi.base())];
+    out.extend(newest.map(|newest| gap(newest + 1)));
+    for (number, instructions) in known {
+        out.push((number, instructions));
         out.push(gap(number + 1));
     }
     out
 }
 
 /// Later entries of the same number win; neighbours with the same verdict become one range.
-fn merge(ranges: Vec<(u32, Verdict)>) -> Vec<(u32, Verdict)> {
-    let last: BTreeMap<u32, Verdict> = ranges.into_iter().collect();
-    let mut out: Vec<(u32, Verdict)> = Vec::new();
+fn merge(ranges: Vec<Range>) -> Vec<Range> {
+    let last: BTreeMap<u32, Vec<Instruction>> = ranges.into_iter().collect();
+    let mut out: Vec<Range> = Vec::new();
     for (first, verdict) in last {
         if out.last().is_none_or(|(_, before)| *before != verdict) {
             out.push((first, verdict));
@@ -97,10 +113,10 @@ fn merge(ranges: Vec<(u32, Verdict)>) -> Vec<(u32, Verdict)> {
     out
 }
 
-fn search(ranges: &[(u32, Verdict)]) -> Vec<Instruction> {
+fn search(ranges: &[Range]) -> Vec<Instruction> {
     match ranges {
         [] => vec![step(RETURN, KILL_PROCESS)],
-        [(_, verdict)] => leaf(verdict),
+        [(_, instructions)] => instructions.clone(),
         _ => {
             let (low, high) = ranges.split_at(ranges.len() / 2);
             let (left, right) = (search(low), search(high));
@@ -119,40 +135,49 @@ fn search(ranges: &[(u32, Verdict)]) -> Vec<Instruction> {
     }
 }
 
-fn leaf(verdict: &Verdict) -> Vec<Instruction> {
-    match verdict {
-        Verdict::Allow => vec![step(RETURN, ALLOW)],
-        Verdict::Errno(errno) => vec![step(RETURN, ERRNO | u32::from(*errno))],
-        Verdict::AllowIf(tests, errno) => {
-            let mut out = Vec::new();
-            for test in tests {
-                out.extend(check(test));
-            }
-            out.push(step(RETURN, ERRNO | u32::from(*errno)));
-            out
+fn leaf(abi: Abi, verdict: &Verdict) -> Vec<Instruction> {
+    let mut out = Vec::new();
+    for (conditions, result) in &verdict.rules {
+        // Built backwards, so that each condition knows how far it is to the next rule. A rule has one condition per
+        // argument at most, so that distance fits in a jump.
+        let mut rule = vec![step(RETURN, *result)];
+        for condition in conditions.iter().rev() {
+            rule = [check(abi, condition, rule.len() as u8), rule].concat();
         }
+        out.extend(rule);
     }
+    out.push(step(RETURN, verdict.otherwise));
+    out
 }
 
-/// Both halves of the argument; falls through to the next test when one differs. Little-endian machines only, as
-/// all supported ones are.
-fn check(test: &Test) -> Vec<Instruction> {
-    let (argument, mask, value) = match test {
-        Test::Equal { argument, value } => (*argument, u64::MAX, *value),
-        Test::Masked { argument, mask, value } => (*argument, *mask, *value),
+/// Falls through if the condition holds, and skips `skip` further instructions if not. Assumes a little-endian machine.
+fn check(abi: Abi, condition: &Condition, skip: u8) -> Vec<Instruction> {
+    let Condition { index, value, value_two, op } = *condition;
+    let (mask, value) = if op == Operator::MaskedEqual { (value, value_two & value) } else { (u64::MAX, value) };
+    // The jump, and where it goes when its comparison is true and false.
+    let (jump, yes, no) = match op {
+        Operator::Equal | Operator::MaskedEqual => (JUMP_EQUAL, 0, skip),
+        Operator::NotEqual => (JUMP_EQUAL, skip, 0),
+        Operator::Greater => (JUMP_GREATER, 0, skip),
+        Operator::AtMost => (JUMP_GREATER, skip, 0),
+        Operator::AtLeast => (JUMP_AT_LEAST, 0, skip),
+        Operator::Less => (JUMP_AT_LEAST, skip, 0),
     };
-    let offset = ARGUMENTS + 8 * argument;
-    let half = |offset: u32, mask: u32, value: u32, skip: u8| {
-        let mut out = vec![step(LOAD, offset)];
-        if mask != u32::MAX {
-            out.push(step(AND, mask));
-        }
-        out.push(branch(JUMP_EQUAL, value, 0, skip));
+    let load = |offset: u32, mask: u32| {
+        let mut out = vec![step(LOAD, ARGUMENTS + 8 * index + offset)];
+        out.extend((mask != u32::MAX).then(|| step(AND, mask)));
         out
     };
-    let high = half(offset + 4, (mask >> 32) as u32, (value >> 32) as u32, 1);
-    let mut out = half(offset, mask as u32, value as u32, high.len() as u8 + 1);
-    out.extend(high);
-    out.push(step(RETURN, ALLOW));
+    let mut low = load(0, mask as u32);
+    low.push(branch(jump, value as u32, yes, no));
+    if !abi.is_64_bit() {
+        return low;
+    }
+    // The high half decides unless it is equal.
+    let (high, rest) = ((value >> 32) as u32, low.len() as u8);
+    let mut out = load(4, (mask >> 32) as u32);
+    out.extend((jump != JUMP_EQUAL).then(|| branch(JUMP_GREATER, high, 1 + rest + yes, 0)));
+    out.push(branch(JUMP_EQUAL, high, 0, rest + no));
+    out.extend(low);
     out
 }

@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Test, Verdict};
+use swarm_core::seccomp::{Condition, Operator};
+
+use super::{ALLOW, ENOSYS, EPERM, Enosys, Policy, Verdict};
 use crate::caps::CapSet;
 
 /// Allowed for everyone, with any arguments. Names an architecture lacks are left out for it.
@@ -443,26 +445,24 @@ const PERSONALITIES: [u64; 5] = [0, 0x8, 0x2_0000, 0x2_0008, 0xffff_ffff];
 const NEW_NAMESPACES: u64 = 0x7e02_0000;
 
 /// The verdict of each named call for a container with these capabilities.
-pub(super) fn verdicts(caps: CapSet) -> BTreeMap<&'static str, Verdict> {
+pub(super) fn policy(caps: CapSet) -> Policy<'static> {
     let mut out = BTreeMap::new();
-    let eperm = libc::EPERM as u16;
-    let equal = |values: &[u64]| {
-        let tests = values.iter().map(|value| Test::Equal { argument: 0, value: *value }).collect();
-        Verdict::AllowIf(tests, eperm)
+    let allow_if = |op, values: &[u64]| {
+        let rule = |value: &u64| (vec![Condition { index: 0, value: *value, value_two: 0, op }], ALLOW);
+        Verdict { rules: values.iter().map(rule).collect(), otherwise: EPERM }
     };
-    out.insert("personality", equal(&PERSONALITIES));
-    out.insert("socket", equal(SOCKET_FAMILIES));
+    out.insert("personality", allow_if(Operator::Equal, &PERSONALITIES));
+    out.insert("socket", allow_if(Operator::Equal, SOCKET_FAMILIES));
     // The flags of clone3 are behind a pointer; ENOSYS makes programs use clone, whose flags can be checked.
-    out.insert("clone3", Verdict::Errno(libc::ENOSYS as u16));
-    let no_namespaces = Test::Masked { argument: 0, mask: NEW_NAMESPACES, value: 0 };
-    out.insert("clone", Verdict::AllowIf(vec![no_namespaces], eperm));
+    out.insert("clone3", Verdict::always(ENOSYS));
+    out.insert("clone", allow_if(Operator::MaskedEqual, &[NEW_NAMESPACES]));
     for list in [ALWAYS, SINCE_4_8, X86, ARM] {
-        out.extend(list.iter().map(|name| (*name, Verdict::Allow)));
+        out.extend(list.iter().map(|name| (*name, Verdict::always(ALLOW))));
     }
     for (capability, list) in BY_CAPABILITY {
         if caps.has(capability) {
-            out.extend(list.iter().map(|name| (*name, Verdict::Allow)));
+            out.extend(list.iter().map(|name| (*name, Verdict::always(ALLOW))));
         }
     }
-    out
+    Policy { verdicts: out, default: EPERM, enosys: Enosys::AfterTable }
 }

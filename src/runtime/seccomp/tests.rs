@@ -3,12 +3,8 @@
 use super::arch::Abi;
 use super::*;
 
-const ALLOW: u32 = 0x7fff_0000;
-const EPERM: u32 = 0x0005_0000 | libc::EPERM as u32;
-const ENOSYS: u32 = 0x0005_0000 | libc::ENOSYS as u32;
-
 /// Runs a program on one system call.
-fn run(program: &[Instruction], abi: Abi, number: u32, arguments: [u64; 6]) -> u32 {
+pub(super) fn run(program: &[Instruction], abi: Abi, number: u32, arguments: [u64; 6]) -> u32 {
     let mut data = Vec::new();
     data.extend(number.to_le_bytes());
     data.extend(abi.audit().to_le_bytes());
@@ -26,6 +22,7 @@ fn run(program: &[Instruction], abi: Abi, number: u32, arguments: [u64; 6]) -> u
             0x54 => register &= step.value,
             0x05 => at += step.value as usize,
             0x15 => at += usize::from(if register == step.value { step.jump_true } else { step.jump_false }),
+            0x25 => at += usize::from(if register > step.value { step.jump_true } else { step.jump_false }),
             0x35 => at += usize::from(if register >= step.value { step.jump_true } else { step.jump_false }),
             0x06 => return step.value,
             other => panic!("unknown instruction {other:#x}"),
@@ -33,7 +30,7 @@ fn run(program: &[Instruction], abi: Abi, number: u32, arguments: [u64; 6]) -> u
     }
 }
 
-fn default_caps() -> CapSet {
+pub(super) fn default_caps() -> CapSet {
     CapSet::resolve(&[], &[], false).expect("no names")
 }
 
@@ -42,21 +39,18 @@ fn all_abis() -> Vec<Abi> {
 }
 
 fn program(caps: CapSet) -> Vec<Instruction> {
-    bpf::assemble(&all_abis(), &profile::verdicts(caps))
+    bpf::assemble(&all_abis(), &profile::policy(caps))
 }
 
 #[test]
 fn every_call_of_every_numbering_gets_its_verdict() {
-    let verdicts = profile::verdicts(default_caps());
+    let verdicts = profile::policy(default_caps()).verdicts;
     let program = program(default_caps());
     for abi in all_abis() {
         let mut checked = 0;
         for (name, verdict) in &verdicts {
             let Some(number) = abi.number(name) else { continue };
-            let wanted = match verdict {
-                Verdict::Allow | Verdict::AllowIf(..) => ALLOW,
-                Verdict::Errno(errno) => 0x0005_0000 | u32::from(*errno),
-            };
+            let wanted = if verdict.rules.is_empty() { verdict.otherwise } else { ALLOW };
             // First arguments that the conditional rules allow: AF_UNIX for socket, 0 for the others.
             let arguments = if *name == "socket" { [1, 0, 0, 0, 0, 0] } else { [0; 6] };
             assert_eq!(run(&program, abi, number, arguments), wanted, "{abi:?} {name}");
@@ -97,7 +91,7 @@ fn every_name_of_the_profile_resolves_unless_the_architecture_lacks_the_call() {
         (Abi::Aarch64, &[ONLY_32_BIT, ONLY_ARM, ONLY_I386, ONLY_X86_64, ONLY_X86_FAMILY, NOT_ARM64]),
         (Abi::Arm, &[ONLY_I386, ONLY_X86_64, ONLY_X86_FAMILY, arm]),
     ];
-    let verdicts = profile::verdicts(CapSet::resolve(&[], &[], true).expect("no names"));
+    let verdicts = profile::policy(CapSet::resolve(&[], &[], true).expect("no names")).verdicts;
     for (abi, lists) in lacks {
         let mut expected: Vec<&str> = lists.iter().flat_map(|list| list.split(' ')).chain(["riscv_hwprobe"]).collect();
         expected.sort_unstable();

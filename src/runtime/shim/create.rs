@@ -15,7 +15,9 @@ use libcontainer::syscall::syscall::SyscallType;
 
 use super::executor::{Plan, RUNTIME_FAILED, Report, report, reset_signals};
 use super::notes::Notes;
+use super::ulimits;
 use super::within::{self, Held};
+use crate::apparmor;
 
 /// The library's name for the container; each has a state directory of its own.
 const NAME: &str = "c";
@@ -69,6 +71,11 @@ fn work(run_dir: &Path, job: &Job, plan: Plan, stdio: Stdio, tty: bool) -> Resul
         Job::Container { .. } => 0,
         Job::Exec { number, .. } => *number,
     };
+    if plan.apparmor_profile.as_deref() == Some(apparmor::DEFAULT_PROFILE) {
+        apparmor::ensure_default().map_err(|error| error.to_string())?;
+    }
+    ulimits::set_defaults(&plan.own_ulimits).map_err(|error| format!("cannot set the default ulimits: {error}"))?;
+    new_keyring();
     let console = tty.then(|| Console::listen(run_dir, number)).transpose().map_err(|error| error.to_string())?;
     let mut builder = ContainerBuilder::new(NAME.to_owned(), SyscallType::default())
         .with_executor(plan)
@@ -102,6 +109,14 @@ fn work(run_dir: &Path, job: &Job, plan: Plan, stdio: Stdio, tty: bool) -> Resul
     };
     let master = console.map(|console| console.master()).transpose().map_err(|error| error.to_string())?;
     Ok((pid.as_raw(), master))
+}
+
+/// Joins a new session keyring, which the process inherits in place of the daemon's (keyctl(2)). Done as root, because
+/// other users have a quota of 200 keys. It fails where keyrings are absent or filtered, which must not stop containers.
+fn new_keyring() {
+    const JOIN_SESSION_KEYRING: libc::c_long = 1;
+    // SAFETY: a null name asks for a new anonymous keyring.
+    unsafe { libc::syscall(libc::SYS_keyctl, JOIN_SESSION_KEYRING, std::ptr::null::<libc::c_char>()) };
 }
 
 /// Lets the created program run: what the library's own `start` sends.

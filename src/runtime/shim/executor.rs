@@ -14,6 +14,7 @@ use libcontainer::oci_spec::runtime::Spec;
 use libcontainer::workload::{Executor, ExecutorError, ExecutorSetEnvsError, ExecutorValidationError};
 use serde::{Deserialize, Serialize};
 
+use crate::apparmor::{self, Transition};
 use crate::caps::CapSet;
 use crate::seccomp::Filter;
 use crate::shim::init;
@@ -39,6 +40,9 @@ pub(crate) struct Plan {
     pub uid: u32,
     pub tty_size: Option<(u16, u16)>,
     pub filter: Option<Filter>,
+    pub apparmor_profile: Option<String>,
+    /// Names of the ulimits that the container sets itself.
+    pub own_ulimits: Vec<String>,
     pub caps: CapSet,
     pub no_new_privileges: bool,
     pub oom_score_adj: i32,
@@ -80,6 +84,12 @@ fn runtime(action: &str) -> impl FnOnce(io::Error) -> Failure {
     move |error| Failure { code: RUNTIME_FAILED, message: format!("cannot {action}: {error}") }
 }
 
+impl From<apparmor::Error> for Failure {
+    fn from(error: apparmor::Error) -> Self {
+        Self { code: RUNTIME_FAILED, message: error.to_string() }
+    }
+}
+
 impl Executor for Plan {
     fn exec(&self, _spec: &Spec) -> Result<(), ExecutorError> {
         report(self.report, &Report::Begun);
@@ -117,7 +127,6 @@ impl Plan {
         reset_signals();
         // SAFETY: umask(2) takes a plain number.
         unsafe { libc::umask(0o022) };
-        new_keyring().map_err(runtime("create a session keyring"))?;
         self.narrow_mounts().map_err(runtime("set mount propagation"))?;
         self.own_stdio();
         self.name_core();
@@ -135,10 +144,20 @@ impl Plan {
                 return Err(runtime("set no_new_privs")(io::Error::last_os_error()));
             }
         }
-        if let Some(filter) = &self.filter {
-            filter.load().map_err(runtime("load the seccomp filter"))?;
+        let transition = self.apparmor_profile.as_deref().map(|name| Transition::open(name, self.init)).transpose()?;
+        let load_filter =
+            || self.filter.as_ref().map_or(Ok(()), Filter::load).map_err(runtime("load the seccomp filter"));
+        // As late as possible, so that a profile has to allow few of our calls. Loading needs no_new_privs or CAP_SYS_ADMIN.
+        if !self.no_new_privileges {
+            load_filter()?;
         }
-        self.caps.apply().map_err(runtime("set the capabilities"))?;
+        transition.map_or(Ok(()), Transition::apply)?;
+        self.caps
+            .apply()
+            .map_err(runtime("set the capabilities (a seccomp profile must allow prctl, capget and capset)"))?;
+        if self.no_new_privileges {
+            load_filter()?;
+        }
         if self.init {
             init::split().map_err(runtime("start the init process"))?;
         }
@@ -277,17 +296,4 @@ pub(crate) fn reset_signals() {
         libc::sigemptyset(&raw mut none);
         libc::sigprocmask(libc::SIG_SETMASK, &raw const none, std::ptr::null_mut());
     }
-}
-
-/// A session keyring of its own; without it the container would share the daemon's (keyctl(2)).
-fn new_keyring() -> io::Result<()> {
-    const JOIN_SESSION_KEYRING: libc::c_long = 1;
-    // SAFETY: a null name asks for a new anonymous keyring.
-    let result = unsafe { libc::syscall(libc::SYS_keyctl, JOIN_SESSION_KEYRING, std::ptr::null::<libc::c_char>()) };
-    if result >= 0 {
-        return Ok(());
-    }
-    let error = io::Error::last_os_error();
-    // A kernel without keyrings shares none.
-    if error.raw_os_error() == Some(libc::ENOSYS) { Ok(()) } else { Err(error) }
 }

@@ -30,7 +30,12 @@ fn reap(program: libc::pid_t) -> ! {
     // SAFETY: plain numbers and a NUL-terminated name. Descriptors of the shim must not stay open here, above all
     // the report, whose end tells that the program runs.
     unsafe {
-        libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, 0);
+        if libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, 0) != 0 {
+            // A user's seccomp profile may predate the call. A new shim has only a few descriptors.
+            for fd in 3..1024 {
+                libc::close(fd);
+            }
+        }
         libc::prctl(libc::PR_SET_DUMPABLE, 0, 0, 0, 0);
         libc::prctl(libc::PR_SET_NAME, c"init".as_ptr(), 0, 0, 0);
     }

@@ -24,6 +24,7 @@ mod setup;
 pub(crate) mod spawner;
 mod sysctl;
 mod targets;
+mod ulimits;
 pub(crate) mod user;
 mod within;
 

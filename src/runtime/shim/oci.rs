@@ -37,6 +37,7 @@ const MASKED: [&str; 12] = [
     "/sys/devices/virtual/powercap",
     "/sys/firmware",
 ];
+const CPUS: &str = "/sys/devices/system/cpu";
 const READ_ONLY: [&str; 5] = ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"];
 
 /// Why a specification cannot become a container.
@@ -328,8 +329,14 @@ fn masked(spec: &ContainerSpec) -> Vec<String> {
     match &spec.masked_paths {
         _ if spec.privileged => Vec::new(),
         Some(paths) => paths.clone(),
-        None => MASKED.iter().map(|path| (*path).to_owned()).collect(),
+        None => MASKED.iter().map(|path| (*path).to_owned()).chain(thermal_throttles(Path::new(CPUS))).collect(),
     }
+}
+
+/// The thermal interrupt counters of each CPU, which are a side channel like `/proc/interrupts`.
+fn thermal_throttles(cpus: &Path) -> Vec<String> {
+    let paths = std::fs::read_dir(cpus).into_iter().flatten().flatten().map(|cpu| cpu.path().join("thermal_throttle"));
+    paths.filter(|path| path.exists()).map(|path| path.display().to_string()).collect()
 }
 
 fn read_only(spec: &ContainerSpec, cgroup: &Cgroup) -> Vec<String> {
@@ -446,6 +453,15 @@ mod tests {
     #[test]
     fn secrets_of_the_environment_stay_out_of_the_file() {
         assert!(!config(&spec()).expect("valid").to_string().contains("TOKEN"));
+    }
+
+    #[test]
+    fn thermal_counters_are_found_for_the_cpus_that_have_them() {
+        let cpus = tempfile::tempdir().expect("temp dir");
+        for dir in ["cpu0", "cpu1/thermal_throttle", "cpufreq"] {
+            std::fs::create_dir_all(cpus.path().join(dir)).expect("mkdir");
+        }
+        assert_eq!(thermal_throttles(cpus.path()), [format!("{}/cpu1/thermal_throttle", cpus.path().display())]);
     }
 
     #[test]

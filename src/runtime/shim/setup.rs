@@ -14,6 +14,7 @@ use super::reports::Reports;
 use super::server::{Shim, Streams};
 use super::user::User;
 use super::{Arguments, joined, oci, propagation, user, within};
+use crate::apparmor;
 use crate::caps::CapSet;
 use crate::cgroup::{Cgroup, Hierarchy};
 use crate::seccomp::Filter;
@@ -114,7 +115,7 @@ fn create_in(arguments: &Arguments, spec: ContainerSpec, cgroup: &Cgroup, path: 
     let config = oci::container(&inside, &user, cgroup, path, &devices).map_err(|error| invalid(&error))?;
     std::fs::write("config.json", config.to_string()).map_err(|error| failed("write config.json", error))?;
     cgroup.create(&spec.resources, &rules).map_err(|error| failed("set the limits", chain(&error)))?;
-    let plan = plan(&spec, &spec.process, &user).map_err(|error| invalid(&error))?;
+    let plan = plan(&spec, &spec.process, &user).map_err(|error| invalid(&*error))?;
     let (stdio, streams) = stdio(spec.process.tty, spec.open_stdin).map_err(|error| failed("create pipes", error))?;
     let helper = create::spawn(&arguments.run_dir, Job::Container { held }, plan, stdio, spec.process.tty)
         .map_err(|error| failed("fork", error))?;
@@ -151,10 +152,13 @@ pub(super) fn plan(
     spec: &ContainerSpec,
     process: &ProcessSpec,
     user: &User,
-) -> Result<Plan, crate::caps::UnknownCapability> {
+) -> Result<Plan, Box<dyn std::error::Error>> {
     let privileged = spec.privileged || process.privileged;
     let caps = CapSet::resolve(&spec.cap_add, &spec.cap_drop, privileged)?;
-    let filtered = !privileged && spec.seccomp == Seccomp::Default;
+    let filter = match spec.seccomp_profile.as_str() {
+        "" => (!privileged && spec.seccomp == Seccomp::Default).then(|| Filter::docker_default(caps)),
+        profile => Some(Filter::custom(profile, caps)?),
+    };
     let tty_size = process.tty.then_some((process.tty_rows, process.tty_columns));
     Ok(Plan {
         args: process.args.clone(),
@@ -163,7 +167,9 @@ pub(super) fn plan(
         first: std::ptr::eq(process, &raw const spec.process),
         uid: user.uid,
         tty_size,
-        filter: filtered.then(|| Filter::docker_default(caps)),
+        filter,
+        apparmor_profile: apparmor::of_process(&spec.apparmor_profile, process.privileged)?.map(str::to_owned),
+        own_ulimits: spec.ulimits.iter().map(|limit| limit.name.clone()).collect(),
         caps,
         no_new_privileges: spec.no_new_privileges,
         oom_score_adj: spec.oom_score_adj,

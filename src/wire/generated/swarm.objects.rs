@@ -703,6 +703,12 @@ pub struct ContainerSpec {
     pub pre_stop: ::prost::alloc::vec::Vec<Hook>,
     #[prost(enumeration = "PullPolicy", optional, tag = "38")]
     pub pull_policy: ::core::option::Option<i32>,
+    /// Feature level 2.
+    #[prost(string, tag = "39")]
+    pub seccomp_profile: ::prost::alloc::string::String,
+    /// Feature level 2.
+    #[prost(string, tag = "40")]
+    pub apparmor_profile: ::prost::alloc::string::String,
 }
 /// --- service ---
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -76,6 +76,8 @@ fn container(text: &str, number: u64) -> ContainerSpec {
         oom_score_adj: -5,
         no_new_privileges: true,
         seccomp: Seccomp::Unconfined,
+        seccomp_profile: text.into(),
+        apparmor_profile: "web".into(),
         privileged: true,
         shm_size_bytes: number,
         host: HostAccess {

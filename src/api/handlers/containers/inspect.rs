@@ -343,7 +343,7 @@ pub async fn inspect(call: Call, server: &Server, id: &str) -> Outcome {
         .set("Platform", "linux")
         .set("MountLabel", "")
         .set("ProcessLabel", "")
-        .set("AppArmorProfile", "")
+        .set("AppArmorProfile", container.host.apparmor_profile.as_str())
         .set("ExecIDs", if execs.is_empty() { Value::Null } else { Value::from(execs) })
         .set("HostConfig", write_host_config(&container))
         .set("GraphDriver", write_graph_driver(&container))

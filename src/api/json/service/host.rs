@@ -38,6 +38,14 @@ pub(super) fn read_host(object: &mut Object, task: &mut TaskSpec) -> Read<()> {
         cgroup: host.word("CgroupnsMode", &CGROUPS)?,
         unmasked: host.bool("Unmasked")?,
     };
+    let profile = host.string("AppArmorProfile")?;
+    if !profile.is_empty() {
+        if container.apparmor_profile == APPARMOR_UNCONFINED {
+            let place = host.path("AppArmorProfile");
+            return Err(ApiError::bad(format!("{place}: cannot be combined with the AppArmor mode \"disabled\"")));
+        }
+        container.apparmor_profile = profile;
+    }
     task.resources.cpu_shares = host.u64("CpuShares")?;
     task.resources.cpuset_cpus = host.string("CpusetCpus")?;
     task.resources.cpuset_mems = host.string("CpusetMems")?;
@@ -80,6 +88,7 @@ pub(super) fn write_host(fields: Fields, task: &TaskSpec) -> Fields {
         .filled("UTSMode", other(word_of(&NAMESPACES, &access.uts), access.uts == Namespace::Private))
         .filled("CgroupnsMode", word_of(&CGROUPS, &access.cgroup))
         .filled("Unmasked", access.unmasked)
+        .filled("AppArmorProfile", named_profile(container))
         .filled("CpuShares", resources.cpu_shares)
         .filled("CpusetCpus", resources.cpuset_cpus.as_str())
         .filled("CpusetMems", resources.cpuset_mems.as_str());
@@ -90,6 +99,11 @@ pub(super) fn write_host(fields: Fields, task: &TaskSpec) -> Fields {
         .filled("PostStart", container.post_start.iter().map(write_hook).collect::<Vec<_>>())
         .filled("PreStop", container.pre_stop.iter().map(write_hook).collect::<Vec<_>>())
         .filled("Host", host)
+}
+
+/// The AppArmor profile, unless it is one of the two that `Privileges.AppArmor.Mode` can express.
+fn named_profile(container: &ContainerSpec) -> &str {
+    if container.apparmor_profile == APPARMOR_UNCONFINED { "" } else { &container.apparmor_profile }
 }
 
 fn write_device(device: &Device) -> Fields {
@@ -116,6 +130,9 @@ pub(super) fn keep_host(old: &TaskSpec, new: &mut TaskSpec) {
     container.post_start.clone_from(&kept.post_start);
     container.pre_stop.clone_from(&kept.pre_stop);
     container.host.clone_from(&kept.host);
+    if container.apparmor_profile.is_empty() {
+        named_profile(kept).clone_into(&mut container.apparmor_profile);
+    }
     new.resources.cpu_shares = old.resources.cpu_shares;
     new.resources.cpuset_cpus.clone_from(&old.resources.cpuset_cpus);
     new.resources.cpuset_mems.clone_from(&old.resources.cpuset_mems);

@@ -5,29 +5,36 @@ use crate::json::container::warn_of_log;
 use crate::json::object::Object;
 use crate::server::error::ApiError;
 use swarm_core::model::*;
-use swarm_core::spec::{host_access, log_driver};
+use swarm_core::spec::{host_access, log_driver, security_profiles};
 use swarm_core::standalone::devices;
 
 /// Characters of a security option that a refusal repeats: it may be a whole profile.
 const OPTION_CHARACTERS_MAX: usize = 60;
 
-/// `no-new-privileges`, and filters that are turned off. No profile of AppArmor and no label of SELinux is ever applied,
-/// so who turns them off has what he wants.
+/// `no-new-privileges`, and the seccomp and AppArmor profiles. No SELinux label is ever applied, so labelling may be
+/// disabled but not configured.
 pub(super) fn read_security(host: &mut Object, container: &mut ContainerSpec) -> Read<()> {
     let place = host.path("SecurityOpt");
     for option in host.strings("SecurityOpt")? {
-        let (name, value) = option.split_once(['=', ':']).unwrap_or((&option, "true"));
-        match (name, value) {
-            ("no-new-privileges", "true" | "false") => container.no_new_privileges = value == "true",
-            ("seccomp", "unconfined") => container.seccomp = Seccomp::Unconfined,
-            ("seccomp", "builtin") | ("apparmor", "unconfined") | ("label", "disable") => {}
+        match option.split_once(['=', ':']) {
+            None if option == "no-new-privileges" => container.no_new_privileges = true,
+            Some(("no-new-privileges", value @ ("true" | "false"))) => container.no_new_privileges = value == "true",
+            Some(("seccomp", value)) if !value.is_empty() => {
+                (container.seccomp, container.seccomp_profile) = match value {
+                    "unconfined" => (Seccomp::Unconfined, String::new()),
+                    "builtin" => (Seccomp::Default, String::new()),
+                    profile => (Seccomp::Default, profile.to_owned()),
+                };
+            }
+            Some(("apparmor", name)) if !name.is_empty() => name.clone_into(&mut container.apparmor_profile),
+            Some(("label", "disable")) => {}
             _ => {
                 let shown: String = option.chars().take(OPTION_CHARACTERS_MAX).collect();
                 return Err(ApiError::bad(format!("{place}: {shown} is not supported")));
             }
         }
     }
-    Ok(())
+    Ok(security_profiles(&place, &place, container)?)
 }
 
 /// Devices and namespaces of the host.

@@ -27,6 +27,17 @@ fn the_level_rises_with_the_last_node_and_until_then_requests_name_the_nodes_to_
 }
 
 #[test]
+fn security_profiles_are_not_stored_while_an_older_manager_could_drop_them() {
+    let world = World::new(1);
+    for (seccomp, apparmor) in [(r#"{"defaultAction": "SCMP_ACT_LOG"}"#, ""), ("", "web")] {
+        let mut spec = replicated("web", "web:1", 1);
+        (spec.task.container.seccomp_profile, spec.task.container.apparmor_profile) = (seccomp.into(), apparmor.into());
+        let error = control::create_service(&world.view(), spec, ServiceId(9), world.now).unwrap_err().to_string();
+        assert!(error.contains("needs cluster feature level 2"), "{error}");
+    }
+}
+
+#[test]
 fn a_raise_is_ignored_if_an_older_node_has_joined_since_it_was_decided() {
     let mut world = World::new(1);
     world.upgrade(1);

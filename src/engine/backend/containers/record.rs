@@ -164,6 +164,15 @@ fn host(spec: &ContainerSpec, notes: &Notes) -> HostSettings {
     };
     let security =
         [(spec.no_new_privileges, "no-new-privileges"), (spec.seccomp == Seccomp::Unconfined, "seccomp=unconfined")];
+    let mut security_options: Vec<String> =
+        security.iter().filter(|(is, _)| *is).map(|(_, word)| (*word).to_owned()).collect();
+    if !spec.seccomp_profile.is_empty() {
+        security_options.push(format!("seccomp={}", spec.seccomp_profile));
+    }
+    let implied = if spec.privileged { model::APPARMOR_UNCONFINED } else { runtime::apparmor::DEFAULT_PROFILE };
+    if !["", implied].contains(&spec.apparmor_profile.as_str()) {
+        security_options.push(format!("apparmor={}", spec.apparmor_profile));
+    }
     let device = |device: &Device| HostDevice {
         host_path: device.host_path.display().to_string(),
         container_path: device.container_path.display().to_string(),
@@ -183,7 +192,8 @@ fn host(spec: &ContainerSpec, notes: &Notes) -> HostSettings {
         oom_score_adj: spec.oom_score_adj,
         privileged: spec.privileged,
         read_only: spec.read_only_rootfs,
-        security_options: security.iter().filter(|(is, _)| *is).map(|(_, word)| (*word).to_owned()).collect(),
+        security_options,
+        apparmor_profile: spec.apparmor_profile.clone(),
         sysctls: spec.sysctls.clone(),
         ulimits: spec.ulimits.iter().map(limit).collect(),
         shm_bytes: if spec.shm_size == 0 { SHM_BYTES } else { spec.shm_size },
