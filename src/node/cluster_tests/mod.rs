@@ -229,7 +229,8 @@ impl Drop for Host {
     }
 }
 
-/// A cluster of these hosts: the first makes it, the others join with these roles.
+/// A cluster of these hosts: the first makes it, the others join with these roles. Returns when all are ready, since a
+/// node that has only joined is not given tasks yet.
 async fn cluster(test: u8, roles: &[NodeRole]) -> Vec<Host> {
     let first = Host::start(test, 1).await;
     first.init().await;
@@ -240,6 +241,8 @@ async fn cluster(test: u8, roles: &[NodeRole]) -> Vec<Host> {
         host.join(&token, &[hosts[0].listen()]).await.unwrap();
         hosts.push(host);
     }
+    let ready = |view: &View| hosts.iter().all(|host| state_of(view, host.id()) == Some(NodeState::Ready));
+    hosts[0].until("all nodes are ready", ready).await;
     hosts
 }
 
