@@ -33,6 +33,8 @@ pub struct HostInfo {
     pub cgroup_version: u8,
     /// Whether disks can be shared by weight.
     pub block_weights: bool,
+    /// The kernel has no memory controller, so memory limits have no effect.
+    pub lacks_memory_controller: bool,
     /// Security options as dockerd words them: `name=seccomp,profile=builtin`.
     pub security_options: Vec<String>,
     pub labels: BTreeMap<String, String>,

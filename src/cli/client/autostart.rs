@@ -1,7 +1,7 @@
 //! Starting the node of this host, for `init` and `join` where none runs.
 
 use crate::client::Client;
-use crate::client::endpoint::{Endpoint, Host};
+use crate::client::endpoint::{DEFAULT_HOST, Endpoint, Host};
 use crate::error::{CliError, Result};
 use std::fs::File;
 use std::io::{ErrorKind, Read as _, Seek as _, SeekFrom};
@@ -16,6 +16,7 @@ const START_TIME_MAX: Duration = Duration::from_secs(60);
 const LOOK_PERIOD: Duration = Duration::from_millis(50);
 /// Part of the log that is searched for the reason when the daemon ends, in bytes.
 const LOG_TAIL_BYTES: u64 = 8 << 10;
+const UNIT: &str = "swarm.service";
 
 /// A client of the daemon; starts the daemon when nobody listens at a socket of this host.
 pub async fn connect_or_start(endpoint: Endpoint) -> Result<Client> {
@@ -32,9 +33,15 @@ pub async fn connect_or_start(endpoint: Endpoint) -> Result<Client> {
     if !nix::unistd::geteuid().is_root() {
         return Err(CliError::Connect { host: host.to_string(), cause: refused });
     }
+    if uses_defaults(host) && has_unit() {
+        return start_unit(endpoint).await;
+    }
     let log = run_dir().join("daemon.log");
     let mut child = spawn(host, &log)?;
     eprintln!("No daemon was running: started \"swarm daemon\" (process {}, log in {})", child.id(), log.display());
+    eprintln!(
+        "Warning: nothing restarts it after a reboot or a crash. Run it as a service, such as the packaged systemd unit."
+    );
     let began = Instant::now();
     loop {
         match Client::connect(endpoint.clone()).await {
@@ -53,6 +60,47 @@ pub async fn connect_or_start(endpoint: Endpoint) -> Result<Client> {
     }
 }
 
+/// Whether the unit's daemon is the one that is asked for. It would not see this process's environment.
+fn uses_defaults(host: &Host) -> bool {
+    let variables = ["SWARM_DATA_DIR", "SWARM_RUN_DIR", "SWARM_CONFIG_FILE"];
+    host.to_string() == DEFAULT_HOST && variables.iter().all(|name| std::env::var_os(name).is_none())
+}
+
+/// A masked unit counts, so that a daemon which an administrator has disabled is not started behind their back.
+fn has_unit() -> bool {
+    Path::new("/run/systemd/system").is_dir()
+        && systemctl(&["show", "--property=LoadState", "--value", UNIT]).is_ok_and(|state| state != "not-found")
+}
+
+/// Returns standard output, or the error message.
+fn systemctl(args: &[&str]) -> std::result::Result<String, String> {
+    let output =
+        Command::new("systemctl").args(args).stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+}
+
+async fn start_unit(endpoint: Endpoint) -> Result<Client> {
+    let failed = |message: String| {
+        CliError::hinted(
+            message,
+            "check the configuration with \"swarm daemon --validate\", and see \"journalctl -u swarm\"",
+        )
+    };
+    systemctl(&["enable", "--now", "--quiet", UNIT])
+        .map_err(|error| failed(format!("cannot start {UNIT}: {error}")))?;
+    eprintln!("No daemon was running: enabled and started {UNIT}");
+    // A unit without Type=notify counts as started before the daemon listens.
+    let began = Instant::now();
+    loop {
+        match Client::connect(endpoint.clone()).await {
+            Err(CliError::Connect { .. }) if began.elapsed() < START_TIME_MAX => tokio::time::sleep(LOOK_PERIOD).await,
+            Err(CliError::Connect { .. }) => return Err(failed(format!("{UNIT} is not listening on {DEFAULT_HOST}"))),
+            other => return other,
+        }
+    }
+}
+
 /// As the daemon's own default.
 fn run_dir() -> PathBuf {
     std::env::var_os("SWARM_RUN_DIR").map_or_else(|| PathBuf::from("/run/swarm"), PathBuf::from)
@@ -67,7 +115,11 @@ fn spawn(host: &Host, log: &Path) -> Result<Child> {
     let exe = std::env::current_exe()
         .map_err(|error| CliError::usage(format!("cannot find the swarm executable: {error}")))?;
     let mut command = Command::new(exe);
-    command.args(["daemon", "-H", &host.to_string()]).current_dir("/");
+    command.arg("daemon").current_dir("/");
+    // The flag would override the addresses in the configuration file.
+    if host.to_string() != DEFAULT_HOST {
+        command.args(["-H", &host.to_string()]);
+    }
     command.env_remove(crate::commands::backup::PASSPHRASE_VARIABLE);
     command.stdin(Stdio::null()).stdout(file).stderr(again);
     // SAFETY: between fork and exec only setsid is called, which is async-signal-safe and allocates nothing.

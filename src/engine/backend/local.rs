@@ -30,7 +30,8 @@ impl BoundLocal {
 
 impl Host for BoundLocal {
     fn info(&self) -> Answer<'_, HostInfo> {
-        Box::pin(async { Ok((*self.info).clone()) })
+        let insecure_registries = self.engine.images.insecure_registries();
+        Box::pin(async { Ok(HostInfo { insecure_registries, ..(*self.info).clone() }) })
     }
 
     fn disk_usage(&self) -> Answer<'_, DiskUsage> {

@@ -1,6 +1,6 @@
 //! Implements the API's [`Local`](api::backend::Local) backend: the containers, images, volumes and networks of this host.
 
-mod containers;
+pub(crate) mod containers;
 mod images;
 mod local;
 mod networks;

@@ -17,6 +17,7 @@ mod prepare;
 mod probe;
 mod pull_progress;
 mod secrets;
+mod shutdown;
 pub(crate) mod spec;
 
 pub use api_socket::OwnApi;
@@ -24,6 +25,7 @@ pub use events::{Check, Checks, Event, Events, now_ns};
 pub use metadata::{NetworkNote, Notes};
 pub use net::{Net, NetSettings};
 pub use secrets::SecretFiles;
+pub use shutdown::stop_all;
 
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;

@@ -3,7 +3,7 @@
 //! Owns everything written below the container's cgroup directories, on cgroup v1 (also hybrid) and v2. Called by
 //! the shim (create, limits, device rules, OOM count, removal) and by the daemon (figures, freezing, killing what a
 //! dead shim left). libcontainer only moves the first process in; it never sets a limit here.
-//! Must never touch a cgroup outside the parent it was given, but for `make_room` inside a container.
+//! Must never touch a cgroup outside the parent it was given, but for `make_room` inside a container or unit.
 
 mod bpf;
 mod devices;
@@ -400,6 +400,9 @@ impl Cgroup {
         make_room(root)?;
         let mut dir = root.to_owned();
         for part in self.path.components() {
+            if dir.extension().is_some_and(|extension| extension == "service") {
+                make_room(&dir)?; // A delegated systemd unit has its main process at the top.
+            }
             let wanted = std::fs::read_to_string(dir.join("cgroup.controllers")).unwrap_or_default();
             for name in wanted.split_whitespace() {
                 // A controller that cannot be turned on is reported when a limit needs it.

@@ -8,6 +8,7 @@
 mod exec;
 mod figures;
 mod files;
+mod foreign;
 mod held;
 mod kept;
 mod link;
@@ -42,6 +43,7 @@ use crate::shim::Arguments;
 use crate::shim::lease::Lease;
 use crate::shim::protocol::{EXIT_FILE, LOG_FILE, Request, Response, SPEC_FILE};
 use crate::spec::ContainerSpec;
+use foreign::ForeignCgroups;
 use link::Link;
 use spawner::Spawner;
 use watch::Watches;
@@ -133,6 +135,7 @@ pub struct Containers {
 struct Inner {
     options: ContainersOptions,
     hierarchy: Hierarchy,
+    foreign: ForeignCgroups,
     spawner: Spawner,
     watches: Watches,
     /// Copies to and from containers that are under way.
@@ -169,7 +172,8 @@ impl Containers {
         };
         let spawner = Spawner::new(options.shim_command.clone());
         let files = Arc::new(Semaphore::new(files::FILES_AT_ONCE_MAX));
-        Ok(Self { inner: Arc::new(Inner { options, hierarchy, spawner, watches: Watches::default(), files }) })
+        let foreign = ForeignCgroups::scan(&options.run_dir, &options.cgroup_parent);
+        Ok(Self { inner: Arc::new(Inner { options, hierarchy, foreign, spawner, watches: Watches::default(), files }) })
     }
 
     /// Makes a container; its program waits for [`Self::start`].
@@ -216,6 +220,7 @@ impl Containers {
     /// Makes a shim and reads its one line.
     async fn spawn_shim(&self, id: &str, state_dir: &Path, run_dir: &Path) -> Result<Response> {
         let failed = |message: String| Error::Create { id: id.to_owned(), message };
+        self.inner.foreign.forget(id);
         let arguments = Arguments {
             id: id.to_owned(),
             state_dir: state_dir.to_owned(),
@@ -385,6 +390,14 @@ impl Containers {
         check_id(id)?;
         let path = self.state_dir(id).join(EXIT_FILE);
         crate::shim::exit_file::read(&self.state_dir(id), &self.run_dir(id)).map_err(io_error("read", &path))
+    }
+
+    /// Records that the container is about to be stopped without a daemon. Its exit then has an error whatever the code,
+    /// so that the next daemon does not take it for finished work.
+    pub fn mark_interrupted(&self, id: &str) -> Result<()> {
+        check_id(id)?;
+        let dir = self.state_dir(id);
+        crate::shim::exit_file::mark_interrupted(&dir).map_err(io_error("write to", &dir))
     }
 
     /// Stops every process of the container where it stands.
@@ -561,7 +574,7 @@ impl Containers {
 
     fn cgroup(&self, id: &str) -> Result<Cgroup> {
         check_id(id)?;
-        let path = format!("{}/{id}", self.inner.options.cgroup_parent);
+        let path = self.inner.foreign.path(id).unwrap_or_else(|| format!("{}/{id}", self.inner.options.cgroup_parent));
         Ok(Cgroup::new(self.inner.hierarchy.clone(), &path)?)
     }
 }

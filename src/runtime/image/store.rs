@@ -238,6 +238,16 @@ impl State {
 }
 
 impl ImageStore {
+    /// The registries that may be reached over plain HTTP.
+    pub fn insecure_registries(&self) -> Vec<String> {
+        self.inner.registries.insecure()
+    }
+
+    /// Replaces that list for pulls and pushes that start from now on.
+    pub fn set_insecure_registries(&self, hosts: Vec<String>) {
+        self.inner.registries.set_insecure(hosts);
+    }
+
     /// Opens the store in `dir`, makes it if needed, and clears away what a killed process left.
     ///
     /// Errors: [`ImageError::Locked`] if another process has it; [`ImageError::BadStoreFile`].

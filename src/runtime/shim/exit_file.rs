@@ -8,6 +8,14 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+/// An empty file in the state directory; see [`mark_interrupted`].
+const INTERRUPTED_FILE: &str = "interrupted";
+
+/// Makes [`read`] report the exit as an error. For containers that run once: the mark is never removed.
+pub(crate) fn mark_interrupted(state_dir: &Path) -> io::Result<()> {
+    fs::write(state_dir.join(INTERRUPTED_FILE), "")
+}
+
 /// Writes the record atomically. `writer` names the temporary file, because shim and daemon may both write.
 pub(crate) fn write(state_dir: &Path, run_dir: &Path, exit: &Exit, writer: &str) -> io::Result<()> {
     let text = serde_json::to_vec(exit)?;
@@ -31,8 +39,13 @@ pub(crate) fn write(state_dir: &Path, run_dir: &Path, exit: &Exit, writer: &str)
 /// Reads the record; `None` if there is none or it is damaged.
 pub(crate) fn read(state_dir: &Path, run_dir: &Path) -> io::Result<Option<Exit>> {
     for dir in [state_dir, run_dir] {
-        match fs::read(dir.join(EXIT_FILE)).map(|text| serde_json::from_slice(&text)) {
-            Ok(Ok(exit)) => return Ok(Some(exit)),
+        match fs::read(dir.join(EXIT_FILE)).map(|text| serde_json::from_slice::<Exit>(&text)) {
+            Ok(Ok(mut exit)) => {
+                if exit.error.is_none() && state_dir.join(INTERRUPTED_FILE).exists() {
+                    exit.error = Some(format!("stopped by a shutdown of the host (exit {})", exit.code));
+                }
+                return Ok(Some(exit));
+            }
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(Err(_)) | Err(_) => {}
         }

@@ -132,12 +132,13 @@ async fn a_record_that_was_not_written_to_its_end_is_none() {
 #[tokio::test]
 async fn a_shim_ignores_what_is_meant_for_the_daemon() {
     let host = Host::new().await;
-    host.run("a", &host.shell("echo up; sleep 0.3; exit 6")).await;
+    host.run("a", &host.shell("until [ -e /go ]; do sleep 0.01; done; exit 6")).await;
     let text = std::fs::read_to_string(host.dir.path().join("run/a/shim.pid")).expect("shim.pid");
     let shim: i32 = text.split_whitespace().next().and_then(|text| text.parse().ok()).expect("a number");
     for signal in [nix::sys::signal::SIGTERM, nix::sys::signal::SIGINT, nix::sys::signal::SIGHUP] {
         nix::sys::signal::kill(nix::unistd::Pid::from_raw(shim), signal).expect("signal");
     }
+    std::fs::write(host.rootfs.join("go"), "").expect("write");
     assert_eq!(host.wait("a").await.code, 6);
 }
 
@@ -215,4 +216,21 @@ async fn logs_are_followed_through_rotations_and_cut_as_asked() {
     let since = read(LogOptions { since_ns: Some(middle), ..Default::default() }).await;
     let until = read(LogOptions { until_ns: Some(middle - 1), ..Default::default() }).await;
     assert_eq!(since.len() + until.len(), later.len());
+}
+
+#[tokio::test]
+async fn a_container_stays_managed_when_the_cgroup_parent_changes() {
+    let host = Host::new().await;
+    host.run("a", &host.shell("sleep 1000")).await;
+    let (old, new) = (&host.cgroup_parent, format!("{}/moved", host.cgroup_parent));
+    let next = runtime::Containers::open(support::options(host.dir.path(), &new)).await.expect("open");
+    next.pause("a").await.expect("pause");
+    assert!(host.containers.is_paused("a"));
+    next.kill("a").await.expect("kill");
+
+    next.make_again("a").await.expect("create again");
+    next.start("a").await.expect("start");
+    assert!(cgroup_dirs(&format!("{old}/a")).is_empty() && !cgroup_dirs(&format!("{new}/a")).is_empty());
+    next.pause("a").await.expect("pause under the new parent");
+    next.kill("a").await.expect("kill");
 }

@@ -2,6 +2,7 @@
 
 use crate::daemon::DaemonArgs;
 use api::backend::HostInfo;
+use runtime::cgroup::Hierarchy;
 use std::collections::BTreeMap;
 use swarm_core::model::{NodeDescription, Platform, Resources};
 
@@ -27,6 +28,9 @@ pub fn info(args: &DaemonArgs, description: &NodeDescription, labels: BTreeMap<S
     let uname = nix::sys::utsname::uname().ok();
     let word = |text: Option<&std::ffi::OsStr>| text.map(|t| t.to_string_lossy().into_owned()).unwrap_or_default();
     let unified = std::path::Path::new("/sys/fs/cgroup/cgroup.controllers").exists();
+    let apparmor = runtime::apparmor::is_enabled().then_some("name=apparmor");
+    let lacks_memory_controller = Hierarchy::known().is_ok_and(|hierarchy| !hierarchy.has_memory_controller());
+    let warning = "WARNING: No memory limit support: add cgroup_enable=memory to the kernel command line";
     HostInfo {
         hostname: description.hostname.clone(),
         daemon_id: daemon_id(),
@@ -44,10 +48,11 @@ pub fn info(args: &DaemonArgs, description: &NodeDescription, labels: BTreeMap<S
         cgroup_driver: "cgroupfs".to_owned(),
         cgroup_version: if unified { 2 } else { 1 },
         block_weights: block_weights(unified),
-        security_options: vec!["name=seccomp,profile=builtin".to_owned()],
+        lacks_memory_controller,
+        security_options: apparmor.into_iter().chain(["name=seccomp,profile=builtin"]).map(str::to_owned).collect(),
         labels,
         insecure_registries: args.insecure_registries.clone(),
-        warnings: Vec::new(),
+        warnings: lacks_memory_controller.then(|| warning.to_owned()).into_iter().collect(),
     }
 }
 

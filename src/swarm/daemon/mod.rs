@@ -1,19 +1,28 @@
 //! `swarm daemon`: the node of this host and the API on its socket.
 
+mod args;
 pub mod backend;
+mod config;
 mod host;
 mod listener;
+mod log;
+mod offline;
+mod reload;
+mod systemd;
+
+pub use args::{DaemonArgs, TlsArgs};
+pub use config::configured_data_dir;
 
 use backend::{BoundCluster, connections};
-use clap::Args;
-use cli::tls;
 use engine::backend::BoundLocal;
 use engine::standalone::{Standalone, StandaloneOptions};
 use engine::tasks::{Events, LocalEngine, Net, NetSettings, OwnApi, SecretFiles};
-use listener::{Address, Doors, Given, Group, Reception, Settings, certificate};
+use listener::{Address, Doors, Given, Group, Settings, certificate};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use node::clock::Clock;
 use node::disk::{DataDir, DirLock};
 use node::node::{Node, NodeOptions};
+use reload::Reloader;
 use runtime::image::{ImageStore, StoreOptions};
 use runtime::renewed::Renewed;
 use runtime::volumes::Volumes;
@@ -22,116 +31,62 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::os::fd::{FromRawFd as _, OwnedFd};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use swarm_core::model::NodeDescription;
+use systemd::Notifier;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tracing_subscriber::EnvFilter;
 
-/// Arguments of the daemon.
-#[derive(Clone, Debug, Args)]
-pub struct DaemonArgs {
-    /// Directory for persistent state
-    #[arg(long, value_name = "DIR", default_value = "/var/lib/swarm", env = "SWARM_DATA_DIR")]
-    pub data_dir: PathBuf,
-    /// Directory for runtime files, which do not survive a reboot
-    #[arg(long, value_name = "DIR", default_value = "/run/swarm", env = "SWARM_RUN_DIR")]
-    pub run_dir: PathBuf,
-    /// Address to serve the API on: unix://PATH, tcp://HOST:PORT or fd:// (repeatable)
-    #[arg(
-        short = 'H',
-        long = "host",
-        alias = "socket",
-        value_name = "ADDRESS",
-        default_value = "unix:///run/swarm/swarm.sock"
-    )]
-    pub hosts: Vec<String>,
-    /// Group whose members may use the Unix socket [default: swarm, if that group exists]
-    #[arg(short = 'G', long, value_name = "GROUP")]
-    pub group: Option<String>,
-    #[command(flatten)]
-    pub tls: TlsArgs,
-    /// Allow plain HTTP for this registry (repeatable)
-    #[arg(long = "insecure-registry", value_name = "HOST[:PORT]")]
-    pub insecure_registries: Vec<String>,
-    /// Set an engine label on this node (repeatable)
-    #[arg(long = "label", value_name = "KEY=VALUE")]
-    pub labels: Vec<String>,
-    /// Advertise a generic resource of this node, KIND=AMOUNT or KIND=NAME (repeatable)
-    #[arg(long = "node-generic-resource", value_name = "KIND=VALUE")]
-    pub generic_resources: Vec<String>,
-    /// Number of threads that encrypt and forward overlay traffic [default: half the cores, from 2 to 8; 1 on a single
-    /// core]
-    #[arg(long, value_name = "N", env = "SWARM_DATA_PATH_SHARDS", value_parser = clap::value_parser!(u8).range(1..=i64::from(overlay::SHARDS_MAX)))]
-    pub data_path_shards: Option<u8>,
-    /// Disable BIG TCP (GSO packets over 64 KiB) from containers: slower, but each network gets its own queue to other
-    /// hosts
-    #[arg(long, env = "SWARM_NO_BIG_TSO")]
-    pub no_big_tso: bool,
-    /// Log level: error, warn, info, debug or trace
-    #[arg(short = 'l', long = "log-level", default_value = "info", env = "SWARM_LOG")]
-    pub log_level: String,
-    /// Log format
-    #[arg(long = "log-format", default_value = "text", value_parser = ["text", "json"])]
-    pub log_format: String,
-}
+/// `EX_CONFIG` of sysexits(3). The systemd unit does not restart a daemon that exits with it.
+const EXIT_BAD_CONFIG: u8 = 78;
+/// The kernel's default `fs.nr_open`.
+const OPEN_FILES_MAX: u64 = 1 << 20;
 
-/// How the API is served over TCP: always with TLS, and to those alone who show who they are.
-#[derive(Clone, Debug, Args)]
-pub struct TlsArgs {
-    /// Give full API access over TCP to clients with a certificate from this CA [default: the cluster's CA, with access
-    /// tokens]
-    #[arg(long, value_name = "FILE", requires_all = ["tlscert", "tlskey"])]
-    pub tlscacert: Option<PathBuf>,
-    /// Server certificate for the TCP listener
-    #[arg(long, value_name = "FILE", requires_all = ["tlscacert", "tlskey"])]
-    pub tlscert: Option<PathBuf>,
-    /// Private key of the server certificate
-    #[arg(long, value_name = "FILE", requires_all = ["tlscacert", "tlscert"])]
-    pub tlskey: Option<PathBuf>,
-    /// Additional DNS name or IP address for the server certificate that the cluster issues (repeatable)
-    #[arg(long = "tls-san", value_name = "NAME", conflicts_with = "tlscert")]
-    pub names: Vec<String>,
-    /// Accepted for compatibility with dockerd; client verification cannot be turned off
-    #[arg(long, hide = true)]
-    pub tlsverify: bool,
-}
-
-impl TlsArgs {
-    /// The operator's settings; `None` where the cluster makes them.
-    fn given(&self) -> Result<Option<Reception>, String> {
-        let (Some(ca), Some(certificate), Some(key)) = (&self.tlscacert, &self.tlscert, &self.tlskey) else {
-            return Ok(None);
-        };
-        let own = tls::Pair { certificate: certificate.clone(), key: key.clone() };
-        let tls = tls::server(ca, &own).map_err(|error| error.to_string())?;
-        Ok(Some(Reception { tls: Arc::new(tls), operators_own: true }))
-    }
-}
-
-/// Runs the daemon until SIGTERM or SIGINT. Containers go on when it ends.
-pub fn run(args: DaemonArgs) -> ExitCode {
+/// Runs the daemon until SIGTERM or SIGINT. Containers keep running when it exits, unless the host is shutting down.
+pub fn run(flags: DaemonArgs) -> ExitCode {
     let sockets = close_inherited();
-    if let Err(words) = start_log(&args) {
-        eprintln!("swarm daemon: {words}");
-        return ExitCode::FAILURE;
-    }
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            eprintln!("swarm daemon: cannot start the async runtime: {error}");
-            return ExitCode::FAILURE;
-        }
+    // SAFETY: the process still has one thread.
+    let notifier = unsafe { Notifier::take_from_environment() };
+    let (result, failure) = match config::apply(&flags) {
+        Ok(args) => (start(flags, args, sockets, notifier), ExitCode::FAILURE),
+        Err(error) => (Err(error.to_string()), ExitCode::from(EXIT_BAD_CONFIG)),
     };
-    match runtime.block_on(serve(args, sockets)) {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(words) => {
-            eprintln!("swarm daemon: {words}");
-            ExitCode::FAILURE
+        Err(message) => {
+            eprintln!("swarm daemon: {message}");
+            failure
         }
+    }
+}
+
+/// `args` is `flags` merged with the configuration file.
+fn start(flags: DaemonArgs, args: DaemonArgs, sockets: Vec<OwnedFd>, notifier: Notifier) -> Result<(), String> {
+    if args.validate {
+        return args.check().map(|()| cli::output::table::write_out("configuration OK\n"));
+    }
+    let log = log::start(&args)?;
+    if !nix::unistd::geteuid().is_root() {
+        return Err("must run as root to create namespaces, mounts and cgroups".to_owned());
+    }
+    raise_open_files_limit();
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
+    if args.stop_containers || args.cleanup {
+        return runtime.block_on(offline::run(&args));
+    }
+    runtime.block_on(async { serve(Reloader::new(flags, args.clone(), log)?, args, sockets, notifier).await })
+}
+
+/// A login shell's soft limit of 1,024 would be reached at about 300 tasks.
+fn raise_open_files_limit() {
+    let raised = getrlimit(Resource::RLIMIT_NOFILE)
+        .and_then(|(soft, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard.min(OPEN_FILES_MAX).max(soft), hard));
+    if let Err(error) = raised {
+        tracing::warn!(%error, "cannot raise the limit of open files");
     }
 }
 
@@ -150,35 +105,18 @@ fn close_inherited() -> Vec<OwnedFd> {
     numbers.map(|number| unsafe { OwnedFd::from_raw_fd(number) }).collect()
 }
 
-fn start_log(args: &DaemonArgs) -> Result<(), String> {
-    let filter = EnvFilter::try_new(&args.log_level)
-        .map_err(|error| format!("invalid log level \"{}\": {error}", args.log_level))?;
-    let log = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(|| cli::output::escape::LogLines(std::io::stderr()))
-        .with_ansi(false);
-    match args.log_format.as_str() {
-        "json" => log.json().init(),
-        _ => log.init(),
-    }
-    Ok(())
-}
-
 fn line(what: &str, error: &dyn std::error::Error) -> String {
     format!("{what}: {}", node::error::chain(error))
 }
 
-async fn serve(args: DaemonArgs, sockets: Vec<OwnedFd>) -> Result<(), String> {
-    if !nix::unistd::geteuid().is_root() {
-        return Err("must run as root to create namespaces, mounts and cgroups".to_owned());
-    }
-    let addresses = args.hosts.iter().map(|text| Address::parse(text)).collect::<Result<Vec<_>, _>>()?;
+async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, notifier: Notifier) -> Result<(), String> {
+    let addresses = args.addresses()?;
     let group = Group::find(args.group.as_deref())?;
     let given = args.tls.given()?;
     for dir in [&args.data_dir, &args.run_dir] {
         std::fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
     }
-    let labels = parse_labels(&args.labels)?;
+    let labels = args.engine_labels()?;
     let clock = Clock::new();
     let stop = CancellationToken::new();
     let dir = DataDir::open_soon(&args.data_dir).await.map_err(|error| node::error::chain(&error))?;
@@ -217,7 +155,7 @@ async fn serve(args: DaemonArgs, sockets: Vec<OwnedFd>) -> Result<(), String> {
         None => watch::Sender::new(None).subscribe(),
     };
     let ports = api::Ports {
-        cluster: Arc::new(BoundCluster::new(node.clone(), clock)),
+        cluster: Arc::new(BoundCluster::new(node.clone(), clock).on_host(args.data_dir.clone(), engine.net.clone())),
         local: Arc::new(BoundLocal::new(engine.clone(), standalone, info)),
     };
     let mut doors = open_doors(&addresses, sockets, group, &settings).await?;
@@ -225,14 +163,25 @@ async fn serve(args: DaemonArgs, sockets: Vec<OwnedFd>) -> Result<(), String> {
     tracing::info!(at = args.hosts.join(", "), version = crate::VERSION, "API is listening");
     tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_volume_mover(ports.clone())));
     let api = tokio::spawn(api::serve(doors, connections(carried), ports, stop.clone()));
-    wait_for_end().await?;
-    tracing::info!("shutting down; containers keep running");
+    tokio::spawn(reloader.run(engine.images.clone()));
+    // Before systemd learns that the daemon is ready, and may stop it.
+    let end = wait_for_end()?;
+    notifier.ready();
+    end.await;
+    notifier.stopping();
+    let host_stops = notifier.host_is_shutting_down().await;
+    tracing::info!("shutting down; {}", if host_stops { "stopping all containers" } else { "containers keep running" });
     stop.cancel();
     done.wait().await;
     if let Err(error) = api.await {
         tracing::error!(%error, "API server failed");
     }
     close_doors(addresses, &engine);
+    if host_stops {
+        // Here and not only in swarm-containers.service, because this process carries their traffic to other hosts.
+        notifier.allow_time_to_stop_containers();
+        offline::stop_containers(&engine.containers).await?;
+    }
     drop(run_lock);
     Ok(())
 }
@@ -294,14 +243,15 @@ async fn open_doors(
     Ok(doors)
 }
 
-async fn wait_for_end() -> Result<(), String> {
+fn wait_for_end() -> Result<impl Future<Output = ()>, String> {
     let handler = |kind| signal(kind).map_err(|error| format!("cannot install signal handlers: {error}"));
     let (mut term, mut int) = (handler(SignalKind::terminate())?, handler(SignalKind::interrupt())?);
-    tokio::select! {
-        _ = term.recv() => {}
-        _ = int.recv() => {}
-    }
-    Ok(())
+    Ok(async move {
+        tokio::select! {
+            _ = term.recv() => {}
+            _ = int.recv() => {}
+        }
+    })
 }
 
 async fn start_engine(
@@ -317,14 +267,7 @@ async fn start_engine(
         .await
         .map_err(|error| line("cannot open the image store", &error))?
         .map_err(|error| format!("cannot open the image store: {}", error.one_line()))?;
-    let exe = std::env::current_exe().map_err(|error| line("cannot find the swarm executable", &error))?;
-    let containers = Containers::open(ContainersOptions {
-        state_dir: data.join("containers"),
-        run_dir: args.run_dir.join("containers"),
-        shim_command: vec![exe.into_os_string(), OsString::from("shim")],
-        cgroup_parent: cgroup_parent(&instance),
-    });
-    let containers = containers.await.map_err(|error| line("cannot open the container store", &error))?;
+    let containers = open_containers(args, systemd::containers_cgroup().unwrap_or_default()).await?;
     let held =
         containers.let_go_all().await.map_err(|error| line("cannot resume containers paused for a commit", &error))?;
     for id in held {
@@ -337,10 +280,7 @@ async fn start_engine(
     let keys =
         overlay::keys::Keys::open(&network).map_err(|error| line("cannot load the overlay network key", &error))?;
     let mut description = host::description(labels);
-    for text in &args.generic_resources {
-        let added = description.resources.add_generic(text);
-        added.map_err(|error| format!("--node-generic-resource: {error}"))?;
-    }
+    args.add_generic_resources(&mut description.resources)?;
     description.wireguard_port = overlay::PORT_DEFAULT;
     let net = Net::new(
         NetSettings {
@@ -357,6 +297,18 @@ async fn start_engine(
     Ok((LocalEngine { images, containers, volumes, net, events, secrets, run_dir, own_api }, description))
 }
 
+/// New containers get their cgroups below `base`; an empty one is the root of the hierarchy.
+async fn open_containers(args: &DaemonArgs, base: String) -> Result<Containers, String> {
+    let exe = std::env::current_exe().map_err(|error| line("cannot find the swarm executable", &error))?;
+    let containers = Containers::open(ContainersOptions {
+        state_dir: args.data_dir.join("containers"),
+        run_dir: args.run_dir.join("containers"),
+        shim_command: vec![exe.into_os_string(), OsString::from("shim")],
+        cgroup_parent: base + &cgroup_parent(&instance(&args.data_dir)),
+    });
+    containers.await.map_err(|error| line("cannot open the container store", &error))
+}
+
 /// Tells the daemons of one host apart, the same after a restart: from the data directory.
 pub(crate) fn instance(data_dir: &Path) -> String {
     let path = data_dir.canonicalize().unwrap_or_else(|_| data_dir.to_owned());
@@ -367,12 +319,4 @@ pub(crate) fn instance(data_dir: &Path) -> String {
 /// The control group that the containers of an instance are in, in each hierarchy.
 pub(crate) fn cgroup_parent(instance: &str) -> String {
     format!("/swarm-{instance}")
-}
-
-fn parse_labels(labels: &[String]) -> Result<BTreeMap<String, String>, String> {
-    let one = |label: &String| match label.split_once('=') {
-        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        Some(_) | None => Err(format!("--label {label} is not KEY=VALUE")),
-    };
-    labels.iter().map(one).collect()
 }

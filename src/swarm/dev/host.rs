@@ -54,6 +54,8 @@ pub(super) fn start(cluster: &mut Cluster, index: u8, options: Option<Vec<String
         .arg(format!("unix://{}", host.socket.display()))
         .args(&host.daemon_options)
         .env(MARK, cluster.state.name.mark())
+        // The machine's own configuration is not meant for these hosts.
+        .env("SWARM_CONFIG_FILE", "/dev/null")
         .env_remove("DOCKER_HOST")
         .env_remove("SWARM_HOST")
         .current_dir("/")

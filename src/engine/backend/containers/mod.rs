@@ -293,7 +293,7 @@ fn signal_number(name: &str) -> Result<i32, Failure> {
 }
 
 /// How long a container that is stopped may take (API `ContainerStop`, "t").
-fn grace(timeout_s: Option<i64>) -> Duration {
+pub(crate) fn grace(timeout_s: Option<i64>) -> Duration {
     match timeout_s {
         None => GRACE,
         // -1 in Docker's words: it is never killed.

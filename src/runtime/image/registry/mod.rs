@@ -45,11 +45,13 @@ pub(crate) struct Endpoint {
     pub plain_http: bool,
 }
 
-type ClientKey = (String, [u8; 32]);
+type ClientKey = (Endpoint, [u8; 32]);
 
 /// All registries this node talks to.
 pub(crate) struct Registries {
     options: StoreOptions,
+    /// Starts as `options.insecure_registries`, and can be replaced.
+    insecure: Mutex<Vec<String>>,
     /// Credentials are given to one client each: a client sends them to its registry only.
     clients: Mutex<HashMap<ClientKey, Arc<RegistryClient>>>,
     downloads: Semaphore,
@@ -67,6 +69,7 @@ impl std::fmt::Debug for Registries {
 impl Registries {
     pub(crate) fn new(options: StoreOptions) -> Self {
         Self {
+            insecure: Mutex::new(options.insecure_registries.clone()),
             options,
             clients: Mutex::default(),
             downloads: Semaphore::new(DOWNLOADS_MAX),
@@ -74,6 +77,14 @@ impl Registries {
             pulls: pull::Pulls::default(),
             locks: download::KeyLocks::default(),
         }
+    }
+
+    pub(crate) fn insecure(&self) -> Vec<String> {
+        self.insecure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn set_insecure(&self, hosts: Vec<String>) {
+        *self.insecure.lock().unwrap_or_else(PoisonError::into_inner) = hosts;
     }
 
     fn policy(&self) -> &RetryPolicy {
@@ -91,12 +102,12 @@ impl Registries {
     }
 
     fn is_plain_http(&self, host: &str) -> bool {
-        is_loopback(host) || self.options.insecure_registries.iter().any(|listed| listed == host)
+        is_loopback(host) || self.insecure().iter().any(|listed| listed == host)
     }
 
     /// The kept client for these credentials, or a new one.
     fn client(&self, endpoint: &Endpoint, auth: Option<&RegistryAuth>) -> Result<Arc<RegistryClient>> {
-        let key = (endpoint.host.clone(), RegistryAuth::fingerprint(auth));
+        let key = (endpoint.clone(), RegistryAuth::fingerprint(auth));
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(client) = clients.get(&key) {
             return Ok(client.clone());
@@ -149,6 +160,18 @@ mod endpoint_tests {
         for host in ["reg.lan", "128.0.0.1", "localhost.example", "docker.io", "[2001:db8::1]:5000"] {
             assert!(!registries.is_plain_http(host), "{host}");
         }
+    }
+
+    #[test]
+    fn a_registry_taken_off_the_insecure_list_does_not_get_its_plain_http_client_again() {
+        let registries = Registries::new(StoreOptions::default());
+        let reference = Reference::parse("reg.lan:5000/web").expect("a reference");
+        let client = || registries.client(&registries.endpoints(&reference)[0], None).expect("a client");
+        registries.set_insecure(vec!["reg.lan:5000".into()]);
+        let plain = client();
+        assert!(registries.is_plain_http("reg.lan:5000") && Arc::ptr_eq(&plain, &client()));
+        registries.set_insecure(Vec::new());
+        assert!(!registries.is_plain_http("reg.lan:5000") && !Arc::ptr_eq(&plain, &client()));
     }
 
     #[test]

@@ -1,0 +1,171 @@
+//! Command-line options of `swarm daemon`.
+
+use super::listener::{Address, Group, Reception};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+use cli::tls;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use swarm_core::model::Resources;
+
+pub(super) const DATA_DIR: &str = "/var/lib/swarm";
+
+/// Arguments of the daemon.
+#[derive(Clone, Debug, Args)]
+pub struct DaemonArgs {
+    // First, because clap removes each value from the matches as it fills a field.
+    #[command(flatten)]
+    pub(super) explicit: Explicit,
+    /// Configuration file; flags override it [default: /etc/swarm/daemon.json, if it exists]
+    #[arg(long, value_name = "FILE", env = "SWARM_CONFIG_FILE")]
+    pub config_file: Option<PathBuf>,
+    /// Check the configuration and exit
+    #[arg(long, conflicts_with_all = ["stop_containers", "cleanup"])]
+    pub validate: bool,
+    /// Stop all containers gracefully and exit; no daemon may be running
+    #[arg(long, conflicts_with = "cleanup")]
+    pub stop_containers: bool,
+    /// Stop all containers, remove their firewall rules, interfaces, mounts and cgroups, and exit; keeps the data
+    /// directory; no daemon may be running
+    #[arg(long)]
+    pub cleanup: bool,
+    /// Directory for persistent state
+    #[arg(long, value_name = "DIR", default_value = DATA_DIR, env = "SWARM_DATA_DIR")]
+    pub data_dir: PathBuf,
+    /// Directory for runtime files, which do not survive a reboot
+    #[arg(long, value_name = "DIR", default_value = "/run/swarm", env = "SWARM_RUN_DIR")]
+    pub run_dir: PathBuf,
+    /// Address to serve the API on: unix://PATH, tcp://HOST:PORT or fd:// (repeatable)
+    #[arg(
+        short = 'H',
+        long = "host",
+        alias = "socket",
+        value_name = "ADDRESS",
+        default_value = "unix:///run/swarm/swarm.sock"
+    )]
+    pub hosts: Vec<String>,
+    /// Group whose members may use the Unix socket [default: swarm, if that group exists]
+    #[arg(short = 'G', long, value_name = "GROUP")]
+    pub group: Option<String>,
+    #[command(flatten)]
+    pub tls: TlsArgs,
+    /// Allow plain HTTP for this registry (repeatable)
+    #[arg(long = "insecure-registry", value_name = "HOST[:PORT]")]
+    pub insecure_registries: Vec<String>,
+    /// Set an engine label on this node (repeatable)
+    #[arg(long = "label", value_name = "KEY=VALUE")]
+    pub labels: Vec<String>,
+    /// Advertise a generic resource of this node, KIND=AMOUNT or KIND=NAME (repeatable)
+    #[arg(long = "node-generic-resource", value_name = "KIND=VALUE")]
+    pub generic_resources: Vec<String>,
+    /// Number of threads that encrypt and forward overlay traffic [default: half the cores, from 2 to 8; 1 on a single
+    /// core]
+    #[arg(long, value_name = "N", env = "SWARM_DATA_PATH_SHARDS", value_parser = clap::value_parser!(u8).range(1..=i64::from(overlay::SHARDS_MAX)))]
+    pub data_path_shards: Option<u8>,
+    /// Disable BIG TCP (GSO packets over 64 KiB) from containers: slower, but each network gets its own queue to other
+    /// hosts
+    #[arg(long, env = "SWARM_NO_BIG_TSO")]
+    pub no_big_tso: bool,
+    /// Log level: error, warn, info, debug or trace
+    #[arg(short = 'l', long = "log-level", default_value = "info", env = "SWARM_LOG")]
+    pub log_level: String,
+    /// Log format
+    #[arg(long = "log-format", default_value = "text", value_parser = ["text", "json"])]
+    pub log_format: String,
+}
+
+/// How the API is served over TCP: always with TLS, and to those alone who show who they are.
+#[derive(Clone, Debug, Args)]
+pub struct TlsArgs {
+    /// Give full API access over TCP to clients with a certificate from this CA [default: the cluster's CA, with access
+    /// tokens]
+    #[arg(long, value_name = "FILE", requires_all = ["tlscert", "tlskey"])]
+    pub tlscacert: Option<PathBuf>,
+    /// Server certificate for the TCP listener
+    #[arg(long, value_name = "FILE", requires_all = ["tlscacert", "tlskey"])]
+    pub tlscert: Option<PathBuf>,
+    /// Private key of the server certificate
+    #[arg(long, value_name = "FILE", requires_all = ["tlscacert", "tlscert"])]
+    pub tlskey: Option<PathBuf>,
+    /// Additional DNS name or IP address for the server certificate that the cluster issues (repeatable)
+    #[arg(long = "tls-san", value_name = "NAME", conflicts_with = "tlscert")]
+    pub names: Vec<String>,
+    /// Accepted for compatibility with dockerd; client verification cannot be turned off
+    #[arg(long, hide = true)]
+    pub tlsverify: bool,
+}
+
+impl TlsArgs {
+    /// The operator's settings; `None` where the cluster makes them.
+    pub(super) fn given(&self) -> Result<Option<Reception>, String> {
+        let (Some(ca), Some(certificate), Some(key)) = (&self.tlscacert, &self.tlscert, &self.tlskey) else {
+            return Ok(None);
+        };
+        let own = tls::Pair { certificate: certificate.clone(), key: key.clone() };
+        let tls = tls::server(ca, &own).map_err(|error| error.to_string())?;
+        Ok(Some(Reception { tls: Arc::new(tls), operators_own: true }))
+    }
+}
+
+impl DaemonArgs {
+    pub(super) fn addresses(&self) -> Result<Vec<Address>, String> {
+        self.hosts.iter().map(|text| Address::parse(text)).collect()
+    }
+
+    pub(super) fn engine_labels(&self) -> Result<BTreeMap<String, String>, String> {
+        let one = |label: &String| match label.split_once('=') {
+            Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
+            Some(_) | None => Err(format!("--label {label} is not KEY=VALUE")),
+        };
+        self.labels.iter().map(one).collect()
+    }
+
+    pub(super) fn add_generic_resources(&self, resources: &mut Resources) -> Result<(), String> {
+        let add =
+            |text: &String| resources.add_generic(text).map_err(|error| format!("--node-generic-resource: {error}"));
+        self.generic_resources.iter().try_for_each(add)
+    }
+
+    /// Checks every setting that can be checked without changing the host.
+    pub(super) fn check(&self) -> Result<(), String> {
+        self.addresses()?;
+        self.engine_labels()?;
+        self.add_generic_resources(&mut Resources::default())?;
+        Group::find(self.group.as_deref())?;
+        self.tls.given()?;
+        super::log::filter(&self.log_level).map(drop)
+    }
+}
+
+/// Names of the fields that a flag or an environment variable has set. Adds no option of its own.
+#[derive(Clone, Debug)]
+pub(super) struct Explicit(BTreeSet<String>);
+
+impl Explicit {
+    pub(super) fn contains(&self, field: &str) -> bool {
+        self.0.contains(field)
+    }
+}
+
+impl FromArgMatches for Explicit {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let set = matches.ids().filter(|id| matches.value_source(id.as_str()) != Some(ValueSource::DefaultValue));
+        Ok(Self(set.map(ToString::to_string).collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.0.extend(Self::from_arg_matches(matches)?.0);
+        Ok(())
+    }
+}
+
+impl Args for Explicit {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}
