@@ -40,6 +40,7 @@ async fn a_locked_manager_is_disconnected_until_it_is_unlocked() {
     let issuer = hosts[0].node().status().member.unwrap().issuer.unwrap();
     let key = issuer.unlock_key(view.cluster().unwrap()).unwrap().unwrap();
     let id = hosts[2].id();
+    hosts[0].until("it is ready", |view| state_of(view, id) == Some(NodeState::Ready)).await;
     hosts[2].kill().await;
     hosts[2].resume().await;
     let view = hosts[0].until("it is disconnected", |view| state_of(view, id) == Some(NodeState::Disconnected)).await;

@@ -116,7 +116,7 @@ async fn a_node_that_counts_as_down_before_it_gave_up_joining_is_forgotten_too()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_that_can_not_be_made_leaves_nothing_and_can_be_made_later() {
-    let host = Host::start(43, 1).await;
+    let host = Host::start(45, 1).await;
     let request = InitRequest {
         listen: host.listen(),
         advertise: host.ip,
@@ -136,7 +136,7 @@ async fn a_cluster_that_can_not_be_made_leaves_nothing_and_can_be_made_later() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_damaged_membership_files_starts_and_can_leave_or_be_repaired() {
-    let mut host = Host::start(91, 1).await;
+    let mut host = Host::start(46, 1).await;
     let id = host.init().await;
     for name in ["node/state", "node/identity", "manager/keys"] {
         let path = host.dir.path().join(name);

@@ -186,8 +186,8 @@ async fn a_manager_alone_leads_at_once_and_remembers_over_a_restart() {
     assert!(leader.read_index().await.unwrap() >= index);
     drop(leader);
     cluster.stop(1).await;
-    let began = Instant::now();
     cluster.start(1).await;
+    let began = Instant::now();
     let leader = cluster.leader().await;
     assert!(began.elapsed() < Duration::from_secs(1), "no election timeout for one: {:?}", began.elapsed());
     leader.read_index().await.unwrap();
@@ -220,16 +220,18 @@ async fn a_lost_leader_is_replaced_within_three_seconds_and_no_acknowledged_writ
     for writer in 0..8 {
         let (handles, acknowledged) = (cluster.wires.clone(), acknowledged.clone());
         writers.spawn(async move {
-            for number in 0.. {
+            'writes: for number in 0.. {
                 let text = format!("{writer}/{number}");
                 // Any manager may lead; the writer asks them all in turn, as a client would.
                 let all: Vec<_> = handles.lock().unwrap().handles.values().cloned().collect();
                 for handle in all {
                     if handle.propose(text.clone().into()).await.is_ok() {
                         acknowledged.lock().unwrap().push(text.clone());
-                        break;
+                        continue 'writes;
                     }
                 }
+                // Without a leader all refuse at once. Writers that spin would take the CPU from the election.
+                tokio::time::sleep(Duration::from_millis(5)).await;
             }
         });
     }

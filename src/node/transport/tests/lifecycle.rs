@@ -132,7 +132,8 @@ async fn a_removed_node_is_cut_off_and_stays_out() {
     let (server, address) = bind(cluster.manager(10));
     let _serving = serve_echo(&server, &CONTROL);
     let _sessions = server.serve(&DISPATCH, |_peer: Peer, mut stream: Stream| async move {
-        let _ = stream.receive().await;
+        // A handler that returned would end the session itself.
+        while let Ok(Some(_)) = stream.receive().await {}
     });
     let (client, _) = bind(cluster.worker(11));
     let (_, mut session) = client.open(address, Expect::Manager, &DISPATCH, WITHIN).await.unwrap();
