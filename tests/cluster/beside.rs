@@ -40,8 +40,10 @@ fn a_service_in_the_network_of_another_is_reached_there_and_follows_it() {
     let seen = |service: &str, what: &str| {
         let tasks = cluster
             .docker(1, &["ps", "--quiet", "--filter", &format!("label=com.docker.swarm.service.name={service}")]);
-        let mut seen: Vec<String> =
-            tasks.lines().map(|task| cluster.docker(1, &["exec", task, "sh", "-c", what])).collect();
+        // A task that is being replaced may have ended since it was listed.
+        let outputs = tasks.lines().map(|task| cluster.try_docker(1, &["exec", task, "sh", "-c", what]));
+        let outputs = outputs.filter(|output| output.status.success());
+        let mut seen: Vec<String> = outputs.map(|output| String::from_utf8_lossy(&output.stdout).into()).collect();
         seen.sort();
         seen
     };

@@ -65,9 +65,12 @@ fn a_container_of_another_host_is_used_as_if_it_were_here() {
 fn its_events_are_told_here(cluster: &Cluster, name: &str, host: &str) {
     let format = "{{.Action}} {{index .Actor.Attributes \"com.docker.swarm.node.name\"}}";
     let asked = ["events", "--since", "1h", "--until", "0s", "--format", format, "--filter"];
-    let told = cluster.docker(1, &[&asked[..], &[&format!("container={name}")]].concat());
     let started = format!("start {host}");
-    assert!(told.lines().any(|line| line == started), "{told}");
+    // The client rounds `until` down to a whole second, which may be before the start.
+    wait_until("the start is among the events", SOON, || {
+        let told = cluster.docker(1, &[&asked[..], &[&format!("container={name}")]].concat());
+        told.lines().any(|line| line == started)
+    });
 }
 
 fn what_is_put_in_comes_back_with_the_exit_code(cluster: &Cluster, name: &str) {

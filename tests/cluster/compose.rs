@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 
 use crate::harness::http::get;
-use crate::harness::{Cluster, SOON, assert_success, tool, wait_until};
+use crate::harness::{Cluster, SOON, assert_success, tool, wait_for, wait_until};
 
 const PROJECT: &str = "name: shop
 services:
@@ -66,10 +66,13 @@ fn docker_compose_runs_a_project_changes_it_and_takes_it_down() {
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     let inside = |service: &str, script: &str| compose(&["exec", "-T", service, "sh", "-c", script]);
-    let published = || cluster.within(1, || get(cluster.host(1).address, 8088, "/").map(|answer| answer.text()));
+    // Compose does not wait for the server in the container to listen.
+    let published = || {
+        wait_for("the port is open", SOON, || cluster.within(1, || get(cluster.host(1).address, 8088, "/").ok())).text()
+    };
 
     compose(&["up", "--detach", "--wait"]);
-    assert_eq!(published().expect("the port is open"), "app 1\n");
+    assert_eq!(published(), "app 1\n");
     let seen = inside("web", "echo $GREETING; cat /motd /conf/level /run/secrets/key; ls /started");
     assert_eq!(seen, "hello\nof the day\nhighsesame/started\n");
     assert_eq!(inside("web", "wget -q -O- http://db:8080/"), "app 2\n");
@@ -89,7 +92,7 @@ fn docker_compose_runs_a_project_changes_it_and_takes_it_down() {
 
     // Who shares the network of another keeps it from going: it is made anew beside it.
     compose(&["restart", "web"]);
-    assert_eq!(published().expect("the port is open"), "app 1\n");
+    assert_eq!(published(), "app 1\n");
     assert_eq!(inside("web", "wget -q -O- http://db:8080/"), "app 2\n");
 
     let before = compose(&["ps", "--quiet", "db"]);

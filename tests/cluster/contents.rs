@@ -40,7 +40,9 @@ fn all_have(cluster: &Cluster, secret: &str) {
     let mut tasks = Vec::new();
     wait_until(&format!("both tasks run with {secret:?}"), SOON, || {
         tasks = cluster.running(1, "shop_web");
-        tasks.len() == 2 && tasks.iter().all(|t| file(t, "/run/secrets/key") == secret)
+        // A task that is being replaced may have ended since it was listed.
+        let key = |task: &Task| std::fs::read_to_string(format!("/proc/{}/root/run/secrets/key", task.pid));
+        tasks.len() == 2 && tasks.iter().all(|task| key(task).is_ok_and(|key| key == secret))
     });
     let mut told: Vec<String> = Vec::new();
     for task in &tasks {

@@ -97,6 +97,8 @@ fn docker_drives_a_cluster_from_init_to_leave() {
     for case in &CASES {
         create(&cluster, case);
     }
+    // A name is published only after the leader has heard that its task runs.
+    wait_until("the alias answers", SOON, || inside(&cluster, "names", "wget -q -O - http://shop:8080/").is_some());
     for case in &CASES {
         let mut seen = None;
         wait_until(&format!("{} has a container", case.name), SOON, || {
@@ -132,6 +134,8 @@ fn nodes_join_and_are_labelled(cluster: &Cluster) {
     let third = docker(3, "info --format {{.Swarm.NodeID}}");
     docker(2, &format!("node promote {third}"));
     wait_until("host 3 is a manager", SOON, || docker(3, "info --format {{.Swarm.ControlAvailable}}") == "true");
+    // The leader updates a node until it votes, and docker does not repeat an update that is out of sequence.
+    cluster.wait_all_vote(1);
     for (host, zone) in [(1, "a"), (2, "b"), (3, "c")] {
         let id = docker(host, "info --format {{.Swarm.NodeID}}");
         docker(host, &format!("node update --label-add zone={zone} --label-add old=x {id}"));
@@ -259,7 +263,10 @@ fn a_service_is_scaled_updated_and_rolled_back(cluster: &Cluster) {
     wait_until("the new variable is there", SOON, || inside(cluster, "careful", "echo $NEW").as_deref() == Some("yes"));
     docker("service rollback --quiet careful");
     answers("app 1");
-    assert_eq!(docker("service ls --filter name=careful --format {{.Replicas}}").trim(), "3/3");
+    // Replaced tasks count as running until they have stopped.
+    wait_until("three tasks run", SOON, || {
+        docker("service ls --filter name=careful --format {{.Replicas}}").trim() == "3/3"
+    });
     // What an update takes away and adds.
     docker(
         "service update --detach --secret-rm key --secret-add source=key,target=other --env-rm A --hostname new --force files",

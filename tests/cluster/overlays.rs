@@ -126,23 +126,22 @@ fn networks_grow_with_their_tasks_and_one_that_stops_leaves_all_answers_within_a
         ],
     );
     cluster.swarm(2, &["join", "--token", cluster.swarm(1, &["join-token", "-q", "worker"]).trim(), &first]);
+    cluster.wait_all_ready(1);
     cluster.load_app(1);
     let web = "{image: 'app:1', ports: ['8080:8080'], deploy: {replicas: 2, restart_policy: {condition: none}}}";
     cluster.deploy(1, "shop", &format!("services: {{web: {web}}}"));
     let old = cluster.wait_running(1, "shop_web", 2, SOON);
     cluster.swarm(1, &["service", "scale", "--detach", "shop_web=7"]);
     let all = cluster.wait_running(1, "shop_web", 7, SOON);
+    assert_ne!(old[0].node, old[1].node);
+    let askers = [old[0].pid, old[1].pid];
+    wait_until("both nodes know all tasks", SOON, || askers.map(tasks_found_by) == [7; 2]);
     assert_eq!(works(&cluster, "ping shop_web.1 shop_web:8080").matches("connect ok").count(), 8);
     let who = || crate::harness::http::get(cluster.host(2).address, 8080, "/cgi-bin/who").expect("it answers").text();
     assert_eq!((0..7).map(|_| who()).collect::<std::collections::BTreeSet<_>>().len(), 7);
     assert!(cluster.swarm(2, &["network", "inspect", "-v", "shop_default"]).contains("SinceHandshake"), "on a worker");
 
-    let pid = |id: &str| {
-        cluster.api(1, &format!("/tasks/{id}"))["Status"]["ContainerStatus"]["PID"].as_i64().expect("it runs")
-    };
-    assert_ne!(old[0].node, old[1].node);
-    let askers = [pid(&old[0].id), pid(&old[1].id)];
-    let victim = pid(&all.iter().find(|task| old.iter().all(|old| old.id != task.id)).expect("a new one").id);
+    let victim = all.iter().find(|task| old.iter().all(|old| old.id != task.id)).expect("a new one").pid;
     assert_eq!(askers.map(tasks_found_by), [7; 2]);
     nix::sys::signal::kill(nix::unistd::Pid::from_raw(victim as i32), nix::sys::signal::SIGKILL).expect("killed");
     let killed = Instant::now();
@@ -152,7 +151,7 @@ fn networks_grow_with_their_tasks_and_one_that_stops_leaves_all_answers_within_a
 }
 
 /// The number of addresses of `tasks.web` in the network namespace of a process.
-fn tasks_found_by(pid: i64) -> u8 {
+fn tasks_found_by(pid: u32) -> u8 {
     let socket = crate::harness::within(&format!("../../proc/{pid}/ns/net"), || std::net::UdpSocket::bind("0.0.0.0:0"));
     let (socket, mut answer) = (socket.expect("bound"), [0; 512]);
     socket.send_to(b"\0\x01\x01\0\0\x01\0\0\0\0\0\0\x05tasks\x03web\0\0\x01\0\x01", "127.0.0.11:53").expect("sent");

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::harness::{Cluster, Probe as _, SOON, processes_running, wait_for, wait_until};
+use crate::harness::{Cluster, Probe as _, SOON, http, processes_running, wait_for, wait_until};
 
 /// From the cut to the tasks running elsewhere.
 const ELSEWHERE_LIMIT: Duration = Duration::from_secs(5);
@@ -57,12 +57,15 @@ fn a_cut_off_leader_is_replaced_and_takes_no_writes() {
     let others: Vec<u8> = cluster.hosts.iter().map(|h| h.index).filter(|i| *i != leader).collect();
     cluster.dev(&["partition", &leader.to_string()]);
     let spec = |name: &str| serde_json::json!({"Name": name, "Mode": {"Replicated": {"Replicas": 0}}, "TaskTemplate": {"ContainerSpec": {"Image": "app:1"}}});
-    wait_until("the others take writes", SOON, || {
-        let answer = cluster.try_api(others[0], "POST", "/services/create", Some(&spec("there")));
-        answer.is_ok_and(|r| r.status == 201)
-    });
-    let refused = cluster.try_api(leader, "POST", "/services/create", Some(&spec("here")));
-    assert!(!refused.is_ok_and(|r| r.status == 201), "a write was acknowledged without a majority");
+    // Waits for the answer: a request that its client gave up on may still be committed once there is a leader.
+    let create = |host: u8, name: &str| {
+        let answer = http::api_within(SOON, cluster.socket_of(host), "POST", "/services/create", Some(&spec(name)));
+        let http::Response { status, content_type, body } = &answer.expect("the daemon answers");
+        schema::check("POST", "/services/create", schema::Answer { status: *status, content_type, body });
+        *status
+    };
+    wait_until("the others take writes", SOON, || create(others[0], "there") == 201);
+    assert_ne!(create(leader, "here"), 201, "a write was acknowledged without a majority");
     cluster.dev(&["heal"]);
     cluster.wait_all_ready(leader);
     for host in &cluster.hosts {

@@ -310,6 +310,8 @@ fn after_a_reboot_containers_have_their_files_and_run_again_as_their_policies_sa
     let script = "echo run >> /runs; exec sleep 100000";
     let run = |name: &str, policy: &str| {
         docker(&["run", "-d", "--name", name, "--restart", policy, "app:1", "sh", "-c", script]);
+        let written = || cluster.try_docker(1, &["exec", name, "test", "-s", "/runs"]).status.success();
+        wait_until("it has written its file", SOON, written);
     };
     run("always", "always");
     run("never", "no");

@@ -298,8 +298,8 @@ class Suite:
         def lines(**options):
             return sorted(b"".join(talker.logs(**options)).decode().splitlines())
 
-        wait_for("each task wrote a line", lambda: len(lines(stdout=True, stderr=False)) == 3)
-        equal(len(lines(stdout=True, stderr=True)), 6)
+        wait_for("each task wrote both lines", lambda: len(lines(stdout=True, stderr=True)) == 6)
+        equal(len(lines(stdout=True, stderr=False)), 3)
         assert all(l.startswith("out of talker.") for l in lines(stdout=True))
         equal(len(lines(stdout=True, tail=1)), 3, "the last of each task")
         stamped = lines(stdout=True, timestamps=True)

@@ -41,9 +41,20 @@ pub fn get(address: Ipv4Addr, port: u16, path: &str) -> io::Result<Response> {
 
 /// A request to a daemon's socket, in the Docker API's own version.
 pub fn api(socket: &Path, method: &str, path: &str, body: Option<&Value>) -> io::Result<Response> {
+    api_within(TIMEOUT, socket, method, path, body)
+}
+
+/// The same, for a request that may take longer.
+pub fn api_within(
+    limit: Duration,
+    socket: &Path,
+    method: &str,
+    path: &str,
+    body: Option<&Value>,
+) -> io::Result<Response> {
     let stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.set_write_timeout(Some(TIMEOUT))?;
+    stream.set_read_timeout(Some(limit))?;
+    stream.set_write_timeout(Some(limit))?;
     request(stream, method, path, body)
 }
 

@@ -68,7 +68,9 @@ impl Cluster {
     /// The same, with more options of their daemons.
     pub fn up_with(scenario: &str, nodes: u8, daemon: &[&str]) -> Self {
         let options: Vec<&str> = ["--"].iter().chain(daemon).copied().collect();
-        Self::make(Self::name_of(scenario), nodes, &options)
+        let cluster = Self::make(Self::name_of(scenario), nodes, &options);
+        cluster.wait_all_vote(1);
+        cluster
     }
 
     /// Hosts whose daemons run and are in no cluster.

@@ -148,6 +148,15 @@ pub trait Probe {
         }
     }
 
+    /// Waits until every host is recorded as a voter. A manager that has just joined is Reachable before that.
+    fn wait_all_vote(&self, host: u8) {
+        wait_for("every manager votes", SOON, || {
+            let status =
+                http::api(self.socket_of(host), "GET", "/swarm/status", None).ok().filter(|r| r.status == 200)?;
+            (status.json()["Managers"]["Total"] == self.host_count()).then_some(())
+        });
+    }
+
     /// Waits until every node is Ready in the eyes of `host`.
     fn wait_all_ready(&self, host: u8) {
         wait_for("every node is ready", SOON, || {

@@ -5,6 +5,7 @@ use std::io::{Read as _, Write as _};
 use std::os::fd::AsRawFd as _;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
 
 use nix::pty::{Winsize, openpty};
 use nix::sys::signal::{Signal, kill};
@@ -17,6 +18,7 @@ pub struct Terminal {
     child: Child,
     keyboard: File,
     screen: Arc<Mutex<Vec<u8>>>,
+    reader: JoinHandle<()>,
 }
 
 fn window((rows, columns): (u16, u16)) -> Winsize {
@@ -36,14 +38,14 @@ impl Terminal {
         let mut shown = keyboard.try_clone().expect("a descriptor");
         let screen = Arc::new(Mutex::new(Vec::new()));
         let written = screen.clone();
-        std::thread::spawn(move || {
+        let reader = std::thread::spawn(move || {
             let mut piece = [0u8; 4096];
             // Linux says EIO when the last process at the terminal has gone.
             while let Ok(length @ 1..) = shown.read(&mut piece) {
                 written.lock().expect("no panic").extend_from_slice(&piece[..length]);
             }
         });
-        Self { child, keyboard, screen }
+        Self { child, keyboard, screen, reader }
     }
 
     pub fn types(&mut self, text: &str) {
@@ -73,6 +75,7 @@ impl Terminal {
     /// Waits for the command's end.
     pub fn end(mut self) -> (ExitStatus, String) {
         let status = wait_for("the end of the command at the terminal", SOON, || self.child.try_wait().ok().flatten());
+        wait_until("all that the command printed is read", SOON, || self.reader.is_finished());
         (status, self.screen())
     }
 }
