@@ -5,6 +5,7 @@
 //! them up to date with what changed, so that nothing can drift. Whatever cannot be served says why, with what is used and of how much, on the object that waits.
 
 mod books;
+mod default_pool;
 mod networks;
 mod pool;
 mod ports;
@@ -12,6 +13,7 @@ mod services;
 mod tasks;
 
 pub use books::Books;
+pub use default_pool::default_pool;
 pub use networks::allocate_networks;
 pub use services::{Obstacle, allocate_services};
 pub use tasks::{allocate_attachments, allocate_tasks};

@@ -53,8 +53,14 @@ fn network(id: NetworkId, spec: NetworkSpec, drawn: Option<IpNet>, overlay_id: u
 
 /// The network `bridge`.
 pub fn predefined() -> Option<Network> {
+    predefined_avoiding(&[])
+}
+
+/// The network `bridge` on the first default subnet that overlaps none of `routes`; `None` if there is none.
+pub fn predefined_avoiding(routes: &[IpNet]) -> Option<Network> {
+    let subnet = pools().map(IpNet::V4).find(|pool| !routes.iter().any(|route| overlap(route, pool)))?;
     let spec = NetworkSpec { name: "bridge".to_owned(), driver: NetworkDriver::Bridge, ..NetworkSpec::default() };
-    network(BRIDGE, spec, pools().next().map(IpNet::V4), 1, WallTime(0))
+    network(BRIDGE, spec, Some(subnet), 1, WallTime(0))
 }
 
 /// A further one, with a subnet of its own.
@@ -169,15 +175,20 @@ pub fn known_as(name: &str, id: &str, hostname: &str, aliases: &[String]) -> Vec
 
 /// Subnets that a host has a way to, from the text of `/proc/net/route`; the way to all else is none of them.
 pub fn routed(text: &str) -> Vec<IpNet> {
+    routes(text).map(|(subnet, _)| IpNet::V4(subnet)).collect()
+}
+
+/// The same, each with its interface. A prefix shorter than /8 counts as a default route: VPNs split theirs in halves.
+pub fn routes(text: &str) -> impl Iterator<Item = (Ipv4Net, &str)> {
     // Written as numbers of the host whose bytes are those of the address.
     let octets = |word: &str| u32::from_str_radix(word, 16).ok().map(u32::to_ne_bytes);
-    let read = |line: &str| {
+    text.lines().skip(1).filter_map(move |line| {
         let words: Vec<&str> = line.split_whitespace().collect();
         let (to, mask) = (octets(words.get(1)?)?, octets(words.get(7)?)?);
         let prefix_len = u8::try_from(u32::from_be_bytes(mask).leading_ones()).ok()?;
-        Ipv4Net::new(to.into(), prefix_len).ok().filter(|_| prefix_len > 0).map(|net| IpNet::V4(net.trunc()))
-    };
-    text.lines().skip(1).filter_map(read).collect()
+        let subnet = Ipv4Net::new(to.into(), prefix_len).ok().filter(|_| prefix_len >= 8)?;
+        Some((subnet.trunc(), *words.first()?))
+    })
 }
 
 #[cfg(test)]
@@ -321,8 +332,8 @@ mod tests {
                 u32::from_ne_bytes(mask)
             )
         };
-        let text =
-            ["Iface\tDestination\n".to_owned(), line([0; 4], [0; 4]), line([192, 168, 7, 0], [255, 255, 255, 0])];
+        let (half, lan) = (line([128, 0, 0, 0], [128, 0, 0, 0]), line([192, 168, 7, 0], [255, 255, 255, 0]));
+        let text = ["Iface\tDestination\n".to_owned(), line([0; 4], [0; 4]), half, lan];
         assert_eq!(routed(&text.concat()), [net("192.168.7.0/24")]);
     }
 }

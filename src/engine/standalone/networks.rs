@@ -8,7 +8,7 @@ use std::sync::Arc;
 use swarm_core::NetworkId;
 use swarm_core::model::{Network, NetworkSpec, NetworkWish};
 use swarm_core::spec::Refusal;
-use swarm_core::standalone::networks::{BRIDGE, Networks, Taken, predefined, routed};
+use swarm_core::standalone::networks::{BRIDGE, Networks, Taken, predefined, predefined_avoiding, routed};
 
 /// Routes of this process's host (proc(5)); of the thread, whose namespace need not be the first one's.
 const ROUTES: &str = "/proc/thread-self/net/route";
@@ -104,7 +104,14 @@ pub(super) async fn remove(dir: &Path, id: NetworkId) -> io::Result<()> {
 
 /// Those that can be read, and `bridge`; the others are told of and stay where they are.
 pub(super) fn load_all(dir: &Path) -> io::Result<Networks> {
+    let is_first_start = !dir.exists();
     std::fs::create_dir_all(dir)?;
+    // The subnet of `bridge` is chosen once. Without a file it is the default one, as in earlier releases.
+    if is_first_start
+        && let Some(bridge) = predefined_avoiding(&routed(&std::fs::read_to_string(ROUTES).unwrap_or_default()))
+    {
+        node::trust::write_private_file(&path(dir, BRIDGE), &serde_json::to_vec(&bridge)?)?;
+    }
     let mut networks: Networks = predefined().map(|bridge| (BRIDGE, Arc::new(bridge))).into_iter().collect();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
