@@ -21,6 +21,7 @@ use swarm_core::model::{Family, HOST_GATEWAY, mac_address};
 pub(crate) async fn wire(host: &Host<'_>, record: &Record, networks: &BTreeMap<u32, Network>) -> Result<Netns> {
     let path = host.names.task_netns(&record.id);
     let place = Netns::create(&path)?;
+    place.reset_inherited()?;
     place.sysctl(&[
         // A link has IPv6 only where its network does; on loopback it stays, programs expect ::1.
         ("ipv6/conf/default/disable_ipv6".into(), "1"),

@@ -31,9 +31,8 @@ pub enum FabricError {
     Nft { what: String, message: String },
     /// Another firewall of the host does not take our rules: what its chain drops does not pass.
     #[error(
-        "cannot change the firewall chain {chain} to allow container traffic: make it accept forwarded packets from \
-         and to the interfaces {links} (firewalld: NftablesTableOwner=no in /etc/firewalld/firewalld.conf, then \
-         restart it)"
+        "cannot open the firewall chain \"{chain}\" for container traffic (make it accept forwarded packets from and \
+         to the interfaces {links})"
     )]
     Firewall {
         chain: String,
@@ -41,6 +40,12 @@ pub enum FabricError {
         #[source]
         source: Box<FabricError>,
     },
+    /// A firewall tool other than `nft` failed.
+    #[error("{program} failed: {message}")]
+    Command { program: String, message: String },
+    /// An attachment that would have no working network.
+    #[error("this node's network rules cannot be applied (run \"swarm doctor\" there): {0}")]
+    NoRules(String),
     /// `nft` is needed and not there.
     #[error("the nft command was not found: install the nftables package")]
     NftMissing(#[source] io::Error),

@@ -24,6 +24,8 @@ use tokio::time::Instant;
 const REQUESTS_MAX: usize = 256;
 /// Between two looks at what others may have changed on the host.
 const TICK: Duration = Duration::from_secs(10);
+/// Between two checks of the host's rules and forwarding; longer where a check takes over a third of the time.
+const REPAIR: Duration = Duration::from_millis(500);
 /// Between two counts of open connections, where those decide; longer where counting would take over a tenth of the time.
 const WEIGH: Duration = Duration::from_millis(500);
 /// For the answer to a probe: TCP has tried twice by then.
@@ -127,12 +129,10 @@ impl Fabric {
         self.look(Manager::connections).await?
     }
 
-    /// A table of ours that should be in the host's ruleset and is not, as `FAMILY NAME`.
-    ///
-    /// # Errors
-    /// `NftMissing`, `Nft`: the ruleset could not be listed.
-    pub async fn missing_table(&self) -> Result<Option<String>> {
-        self.look(Manager::missing_table).await?
+    /// Why published ports and egress do not work on this host: our rules cannot be applied, or a firewall that we
+    /// cannot change may drop the traffic. The text stays the same for as long as the fault lasts.
+    pub async fn fault(&self) -> Result<Option<String>> {
+        self.look(Manager::fault).await
     }
 
     /// The state applied last, by this daemon or the one before.
@@ -238,11 +238,17 @@ async fn run(
     };
     let mut unsettled = 0;
     let (mut next_tick, mut next_weighing) = (Instant::now() + TICK, Instant::now());
+    let mut next_repair = Instant::now();
     loop {
         // Requests may never pause for so long that a wait for them ends.
         if Instant::now() >= next_tick {
             manager.tick().await;
             next_tick = Instant::now() + TICK;
+        }
+        let now = Instant::now();
+        if now >= next_repair {
+            manager.repair().await;
+            next_repair = now + REPAIR.max(now.elapsed() * 3);
         }
         // What attaching and detaching leave for later is done once for all that wait together.
         unsettled += 1;
@@ -256,6 +262,7 @@ async fn run(
             next_weighing = now + WEIGH.max(now.elapsed() * 10);
         }
         let due = if manager.weighs() { next_tick.min(next_weighing) } else { next_tick };
+        let due = if manager.needs_repairs() { due.min(next_repair) } else { due };
         let request = tokio::select! {
             request = tokio::time::timeout_at(due, inbox.recv()) => request,
             () = manager.sizes_changed() => continue,

@@ -7,7 +7,7 @@
 
 use crate::error::{FabricError, Result};
 use crate::files::replace;
-use crate::names::Names;
+use crate::names::{Names, is_uplink};
 use crate::netlink::Netlink;
 use crate::netns::Netns;
 use std::collections::BTreeSet;
@@ -36,23 +36,28 @@ fn plain(name: &str) -> bool {
     name.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-@".contains(&b))
 }
 
-/// Turns forwarding on in `place`; if it was off, remembers the links that were there.
-pub(crate) async fn turn_on(place: &Netns, netlink: &Netlink, names: &Names, family: Family) -> Result<()> {
+/// True also if the namespace cannot be entered.
+pub(crate) fn is_on(place: &Netns, family: Family) -> bool {
+    place.enter(|| is_one(&switch(family))).unwrap_or(true)
+}
+
+/// Turns forwarding on in `place`; if it was off, remembers the links that were there. Returns whether it was off.
+pub(crate) async fn turn_on(place: &Netns, netlink: &Netlink, names: &Names, family: Family) -> Result<bool> {
     if place.enter(|| is_one(&switch(family)))? {
-        return Ok(());
+        return Ok(false);
     }
     let links = netlink.links().await?;
-    let theirs = links.iter().filter(|l| !l.bridge && l.name != "lo" && !l.name.starts_with(&names.link_prefix()));
+    let theirs = links.iter().filter(|l| !l.bridge && l.name != "lo" && !is_uplink(&l.name));
     let lines: Vec<String> = std::iter::once(boot_id()).chain(theirs.map(|l| l.name.clone())).collect();
     let path = names.forwarding(family);
     replace(&path, lines.join("\n").as_bytes(), false).map_err(FabricError::file(&path, "write it"))?;
     if family == Family::V6 {
         // A router listens to no other unless told so, and the host would lose its own default route.
-        let theirs = links.iter().filter(|link| !link.name.starts_with(&names.link_prefix()));
+        let theirs = links.iter().filter(|link| !is_uplink(&link.name));
         let settings = theirs.map(|link| (format!("ipv6/conf/{}/accept_ra", link.name), "2"));
         place.sysctl(&place.enter(|| settings.filter(|(setting, _)| is_one(setting)).collect::<Vec<_>>())?)?;
     }
-    place.sysctl(&[(switch(family), "1")])
+    place.sysctl(&[(switch(family), "1")]).map(|()| true)
 }
 
 /// The links there were when this instance turned forwarding on; `None`: it did not, since boot.

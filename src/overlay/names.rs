@@ -15,6 +15,8 @@ pub const BYPASS: &str = "big0";
 pub const UPLINK: &str = "up0";
 /// Start of the name of the table in the host's namespace, of every instance.
 pub const HOST_TABLE_PREFIX: &str = "swarm_";
+/// The administrators' table in the host's namespace. No instance has this name: tags have five characters.
+pub const USER_TABLE: &str = "swarm_user";
 /// The nftables table inside a network's namespace.
 pub const NETWORK_TABLE: &str = "overlay";
 /// The nftables table inside a container's namespace.
@@ -111,6 +113,11 @@ impl Names {
     }
 }
 
+/// Whether `name` is the host's end of an uplink, of any instance.
+pub(crate) fn is_uplink(name: &str) -> bool {
+    name.len() == 13 && name.starts_with("sw") && name.find('-') == Some(7)
+}
+
 /// The network's end of a container's link: 60 bits of hash over the id and the place.
 pub(crate) fn container_link(id: &str, index: usize) -> String {
     format!("c{}", base36(fnv(format!("{id}/{index}").as_bytes()), 12))
@@ -133,6 +140,7 @@ mod tests {
         assert!(container_link("x", 0).len() <= 15);
         assert!(is_container_link(&container_link("x", 0)));
         assert!(!is_container_link(UPLINK) && !is_container_link(TUN));
+        assert!(is_uplink(&a.uplink(1)) && !is_uplink("swp1"));
         assert_ne!(a.uplink(1), b.uplink(1));
         assert_ne!(a.uplink(1), a.uplink(2));
         assert_ne!(container_link("x", 0), container_link("x", 1));

@@ -12,6 +12,21 @@ use std::path::{Path, PathBuf};
 /// `f_type` of a namespace file (linux/magic.h `NSFS_MAGIC`).
 const NSFS_MAGIC: i64 = 0x6e73_6673;
 
+/// Per-interface IPv4 settings that can cut a container off or expose it, and whose default is 0.
+const INHERITED: [&str; 11] = [
+    "accept_local",
+    "arp_announce",
+    "arp_filter",
+    "arp_ignore",
+    "drop_gratuitous_arp",
+    "drop_unicast_in_l2_multicast",
+    "proxy_arp",
+    "proxy_arp_pvlan",
+    "route_localnet",
+    "rp_filter",
+    "src_valid_mark",
+];
+
 /// A place to be in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Netns {
@@ -105,6 +120,12 @@ impl Netns {
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
             Err(e) => Err(err("remove its file")(e)),
         }
+    }
+
+    /// Restores the kernel's defaults: a new namespace starts with a copy of the host's `all` and `default` settings.
+    pub fn reset_inherited(&self) -> Result<()> {
+        let settings = INHERITED.map(|name| ["all", "default"].map(|scope| (format!("ipv4/conf/{scope}/{name}"), "0")));
+        self.sysctl(settings.as_flattened())
     }
 
     /// Writes kernel settings, each a path below `/proc/sys/net/` and its value. Those of IPv6 are

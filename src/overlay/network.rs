@@ -75,14 +75,18 @@ impl Network {
     pub async fn build(host: &Host<'_>, net: Net, mtu: Mtu) -> Result<(Self, Vec<Tun>)> {
         let place = Netns::ensure(host.names.network_netns(net.overlay_id))?;
         let setting = |name: &str| format!("ipv4/conf/{name}");
+        let disable_ipv6 = if net.has(Family::V6) { "0" } else { "1" };
+        // Also `rp_filter`: clients of published ports have routes elsewhere. Container links are strict again.
+        place.reset_inherited()?;
         place.sysctl(&[
-            ("ipv6/conf/all/disable_ipv6".into(), if net.has(Family::V6) { "0" } else { "1" }),
+            ("ipv6/conf/all/disable_ipv6".into(), disable_ipv6),
             ("ipv6/conf/all/forwarding".into(), "1"),
             ("ipv6/conf/default/accept_dad".into(), "0"),
             ("ipv4/ip_forward".into(), "1"),
-            // Clients of published ports have routes elsewhere; container links are strict again.
-            (setting("all/rp_filter"), "0"),
-            (setting("default/rp_filter"), "0"),
+            // `default` follows `all` only when that changes, and the inherited two may differ.
+            ("ipv6/conf/default/disable_ipv6".into(), disable_ipv6),
+            ("ipv6/conf/default/forwarding".into(), "1"),
+            (setting("default/forwarding"), "1"),
             (setting("all/send_redirects"), "0"),
             (setting("default/send_redirects"), "0"),
         ])?;

@@ -19,42 +19,48 @@ fn started(source: io::Error) -> FabricError {
     }
 }
 
+/// Runs a firewall tool with `input`. Gives its output, or its complaint on one line.
+pub(crate) fn run(program: &str, args: &[&str], input: &str) -> io::Result<Result<String, String>> {
+    let mut command = Command::new(program);
+    let mut child = command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    // The tools read all of their input before they write anything, so this cannot block both ways.
+    let written = child.stdin.take().map_or(Ok(()), |mut pipe| pipe.write_all(input.as_bytes()));
+    let output = child.wait_with_output()?;
+    if !output.status.success() {
+        let text = String::from_utf8_lossy(&output.stderr);
+        // Without the marks that point into the line above.
+        let words: Vec<_> = text.split_whitespace().filter(|word| !word.chars().all(|c| "^~".contains(c))).collect();
+        let text = if words.is_empty() { output.status.to_string() } else { words.join(" ") };
+        return Ok(Err(text.chars().take(MESSAGE_BYTES_MAX).collect()));
+    }
+    written.map(|()| Ok(String::from_utf8_lossy(&output.stdout).into_owned()))
+}
+
+fn nft(place: &Netns, what: &str, args: &[&str], input: &str) -> Result<String> {
+    let output = place.enter(|| run("nft", args, input))?.map_err(started)?;
+    output.map_err(|message| FabricError::Nft { what: what.into(), message })
+}
+
 /// Applies `script` (the syntax of nft(8)) in `place`; `what` names it in errors.
 pub(crate) fn apply(place: &Netns, what: &str, script: &str) -> Result<()> {
-    if script.is_empty() {
-        return Ok(());
-    }
-    place.enter(|| {
-        let mut child = Command::new("nft")
-            .args(["-f", "-"])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn()
-            .map_err(started)?;
-        // nft reads all of its input before it writes anything, so this cannot block both ways.
-        let written = child.stdin.take().map_or(Ok(()), |mut pipe| pipe.write_all(script.as_bytes()));
-        let output = child.wait_with_output().map_err(started)?;
-        if !output.status.success() {
-            let text = String::from_utf8_lossy(&output.stderr);
-            let text: String = text.split_whitespace().collect::<Vec<_>>().join(" ");
-            return Err(FabricError::Nft {
-                what: what.into(),
-                message: text.chars().take(MESSAGE_BYTES_MAX).collect(),
-            });
-        }
-        written.map_err(|source| FabricError::Socket { what: "write to nft".into(), source })
-    })?
+    if script.is_empty() { Ok(()) } else { nft(place, what, &["-f", "-"], script).map(drop) }
+}
+
+/// The same as a dry run.
+pub(crate) fn check(place: &Netns, what: &str, script: &str) -> Result<()> {
+    nft(place, what, &["-c", "-f", "-"], script).map(drop)
+}
+
+/// What `nft ARGS` prints.
+pub(crate) fn print(place: &Netns, args: &[&str]) -> Result<String> {
+    nft(place, &args.join(" "), args, "")
 }
 
 /// What `nft -j ARGS` prints, as JSON.
 pub(crate) fn list(place: &Netns, args: &[&str]) -> Result<Value> {
-    let output = place.enter(|| Command::new("nft").arg("-j").args(args).output())?.map_err(started)?;
-    let failed = |message: String| FabricError::Nft { what: args.join(" "), message };
-    if !output.status.success() {
-        return Err(failed(String::from_utf8_lossy(&output.stderr).chars().take(MESSAGE_BYTES_MAX).collect()));
-    }
-    serde_json::from_slice(&output.stdout).map_err(|e| failed(format!("cannot parse its output: {e}")))
+    let what = args.join(" ");
+    let text = nft(place, &what, &[&["-j"], args].concat(), "")?;
+    serde_json::from_str(&text).map_err(|e| FabricError::Nft { what, message: format!("cannot parse its output: {e}") })
 }
 
 /// Those of one kind (`chain`, `rule`, `set`) in what [`list`] returned.

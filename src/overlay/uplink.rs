@@ -47,6 +47,9 @@ pub(crate) async fn build(host: &Host<'_>, net: &Net, place: &Netns, netlink: &N
         // Only this link: what stands behind it is ours and never lets such packets in.
         (format!("ipv4/conf/{name}/route_localnet"), "1"),
         (format!("ipv4/conf/{name}/rp_filter"), "0"),
+        (format!("ipv4/conf/{name}/forwarding"), "1"),
+        // The larger of this and `all` counts. 3 answers for our address, and overrides 2, which would not.
+        (format!("ipv4/conf/{name}/arp_ignore"), "3"),
         (format!("ipv6/conf/{name}/disable_ipv6"), if net.has(Family::V6) { "0" } else { "1" }),
     ])?;
     let (inner, outer) = (netlink.link(UPLINK).await?, host.netlink.link(&name).await?);

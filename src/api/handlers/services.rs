@@ -11,6 +11,7 @@ use crate::server::{list, logs, lookup, version};
 use axum::http::StatusCode;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use swarm_core::dispatch::conditions::has_dead_ports;
 use swarm_core::model::{Service, ServiceMode, TaskState};
 use swarm_core::store::{Conflict, Txn, View};
 use swarm_core::{Sensitive, ServiceId, WallTime, control};
@@ -89,7 +90,7 @@ fn service_status(service: &Service, view: &View) -> Fields {
         if iteration.is_some() && task.job_iteration != iteration {
             continue;
         }
-        let is_lost = task.node.is_some_and(|id| view.is_node_down(id));
+        let is_lost = task.node.is_some_and(|id| view.is_node_down(id)) || has_dead_ports(view, task);
         running += u64::from(task.desired == TaskState::Running && state == TaskState::Running && !is_lost);
         wanted += u64::from(task.is_wanted() && !(iteration.is_some() && state == TaskState::Complete));
         if state == TaskState::Complete {

@@ -3,7 +3,8 @@
 //! Every change costs a new session and a write to the store. So a condition's message holds no changing figure,
 //! thresholds have hysteresis, and a change is reported only after two consecutive readings agree.
 
-use crate::model::{Labels, NodeDescription};
+use crate::model::{Labels, NodeDescription, Task, TaskState};
+use crate::store::View;
 
 /// A condition travels as an engine label with this prefix before its type, because managers of earlier releases keep
 /// labels and would drop a new field.
@@ -22,6 +23,20 @@ const SKEW_MS_MAX: u64 = 5_000;
 pub fn of(description: &NodeDescription) -> impl Iterator<Item = (&str, &str)> {
     let labels = description.engine_labels.iter();
     labels.filter_map(|(key, message)| Some((key.strip_prefix(LABEL_PREFIX)?, message.as_str())))
+}
+
+/// Why a running task has no egress and no published ports on its node. This only informs: it never stops or moves a task.
+pub fn network_fault(view: &View, task: &Task) -> Option<String> {
+    let node = view.node(task.node?)?;
+    let (_, message) = of(node.description.as_ref()?).find(|(kind, _)| *kind == NETWORK_RULES)?;
+    let is_affected = task.status.state == TaskState::Running && !task.attachments.is_empty();
+    is_affected.then(|| format!("published ports and egress fail on node {}: {message}", node.display_name()))
+}
+
+/// Whether the task publishes ports that do not work on its node. Such a task does not count as a running replica.
+pub fn has_dead_ports(view: &View, task: &Task) -> bool {
+    let publishes = || view.service(task.service).is_some_and(|service| !service.spec.endpoint.ports.is_empty());
+    network_fault(view, task).is_some() && publishes()
 }
 
 /// Replaces the conditions in a description. Returns whether they differed.
@@ -49,8 +64,8 @@ pub struct Reading {
     pub inodes: Capacity,
     /// This host's clock minus the leader's.
     pub clock_offset_ms: i64,
-    /// An nftables table that the daemon created and that is gone, as `FAMILY NAME`.
-    pub missing_table: Option<String>,
+    /// Why the node's packet filter rules are not in force.
+    pub network_fault: Option<String>,
 }
 
 /// Turns readings into the conditions to report.
@@ -88,12 +103,7 @@ impl Conditions {
             let side = if reading.clock_offset_ms > 0 { "ahead of" } else { "behind" };
             found.insert(CLOCK_SKEW.to_owned(), format!("the clock is {side} the leader's (check NTP on both hosts)"));
         }
-        if let Some(table) = &reading.missing_table {
-            let message = format!(
-                "the nftables table \"{table}\" is missing, so published ports and egress fail (restart the daemon)"
-            );
-            found.insert(NETWORK_RULES.to_owned(), message);
-        }
+        found.extend(reading.network_fault.clone().map(|message| (NETWORK_RULES.to_owned(), message)));
         found
     }
 }
@@ -130,7 +140,7 @@ mod tests {
             (clock(4_000), &[]),
             (clock(6_000), &[CLOCK_SKEW]),
             (clock(i64::MIN), &[CLOCK_SKEW]),
-            (Reading { missing_table: Some("ip swarm".to_owned()), ..clock(6_000) }, &[CLOCK_SKEW, NETWORK_RULES]),
+            (Reading { network_fault: Some("no nft".to_owned()), ..clock(6_000) }, &[CLOCK_SKEW, NETWORK_RULES]),
         ] {
             assert_eq!(settle(&mut Conditions::default(), &reading), wanted, "{reading:?}");
         }

@@ -1,5 +1,6 @@
 //! Assesses a cluster for `swarm status`: quorum, and everything that needs an operator's attention.
 
+use crate::dispatch::conditions::has_dead_ports;
 use crate::model::*;
 use crate::plan::{service_reason, waiting_reason};
 use crate::store::View;
@@ -164,7 +165,8 @@ fn node_problems(node: &Node) -> Vec<String> {
 fn replicas(view: &View, service: &Service) -> (u64, u64) {
     let wanted = || view.tasks_of_service(service.id).filter(|task| task.is_wanted());
     let slot = |task: &Arc<Task>| (task.slot, task.node.filter(|_| task.slot == 0));
-    let up: BTreeSet<_> = wanted().filter(|task| task.is_up() && down_node(view, task).is_none()).map(slot).collect();
+    let serves = |task: &Task| task.is_up() && down_node(view, task).is_none() && !has_dead_ports(view, task);
+    let up: BTreeSet<_> = wanted().filter(|task| serves(task)).map(slot).collect();
     let slots = || wanted().map(slot).collect::<BTreeSet<_>>().len() as u64;
     (up.len() as u64, service.wanted_replicas().unwrap_or_else(slots))
 }

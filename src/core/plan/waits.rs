@@ -10,13 +10,15 @@ use super::preflight;
 use super::slots::{SlotKey, slots};
 use super::start::{Hold, hold};
 use super::version::is_current;
+use crate::dispatch::conditions::network_fault;
 use crate::model::{Availability, Node, NodeState, Service, ServiceMode, Task, TaskState, UpdateState};
 use crate::scheduler;
 use crate::store::View;
 use crate::{WallTime, volume};
 use std::time::Duration;
 
-/// Why `task` is not up though it is wanted; `None` when it is up, or is not wanted to run.
+/// Why `task` is not up though it is wanted; `None` when it is up and its node's network works, or is not
+/// wanted to run.
 pub fn waiting_reason(view: &View, task: &Task, now: WallTime) -> Option<String> {
     if !task.is_wanted() {
         return None;
@@ -25,7 +27,7 @@ pub fn waiting_reason(view: &View, task: &Task, now: WallTime) -> Option<String>
         return Some(reason);
     }
     if task.is_up() {
-        return None;
+        return network_fault(view, task);
     }
     let told = Some(task.status.err.clone()).filter(|err| !err.is_empty());
     let node = task.node.and_then(|id| view.node(id));

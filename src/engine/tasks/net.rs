@@ -103,9 +103,9 @@ impl AgentFabric for Net {
         Box::pin(async move { net.fabric().ok()?.state().await.ok() })
     }
 
-    fn missing_table(&self) -> BoxFuture<'static, Option<String>> {
+    fn fault(&self) -> BoxFuture<'static, Option<String>> {
         let net = self.clone();
-        Box::pin(async move { net.fabric().ok()?.missing_table().await.ok()? })
+        Box::pin(async move { net.fabric().ok()?.fault().await.ok()? })
     }
 
     fn public_key(&self) -> [u8; 32] {

@@ -219,8 +219,8 @@ pub trait Fabric: Send + Sync + 'static {
     /// The state applied last, also by an earlier daemon.
     fn applied(&self) -> BoxFuture<'static, Option<FabricState>>;
 
-    /// An nftables table of the host that was created for the network and has been deleted since, as `FAMILY NAME`.
-    fn missing_table(&self) -> BoxFuture<'static, Option<String>> {
+    /// Why the network's packet filter rules are not in force, if they are not. Cheap enough to call every second.
+    fn fault(&self) -> BoxFuture<'static, Option<String>> {
         Box::pin(std::future::ready(None))
     }
 

@@ -8,8 +8,10 @@ use std::time::Duration;
 use swarm_core::dispatch::conditions::{self, Capacity, Conditions, Reading};
 use tokio::sync::watch;
 
-/// Each poll runs `nft` once. A condition is reported after two polls.
+/// A condition is reported after two polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// Dead ports are urgent: the network is checked this often, and a change brings the next two polls forward.
+const NETWORK_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until it is dropped. `data_dir` is any directory on the data directory's file system.
 pub(super) async fn run(
@@ -19,11 +21,12 @@ pub(super) async fn run(
     introduction: watch::Sender<Introduction>,
 ) {
     let mut tracker = Conditions::default();
+    let mut previous_fault = None;
     loop {
         let (bytes, inodes) = capacity(&data_dir).unwrap_or_default();
-        let missing_table = fabric.missing_table().await;
-        let found =
-            tracker.update(&Reading { bytes, inodes, clock_offset_ms: session.clock_offset_ms(), missing_table });
+        let reading =
+            Reading { bytes, inodes, clock_offset_ms: session.clock_offset_ms(), network_fault: fabric.fault().await };
+        let found = tracker.update(&reading);
         introduction.send_if_modified(|told| {
             let changed = conditions::set(&mut told.description, found);
             if changed {
@@ -33,7 +36,16 @@ pub(super) async fn run(
             }
             changed
         });
-        tokio::time::sleep(POLL_INTERVAL).await;
+        let network_changed = async {
+            loop {
+                tokio::time::sleep(NETWORK_POLL_INTERVAL).await;
+                if reading.network_fault != previous_fault || reading.network_fault != fabric.fault().await {
+                    return;
+                }
+            }
+        };
+        let _ = tokio::time::timeout(POLL_INTERVAL, network_changed).await;
+        previous_fault = reading.network_fault;
     }
 }
 

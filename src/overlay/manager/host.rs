@@ -1,4 +1,4 @@
-//! What is ours in the host's own namespace: its ports, its tables, and rules in the firewalls of others.
+//! What is ours in the host's own namespace: its ports and its tables.
 
 use super::Manager;
 use crate::error::{FabricError, Result};
@@ -6,8 +6,8 @@ use crate::files::load_json;
 use crate::plan::{Forward, HostPort, Passage, Plan};
 use crate::relay::Target;
 use crate::rules::host::{self, HostContent};
-use crate::rules::{Elements, Table, no_table, words};
-use crate::{conntrack, firewall, forwarding, nft};
+use crate::rules::{Elements, Table, no_table};
+use crate::{conntrack, forwarding, nft};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use swarm_core::model::{Family, Protocol};
@@ -83,34 +83,23 @@ impl Manager {
     fn write_host(&mut self, family: Family, new: HostContent) -> Result<()> {
         let (name, old) = (self.names.host_table(), self.host_contents.remove(&family));
         let from = |old: Elements| Table::default().change(&name, &old, &new.elements(family));
-        let script = match &old {
-            Some(old) if *old == new => String::new(),
-            Some(_) | None if new.is_void() => no_table(family, &name),
-            Some(old) if old.own == new.own && !old.is_void() => from(old.elements(family)),
-            // Old content goes and new content comes in one step.
-            Some(_) | None => {
-                host::base(family, &name, &self.names.link_prefix(), new.own) + &from(Elements::default())
-            }
+        // Old content goes and new content comes in one step.
+        let whole = || host::base(family, &name, &self.names.link_prefix(), new.own) + &from(Elements::default());
+        let apply = |script: String| nft::apply(&self.host, "this host", &script);
+        let applied = match &old {
+            Some(old) if *old == new => Ok(()),
+            Some(_) | None if new.is_void() => apply(no_table(family, &name)),
+            Some(old) if old.own == new.own && !old.is_void() => apply(from(old.elements(family))).or_else(|error| {
+                tracing::warn!(error = %crate::error::chain(&error), "failed to update the host's table; restoring it");
+                apply(whole())
+            }),
+            Some(_) | None => apply(whole()),
         };
-        let applied = nft::apply(&self.host, "this host", &script);
         // A kernel without IPv6 has no such table to remove.
         applied.or_else(|error| if new.is_void() && family == Family::V6 { Ok(()) } else { Err(error) })?;
         self.forget_host_connections(&old.unwrap_or_default(), &new);
         self.host_contents.insert(family, new);
         Ok(())
-    }
-
-    /// A host table that was written and is gone, for example after `nft flush ruleset`.
-    pub fn missing_table(&self) -> Result<Option<String>> {
-        let name = self.names.host_table();
-        for (family, _) in self.host_contents.iter().filter(|(_, content)| !content.is_void()) {
-            let (family, _) = words(*family);
-            let listing = nft::list(&self.host, &["list", "chains", family])?;
-            if !nft::objects(&listing, "chain").any(|chain| chain["table"] == name.as_str()) {
-                return Ok(Some(format!("{family} {name}")));
-            }
-        }
-        Ok(None)
     }
 
     /// After a change from `old` to `new`: senders to ports of the host that lead elsewhere now.
@@ -141,15 +130,5 @@ impl Manager {
         let failed =
             |e: nix::errno::Errno| FabricError::Socket { what: "list the host's addresses".into(), source: e.into() };
         self.host.enter(list)?.map_err(failed)
-    }
-
-    /// Others' firewalls are others': what cannot be changed there stops nothing here, and is said once.
-    pub(super) fn open_firewalls(&mut self) {
-        let errors = firewall::open(&self.host, &self.names.link_prefix());
-        let said: Vec<String> = errors.iter().map(|error| crate::error::chain(error)).collect();
-        if said != self.firewalls_said {
-            said.iter().for_each(|error| tracing::warn!(%error, "a host firewall may block container traffic"));
-            self.firewalls_said = said;
-        }
     }
 }

@@ -8,6 +8,7 @@ mod host;
 mod peers;
 mod purge;
 mod reconcile;
+mod repair;
 mod tasks;
 
 pub(crate) use purge::purge;
@@ -16,6 +17,7 @@ use crate::api::FabricOptions;
 use crate::bypass::{self, Bypass, FRAME_BYTES_USUAL};
 use crate::error::{FabricError, Result};
 use crate::files::{load_json, save_json};
+use crate::firewall::Firewalls;
 use crate::journal::Journal;
 use crate::names::Names;
 use crate::netlink::Netlink;
@@ -72,8 +74,8 @@ pub(crate) struct Manager {
     relays: Relays,
     /// What the host's tables hold, where that is known.
     host_contents: BTreeMap<Family, HostContent>,
-    /// What was said last about others' firewalls.
-    firewalls_said: Vec<String>,
+    firewalls: Firewalls,
+    health: repair::Health,
     /// Bytes of the largest packet that fits this host's own links to its peers.
     link_mtu: u16,
     /// And of the largest frame that they take.
@@ -99,6 +101,7 @@ impl Manager {
         nft::list(&host, &["list", "tables"])?;
         let shards = Shards::start(&host, &options)?;
         let mut manager = Self {
+            firewalls: Firewalls::new(&host, names.link_prefix()),
             names,
             host,
             host_netlink,
@@ -115,7 +118,7 @@ impl Manager {
             peers: BTreeMap::new(),
             ports: Ports::default(),
             host_contents: BTreeMap::new(),
-            firewalls_said: Vec::new(),
+            health: repair::Health::default(),
             link_mtu: MTU_DEFAULT,
             link_gso_max: FRAME_BYTES_USUAL,
             bypass: None,

@@ -2,13 +2,14 @@
 
 use super::Manager;
 use crate::error::{FabricError, Result};
+use crate::firewall::Firewalls;
 use crate::journal::Journal;
 use crate::names::Names;
 use crate::netlink::Netlink;
 use crate::netns::Netns;
 use crate::network::Network;
 use crate::ports::Ports;
-use crate::{firewall, forwarding, nft, rules};
+use crate::{forwarding, nft, rules};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ impl Manager {
         }
         (self.ports, self.bypass) = (Ports::default(), None);
         self.host_contents.clear();
+        self.health = Default::default();
         purge(&self.names, Some((&self.host, &self.host_netlink)), &self.journal.path).await
     }
 }
@@ -58,13 +60,13 @@ pub(crate) async fn purge(names: &Names, host: Option<(&Netns, &Netlink)>, state
             }
             Err(error) => keep(Err(error)),
         }
-        firewall::close(place, &names.link_prefix()).into_iter().for_each(|error| keep(Err(error)));
         for family in Family::BOTH {
             keep(forwarding::turn_off(place, netlink, names, family).await);
             // A kernel without IPv6 has no such table to remove.
             let removed = nft::apply(place, "this host", &rules::no_table(family, &names.host_table()));
             keep(family.pick(removed, Ok(())));
         }
+        Firewalls::new(place, names.link_prefix()).close().into_iter().for_each(|error| keep(Err(error)));
     }
     for dir in [names.netns_dir(), names.record_dir()] {
         keep(removed(&dir, fs::remove_dir_all(&dir)));

@@ -49,6 +49,7 @@ impl Manager {
             }
             self.stale.retain(|id, _| self.networks.contains_key(id));
         }
+        self.note_rules(&errors);
         self.troubles = errors.iter().map(|error| chain(error)).collect();
         errors
     }
@@ -214,9 +215,8 @@ impl Manager {
             network.is_followed &= !network.outbound.as_mut().is_some_and(|links| links.release(Instant::now()));
         }
         let mut errors = self.reconcile().await;
-        if self.networks.values().any(|n| n.uplink.is_some()) {
-            self.open_firewalls();
-        }
+        // The version of iptables-legacy misses a change that keeps the table's size.
+        self.health.version = None;
         for network in self.networks.values() {
             errors.extend(self.remove_stray_links(network).await.err());
         }

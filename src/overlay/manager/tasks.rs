@@ -109,11 +109,12 @@ impl Manager {
         self.named(record);
         self.start_resolver(id)?;
         self.unsettled = true;
-        if !record.spec.host_ports.is_empty() || self.networks.values().any(|network| network.shares.table.is_none()) {
+        let lacks_rules = self.fault().is_some() || self.networks.values().any(|one| one.shares.table.is_none());
+        if !record.spec.host_ports.is_empty() || lacks_rules {
             // Its ports are open, and its networks have their rules, when the caller is told so.
             self.settle().await;
         }
-        Ok(())
+        self.require_rules(record)
     }
 
     /// Removes a task's links, namespace and ports; one that is not attached is fine.

@@ -2,13 +2,17 @@
 //! uplink.
 
 use super::table::Value;
-use super::{Elements, no_table, number, words};
+use super::{Elements, no_table, number, spare_hop, words};
+use crate::names::fnv;
 use crate::plan::HostPort;
 use crate::uplink::End;
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use swarm_core::model::Family;
+
+/// The set whose only element is [`HostContent::stamp`].
+pub(crate) const STAMP: &str = "stamp";
 
 /// What the table of one family holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,8 +36,14 @@ impl HostContent {
         self.links.is_empty() && self.apart.is_empty()
     }
 
+    /// Tells the table from an older copy of it, which a firewall may load from a saved rule set.
+    pub fn stamp(&self) -> u32 {
+        fnv(format!("{self:?}").as_bytes()) as u32
+    }
+
     pub fn elements(&self, family: Family) -> Elements {
         let mut all = Elements::default();
+        all.put(family, STAMP, self.stamp(), Value::None);
         for ((addr, protocol, port), to) in &self.ports {
             let (map, at) =
                 if addr.is_unspecified() { ("ports", String::new()) } else { ("ports_at", format!("{addr} . ")) };
@@ -56,6 +66,7 @@ pub(crate) fn base(family: Family, table: &str, link_prefix: &str, own: Option<I
     line!(s, "set links {{ type {addr}; }}");
     line!(s, "set inside {{ type {addr} . {addr}; flags interval; }}");
     line!(s, "set apart {{ type ifname; }}");
+    line!(s, "set {STAMP} {{ type mark; }}");
     line!(s, "chain publish {{");
     if family == Family::V6 {
         // Neither is forwarded. Whoever has asked for `localhost` is refused at once, and goes on to 127.0.0.1.
@@ -86,13 +97,29 @@ pub(crate) fn base(family: Family, table: &str, link_prefix: &str, own: Option<I
     // What goes to a network was sent to a port of the host or answers a task. An uplink's own address,
     // which neighbours and tasks of other networks can send to, would get around where a port is bound.
     line!(s, "chain forward {{\ntype filter hook forward priority filter; policy accept;");
+    line!(s, "oifname \"{link_prefix}*\" {}", spare_hop(family));
     line!(s, "oifname \"{link_prefix}*\" ct state established,related accept");
     line!(s, "oifname \"{link_prefix}*\" ct status dnat accept");
     line!(s, "oifname \"{link_prefix}*\" drop");
-    // But for what another's rules send that way, which they mean to pass.
-    line!(s, "iifname @apart oifname @apart ct state established,related accept");
-    line!(s, "iifname @apart oifname @apart ct status dnat accept");
-    line!(s, "iifname @apart oifname @apart drop\n}}");
-    line!(s, "}}");
+    line!(s, "{KEEP_APART}\n}}\n}}");
+    s
+}
+
+/// But for what another's rules send that way, which they mean to pass.
+const KEEP_APART: &str = "iifname @apart oifname @apart ct state established,related accept\n\
+                          iifname @apart oifname @apart ct status dnat accept\n\
+                          iifname @apart oifname @apart drop";
+
+/// The table of [`crate::egress`]; replaces one that is there.
+pub(crate) fn egress(table: &str, link: &str, subnet: Ipv4Net, apart: &BTreeSet<String>) -> String {
+    let mut s = no_table(Family::V4, table);
+    line!(s, "table ip {table} {{\nset apart {{ type ifname; }}");
+    line!(s, "chain postrouting {{\ntype nat hook postrouting priority 95; policy accept;");
+    line!(s, "iifname \"{link}\" oifname != \"{link}\" masquerade\n}}");
+    line!(s, "chain forward {{\ntype filter hook forward priority filter; policy accept;");
+    line!(s, "iifname \"{link}\" ip saddr != {subnet} drop");
+    line!(s, "oifname \"{link}\" ct state established,related accept\noifname \"{link}\" drop");
+    line!(s, "{KEEP_APART}\n}}\n}}");
+    apart.iter().for_each(|name| line!(s, "add element ip {table} apart {{ \"{name}\" }}"));
     s
 }

@@ -40,6 +40,18 @@ pub(crate) fn numbered(wanted: libc::c_int) -> Option<Protocol> {
     [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].into_iter().find(|protocol| number(*protocol) == wanted)
 }
 
+/// A rule that lets a packet at the end of its TTL take one more hop. The host and a network's namespace are two routers,
+/// and with this rule in the first of them they pass every packet that one would. `nft` cannot add to a field.
+fn spare_hop(family: Family) -> &'static str {
+    family.pick("ip ttl 1 ip ttl set 2", "ip6 hoplimit 1 ip6 hoplimit set 2")
+}
+
+/// The number of rules in a table as this module writes it: one on each line of a chain, after its hook.
+pub(crate) fn count(table: &str) -> usize {
+    let bodies = table.split("\nchain ").skip(1).map(|chain| chain.lines().skip(1).take_while(|line| *line != "}"));
+    bodies.flatten().filter(|line| !line.starts_with("type ")).count()
+}
+
 /// Removes `table`, there or not.
 pub(crate) fn no_table(family: Family, table: &str) -> String {
     let (ip, _) = words(family);

@@ -6,7 +6,7 @@
 //! A task that is drawn for its own connection (`hairpin`) sees the gateway as the client.
 
 use super::table::Value;
-use super::{Elements, Table, no_table, policy, words};
+use super::{Elements, Table, no_table, policy, spare_hop, words};
 use crate::api::Net;
 use crate::balance::Pick;
 use crate::names::{NETWORK_TABLE, TUN, UPLINK, fnv};
@@ -126,6 +126,8 @@ fn filter(s: &mut String, family: Family, ingress: bool, guarded: bool, bypass: 
     // The narrower of the routes there and back: neither end has to learn it from ICMP, which clients often never get.
     line!(s, "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu");
     line!(s, "iifname {TUN} oifname {TUN} drop");
+    // Not for what came from the host, which spares a hop too: a routing loop must end.
+    line!(s, "oifname {UPLINK} iifname != {UPLINK} {}", spare_hop(family));
     if bypass {
         // Of containers that send big frames the small ones too: a flow on two ways would lose its order.
         line!(s, "ip protocol {} iifgroup != 0 meta priority set {BYPASS_CLASS}", libc::IPPROTO_TCP);

@@ -1,0 +1,162 @@
+//! Restores what others undo on the host (our tables, forwarding, our rules in their firewalls), and keeps the reason
+//! when that fails.
+
+use super::Manager;
+use crate::error::{FabricError, Result, chain};
+use crate::firewall::probe::{self, Version};
+use crate::record::Record;
+use crate::{forwarding, preflight, rules};
+use std::time::Duration;
+use swarm_core::model::Family;
+
+/// `sysctl --system` may turn forwarding off in one file and on again in the next. That must not pass for a host that
+/// does not route, whose interfaces would then be kept apart.
+const FORWARDING_GRACE: Duration = Duration::from_millis(100);
+
+/// What is known of the host. Each fault keeps its first text for as long as it lasts.
+#[derive(Default)]
+pub(super) struct Health {
+    /// Of the host's rules when they were last examined; `None` has them examined again.
+    pub version: Option<Version>,
+    /// Our own tables cannot be applied.
+    rules: Option<String>,
+    forwarding: Option<String>,
+    /// A chain of another firewall may drop our packets.
+    blocked: Option<String>,
+    /// What was last logged about other firewalls.
+    warnings: Vec<String>,
+    /// Calls of `repair` since all was well. Retries back off: they are made when this is a power of two.
+    failing: u32,
+}
+
+fn note(fault: &mut Option<String>, now: Option<String>) {
+    match (&*fault, now) {
+        (None, Some(error)) => {
+            tracing::error!(%error, "published ports and egress do not work on this host");
+            *fault = Some(error);
+        }
+        (Some(error), None) => {
+            tracing::info!(%error, "a network fault has ended");
+            *fault = None;
+        }
+        (None, None) | (Some(_), Some(_)) => {}
+    }
+}
+
+impl Manager {
+    pub fn fault(&self) -> Option<String> {
+        let Health { rules, forwarding, blocked, .. } = &self.health;
+        rules.as_ref().or(forwarding.as_ref()).or(blocked.as_ref()).cloned()
+    }
+
+    fn has_uplink(&self, family: Family) -> bool {
+        self.networks.values().any(|network| network.uplink.is_some() && network.net.has(family))
+    }
+
+    fn has_uplinks(&self) -> bool {
+        Family::BOTH.into_iter().any(|family| self.has_uplink(family))
+    }
+
+    /// Whether `repair` has anything to look after.
+    pub fn needs_repairs(&self) -> bool {
+        self.host_contents.values().any(|content| !content.is_void()) || self.has_uplinks() || self.fault().is_some()
+    }
+
+    /// Costs a few system calls unless the host's rules have changed or a retry is due.
+    pub async fn repair(&mut self) {
+        if !self.needs_repairs() {
+            return;
+        }
+        let is_failing = self.fault().is_some() || self.firewalls.is_pending();
+        self.health.failing = if is_failing { self.health.failing.saturating_add(1) } else { 0 };
+        let retries = self.health.failing.is_power_of_two();
+        self.unsettled |= retries && self.health.rules.is_some();
+        self.repair_forwarding().await;
+        // Read first, so that a change during the repair is seen by the next call.
+        let version = self.host.enter(probe::version).ok();
+        let examines = retries || version != self.health.version;
+        self.health.version = version;
+        if examines {
+            self.forget_damaged_tables();
+        }
+        self.settle().await;
+        if examines {
+            self.open_firewalls();
+        }
+    }
+
+    async fn repair_forwarding(&mut self) {
+        let mut fault = None;
+        for family in Family::BOTH {
+            if !self.has_uplink(family) || forwarding::is_on(&self.host, family) {
+                continue;
+            }
+            if self.health.forwarding.is_none() {
+                tokio::time::sleep(FORWARDING_GRACE).await;
+            }
+            match forwarding::turn_on(&self.host, &self.host_netlink, &self.names, family).await {
+                Ok(false) => {}
+                Ok(true) => {
+                    tracing::warn!("{} forwarding was turned off on the host; turned it on again", family.name());
+                    // The table has the interfaces to keep apart.
+                    self.unsettled = true;
+                }
+                Err(error) => fault = Some(format!("{} forwarding is off: {}", family.name(), chain(&error))),
+            }
+        }
+        note(&mut self.health.forwarding, fault);
+    }
+
+    /// The next pass writes them anew.
+    fn forget_damaged_tables(&mut self) {
+        let (table, prefix) = (self.names.host_table(), self.names.link_prefix());
+        self.host_contents.retain(|family, content| {
+            let rules = rules::count(&rules::host::base(*family, &table, &prefix, content.own));
+            let is_intact = || probe::is_intact(*family, &table, rules, content.stamp());
+            let is_damaged = !content.is_void() && matches!(self.host.enter(is_intact), Ok(Ok(false)));
+            if is_damaged {
+                let table = format!("{} {table}", rules::words(*family).0);
+                tracing::warn!(table, "another program flushed or replaced an nftables table of ours; restoring it");
+                self.unsettled = true;
+            }
+            !is_damaged
+        });
+    }
+
+    pub(super) fn open_firewalls(&mut self) {
+        let errors = if self.has_uplinks() { self.firewalls.open() } else { Vec::new() };
+        // A chain for IPv6 alone is worth a warning: most hosts have no container that uses it.
+        let blocks =
+            |error: &FabricError| matches!(error, FabricError::Firewall { chain, .. } if !chain.starts_with("ip6"));
+        let (blocking, others): (Vec<_>, Vec<_>) = errors.into_iter().partition(blocks);
+        note(&mut self.health.blocked, blocking.first().map(|error| chain(error)));
+        let warnings: Vec<String> = others.iter().map(|error| chain(error)).collect();
+        if warnings != self.health.warnings {
+            warnings.iter().for_each(|error| tracing::warn!(%error, "a host firewall may block container traffic"));
+            self.health.warnings = warnings;
+        }
+    }
+
+    /// Takes the errors of a pass.
+    pub(super) fn note_rules(&mut self, errors: &[FabricError]) {
+        let failed = errors.iter().find(|error| matches!(error, FabricError::Nft { .. } | FabricError::NftMissing(_)));
+        let mut fault = failed.map(|error| chain(error));
+        // With the last rejected task its networks go, and a pass without rules proves nothing.
+        if fault.is_none() && self.health.rules.is_some() && !self.has_uplinks() {
+            fault = preflight::check_rules_in(&self.host).err().map(|error| chain(&error));
+        }
+        note(&mut self.health.rules, fault);
+    }
+
+    /// Fails if a table that `record` depends on could not be applied.
+    pub(super) fn require_rules(&self, record: &Record) -> Result<()> {
+        let Some(fault) = &self.health.rules else { return Ok(()) };
+        let legs = record.legs()?;
+        let mut networks = legs.iter().filter_map(|leg| self.networks.get(&leg.net.overlay_id));
+        let lacks_rules = networks.any(|network| {
+            let lacks_host_table = network.net.families().any(|family| !self.host_contents.contains_key(&family));
+            network.shares.table.is_none() || (network.uplink.is_some() && lacks_host_table)
+        });
+        if lacks_rules { Err(FabricError::NoRules(fault.clone())) } else { Ok(()) }
+    }
+}
