@@ -13,7 +13,7 @@ use nix::mount::{MntFlags, umount2};
 
 use super::process::{Belongs, Process, identity};
 use super::state::{Cluster, ClusterName, DATA_ROOT, Lock};
-use super::{DevError, NameArg, fabric, netns};
+use super::{DevError, NameArg, egress, fabric, netns};
 use crate::daemon::{cgroup_parent, instance};
 
 /// A killed process may be busy in the kernel (unmounting, closing a network); longer is a fault.
@@ -95,6 +95,7 @@ impl Found {
         remove_cgroups(&folders(&cgroups).into_iter().chain(named).collect(), &mut left);
         self.unmount(&mut left);
         fabric::remove_uplink(name)?;
+        left.extend(egress::close(name).err().map(|error| swarm_core::error::chain(&error)));
         for namespace in &self.namespaces {
             netns::delete(namespace)?;
         }

@@ -41,7 +41,7 @@ fn failed(what: impl Into<String>) -> impl FnOnce(rtnetlink::Error) -> DevError 
 }
 
 /// Runs `f` with a netlink connection to a namespace, or to the machine's own.
-fn netlink<T: Send, F: Future<Output = Result<T, DevError>>>(
+pub(super) fn netlink<T: Send, F: Future<Output = Result<T, DevError>>>(
     namespace: Option<&Path>,
     f: impl FnOnce(Handle) -> F + Send,
 ) -> Result<T, DevError> {
@@ -134,6 +134,19 @@ pub(super) fn make_host(cluster: &Cluster, host: &Host) -> Result<(), DevError> 
         set_up(&handle, "lo").await?;
         give_address(&handle, HOST_LINK, host.address, cluster.state.subnet).await?;
         set_up(&handle, HOST_LINK).await
+    })
+}
+
+/// Routes what a host sends to other networks to the machine.
+pub(super) fn add_default_route(cluster: &Cluster, host: &Host) -> Result<(), DevError> {
+    netlink(Some(&netns::path(&host.namespace)), async |handle| {
+        let route = RouteMessageBuilder::<Ipv4Addr>::new().gateway(cluster.state.gateway).build();
+        handle
+            .route()
+            .add(route)
+            .execute()
+            .await
+            .map_err(failed(format!("host {}: cannot add a default route", host.index)))
     })
 }
 

@@ -5,16 +5,17 @@
 //! between the hosts. Called by the command line only. What happens *in* the cluster is asked of the
 //! daemons through the same commands a user types.
 //!
-//! Must never: run a program other than our own binary to set the network up, change a setting or a
-//! rule of the machine's own network namespace, or leave anything behind after `down`.
+//! Must never leave anything behind after `down`. Without `--egress` (see [`egress`]) it must never run a program other
+//! than our own binary to set the network up, or change a setting or a rule of the machine's own network namespace.
 //!
 //! How the hosts are joined (see [`fabric`]): a namespace of its own holds a bridge, the *switch*, with
 //! a veth to each host and one to the machine. Frames between hosts cross no rule of the machine: a
 //! FORWARD chain that drops (as Docker sets it) and bridge netfilter act per namespace, and the
 //! switch's namespace has none. The machine has an address on the switch, so that a browser on it
-//! reaches every host, and the hosts have no way out to other networks.
+//! reaches every host, and by default the hosts have no way out to other networks.
 
 mod down;
+mod egress;
 mod fabric;
 mod host;
 mod ls;
@@ -62,6 +63,9 @@ enum DevCommand {
     Partition(HostArgs),
     /// Reconnect all partitioned hosts
     Heal(NameArg),
+    /// Relay the DNS queries of the hosts to the name servers on this machine's loopback addresses
+    #[command(hide = true)]
+    RelayDns(NameArg),
 }
 
 #[derive(Debug, Args)]
@@ -87,6 +91,9 @@ struct UpArgs {
     /// Start the daemons without forming a cluster
     #[arg(long)]
     no_join: bool,
+    /// Let the hosts reach registries and other networks through this machine (adds NAT rules until "dev down")
+    #[arg(long)]
+    egress: bool,
     /// The swarm binary that the hosts run [default: this one]
     #[arg(long, hide = true)]
     swarm: Option<PathBuf>,
@@ -181,6 +188,9 @@ pub enum DevError {
         #[source]
         source: Box<rtnetlink::Error>,
     },
+    /// The machine's rules for `--egress` could not be added or removed; `down` removes what there is.
+    #[error("egress")]
+    Egress(#[from] overlay::FabricError),
     /// The record of a cluster cannot be read. `down` works without it.
     #[error("{path}: invalid cluster state file (clean up with: swarm dev down --name {name})")]
     BadState {
@@ -231,6 +241,7 @@ pub fn run(args: DevArgs) -> Result<ExitCode, DevError> {
         }
         DevCommand::Ls(a) => ls::print(&Cluster::load(&a.name.name)?.state, a.format),
         DevCommand::Down(a) => down::down(&a)?,
+        DevCommand::RelayDns(a) => egress::relay(&Cluster::load(&a.name)?)?,
         DevCommand::Exec(a) => return exec(&a),
         DevCommand::Kill(a) => {
             let (_lock, cluster) = locked(&a.name.name)?;

@@ -113,6 +113,7 @@ impl Rig {
             subnet: None,
             data_root: self.data_root.clone(),
             no_join: false,
+            egress: false,
             swarm: Some(self.swarm()),
             daemon: options.iter().map(|o| (*o).to_owned()).collect(),
         })
@@ -248,6 +249,7 @@ fn kernel_down_removes_what_is_there_after_any_step_of_up() {
             subnet: None,
             data_root: rig.data_root.clone(),
             no_join: true,
+            egress: false,
             swarm: Some(rig.swarm()),
             daemon: Vec::new(),
         };
@@ -370,6 +372,7 @@ fn kernel_a_subnet_in_use_is_refused_and_nothing_is_made() {
         subnet: Some(used),
         data_root: two.data_root.clone(),
         no_join: true,
+        egress: false,
         swarm: Some(two.swarm()),
         daemon: Vec::new(),
     };

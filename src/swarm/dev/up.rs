@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use super::state::{Cluster, ClusterName, Host, Lock, State};
-use super::{DevError, UpArgs, fabric, host, netns};
+use super::{DevError, UpArgs, egress, fabric, host, netns};
 
 /// Each host becomes a voter within a second of joining; on a machine busy compiling it takes longer.
 const MANAGERS_LIMIT: Duration = Duration::from_secs(60);
@@ -20,11 +20,17 @@ pub(super) fn up(args: &UpArgs) -> Result<Cluster, DevError> {
     let name = &args.name.name;
     let lock = Lock::take()?;
     refuse_existing(name)?;
+    if args.egress {
+        overlay::preflight::check_rules()?;
+    }
     let mut cluster = plan(args)?;
     cluster.save()?;
     fabric::make_switch(&cluster)?;
     for host in &cluster.state.hosts {
         fabric::make_host(&cluster, host)?;
+    }
+    if args.egress {
+        egress::open(&cluster)?;
     }
     // The lock guards what clusters share, the choice of a subnet; from here on they are apart.
     drop(lock);
