@@ -17,6 +17,7 @@ pub mod manager;
 pub mod managers;
 mod member;
 pub mod node;
+pub mod ports;
 pub mod raft;
 pub mod storage;
 pub mod transport;

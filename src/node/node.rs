@@ -95,6 +95,7 @@ pub struct MemberStatus {
     pub endpoint: crate::transport::Endpoint,
     pub managers: crate::managers::Managers,
     pub addresses: crate::manager::Addresses,
+    pub ports: crate::ports::PortChecker,
     /// Reads and writes of the store, while this node is a manager.
     pub writer: Option<Writer>,
     /// Likewise.

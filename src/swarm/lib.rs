@@ -9,6 +9,7 @@ mod command_line;
 mod completion;
 pub mod daemon;
 pub mod dev;
+mod doctor;
 mod help;
 mod man;
 mod tree;

@@ -1,10 +1,10 @@
 //! Every command there is: ours under the names of docker's, at the top and in docker's groups.
 
 use crate::man;
-use crate::{completion, daemon, dev};
+use crate::{completion, daemon, dev, doctor};
 use clap::Subcommand;
 use cli::Context;
-use cli::commands::cluster::{self, SwarmCommand};
+use cli::commands::cluster::SwarmCommand;
 use cli::commands::containers::{self, ContainerCommand, TopContainerCommand};
 use cli::commands::contexts::{self, ContextCommand};
 use cli::commands::image::{self, ImageCommand, TopImageCommand};
@@ -87,6 +87,8 @@ pub enum Command {
     Elsewhere(Elsewhere),
     /// Run the daemon for this host
     Daemon(daemon::DaemonArgs),
+    /// Check this host and its ports to other nodes; exit with 1 if a check fails
+    Doctor(doctor::DoctorArgs),
     /// Run a multi-host test cluster on this machine
     Dev(dev::DevArgs),
     /// Print a shell completion script
@@ -117,7 +119,7 @@ pub enum Elsewhere {
 
 pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
     match command {
-        Command::Cluster(command) | Command::Swarm(command) => cluster::run(context, command).await,
+        Command::Cluster(command) | Command::Swarm(command) => doctor::run_checked(context, command).await,
         Command::Node(command) => node::run(context, command).await,
         Command::Service(command) => service::run(context, command).await,
         Command::Stack(command) => stack::run(context, command).await,
@@ -143,6 +145,7 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
         Command::Login(args) => login::login(&context.client().await?, args).await,
         Command::Logout(args) => login::logout(args).await,
         Command::Elsewhere(command) => elsewhere(context, command),
+        Command::Doctor(args) => doctor::run(context, args).await,
         Command::Man(args) => man::run(&args),
         Command::Complete(args) => {
             completion::run(context, args).await;

@@ -101,7 +101,7 @@ const EXCUSED: &[(&str, &str)] = &[
 ];
 
 /// What may be asked of us beyond the API: path patterns, `*` is a segment.
-const OUR_PATHS: [&str; 20] = [
+const OUR_PATHS: [&str; 22] = [
     "/tokens",
     "/tokens/create",
     "/tokens/*",
@@ -115,7 +115,9 @@ const OUR_PATHS: [&str; 20] = [
     "/rehearsal",
     "/services/*/history",
     "/services/*/promote",
+    "/swarm/doctor",
     "/swarm/rebalance",
+    "/swarm/status",
     "/cluster-volumes",
     "/cluster-volumes/*",
     "/cluster-volumes/*/move",

@@ -3,6 +3,7 @@
 use super::{Answer, Dialled, LogOptions, LogRecords, LogSelector, RestoreReport, RestoreRequest};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
+use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -78,6 +79,8 @@ pub struct InitRequest {
     pub force_new_cluster: bool,
     /// Pools, subnet size, data path port, autolock and the rest, defaults filled in.
     pub spec: ClusterSpec,
+    /// No pool was given: the daemon may replace the default one with one that avoids the host's routes.
+    pub choose_pool: bool,
 }
 
 /// API `SwarmJoinRequest`.
@@ -90,6 +93,19 @@ pub struct JoinRequest {
     /// Managers to ask, as the user wrote them (`host[:port]`, port 2377 by default); not empty.
     pub remote_addrs: Vec<String>,
     pub token: Sensitive<String>,
+}
+
+/// What `swarm doctor` checks.
+#[derive(Clone, Debug, Default)]
+pub struct DoctorRequest {
+    /// Only the checks of `init` and `join`. On a member, that is the check of subnets.
+    pub quick: bool,
+    /// The address pools of a cluster that is about to be created; empty: the default.
+    pub pools: Vec<Ipv4Net>,
+    /// Further control ports to test, as `HOST[:PORT]`.
+    pub peers: Vec<String>,
+    /// The subnets of this host's bridge networks, with their names.
+    pub bridges: Vec<(String, IpNet)>,
 }
 
 /// The texts of the join tokens.
@@ -182,6 +198,9 @@ pub trait Cluster: Send + Sync + 'static {
 
     /// What the cluster's health depends on besides the store.
     fn measure(&self) -> Answer<'_, Measurements>;
+
+    /// Checks this host and its ports to other nodes, and returns the report as JSON. Works outside a swarm too.
+    fn doctor(&self, request: DoctorRequest) -> Answer<'_, serde_json::Value>;
 
     /// The plaintext of a backup, taken at a linearizable view.
     fn backup(&self) -> Answer<'_, Sensitive<Vec<u8>>>;

@@ -4,6 +4,7 @@ pub mod backup;
 pub mod configs;
 pub mod containers;
 pub mod disk_usage;
+pub mod doctor;
 pub mod dry_run;
 pub mod events;
 pub mod exec;

@@ -60,7 +60,7 @@ pub async fn init(mut call: Call) -> Outcome {
         None => ClusterSpec::default(),
     };
     spec.autolock |= object.bool("AutoLockManagers")?;
-    read_pools(&mut object, &mut spec)?;
+    let choose_pool = !read_pools(&mut object, &mut spec)?;
     swarm_core::spec::cluster(&spec)?;
     if status.state != SwarmState::Inactive && spec != ClusterSpec::default() {
         return Err(ApiError::bad(
@@ -75,13 +75,15 @@ pub async fn init(mut call: Call) -> Outcome {
         availability: availability(&mut object)?,
         force_new_cluster,
         spec,
+        choose_pool,
     };
     object.finish()?;
     let node = call.ports.cluster.init(request).await?;
     ok(node.to_string())
 }
 
-fn read_pools(object: &mut Object, spec: &mut ClusterSpec) -> Result<(), ApiError> {
+/// Returns whether pools were given.
+fn read_pools(object: &mut Object, spec: &mut ClusterSpec) -> Result<bool, ApiError> {
     let pools = object.strings("DefaultAddrPool")?;
     if !pools.is_empty() {
         let parse = |text: &String| {
@@ -115,7 +117,7 @@ fn read_pools(object: &mut Object, spec: &mut ClusterSpec) -> Result<(), ApiErro
         }
         spec.data_path_port = port;
     }
-    Ok(())
+    Ok(!pools.is_empty())
 }
 
 pub async fn join(mut call: Call) -> Outcome {

@@ -8,8 +8,9 @@ use super::auth::Level::{Cluster, Stacks};
 use super::request::{Call, Outcome};
 use crate::Server;
 use crate::handlers::{
-    backup, configs, containers, disk_usage, dry_run, events, exec, images, networks, nodes, plugins, rebalance,
-    registry, secrets, service_history, services, stacks, status, swarm, system, tasks, tokens, unsupported, volumes,
+    backup, configs, containers, disk_usage, doctor, dry_run, events, exec, images, networks, nodes, plugins,
+    rebalance, registry, secrets, service_history, services, stacks, status, swarm, system, tasks, tokens, unsupported,
+    volumes,
 };
 use futures_util::future::BoxFuture;
 
@@ -78,6 +79,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "swarm/unlockkey"           Full,           Never     => swarm::unlock_key(call);
     POST   "swarm/unlock"              Full,           Never     => swarm::unlock(call);
     GET    "swarm/status"              Read(Cluster),  Never     => status::show(call);
+    POST   "swarm/doctor"              Full,           Never     => doctor::run(call);
     GET    "swarm/rebalance"           Read(Cluster),  Never     => rebalance::show(call);
     POST   "swarm/rebalance"           Write(Cluster), Never     => rebalance::carry_out(call);
     POST   "swarm/backup"              Full,           Never     => backup::create(call);

@@ -393,6 +393,10 @@ impl crate::backend::Cluster for FakeCluster {
         not_implemented("the cluster's status")
     }
 
+    fn doctor(&self, _: DoctorRequest) -> Answer<'_, serde_json::Value> {
+        not_implemented("checking the host")
+    }
+
     fn backup(&self) -> Answer<'_, Sensitive<Vec<u8>>> {
         not_implemented("taking a backup")
     }

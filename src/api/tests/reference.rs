@@ -7,6 +7,7 @@ use crate::server::routes::{Proxy, ROUTES, Route};
 /// The routes that Docker's Engine API does not have. A route that is missing here is listed as Docker's.
 const EXTENSIONS: &[(&str, &str)] = &[
     ("GET swarm/status", "Reports [cluster health](status.md). Works without quorum."),
+    ("POST swarm/doctor", "[Checks this host](doctor.md#api) and its ports to other nodes."),
     ("GET swarm/rebalance", "Lists the task moves that a [rebalance](scheduling.md#rebalancing) would make."),
     ("POST swarm/rebalance", "Runs one round of rebalancing and returns its moves."),
     ("POST swarm/backup", "Returns an unencrypted [backup](backup.md) of the cluster state; the client encrypts it."),

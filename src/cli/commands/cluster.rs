@@ -47,6 +47,18 @@ pub enum SwarmCommand {
     Backup(backup::BackupCommand),
 }
 
+impl SwarmCommand {
+    /// If the host is to be checked before this command: the address pools that were given.
+    pub fn pools_to_check(&self) -> Option<&[String]> {
+        match self {
+            // A check must not delay the recovery of a manager that is already running.
+            Self::Init(args) if !args.skip_checks && !args.force_new_cluster => Some(&args.default_addr_pool),
+            Self::Join(args) if !args.skip_checks => Some(&[]),
+            _ => None,
+        }
+    }
+}
+
 pub async fn run(context: &Context, command: SwarmCommand) -> Result<()> {
     match command {
         SwarmCommand::Init(args) => init(context, args).await,
@@ -66,7 +78,8 @@ pub async fn run(context: &Context, command: SwarmCommand) -> Result<()> {
 /// Where this node is reached.
 #[derive(Debug, Args)]
 pub struct Addresses {
-    /// Address that other nodes use to reach this node: IP[:PORT] or an interface name
+    /// Address that other nodes use to reach this node: an IP address or an interface name (the port is that of
+    /// --listen-addr)
     #[arg(long, value_name = "ADDR")]
     advertise_addr: Option<String>,
     /// Address to listen on for cluster traffic: IP[:PORT] or an interface name
@@ -99,6 +112,25 @@ impl Availability {
 }
 
 impl Addresses {
+    /// A warning if `--advertise-addr` has a port other than the one that is really advertised.
+    fn ignored_port(&self) -> Option<String> {
+        let port = |address: &str| with_port(address).rsplit_once(':')?.1.parse::<u16>().ok();
+        let advertised = self.advertise_addr.as_deref().filter(|address| with_port(address) == *address)?;
+        let (given, used) = (port(advertised)?, port(&self.listen_addr)?);
+        (given != used).then(|| {
+            format!(
+                "Warning: the port {given} of --advertise-addr is ignored: other nodes connect to port {used}\n  \
+                 Remedy: set the port with --listen-addr; port forwarding must keep the port number"
+            )
+        })
+    }
+
+    fn warn(&self) {
+        if let Some(warning) = self.ignored_port() {
+            eprintln!("{warning}");
+        }
+    }
+
     fn request(&self) -> Value {
         let mut request = json!({ "ListenAddr": self.listen_addr, "Availability": self.availability.name() });
         set_some(&mut request, "/AdvertiseAddr", self.advertise_addr.clone());
@@ -111,7 +143,8 @@ impl Addresses {
 pub struct InitArgs {
     #[command(flatten)]
     addresses: Addresses,
-    /// Address pool from which network subnets are allocated, in CIDR notation (repeatable)
+    /// Address pool from which network subnets are allocated, in CIDR notation (repeatable) [default: the largest part
+    /// of 10.0.0.0/8 that the host has no route to]
     #[arg(long, value_name = "CIDR", value_delimiter = ',')]
     default_addr_pool: Vec<String>,
     /// Prefix length of the subnets allocated from the address pools
@@ -136,6 +169,9 @@ pub struct InitArgs {
     /// With --restore: proceed even if containers newer than the backup will be stopped
     #[arg(long)]
     discard_newer: bool,
+    /// Do not check first whether this host can run containers
+    #[arg(long)]
+    skip_checks: bool,
 }
 
 #[derive(Debug, Args)]
@@ -145,6 +181,9 @@ pub struct JoinArgs {
     token: String,
     #[command(flatten)]
     addresses: Addresses,
+    /// Do not check first whether this host can run containers
+    #[arg(long)]
+    skip_checks: bool,
     /// Address of a manager
     #[arg(value_name = "HOST:PORT")]
     manager: String,
@@ -185,6 +224,7 @@ pub struct JoinTokenArgs {
 }
 
 pub async fn init(context: &Context, args: InitArgs) -> Result<()> {
+    args.addresses.warn();
     if let Some(file) = &args.restore {
         return restore(context, file, &args).await;
     }
@@ -268,6 +308,7 @@ fn token(swarm: &Value, role: Role) -> String {
 }
 
 pub async fn join(context: &Context, args: JoinArgs) -> Result<()> {
+    args.addresses.warn();
     let mut request = args.addresses.request();
     set(&mut request, "/JoinToken", args.token);
     set(&mut request, "/RemoteAddrs", vec![with_port(&args.manager)]);
@@ -385,6 +426,26 @@ mod tests {
         assert!(message(Some(2)).ends_with("only if the remaining managers have a quorum."));
         assert_eq!(message(None), message(Some(2)));
         assert!(message(Some(3)).contains("will now be rescheduled on other nodes"));
+    }
+
+    #[test]
+    fn an_advertised_port_is_reported_unless_it_is_the_one_in_use() {
+        for (advertise, listen, ignored) in [
+            ("192.0.2.1:99", "0.0.0.0:2377", true),
+            ("eth0:2377", "eth0:99", true),
+            ("[::1]:99", "::", true),
+            ("192.0.2.1:2377", "0.0.0.0", false),
+            ("192.0.2.1", "0.0.0.0:99", false),
+            ("fd00::99", "[::]:2377", false),
+        ] {
+            let addresses = Addresses {
+                advertise_addr: Some(advertise.to_owned()),
+                listen_addr: listen.to_owned(),
+                data_path_addr: None,
+                availability: Availability::Active,
+            };
+            assert_eq!(addresses.ignored_port().is_some(), ignored, "{advertise} {listen}");
+        }
     }
 
     #[test]

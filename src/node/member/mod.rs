@@ -26,6 +26,7 @@ use crate::gossip_view::GossipView;
 use crate::manager::{Addresses, Manager, ManagerEnd, ManagerParts};
 use crate::managers::Managers;
 use crate::node::{MemberStatus, NodeOptions};
+use crate::ports::PortChecker;
 use crate::raft::RaftError;
 use crate::storage::{DataKey, StorageError};
 use crate::transport::{Endpoint, ServeGuard, TransportError};
@@ -191,6 +192,7 @@ pub struct Member {
     _logs: ServeGuard,
     _carried: ServeGuard,
     _rejoin: ServeGuard,
+    _ports: ServeGuard,
 }
 
 impl Member {
@@ -292,6 +294,7 @@ impl Member {
         let carried = crate::carry::serve(&endpoint, options.carrier.clone());
         let (hostname, connected) = (options.description.hostname.clone(), agent.connected());
         let rejoin = Responder { hostname, connected, addresses: addresses.clone(), records }.serve(&endpoint);
+        let ports = PortChecker::new(endpoint.clone(), gossip.handle().members()).serve();
         let mut member = Self {
             wanted_role: vault.peer().role,
             vault,
@@ -322,6 +325,7 @@ impl Member {
             _logs: logs,
             _carried: carried,
             _rejoin: rejoin,
+            _ports: ports,
         };
         member.follow_removals();
         Ok(member)
@@ -372,6 +376,7 @@ impl Member {
             endpoint: self.endpoint.clone(),
             managers: self.managers.clone(),
             addresses: self.addresses.clone(),
+            ports: PortChecker::new(self.endpoint.clone(), self.gossip.handle().members()),
             writer: manager.map(|manager| manager.writer().clone()),
             issuer: manager.map(|manager| manager.issuer().clone()),
             sealing_key: manager.map(|manager| manager.sealing_key().clone()),

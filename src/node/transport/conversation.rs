@@ -142,9 +142,18 @@ pub const REJOIN: Conversation = Conversation {
     keep_alive: None,
 };
 
+/// Two nodes test their UDP ports in both directions.
+pub const PORTS: Conversation = Conversation {
+    alpn: "swarm-ports/1",
+    dialler: Dialler::Node,
+    frame_bytes_max: SMALL_BYTES_MAX,
+    idle_timeout: IDLE,
+    keep_alive: None,
+};
+
 /// All conversations this version knows.
 pub const CONVERSATIONS: &[&Conversation] =
-    &[&JOIN, &TRUST, &RAFT, &SNAPSHOT, &DISPATCH, &CONTROL, &LOGS, &ENGINE, &REJOIN, &IMAGES];
+    &[&JOIN, &TRUST, &RAFT, &SNAPSHOT, &DISPATCH, &CONTROL, &LOGS, &ENGINE, &REJOIN, &IMAGES, &PORTS];
 
 /// The conversation with this ALPN name.
 pub(super) fn by_alpn(alpn: &[u8]) -> Option<&'static Conversation> {

@@ -99,6 +99,13 @@ impl Endpoint {
         Ok(Self { inner })
     }
 
+    /// Another endpoint with the same identity, on an ephemeral port. It only dials, and accepts no connections.
+    pub(crate) fn on_ephemeral_port(&self) -> Result<Self, TransportError> {
+        let other = Self::bind(SocketAddr::new(self.local_address()?.ip(), 0), None)?;
+        other.inner.current.send_replace(self.inner.current.borrow().clone());
+        Ok(other)
+    }
+
     /// The address the socket is bound to.
     pub fn local_address(&self) -> Result<SocketAddr, TransportError> {
         self.inner.quic.local_addr().map_err(|_| TransportError::Closed)

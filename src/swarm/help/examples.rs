@@ -82,6 +82,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
         "# Also serve the API over TLS, for clients with an access token\n\
          swarm daemon -H unix:///run/swarm/swarm.sock -H tcp://0.0.0.0:2376",
     ),
+    ("doctor", "swarm doctor\n# Before joining, also test the manager's control port\nswarm doctor --peer 192.0.2.1"),
     ("dev up", "swarm dev up --nodes 3\nswarm dev exec 1 -- swarm node ls\nswarm dev down"),
 ];
 

@@ -22,7 +22,7 @@ const GROUPS: Sections = &[
         "container create start stop restart kill rm attach cp stats top port pause unpause rename wait diff export",
     ),
     ("Images", "image images pull push tag rmi load save import commit history login logout"),
-    ("This host", "daemon info version system dev completion man"),
+    ("This host", "daemon doctor info version system dev completion man"),
 ];
 
 /// Flag headings for services and containers. A name also covers the flags that extend it: `dns` covers `--dns-add`.

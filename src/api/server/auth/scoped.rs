@@ -1,8 +1,8 @@
 //! The cluster as a scope has it. Handlers work on it as on the whole one.
 
 use crate::backend::{
-    Answer, Cluster, Dialled, Failure, InitRequest, IssuedClient, JoinRequest, JoinTokens, LogOptions, LogRecords,
-    LogSelector, RestoreReport, RestoreRequest, SigningCa, SubmitError, SwarmStatus, Unavailable, Watched,
+    Answer, Cluster, Dialled, DoctorRequest, Failure, InitRequest, IssuedClient, JoinRequest, JoinTokens, LogOptions,
+    LogRecords, LogSelector, RestoreReport, RestoreRequest, SigningCa, SubmitError, SwarmStatus, Unavailable, Watched,
 };
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, StreamExt as _};
@@ -111,6 +111,10 @@ impl Cluster for Narrowed {
 
     fn measure(&self) -> Answer<'_, Measurements> {
         self.whole.measure()
+    }
+
+    fn doctor(&self, _: DoctorRequest) -> Answer<'_, serde_json::Value> {
+        denied()
     }
 
     fn backup(&self) -> Answer<'_, Sensitive<Vec<u8>>> {

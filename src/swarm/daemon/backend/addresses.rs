@@ -27,6 +27,17 @@ pub fn advertise(text: &str) -> Result<Option<IpAddr>, Failure> {
     Ok(Some(addr))
 }
 
+/// Logs a port in the advertise address that is not the one in use. The API's responses have no field for a warning.
+pub fn warn_of_ignored_port(advertise_addr: &str, listen: SocketAddr) {
+    if one(advertise_addr, listen.port(), "advertise address").is_ok_and(|given| given.port() != listen.port()) {
+        tracing::warn!(
+            advertise_addr,
+            port = listen.port(),
+            "the port of the advertise address is ignored; other nodes connect to the port of the listen address"
+        );
+    }
+}
+
 /// The listen, advertise and data path addresses of a node that has no manager to tell it its address.
 pub fn of_first_manager(
     listen_addr: &str,
@@ -34,6 +45,7 @@ pub fn of_first_manager(
     data_path_addr: &str,
 ) -> Result<(SocketAddr, IpAddr, IpAddr), Failure> {
     let listen = listen(listen_addr, node::transport::QUIC_PORT)?;
+    warn_of_ignored_port(advertise_addr, listen);
     let advertised = match advertise(advertise_addr)? {
         Some(addr) => addr,
         None if !listen.ip().is_unspecified() => listen.ip(),
@@ -162,6 +174,7 @@ mod tests {
                 availability: Availability::Active,
                 force_new_cluster: true,
                 spec: ClusterSpec::default(),
+                choose_pool: false,
             };
             check_kept(&request, Ipv4Addr::new(10, 0, 0, 1).into())
         };

@@ -1,11 +1,13 @@
 //! The API's port to the swarm.
 
 use super::{addresses, backup, logs, proxy};
+use crate::doctor;
 use api::backend::{
-    Answer, Cluster, Dialled, Failure, InitRequest, IssuedClient, JoinRequest, JoinTokens, LogOptions, LogRecords,
-    LogSelector, ManagerPeer, RestoreReport, RestoreRequest, SigningCa, SubmitError, SwarmState, SwarmStatus,
-    Unavailable, Watched,
+    Answer, Cluster, Dialled, DoctorRequest, Failure, InitRequest, IssuedClient, JoinRequest, JoinTokens, LogOptions,
+    LogRecords, LogSelector, ManagerPeer, RestoreReport, RestoreRequest, SigningCa, SubmitError, SwarmState,
+    SwarmStatus, Unavailable, Watched,
 };
+use engine::tasks::Net;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use node::clock::Clock;
@@ -14,6 +16,7 @@ use node::node::{MemberStatus, Node, NodeError};
 use node::transport::QUIC_PORT;
 use node::trust::NotAnUnlockKey;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::control::Refusal;
@@ -28,17 +31,27 @@ use tokio::sync::{broadcast, watch};
 const NOT_MANAGER: &str = "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.";
 const NOT_MEMBER: &str = "This node is not a swarm manager. Use \"swarm init\" or \"swarm join\" to connect this node to swarm and try again.";
 
+/// How long `swarm doctor` waits for the state of the overlay before it goes on without.
+const OVERLAY_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// The swarm as this node sees it.
 #[derive(Clone)]
 pub struct BoundCluster {
     node: Node,
     clock: Clock,
+    /// The data directory and the overlay, for `swarm doctor`.
+    host: Option<(PathBuf, Net)>,
 }
 
 impl BoundCluster {
     /// Binds `node`.
     pub fn new(node: Node, clock: Clock) -> Self {
-        Self { node, clock }
+        Self { node, clock, host: None }
+    }
+
+    /// Adds what `swarm doctor` needs. Without it, that request is rejected.
+    pub fn on_host(self, data_dir: PathBuf, net: Net) -> Self {
+        Self { host: Some((data_dir, net)), ..self }
     }
 
     fn member(&self) -> Result<MemberStatus, Failure> {
@@ -189,13 +202,16 @@ impl Cluster for BoundCluster {
             }
             let (listen, advertise, data_path) =
                 addresses::of_first_manager(&request.listen_addr, &request.advertise_addr, &request.data_path_addr)?;
-            let request = node::node::InitRequest {
-                listen,
-                advertise,
-                data_path,
-                availability: request.availability,
-                spec: request.spec,
-            };
+            let mut spec = request.spec;
+            if request.choose_pool {
+                let routes = overlay::preflight::routes().into_iter().flatten();
+                let routes: Vec<_> = routes.map(|route| route.subnet).collect();
+                if let Some(pool) = swarm_core::allocator::default_pool(&routes, spec.subnet_size) {
+                    spec.address_pools = vec![pool];
+                }
+            }
+            let request =
+                node::node::InitRequest { listen, advertise, data_path, availability: request.availability, spec };
             self.node.init(request).await.map_err(node_error)
         })
     }
@@ -207,6 +223,7 @@ impl Cluster for BoundCluster {
                 managers.extend(addresses::remote(remote, QUIC_PORT)?);
             }
             let listen = addresses::listen(&request.listen_addr, QUIC_PORT)?;
+            addresses::warn_of_ignored_port(&request.advertise_addr, listen);
             let own = (!listen.ip().is_unspecified()).then_some(listen.ip());
             let request = node::node::JoinRequest {
                 listen,
@@ -293,6 +310,22 @@ impl Cluster for BoundCluster {
         Box::pin(async move {
             let (member, writer) = self.writer()?;
             Ok(writer.measure(&member.addresses).await)
+        })
+    }
+
+    fn doctor(&self, request: DoctorRequest) -> Answer<'_, serde_json::Value> {
+        Box::pin(async move {
+            let unknown = || Failure::Unavailable("this server does not know its host's data directory".to_owned());
+            let (data_dir, net) = self.host.clone().ok_or_else(unknown)?;
+            let overlay = async {
+                let fabric = net.fabric().ok()?;
+                Some((fabric.state().await.ok(), fabric.fault().await.ok().flatten()))
+            };
+            let (fabric, fault) =
+                tokio::time::timeout(OVERLAY_TIMEOUT, overlay).await.ok().flatten().unwrap_or_default();
+            let member = self.node.status().member;
+            let subject = doctor::Subject { data_dir, in_daemon: true, member, fabric, fault };
+            Ok(serde_json::json!(doctor::examine(subject, request).await?))
         })
     }
 

@@ -6,6 +6,7 @@ mod cluster;
 mod logs;
 mod proxy;
 
+pub(crate) use addresses::remote;
 pub use cluster::BoundCluster;
 pub use engine::backend::BoundLocal;
 pub use proxy::connections;
