@@ -20,6 +20,7 @@ pub async fn create(mut call: Call) -> Outcome {
     }
     name_others(&call, &mut spec).await?;
     discard_unknown(&call, &mut spec.kernel_limits, &mut warnings).await?;
+    warn_of_memory(&call, spec.resources.limit_memory_bytes, &mut warnings).await?;
     let id = call.ports.local.create_container(name, spec).await?;
     created(Fields::new().set("Id", id).set("Warnings", warnings))
 }
@@ -52,6 +53,15 @@ async fn discard_unknown(call: &Call, limits: &mut KernelLimits, warnings: &mut 
         limits.block_weight = 0;
         let words = "Your kernel does not support Block I/O weight or the cgroup is not mounted. Weight discarded.";
         warnings.push(words.to_owned());
+    }
+    Ok(())
+}
+
+/// The limit is stored, and applies once the host has the controller.
+async fn warn_of_memory(call: &Call, limit_bytes: i64, warnings: &mut Vec<String>) -> Result<(), ApiError> {
+    if limit_bytes > 0 && call.ports.local.info().await?.lacks_memory_controller {
+        let warning = "The memory limit has no effect: add cgroup_enable=memory to the host's kernel command line.";
+        warnings.push(warning.to_owned());
     }
     Ok(())
 }
@@ -126,6 +136,7 @@ pub async fn update(mut call: Call, id: &str) -> Outcome {
     }
     let mut warnings = Vec::new();
     discard_unknown(&call, &mut limits.kernel, &mut warnings).await?;
+    warn_of_memory(&call, limits.resources.limit_memory_bytes, &mut warnings).await?;
     let limits = (limits != old.limits()).then_some(limits);
     call.ports.local.update(&container.id, limits, named.then_some(restart)).await?;
     ok(json!({ "Warnings": warnings }))
