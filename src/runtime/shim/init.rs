@@ -46,6 +46,8 @@ fn reap(program: libc::pid_t) -> ! {
         libc::sigfillset(&raw mut all);
         libc::sigprocmask(libc::SIG_SETMASK, &raw const all, std::ptr::null_mut());
     }
+    // The SIGCHLD of a program that ended before signals were blocked has been discarded.
+    reap_all(program);
     loop {
         // SAFETY: waits for a signal of an initialised set; no information is asked for.
         let signal = unsafe { libc::sigwaitinfo(&raw const all, std::ptr::null_mut()) };
