@@ -13,7 +13,7 @@ use super::state::{Cluster, ClusterName};
 use super::*;
 use crate::daemon::{cgroup_parent, instance};
 
-/// Long enough for a packet on one machine, short enough to wait for one that never comes.
+/// How long to wait for a connection that must fail.
 const PACKET_LIMIT: Duration = Duration::from_millis(500);
 /// After a cut a neighbour may be in the middle of three ARP requests, one a second (arp(7)).
 const NEIGHBOUR_LIMIT: Duration = Duration::from_secs(10);
@@ -153,7 +153,11 @@ impl Drop for Rig {
 
 /// Whether a TCP connection from one namespace reaches a listener in another.
 fn reaches(from: Option<&str>, to: &str, address: Ipv4Addr) -> bool {
-    reaches_within(PACKET_LIMIT, from, to, address)
+    reaches_within(NEIGHBOUR_LIMIT, from, to, address)
+}
+
+fn is_cut(from: Option<&str>, to: &str, address: Ipv4Addr) -> bool {
+    !reaches_within(PACKET_LIMIT, from, to, address)
 }
 
 fn reaches_within(limit: Duration, from: Option<&str>, to: &str, address: Ipv4Addr) -> bool {
@@ -189,9 +193,9 @@ fn kernel_a_cut_host_reaches_nobody_until_it_is_healed() {
     let mut cluster = rig.up(3).expect("up works");
     fabric::set_cut(&mut cluster, 2, true).expect("the cut works");
     let [a, b, c] = cluster.state.hosts.as_slice() else { panic!("three hosts") };
-    assert!(!reaches(Some(&a.namespace), &b.namespace, b.address));
-    assert!(!reaches(Some(&b.namespace), &c.namespace, c.address));
-    assert!(!reaches(None, &b.namespace, b.address));
+    assert!(is_cut(Some(&a.namespace), &b.namespace, b.address));
+    assert!(is_cut(Some(&b.namespace), &c.namespace, c.address));
+    assert!(is_cut(None, &b.namespace, b.address));
     assert!(reaches(Some(&b.namespace), &b.namespace, Ipv4Addr::LOCALHOST), "its loopback is its own");
     assert!(reaches(Some(&a.namespace), &c.namespace, c.address), "the others are not cut");
     assert!(ls::render(&cluster.state, Format::Json).contains("\"State\":\"partitioned\""));

@@ -3,7 +3,9 @@
 //! Each step is recorded before it is taken. A failure leaves what was made, with the logs, to be
 //! looked at; `down` removes it.
 
+use std::io::{Read as _, Write as _};
 use std::net::Ipv4Addr;
+use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -118,6 +120,8 @@ fn wait_managers(cluster: &Cluster, host: &Host) -> Result<(), DevError> {
     loop {
         let list = command(cluster, host, &["node", "ls", "--format", "{{.Status}} {{.ManagerStatus}}"])?;
         let managers = list.lines().filter(|l| matches!(*l, "Ready Leader" | "Ready Reachable")).count();
+        // A manager that has just joined is listed as reachable before it votes.
+        let managers = managers.min(voters(host).unwrap_or(managers));
         if managers == cluster.state.hosts.len() {
             return Ok(());
         }
@@ -131,6 +135,16 @@ fn wait_managers(cluster: &Cluster, host: &Host) -> Result<(), DevError> {
         }
         std::thread::sleep(MANAGERS_POLL);
     }
+}
+
+/// The number of Raft voters that a host knows; `None` if it does not say, like a daemon of an earlier release.
+fn voters(host: &Host) -> Option<usize> {
+    let (mut stream, mut response) = (UnixStream::connect(&host.socket).ok()?, String::new());
+    stream.set_read_timeout(Some(MANAGERS_LIMIT)).ok()?;
+    stream.write_all(b"GET /swarm/status HTTP/1.0\r\nHost: swarm\r\n\r\n").ok()?;
+    stream.read_to_string(&mut response).ok()?;
+    let status: serde_json::Value = serde_json::from_str(response.split_once("\r\n\r\n")?.1).ok()?;
+    status["Managers"]["Total"].as_u64()?.try_into().ok()
 }
 
 /// Runs one of our own commands against a host's socket, as a user would; returns its output.
