@@ -28,8 +28,9 @@ pub(crate) fn run(program: &str, args: &[&str], input: &str) -> io::Result<Resul
     let output = child.wait_with_output()?;
     if !output.status.success() {
         let text = String::from_utf8_lossy(&output.stderr);
-        // Without the marks that point into the line above.
-        let words: Vec<_> = text.split_whitespace().filter(|word| !word.chars().all(|c| "^~".contains(c))).collect();
+        // nft gives each error, its input line, and marks that point into it. Later errors mostly follow from the first.
+        let is_marks = |word: &&str| word.chars().all(|c| "^~".contains(c));
+        let words: Vec<_> = text.split_whitespace().take_while(|word| !is_marks(word)).collect();
         let text = if words.is_empty() { output.status.to_string() } else { words.join(" ") };
         return Ok(Err(text.chars().take(MESSAGE_BYTES_MAX).collect()));
     }

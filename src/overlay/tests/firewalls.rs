@@ -115,16 +115,16 @@ async fn a_change_of_other_rules_does_not_rewrite_ours() {
 }
 
 async fn docker_user_is_honoured(iptables: &str) {
-    let mut rig = Rig::new(&[&format!("{iptables} -P FORWARD DROP")]).await;
+    let mut rig = Rig::new(&[&format!("{iptables} -w -P FORWARD DROP")]).await;
     let forward = |rig: &Rig| {
-        let listed = rig.run(&format!("{iptables} -S FORWARD"));
+        let listed = rig.run(&format!("{iptables} -w -S FORWARD"));
         listed.lines().skip(1).filter_map(|line| line.split(' ').next_back()).collect::<Vec<_>>().join(" ")
     };
     let wait_forward = |rig: &Rig, wanted: &str| wait(wanted, || (forward(rig) == wanted).then_some(()));
     rig.wait_working("the start");
     // Without Docker, nothing else leads to the chain.
-    rig.run(&format!("{iptables} -N DOCKER-USER"));
-    rig.run(&format!("{iptables} -A DOCKER-USER -i eth0 -p tcp -j DROP"));
+    rig.run(&format!("{iptables} -w -N DOCKER-USER"));
+    rig.run(&format!("{iptables} -w -A DOCKER-USER -i eth0 -p tcp -j DROP"));
     wait_forward(&rig, "DOCKER-USER DOCKER-USER ACCEPT ACCEPT");
     assert!(rig.is_shut());
     // As the first release left it: its accept rules ahead of Docker's jump.
@@ -135,11 +135,11 @@ async fn docker_user_is_honoured(iptables: &str) {
     );
     let file = rig.lab.dir.path().join("rules");
     std::fs::write(&file, script).expect("written");
-    rig.run(&format!("{iptables}-restore --noflush {}", file.display()));
+    rig.run(&format!("{iptables}-restore -w --noflush {}", file.display()));
     rig.lab.restart(1).await;
     wait_forward(&rig, "DOCKER-USER ACCEPT ACCEPT DROP");
     assert!(rig.is_shut());
-    rig.run(&format!("{iptables} -F DOCKER-USER"));
+    rig.run(&format!("{iptables} -w -F DOCKER-USER"));
     rig.wait_working("DOCKER-USER was emptied");
     rig.lab.host(1).fabric().teardown().await.expect("torn down");
     assert_eq!(forward(&rig), "DOCKER-USER DROP");
@@ -210,7 +210,7 @@ async fn while_our_rules_cannot_be_applied_only_tasks_that_need_them_are_refused
 
 #[tokio::test(flavor = "multi_thread")]
 async fn preflight_changes_nothing_and_sees_only_what_is_not_ours() {
-    let rig = Rig::new(&["iptables-nft -N DOCKER", "iptables-legacy -N ufw-user-input"]).await;
+    let rig = Rig::new(&["iptables-nft -N DOCKER", "iptables-legacy -w -N ufw-user-input"]).await;
     let before = rig.run("nft --stateless list ruleset");
     inside(&rig.host, preflight::check_rules).expect("our rules are valid");
     assert_eq!(inside(&rig.host, preflight::firewalls).expect("listed"), [Firewall::Ufw, Firewall::Docker]);
