@@ -42,6 +42,18 @@ async fn a_seccomp_profile_is_enforced_whatever_the_other_options() {
 }
 
 #[tokio::test]
+async fn init_ends_with_a_program_that_is_quicker_than_it() {
+    let host = Host::new().await;
+    let mut spec = ContainerSpec { init: true, ..host.spec(&["/bin/false"]) };
+    // Closing descriptors one by one makes init slow.
+    let rule = json!({ "names": ["close_range"], "action": "SCMP_ACT_ERRNO" });
+    spec.seccomp_profile = json!({ "defaultAction": "SCMP_ACT_ALLOW", "syscalls": [rule] }).to_string();
+    for id in ["a", "b", "c", "d", "e"] {
+        assert_eq!(host.output(id, &spec).await.0.code, 1);
+    }
+}
+
+#[tokio::test]
 async fn ulimits_are_not_inherited_from_the_daemon() {
     // Soft limits as a login shell may have them; both are harmless to the other tests of this process.
     let hard = |resource| getrlimit(resource).expect("getrlimit").1;
