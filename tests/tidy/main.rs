@@ -187,12 +187,13 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("leader", &["allocator", "consensus", "dependency", "feature", "plan", "scheduler", "store", "trust", "volume"]),
     ("lease", &[]),
     ("membership", &[]),
-    ("plan", &["dependency", "feature", "lease", "scheduler", "spec", "store", "volume"]),
+    ("plan", &["dependency", "dispatch", "feature", "lease", "scheduler", "spec", "store", "volume"]),
     ("platform", &[]),
     ("rehearsal", &["leader", "store"]),
     ("restore", &["feature", "plan", "scheduler", "spec", "store", "trust", "volume"]),
     ("scheduler", &["constraint", "store", "volume"]),
-    ("spec", &["constraint", "lease", "template"]),
+    ("seccomp", &[]),
+    ("spec", &["constraint", "lease", "seccomp", "template"]),
     ("standalone", &["spec"]),
     ("store", &["constraint", "feature", "spec"]),
     ("template", &[]),
@@ -238,8 +239,8 @@ fn a_module_of_core_uses_only_what_the_import_table_allows() {
 
 #[test]
 fn the_store_and_the_model_do_not_know_the_decisions() {
-    // Validation needs the grammars of constraints and templates, the limits of leases and the feature levels.
-    let lower = ["spec", "store", "constraint", "template", "lease", "feature"];
+    // Validation needs the grammars of constraints, templates and profiles, the limits of leases and the feature levels.
+    let lower = ["spec", "store", "constraint", "template", "seccomp", "lease", "feature"];
     let rules = CORE_IMPORTS.iter().filter(|(module, _)| lower.contains(module));
     let edges = rules.flat_map(|(module, may)| may.iter().map(move |other| (*module, *other)));
     let upward = edges.filter(|edge| !lower.contains(&edge.1) || *edge == ("spec", "store"));
