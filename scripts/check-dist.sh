@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Checks the output of `make dist` without installing it: checksums, lintian, the rpm's metadata, the units, and
-# install.sh (with DESTDIR) against a web server on the loopback interface.
+# install.sh (with DESTDIR) against a web server on the loopback interface, and the hook with a mock systemctl.
 # usage: scripts/check-dist.sh DIR
 set -euo pipefail
 
 say() { printf 'check-dist: %s\n' "$*" >&2; }
 die() { say "FAILED: $*"; exit 1; }
 
+top=$(cd "$(dirname "$0")/.." && pwd)
 cd "${1:?usage: scripts/check-dist.sh DIR}"
 [ -f SHA256SUMS ] || die "no packages in $1; run: make dist"
 work=$(mktemp -d) server=''
@@ -67,10 +68,39 @@ rm "$work/www/SHA256SUMS"
 rejects "pass --sha256" "$url/$tarball"
 rejects "not a swarm release" "$work/www"
 
+mkdir -p "$DESTDIR/etc/systemd/system"; echo '[Service]' > "$DESTDIR/etc/systemd/system/swarm.service"
+rejects "belongs to another installation" --prefix /opt/swarm "$tarball"
+rm "$DESTDIR/etc/systemd/system/swarm.service"
 ./install.sh --prefix /opt/swarm "$tarball"
 grep -q '^ExecStart=/opt/swarm/bin/swarm daemon' "$DESTDIR/etc/systemd/system/swarm.service" || die "the unit has the wrong prefix"
 ./install.sh --prefix /opt/swarm --uninstall
 ./install.sh --uninstall
 ./install.sh --uninstall
 [ -z "$(files)" ] || die "left after --uninstall: $(files)"
+
+say "package-hook"
+mkdir "$work/bin"
+printf '#!/bin/sh\necho "systemctl $*"\n' > "$work/bin/systemctl"; printf '#!/bin/sh\n' > "$work/bin/getent"; chmod +x "$work"/bin/*
+unit=$DESTDIR/etc/systemd/system/swarm.service old_binary=$DESTDIR/usr/local/bin/swarm
+mkdir -p "$DESTDIR/run/systemd/system" "$unit.d" "${unit%/*}/multi-user.target.wants"
+# hook PATTERN: runs it as a package does on a host where swarm is enabled. Its output must match.
+hook() {
+    ln -sf "$unit" "${unit%/*}/multi-user.target.wants/"
+    output=$(PATH=$work/bin:$PATH SWARM_HOOK_ROOT=$DESTDIR SWARM_CONFIG_FILE=$work/daemon.json "$DESTDIR/usr/lib/swarm/package-hook" installed 2>&1)
+    [[ $output =~ $1 ]] || die "expected '$1', got: $output"
+}
+echo '{}' > "$work/daemon.json"
+./install.sh "$tarball"; ./install.sh --prefix /usr "$tarball"
+hook 'enable swarm.service.*removed the installation.*try-restart swarm.service$'
+[[ $(files) != *usr/local/* && $(files) = *needrestart* ]] || die "the hook removed the wrong files: $(files)"
+
+git -C "$top" show 85e9bac:vagrant/swarm.service > "$unit"; touch "$old_binary"
+printf '[Service]\nExecStart=\nExecStart=/usr/local/bin/swarm daemon --data-dir /srv\n' > "$unit.d/options.conf"
+hook 'overrides the installed unit'
+[[ -f $unit && -f $old_binary ]] || die "the hook retired a modified installation"
+rm "$unit.d/options.conf"
+hook 'swarm.service.old.*enable swarm.service.*swarm.old.*try-restart swarm.service$'
+
+echo '{"unknown": 1}' > "$work/daemon.json"
+hook 'was not restarted.*restart swarm$'
 say "passed"

@@ -79,10 +79,6 @@ destination() {
 # Writes the new version beside the old one and renames it, because the daemon and its shims are running the old one.
 install_file() {
     to=$(destination "$1")
-    if [ "$to" = /etc/systemd/system/swarm.service ] && [ -f "$destdir$to" ] && ! grep -qxF "$to" "$manifest" 2>/dev/null; then
-        mv "$destdir$to" "$destdir$to.old"
-        say "renamed $to to swarm.service.old; move any options in it to /etc/swarm/daemon.json"
-    fi
     [ -d "$destdir${to%/*}" ] || mkdir -p "$destdir${to%/*}"
     case $1 in
         lib/systemd/*) sed "s|/usr/bin/swarm|$prefix/bin/swarm|g" "$tree/$1" > "$destdir$to.new" ;;
@@ -107,6 +103,10 @@ fi
 
 if [ -f "$destdir/usr/lib/swarm/package-hook" ] && [ ! -f "$destdir/usr/lib/swarm/manifest" ]; then
     die "the package swarm-engine is installed; upgrade it with the package manager"
+fi
+unit=$(destination lib/systemd/system/swarm.service)
+if [ -f "$destdir$unit" ] && ! grep -qsxF "$unit" "$manifest"; then
+    die "$unit belongs to another installation; move its options to /etc/swarm/daemon.json, delete it, and try again"
 fi
 # /var/tmp is less often mounted noexec than /tmp.
 work=$(mktemp -d "${TMPDIR:-/var/tmp}/swarm-install.XXXXXX")

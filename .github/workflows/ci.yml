@@ -54,6 +54,8 @@ jobs:
       contents: write
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       - run: make dist ARCH=x86_64
       - run: make dist ARCH=aarch64 NATIVE_BINARY=target/release/swarm
       - run: make check-dist
