@@ -37,7 +37,6 @@ pub use config::{History, ImageConfig};
 pub use contents::{ImageContent, ImageManifest};
 pub use digest::Digest;
 pub use error::{ImageError, Result};
-pub use layer::overlay::{mounts_below, unmount};
 pub use platform::Platform;
 pub use prune::Pruned;
 pub use reference::{DEFAULT_REGISTRY, DEFAULT_TAG, Reference};

@@ -5,6 +5,7 @@
 use super::device::Device;
 use super::{DATA, Result, Volume, VolumeError, Volumes, blocking, check, failed};
 use crate::image::layer::overlay::{mounts_below, unmount};
+use nix::mount::MsFlags;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -116,8 +117,13 @@ fn is_mounted(path: &Path) -> io::Result<bool> {
 }
 
 /// Nothing is mounted at or below `path` any more: what is removed there is the volume's own and nobody else's.
-pub(super) fn unmount_all(path: &Path) -> io::Result<()> {
-    for mount in mounts_below(path).map_err(io::Error::other)?.iter().rev() {
+pub fn unmount_all(path: &Path) -> io::Result<()> {
+    let mounts = mounts_below(path).map_err(io::Error::other)?;
+    // A recursive bind of a shared mount is its peer: unmounting a child here would unmount the host's disk too.
+    for pair in mounts.windows(2).filter(|pair| pair[1].starts_with(&pair[0])) {
+        nix::mount::mount(None::<&str>, &pair[0], None::<&str>, MsFlags::MS_SLAVE, None::<&str>)?;
+    }
+    for mount in mounts.iter().rev() {
         unmount(mount).map_err(io::Error::other)?;
     }
     match mounts_below(path).map_err(io::Error::other)?.first() {
@@ -178,6 +184,26 @@ mod tests {
         assert!(std::fs::write(data.join("file"), "other").is_err(), "it is read-only");
         volumes.remove("b").await.expect("remove");
         assert_eq!(std::fs::read_to_string(shown.join("file")).expect("read"), "mine");
+    }
+
+    #[tokio::test]
+    async fn releasing_a_recursive_bind_leaves_the_disks_mounted_below_its_source() {
+        let (dir, volumes) = volumes().await;
+        let (source, disk) = (dir.path().join("srv"), dir.path().join("srv/disk"));
+        for point in [&source, &disk] {
+            std::fs::create_dir(point).expect("mkdir");
+            nix::mount::mount(Some("tmpfs"), point, Some("tmpfs"), MsFlags::empty(), None::<&str>).expect("mount");
+            // As systemd mounts everything.
+            nix::mount::mount(None::<&str>, point, None::<&str>, MsFlags::MS_SHARED, None::<&str>).expect("share");
+        }
+        let options = options("none", source.to_str().expect("a path in UTF-8"), "rbind");
+        volumes.create("b", BTreeMap::new(), options).await.expect("create");
+        let data = volumes.hold("b", "one").await.expect("hold").mountpoint;
+        assert!(is_mounted(&data.join("disk")).expect("mountinfo"));
+        volumes.let_go("one").await.expect("release");
+        let mounted = [&data, &disk].map(|point| is_mounted(point).expect("mountinfo"));
+        unmount_all(&source).expect("unmount");
+        assert_eq!(mounted, [false, true]);
     }
 
     #[tokio::test]

@@ -11,6 +11,7 @@ mod owned;
 pub mod transfer;
 mod watch;
 
+pub use hold::unmount_all;
 pub use owned::owned_name;
 
 use fsutil::Fsync;

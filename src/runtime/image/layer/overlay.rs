@@ -89,7 +89,7 @@ pub(crate) fn copy_root_attributes(lower: &Path, upper: &Path) -> Result<()> {
 }
 
 /// Unmounts `target`, and what is mounted below, even if in use. Not mounted is fine.
-pub fn unmount(target: &Path) -> Result<()> {
+pub(crate) fn unmount(target: &Path) -> Result<()> {
     match umount2(target, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW) {
         Ok(()) | Err(Errno::EINVAL | Errno::ENOENT) => Ok(()),
         Err(e) => Err(ImageError::io("cannot unmount", target, e.into())),
@@ -97,7 +97,7 @@ pub fn unmount(target: &Path) -> Result<()> {
 }
 
 /// The mount points at and below `dir`, innermost last (proc(5), mountinfo).
-pub fn mounts_below(dir: &Path) -> Result<Vec<PathBuf>> {
+pub(crate) fn mounts_below(dir: &Path) -> Result<Vec<PathBuf>> {
     let path = Path::new("/proc/self/mountinfo");
     let text = fs::read(path).map_err(|e| ImageError::io("cannot read", path, e))?;
     let points = text.split(|b| *b == b'\n').filter_map(|line| line.split(|b| *b == b' ').nth(4)).map(unescape);
