@@ -5,6 +5,9 @@
 
 use std::io;
 
+/// Docker's exit code for a failure of the runtime.
+const CANNOT_WAIT: i32 = 128;
+
 /// Forks. Returns in the child, which goes on to run the program; the parent becomes the reaper.
 pub(crate) fn split() -> io::Result<()> {
     // SAFETY: the process has one thread, so the child may do anything.
@@ -58,7 +61,9 @@ fn reap(program: libc::pid_t) -> ! {
             signal if signal > 0 => unsafe {
                 libc::kill(program, signal);
             },
-            _ => {}
+            _ if io::Error::last_os_error().kind() == io::ErrorKind::Interrupted => {}
+            // SAFETY: ends process 1. A seccomp profile denies the call, so no signal would ever be forwarded.
+            _ => unsafe { libc::_exit(CANNOT_WAIT) },
         }
     }
 }

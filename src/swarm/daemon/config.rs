@@ -232,4 +232,4 @@ fn check_values(file: &File) -> Result<(), Problem> {
 
 #[cfg(test)]
 #[path = "config_tests.rs"]
-mod tests;
+pub(super) mod tests;

@@ -11,7 +11,7 @@ const FULL: &str = r#"{
 }
 "#;
 
-fn flags(line: &str) -> DaemonArgs {
+pub fn flags(line: &str) -> DaemonArgs {
     #[derive(Parser)]
     struct Cli {
         #[command(flatten)]

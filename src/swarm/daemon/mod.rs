@@ -50,7 +50,11 @@ pub fn run(flags: DaemonArgs) -> ExitCode {
     let sockets = close_inherited();
     // SAFETY: the process still has one thread.
     let notifier = unsafe { Notifier::take_from_environment() };
-    let (result, failure) = match config::apply(&flags) {
+    let args = match flags.stop_containers || flags.cleanup {
+        true => Ok(offline::find_directories(flags.clone(), offline::DIRECTORIES_FILE.as_ref())),
+        false => config::apply(&flags),
+    };
+    let (result, failure) = match args {
         Ok(args) => (start(flags, args, sockets, notifier), ExitCode::FAILURE),
         Err(error) => (Err(error.to_string()), ExitCode::from(EXIT_BAD_CONFIG)),
     };
@@ -267,7 +271,13 @@ async fn start_engine(
         .await
         .map_err(|error| line("cannot open the image store", &error))?
         .map_err(|error| format!("cannot open the image store: {}", error.one_line()))?;
-    let containers = open_containers(args, systemd::containers_cgroup().unwrap_or_default()).await?;
+    let unit = systemd::containers_cgroup();
+    if unit.is_some()
+        && let Err(error) = offline::record_directories(args, offline::DIRECTORIES_FILE.as_ref())
+    {
+        tracing::warn!(%error, "cannot write {}", offline::DIRECTORIES_FILE);
+    }
+    let containers = open_containers(args, unit.unwrap_or_default()).await?;
     let held =
         containers.let_go_all().await.map_err(|error| line("cannot resume containers paused for a commit", &error))?;
     for id in held {

@@ -2,17 +2,42 @@
 //!
 //! The data directory is left as a reboot would leave it, so a daemon that starts later carries on from there.
 
-use super::{DaemonArgs, instance, line, open_containers};
+use super::{DaemonArgs, config, instance, line, open_containers};
 use node::disk::DirLock;
 use overlay::{Fabric, FabricOptions};
 use runtime::Containers;
-use runtime::image::{mounts_below, unmount};
-use runtime::volumes::Volumes;
+use runtime::volumes::{Volumes, unmount_all};
 use std::io::ErrorKind;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use swarm_core::fabric::Offloads;
 use swarm_core::{NodeId, Sensitive};
+
+/// Where the daemon of swarm.service records its data and run directories.
+pub(super) const DIRECTORIES_FILE: &str = "/run/swarm/directories.json";
+
+pub(super) fn record_directories(args: &DaemonArgs, record: &Path) -> std::io::Result<()> {
+    record.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    let text = serde_json::to_vec(&[&args.data_dir, &args.run_dir])?;
+    fsutil::replace(record, &record.with_extension("new"), &text, fsutil::PRIVATE, fsutil::Fsync::Never)
+}
+
+/// Fills in the directories that the running containers use. Never fails: systemd kills whatever this command does not
+/// stop, and the configuration file may have been edited, or broken, since the daemon read it.
+pub(super) fn find_directories(flags: DaemonArgs, record: &Path) -> DaemonArgs {
+    let are_given = flags.explicit.contains("data_dir") || flags.explicit.contains("run_dir");
+    let recorded = std::fs::read(record).ok().and_then(|text| serde_json::from_slice::<[PathBuf; 2]>(&text).ok());
+    if let Some([data_dir, run_dir]) = recorded.filter(|_| !are_given) {
+        return DaemonArgs { data_dir, run_dir, ..flags };
+    }
+    match config::apply(&flags) {
+        Ok(DaemonArgs { data_dir, run_dir, .. }) => DaemonArgs { data_dir, run_dir, ..flags },
+        Err(error) => {
+            eprintln!("swarm daemon: ignoring {error}");
+            flags
+        }
+    }
+}
 
 pub(super) async fn run(args: &DaemonArgs) -> Result<(), String> {
     if !args.run_dir.is_dir() || !args.data_dir.is_dir() {
@@ -86,19 +111,35 @@ fn remove_run_dir(run_dir: &Path) -> Result<(), String> {
             Ok(()) | Err(_) => {}
         }
     }
-    for name in ["daemon.log", "swarm.sock", "run.lock"] {
+    for name in ["daemon.log", "directories.json", "swarm.sock", "run.lock"] {
         let _ = std::fs::remove_file(run_dir.join(name));
     }
     let _ = std::fs::remove_dir(run_dir);
     Ok(())
 }
 
-/// Succeeds only if nothing is mounted at or below `dir` afterwards, which makes it safe to delete.
 fn unmount_tree(dir: &Path) -> Result<(), String> {
-    let mounts = || mounts_below(dir).map_err(|error| error.one_line());
-    mounts()?.iter().rev().try_for_each(|point| unmount(point)).map_err(|error| error.one_line())?;
-    match mounts()?.first() {
-        Some(point) => Err(format!("cannot unmount {}", point.display())),
-        None => Ok(()),
+    unmount_all(dir).map_err(|error| format!("cannot unmount {}: {error}", dir.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::daemon::config::tests::flags;
+
+    #[test]
+    fn the_directories_in_use_are_found_whatever_the_configuration_file_says_now() {
+        let dir = tempfile::tempdir().unwrap();
+        let (record, file) = (dir.path().join("record"), dir.path().join("daemon.json"));
+        let data_dir = |more: &str, text: &str| {
+            std::fs::write(&file, text).unwrap();
+            find_directories(flags(&format!("--config-file {} {more}", file.display())), &record).data_dir
+        };
+        assert_eq!(data_dir("", r#"{"data-root": "/edited"}"#), Path::new("/edited"));
+        assert_eq!(data_dir("", "{oops"), Path::new("/var/lib/swarm"));
+        record_directories(&flags("--data-dir /in-use"), &record).unwrap();
+        assert_eq!(data_dir("", r#"{"data-root": "/edited"}"#), Path::new("/in-use"));
+        assert_eq!(data_dir("", "{oops"), Path::new("/in-use"));
+        assert_eq!(data_dir("--data-dir /other", "{}"), Path::new("/other"));
     }
 }
