@@ -47,7 +47,13 @@ fn a_port_that_is_blocked_in_one_direction_is_named_on_both_hosts() {
         let output = cluster.within(2, || Command::new(tool("nft")).arg(rules).output());
         assert_success("nft", &output.expect("nft runs"));
     };
-    assert_eq!(messages(&doctor(1, &[]), "ports", "ok"), ["all three are open in both directions for 1 of 1 peers"]);
+    wait_until("the worker is Ready", SOON, || {
+        cluster.swarm(1, &["node", "ls", "--format", "{{.Status}}"]).lines().eq(["Ready", "Ready"])
+    });
+    wait_until("each host finds the other's ports open", SOON, || {
+        let open = ["all three are open in both directions for 1 of 1 peers"];
+        [1, 2].into_iter().all(|index| messages(&doctor(index, &[]), "ports", "ok") == open)
+    });
 
     block("4789");
     let outbound = format!("4789/udp (data path) is blocked from this host to {} ({second})", name(2));

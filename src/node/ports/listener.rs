@@ -11,13 +11,14 @@ use std::net::SocketAddr;
 /// The payload of a probe: a fixed prefix, then random bytes. It is too short to draw a QUIC stateless reset.
 pub(super) type Probe = [u8; 16];
 
+pub(super) const PREFIX: &[u8] = b"port";
 const UDP_HEADER_BYTES: usize = 8;
 /// Packets read per poll. More than a check's probes are queued only before the filter is attached.
 const PACKETS_MAX: usize = 1024;
 
 pub(super) fn new_probe() -> Probe {
     let mut probe: Probe = rand::random();
-    probe[..4].copy_from_slice(b"port");
+    probe[..4].copy_from_slice(PREFIX);
     probe
 }
 

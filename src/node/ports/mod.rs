@@ -10,17 +10,17 @@ mod tests;
 
 use crate::gossip::Snapshot;
 use crate::transport::{Endpoint, Expect, PORTS, Peer, ServeGuard, Stream, TransportError};
-use listener::{Listener, Probe, new_probe};
+use listener::{Listener, PREFIX, Probe, new_probe};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use swarm_core::NodeId;
-use swarm_core::membership::Members;
+use swarm_core::membership::{MemberInfo, Members};
 use tokio::net::UdpSocket;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 /// How long each round waits for its probes, in milliseconds. From the second round on, the check ends once all ports
@@ -33,6 +33,7 @@ const SECOND_DIAL_TIMEOUT: Duration = Duration::from_secs(4);
 const ROUNDS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Checks by other nodes that are served at once. Each costs a copy of every incoming UDP packet.
 const SERVED_MAX: usize = 64;
+const SERVED_PER_PEER_MAX: usize = 4;
 const PING_ATTEMPTS: usize = 5;
 const PING_TIMEOUT: Duration = Duration::from_millis(600);
 
@@ -63,6 +64,8 @@ pub enum CheckError {
     Listen(io::Error),
     #[error("the peer sent an invalid message")]
     Protocol,
+    #[error("its address {0} is not probed: it is not a unicast address known from the connection or from gossip")]
+    Address(IpAddr),
     #[error(transparent)]
     Transport(#[from] TransportError),
 }
@@ -71,6 +74,39 @@ pub enum CheckError {
 struct Hello {
     addresses: [SocketAddr; 3],
     probe: Probe,
+}
+
+impl Hello {
+    /// Keeps a peer from directing datagrams of its choice at others. `remote` is the other end of the connection.
+    fn verify(&self, remote: IpAddr, gossiped: Option<[SocketAddr; 3]>) -> Result<(), CheckError> {
+        if !self.probe.starts_with(PREFIX) {
+            return Err(CheckError::Protocol);
+        }
+        let remote = remote.to_canonical();
+        let is_allowed = |target: &SocketAddr| {
+            let ip = target.ip().to_canonical();
+            let is_known = ip == remote || gossiped.is_some_and(|known| known.contains(target));
+            is_known && !ip.is_multicast() && !ip.is_unspecified() && (!ip.is_loopback() || remote.is_loopback())
+        };
+        let refused = self.addresses.iter().find(|target| !is_allowed(target));
+        refused.map_or(Ok(()), |target| Err(CheckError::Address(target.ip())))
+    }
+}
+
+/// The peers whose checks are being served, once per check.
+#[derive(Default)]
+struct Served(Mutex<Vec<Weak<NodeId>>>);
+
+impl Served {
+    /// The check counts until the result is dropped.
+    fn admit(&self, node: NodeId) -> Option<Arc<NodeId>> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|permit| permit.strong_count() > 0);
+        let of_node = all.iter().filter_map(Weak::upgrade).filter(|other| **other == node).count();
+        let permit = (all.len() < SERVED_MAX && of_node < SERVED_PER_PEER_MAX).then(|| Arc::new(node))?;
+        all.push(Arc::downgrade(&permit));
+        Some(permit)
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -97,12 +133,13 @@ impl PortChecker {
     }
 
     pub(crate) fn serve(&self) -> ServeGuard {
-        let (checker, permits) = (self.clone(), Arc::new(Semaphore::new(SERVED_MAX)));
+        let (checker, served) = (self.clone(), Served::default());
         self.endpoint.serve(&PORTS, move |peer: Peer, stream: Stream| {
-            let (checker, permit) = (checker.clone(), Arc::clone(&permits).try_acquire_owned());
+            let (checker, permit) = (checker.clone(), peer.identity.as_ref().and_then(|peer| served.admit(peer.node)));
             async move {
-                let Ok(_permit) = permit else { return };
-                if let Ok(Err(error)) = timeout(ROUNDS_TIMEOUT, checker.respond(stream)).await {
+                let Some(node) = permit else { return };
+                let response = checker.respond(stream, *node, peer.address.ip());
+                if let Ok(Err(error)) = timeout(ROUNDS_TIMEOUT, response).await {
                     tracing::info!(peer = %peer.address, %error, "a peer's port check did not complete");
                 }
             }
@@ -112,7 +149,7 @@ impl PortChecker {
     /// Checks the ports between this node and `node`, whose control port is `control`.
     pub async fn check(&self, node: NodeId, control: SocketAddr) -> Result<Reachability, CheckError> {
         use TransportError::{Deadline, Lost, NotASwarmNode, Unreachable};
-        let (own, listener) = self.listen()?;
+        let own = self.hello();
         let expect = Expect::Node(node);
         let mut opened = self.endpoint.open_answered(control, expect, &PORTS, encode(&own), DIAL_TIMEOUT).await;
         // Between two control ports, a block in either direction stops both. From another port, only ours counts.
@@ -127,24 +164,27 @@ impl PortChecker {
             error => error.into(),
         })?;
         let peer = decode(&frame)?;
+        // The peer's first probes may be missed. It repeats them in the second round.
+        let listener = self.listen(&own, &peer, node, control.ip())?;
         let rounds = self.rounds(&mut stream, listener, &own, &peer);
         timeout(ROUNDS_TIMEOUT, rounds).await.map_err(|_| CheckError::Timeout)?
     }
 
-    async fn respond(&self, mut stream: Stream) -> Result<Reachability, CheckError> {
-        let peer = receive(&mut stream).await?;
-        let (own, listener) = self.listen()?;
+    async fn respond(&self, mut stream: Stream, node: NodeId, remote: IpAddr) -> Result<Reachability, CheckError> {
+        let (peer, own) = (receive(&mut stream).await?, self.hello());
+        let listener = self.listen(&own, &peer, node, remote)?;
         stream.send(encode(&own)).await?;
         self.rounds(&mut stream, listener, &own, &peer).await
     }
 
-    fn listen(&self) -> Result<(Hello, Listener), CheckError> {
-        let info = self.gossip.borrow().own.info.clone();
-        let addresses = [info.control(), info.gossip, info.overlay];
-        let addresses = addresses.map(|address| SocketAddr::new(address.ip().to_canonical(), address.port()));
-        let hello = Hello { addresses, probe: new_probe() };
-        let listener = Listener::open(addresses, hello.probe).map_err(CheckError::Listen)?;
-        Ok((hello, listener))
+    fn hello(&self) -> Hello {
+        Hello { addresses: addresses(&self.gossip.borrow().own.info), probe: new_probe() }
+    }
+
+    /// Verifies what `node` has sent before it opens the raw socket.
+    fn listen(&self, own: &Hello, peer: &Hello, node: NodeId, remote: IpAddr) -> Result<Listener, CheckError> {
+        peer.verify(remote, self.members().get(&node).map(|member| addresses(&member.identity.info)))?;
+        Listener::open(own.addresses, own.probe).map_err(CheckError::Listen)
     }
 
     /// Both sides run the same rounds and see both reports, so they stop together.
@@ -180,6 +220,10 @@ impl PortChecker {
         stream.finish();
         Ok(Reachability { own: own.addresses, peer: peer.addresses, outbound, inbound, skew_ms })
     }
+}
+
+fn addresses(info: &MemberInfo) -> [SocketAddr; 3] {
+    [info.control(), info.gossip, info.overlay].map(|at| SocketAddr::new(at.ip().to_canonical(), at.port()))
 }
 
 /// The peer read its clock after our previous report and before we received its own. Only what lies outside that
