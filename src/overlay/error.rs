@@ -44,7 +44,7 @@ pub enum FabricError {
     #[error("{program} failed: {message}")]
     Command { program: String, message: String },
     /// An attachment that would have no working network.
-    #[error("this node's network rules cannot be applied (run \"swarm doctor\" there): {0}")]
+    #[error("this node's network rules cannot be applied (see its daemon's log, and run \"swarm doctor\" there): {0}")]
     NoRules(String),
     /// `nft` is needed and not there.
     #[error("the nft command was not found: install the nftables package")]

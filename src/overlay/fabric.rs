@@ -5,6 +5,8 @@
 
 use crate::api::{AttachSpec, Attached, FabricOptions};
 use crate::error::{FabricError, Result};
+use crate::firewall::ZONE_POLL;
+use crate::forwarding::Uplinks;
 use crate::journal::Journal;
 use crate::manager::{Manager, purge};
 use crate::names::Names;
@@ -33,10 +35,13 @@ const PROBE: Duration = Duration::from_secs(2);
 /// Requests after which what they left for later is done, even if more wait.
 const TOGETHER_MAX: u32 = 32;
 
+/// With the result comes whether it has to wait for firewalld.
+type AttachAnswer = oneshot::Sender<(Result<Attached>, bool)>;
+
 enum Request {
     Apply(FabricState, Doubts, oneshot::Sender<Vec<FabricError>>),
-    Attach(String, Box<AttachSpec>, oneshot::Sender<Result<Attached>>),
-    Change(String, Box<AttachSpec>, oneshot::Sender<Result<Attached>>),
+    Attach(String, Box<AttachSpec>, AttachAnswer),
+    Change(String, Box<AttachSpec>, AttachAnswer),
     Detach(String, oneshot::Sender<Result<()>>),
     Look(Box<dyn FnOnce(&Manager) + Send>),
     Teardown(oneshot::Sender<Result<()>>),
@@ -75,6 +80,17 @@ impl Fabric {
         self.ask(|answer| Request::Look(Box::new(move |manager| drop(answer.send(look(manager)))))).await
     }
 
+    /// Waits for firewalld here, so that the fabric's thread goes on serving others.
+    async fn connect(&self, request: impl FnOnce(AttachAnswer) -> Request) -> Result<Attached> {
+        let (attached, mut waits) = self.ask(request).await?;
+        let attached = attached?;
+        while waits {
+            tokio::time::sleep(ZONE_POLL).await;
+            waits = self.look(Manager::is_firewall_awaited).await?;
+        }
+        Ok(attached)
+    }
+
     /// Brings the network to `state`, less what gossip has `doubts` of. Only differences cost anything. Returns what
     /// could not be done; the rest is done, and the next call (or the next 10 s) tries again.
     pub async fn apply(&self, state: FabricState, doubts: Doubts) -> Vec<FabricError> {
@@ -82,14 +98,14 @@ impl Fabric {
     }
 
     /// Makes the network namespace of a task or container. `id` is a file name of at most 64
-    /// characters. The same id and spec again gives the same answer.
+    /// characters. The same id and spec again gives the same answer. Waits up to 30 s for a pending request to firewalld.
     ///
     /// # Errors
     /// Nothing is left over: `PortInUse`, `UnknownNetwork`, `Unpublishable`, `NoParent`, `AttachedOtherwise`, and
     /// whatever the kernel refuses.
     pub async fn attach(&self, id: impl ToString, spec: AttachSpec) -> Result<Attached> {
         let id = id.to_string();
-        self.ask(|answer| Request::Attach(id, Box::new(spec), answer)).await?
+        self.connect(|answer| Request::Attach(id, Box::new(spec), answer)).await
     }
 
     /// Gives what is attached another spec while it runs: links come and go, those that stay are left alone.
@@ -98,7 +114,7 @@ impl Fabric {
     /// It is as it was: `NotAttached`, and those of `attach`.
     pub async fn change(&self, id: impl ToString, spec: AttachSpec) -> Result<Attached> {
         let id = id.to_string();
-        self.ask(|answer| Request::Change(id, Box::new(spec), answer)).await?
+        self.connect(|answer| Request::Change(id, Box::new(spec), answer)).await
     }
 
     /// Removes what `attach` made; an unknown id is fine. The task's processes should have ended.
@@ -196,10 +212,10 @@ impl Fabric {
                 if let Netns::At(path) = &host
                     && !Netns::exists(path)
                 {
-                    return purge(&names, None, &state).await;
+                    return purge(&names, None, &state, Uplinks::Ignored).await;
                 }
                 let netlink = Netlink::open(&host)?;
-                purge(&names, Some((&host, &netlink)), &state).await
+                purge(&names, Some((&host, &netlink)), &state, Uplinks::Ignored).await
             });
             // The caller has given up waiting: it was done all the same.
             let _ = done.send(result);
@@ -272,8 +288,12 @@ async fn run(
             Err(_) => {}
             Ok(None) => return,
             Ok(Some(Request::Apply(state, doubts, answer))) => drop(answer.send(manager.apply(&state, doubts).await)),
-            Ok(Some(Request::Attach(id, spec, answer))) => drop(answer.send(manager.attach(&id, *spec).await)),
-            Ok(Some(Request::Change(id, spec, answer))) => drop(answer.send(manager.change(&id, *spec).await)),
+            Ok(Some(Request::Attach(id, spec, answer))) => {
+                drop(answer.send((manager.attach(&id, *spec).await, manager.awaits_firewall(&id))));
+            }
+            Ok(Some(Request::Change(id, spec, answer))) => {
+                drop(answer.send((manager.change(&id, *spec).await, manager.awaits_firewall(&id))));
+            }
             Ok(Some(Request::Detach(id, answer))) => drop(answer.send(manager.detach(&id).await)),
             Ok(Some(Request::Look(look))) => look(&manager),
             Ok(Some(Request::Teardown(answer))) => drop(answer.send(manager.teardown().await)),

@@ -17,6 +17,16 @@ use swarm_core::model::Family;
 
 /// Changes with each boot, which turns the switch back to what the host's own settings say.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+/// Precedes a remembered link that is not kept apart. No link's name has it, and no release takes it for `plain`.
+const NOT_APART: &str = "/";
+
+/// Whether uplinks that another instance has added since keep forwarding on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Uplinks {
+    Respected,
+    /// A cleanup removes the daemon's other instance next. Another daemon turns forwarding on again by itself.
+    Ignored,
+}
 
 /// A path below `/proc/sys/net/`.
 fn switch(family: Family) -> String {
@@ -41,16 +51,20 @@ pub(crate) fn is_on(place: &Netns, family: Family) -> bool {
     place.enter(|| is_one(&switch(family))).unwrap_or(true)
 }
 
-/// Turns forwarding on in `place`; if it was off, remembers the links that were there. Returns whether it was off.
+/// Turns forwarding on in `place`; the first time it is off, remembers the links. Returns whether it was off.
 pub(crate) async fn turn_on(place: &Netns, netlink: &Netlink, names: &Names, family: Family) -> Result<bool> {
     if place.enter(|| is_one(&switch(family)))? {
         return Ok(false);
     }
     let links = netlink.links().await?;
-    let theirs = links.iter().filter(|l| !l.bridge && l.name != "lo" && !is_uplink(&l.name));
-    let lines: Vec<String> = std::iter::once(boot_id()).chain(theirs.map(|l| l.name.clone())).collect();
-    let path = names.forwarding(family);
-    replace(&path, lines.join("\n").as_bytes(), false).map_err(FabricError::file(&path, "write it"))?;
+    if remembered(names, family).is_none() {
+        let lines = links.iter().map(|link| {
+            let is_apart = !link.bridge && link.name != "lo" && !is_uplink(&link.name);
+            format!("\n{}{}", if is_apart { "" } else { NOT_APART }, link.name)
+        });
+        let (path, text) = (names.forwarding(family), boot_id() + &lines.collect::<String>());
+        replace(&path, text.as_bytes(), false).map_err(FabricError::file(&path, "write it"))?;
+    }
     if family == Family::V6 {
         // A router listens to no other unless told so, and the host would lose its own default route.
         let theirs = links.iter().filter(|link| !is_uplink(&link.name));
@@ -74,11 +88,19 @@ pub(crate) fn apart(names: &Names, family: Family) -> BTreeSet<String> {
 
 /// Turns forwarding off again if this instance turned it on and no link has come since that may rely
 /// on it; forgets all of it. To be called when our own links are gone.
-pub(crate) async fn turn_off(place: &Netns, netlink: &Netlink, names: &Names, family: Family) -> Result<()> {
-    if let Some(known) = remembered(names, family)
-        && netlink.links().await?.iter().all(|l| l.name == "lo" || known.contains(&l.name))
-    {
-        place.sysctl(&[(switch(family), "0")])?;
+pub(crate) async fn turn_off(
+    place: &Netns,
+    netlink: &Netlink,
+    names: &Names,
+    family: Family,
+    uplinks: Uplinks,
+) -> Result<()> {
+    if let Some(lines) = remembered(names, family) {
+        let known: BTreeSet<_> = lines.iter().map(|line| line.trim_start_matches(NOT_APART)).chain(["lo"]).collect();
+        let is_new = |name: &str| !known.contains(name) && (uplinks == Uplinks::Respected || !is_uplink(name));
+        if !netlink.links().await?.iter().any(|link| is_new(&link.name)) {
+            place.sysctl(&[(switch(family), "0")])?;
+        }
     }
     let path = names.forwarding(family);
     match fs::remove_file(&path) {

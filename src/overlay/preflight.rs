@@ -105,7 +105,7 @@ pub fn firewalls() -> Result<Vec<Firewall>> {
     for chain in chains.iter().filter(|chain| chain.is_foreign_filter() && !chain.is_firewalld()) {
         let table = ruleset::Table::list(&host, chain)?;
         let read_only = Firewall::ReadOnly { table: format!("{} {}", chain.family, chain.table) };
-        if table.is_owned() && table.may_drop() && !table.names_links("sw") && !found.contains(&read_only) {
+        if table.is_owned() && table.may_drop() && !table.accepts_links("sw") && !found.contains(&read_only) {
             found.push(read_only);
         }
     }

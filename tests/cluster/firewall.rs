@@ -79,14 +79,14 @@ fn a_flush_is_repaired_and_rules_that_cannot_be_applied_are_reported() {
     assert_eq!(cluster.running(1, "web"), [task], "the task was left alone");
 }
 
-/// firewalld is played by an owned table and a script. `make test-vm-systemd` has the real one.
+/// firewalld is played by an owned table and a script that is slow at first. `make test-vm-systemd` has the real one.
 #[test]
 fn interfaces_join_a_zone_of_firewalld_again_after_its_restart() {
     let cluster = Cluster::up("firewalld", 1);
     cluster.load_app(1);
     let (dir, program) = (cluster.dir.path().display(), cluster.dir.path().join("firewall-cmd"));
     let script = format!(
-        "#!/bin/sh\necho \"$*\" >> {dir}/calls\nlinks=${{2#*=}}\n\
+        "#!/bin/sh\n[ -e {dir}/calls ] || sleep 3\necho \"$*\" >> {dir}/calls\nlinks=${{2#*=}}\n\
          printf 'insert rule inet firewalld forward %s \"%s*\" mark 0 accept; ' iifname ${{links%+}} oifname ${{links%+}} > {dir}/in\n\
          echo > {dir}/in\n"
     );
@@ -97,16 +97,18 @@ fn interfaces_join_a_zone_of_firewalld_again_after_its_restart() {
     let _owner = Owner::new(&cluster, input.try_clone().expect("duplicated"));
     cluster.dev(&["kill", "1"]);
     sh(&format!("PATH={dir}:$PATH {SWARM} dev start --name {} 1", cluster.name));
-    swarm(&cluster, "run -d -p 8080:8080 app:1");
     let calls = || std::fs::read_to_string(format!("{dir}/calls")).unwrap_or_default();
     let table =
         "table inet firewalld { flags owner; chain forward { type filter hook forward priority 10; reject; }; }";
-    for command in [table, "flush chain inet firewalld forward; add rule inet firewalld forward reject"] {
-        let before = calls();
-        writeln!(input, "{command}").expect("written");
-        wait_until("firewalld is asked", SOON, || calls() != before);
-        wait_answers(&cluster, 8080);
-    }
+    writeln!(input, "{table}").expect("written");
+    wait_until("the table exists", SOON, || cluster.within(1, || sh("nft list tables")).contains("firewalld"));
+    swarm(&cluster, "run -d -p 8080:8080 app:1");
+    assert_ne!(calls(), "", "the container did not wait for firewalld");
+    wait_answers(&cluster, 8080);
+    let before = calls();
+    writeln!(input, "flush chain inet firewalld forward; add rule inet firewalld forward reject").expect("written");
+    wait_until("firewalld is asked again", SOON, || calls() != before);
+    wait_answers(&cluster, 8080);
     assert!(calls().starts_with("--zone=trusted --change-interface=sw"), "{}", calls());
 }
 
@@ -160,9 +162,11 @@ fn hosts_with_egress_reach_a_registry_by_name_and_down_restores_the_machine() {
         sh(
             "grep -oE ' /(run/netns|run/swarm-dev|var/lib/swarm-dev)/[^ ]+' /proc/self/mounts | xargs -r umount -l || true",
         );
-        let resolv_conf = dir.path().join("resolv.conf");
-        std::fs::write(&resolv_conf, "nameserver 127.0.0.53\n").expect("written");
-        sh(&format!("mount --bind {} /etc/resolv.conf", resolv_conf.display()));
+        for (name, text) in [("resolv.conf", "nameserver 127.0.0.53\n"), ("nsswitch.conf", "hosts: dns\n")] {
+            let file = dir.path().join(name);
+            std::fs::write(&file, text).expect("written");
+            sh(&format!("[ ! -e /etc/{name} ] || mount --bind {} /etc/{name}", file.display()));
+        }
         sh("mkdir -p /run/netns /run/swarm-dev; mount -t tmpfs none /run/netns; mount -t tmpfs none /run/swarm-dev
             ip netns add registry; ip link add wire type veth peer name wire netns registry
             ip addr add 192.0.2.1/24 dev wire; ip -n registry addr add 192.0.2.2/24 dev wire

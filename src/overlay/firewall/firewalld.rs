@@ -5,17 +5,20 @@
 use crate::error::{FabricError, Result};
 use crate::nft;
 use std::sync::mpsc::{self, Receiver};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const PROGRAM: &str = "firewall-cmd";
 /// Exists on every installation and accepts everything, like the zone that Docker creates.
 const ZONE: &str = "--zone=trusted";
 /// The command usually takes 0.3 s. If it takes longer than this, the network's other work goes on meanwhile.
 const WAIT_MAX: Duration = Duration::from_secs(1);
+/// How long after a request new containers still wait for its result.
+const AWAITED_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(super) struct Zone {
     pending: Option<Receiver<Result<(), String>>>,
+    requested: Option<Instant>,
     /// Of the last request that has ended.
     failure: Option<String>,
 }
@@ -33,6 +36,7 @@ impl Zone {
                 if self.failure.is_none() {
                     tracing::info!("adding the interfaces {prefix}* to firewalld's zone \"trusted\"");
                 }
+                self.requested = Some(Instant::now());
                 (result, WAIT_MAX)
             }
         };
@@ -45,6 +49,11 @@ impl Zone {
 
     pub fn is_pending(&self) -> bool {
         self.pending.is_some()
+    }
+
+    /// A retry after a failure is not worth waiting for.
+    pub fn is_awaited(&self) -> bool {
+        self.is_pending() && self.failure.is_none() && self.requested.is_some_and(|at| at.elapsed() < AWAITED_MAX)
     }
 }
 

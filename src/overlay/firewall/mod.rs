@@ -17,7 +17,11 @@ use crate::netns::Netns;
 use crate::nft;
 use placement::{DOCKER_USER, Goal};
 use ruleset::{Chain, Table};
+use std::time::Duration;
 use swarm_core::model::Family;
+
+/// Between two checks while firewalld is awaited.
+pub(crate) const ZONE_POLL: Duration = Duration::from_millis(100);
 
 /// The host's firewalls, for the interfaces whose names start with a prefix.
 pub(crate) struct Firewalls {
@@ -38,6 +42,9 @@ impl Firewalls {
             Err(error) => return vec![error],
         };
         let mut errors = Vec::new();
+        if !chains.iter().any(Chain::is_firewalld) {
+            self.zone = firewalld::Zone::default();
+        }
         if !chains.iter().any(|chain| chain.table == USER_TABLE && chain.name == "forward") {
             let script =
                 format!("table inet {USER_TABLE} {{\nchain forward {{ type filter hook forward priority -10; }}\n}}\n");
@@ -65,11 +72,16 @@ impl Firewalls {
         self.zone.is_pending()
     }
 
+    /// Whether new containers should wait for that answer, which `open` collects. True for a limited time.
+    pub fn is_awaited(&self) -> bool {
+        self.zone.is_awaited()
+    }
+
     fn open_chain(&self, chain: &Chain, goal: Goal) -> Result<()> {
         chain.sync(&self.host, &self.prefix, goal).or_else(|error| {
             // A table that we cannot change may be harmless, or its owner may have provided for us.
             let table = Table::list(&self.host, chain)?;
-            if table.may_drop() && !table.names_links(&self.prefix) { Err(error) } else { Ok(()) }
+            if table.may_drop() && !table.accepts_links(&self.prefix) { Err(error) } else { Ok(()) }
         })
     }
 

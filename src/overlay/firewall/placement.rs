@@ -47,14 +47,37 @@ pub(super) struct Rewrite {
 
 /// `None`: the chain is as it should be. Rules that others have put ahead of ours stay there.
 pub(super) fn rewrite(lines: &[Line], goal: Goal) -> Option<Rewrite> {
-    let after = lines.iter().position(|line| *line == Line::UserJump);
+    let is_ours = |line: &Line| matches!(line, Line::Ours(_));
+    let has = |rules: &[Rule]| lines.iter().copied().filter(is_ours).eq(rules.iter().copied().map(Line::Ours));
+    let jump = lines.iter().position(|line| *line == Line::UserJump);
+    // A rule ahead of the jump may reject everything.
+    let after = jump.filter(|jump| lines[..*jump].iter().all(is_ours));
+    let is_behind_jump = jump.is_some_and(|jump| !lines[..jump].iter().any(is_ours));
     let rules: &[Rule] = match goal {
         Goal::Closed => &[],
+        Goal::Open { .. } if is_behind_jump && has(&RULES[2..]) => return None,
         Goal::Open { has_user_chain: true } if after.is_none() => &RULES,
         Goal::Open { .. } => &RULES[2..],
     };
-    let is_ours = |line: &Line| matches!(line, Line::Ours(_));
-    let is_complete = lines.iter().copied().filter(is_ours).eq(rules.iter().copied().map(Line::Ours));
-    let is_behind_jump = !lines[..after.unwrap_or(0)].iter().any(is_ours);
-    (!(is_complete && is_behind_jump)).then_some(Rewrite { after, rules })
+    let must_move = after.is_some() && !rules.is_empty();
+    (must_move || !has(rules)).then_some(Rewrite { after, rules })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn our_rules_follow_the_jump_only_if_it_comes_first_and_then_stay() {
+        let [two, four] = [&RULES[2..], &RULES].map(|rules| rules.iter().copied().map(Line::Ours).collect::<Vec<_>>());
+        let (jump, other) = (&[Line::UserJump][..], &[Line::Other][..]);
+        let open = |parts: &[&[Line]]| rewrite(&parts.concat(), Goal::Open { has_user_chain: true });
+        assert_eq!(open(&[other, jump]), Some(Rewrite { after: None, rules: &RULES }));
+        assert_eq!(open(&[&two, other, jump]), Some(Rewrite { after: None, rules: &RULES }));
+        assert_eq!(open(&[jump, &four, other]), Some(Rewrite { after: Some(0), rules: &RULES[2..] }));
+        assert_eq!(open(&[&two, jump]), Some(Rewrite { after: Some(2), rules: &RULES[2..] }));
+        // Docker or a second instance inserts rules ahead of ours.
+        assert_eq!(open(&[other, &four, other, jump]), None);
+        assert_eq!(open(&[other, jump, other, &two]), None);
+    }
 }

@@ -117,13 +117,49 @@ impl Table {
 
     /// Whether a rule has a wildcard for interfaces whose names start with `prefix`.
     pub fn names_links(&self, prefix: &str) -> bool {
-        let mut stems = self.text.split('"').filter_map(|word| word.strip_suffix('*')).filter(|stem| !stem.is_empty());
-        stems.any(|stem| prefix.starts_with(stem) || stem.starts_with(prefix))
+        has_wildcard(&self.text, prefix)
+    }
+
+    /// Whether one rule accepts packets from those interfaces, and another packets to them.
+    pub fn accepts_links(&self, prefix: &str) -> bool {
+        let matches = |rule: &str, side: &str| {
+            let operand = rule.split_once(side).map_or("", |(_, rest)| rest);
+            let end = if operand.starts_with('{') { '}' } else { ' ' };
+            has_wildcard(operand.split(end).next().unwrap_or_default(), prefix)
+        };
+        let rules = self.text.lines().filter_map(|line| line.split(" comment ").next()?.strip_suffix(" accept"));
+        let sides: Vec<_> = rules.map(|rule| (matches(rule, "iifname "), matches(rule, "oifname "))).collect();
+        sides.contains(&(true, false)) && sides.contains(&(false, true))
     }
 
     /// It has nothing but the chain, which has no rule and accepts.
     pub(super) fn is_empty(&self) -> bool {
         // Two lines each for the table and the chain, and one for the hook.
         self.text.lines().count() == 5 && !self.may_drop()
+    }
+}
+
+fn has_wildcard(text: &str, prefix: &str) -> bool {
+    let mut stems = text.split('"').filter_map(|word| word.strip_suffix('*')).filter(|stem| !stem.is_empty());
+    stems.any(|stem| prefix.starts_with(stem) || stem.starts_with(prefix))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_table_must_accept_both_directions() {
+        for (rule, expected) in [
+            (r#"oifname "sw*" accept"#, true),
+            (r#"oifname { "br0", "sw*" } counter accept comment "containers""#, true),
+            (r#"oifname "sw*" drop"#, false),
+            (r#"oifname != "sw*" accept"#, false),
+            (r#"iifname "sw*" oifname "sw*" accept"#, false),
+            ("", false),
+        ] {
+            let table = Table { text: format!("\t\tiifname \"sw*\" accept\n\t\t{rule}\n"), chain: String::new() };
+            assert_eq!(table.accepts_links("swabcde-"), expected, "{rule}");
+        }
     }
 }

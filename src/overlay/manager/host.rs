@@ -13,7 +13,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use swarm_core::model::{Family, Protocol};
 
 impl Manager {
-    pub(super) fn sync_host(&mut self, plan: &Plan, errors: &mut Vec<FabricError>) {
+    pub(super) fn sync_host(&mut self, plan: &Plan, errors: &mut Vec<FabricError>, minor: &mut Vec<FabricError>) {
         self.ports.retain(|port| plan.ports.contains_key(port));
         for family in Family::BOTH {
             let mut ports = BTreeMap::new();
@@ -33,6 +33,7 @@ impl Manager {
                 inside.extend(net.subnets.iter().filter(|one| one.family() == family).map(|one| (link, one.net)));
             }
             let (own, apart) = (self.own_addr(family), forwarding::apart(&self.names, family));
+            let errors = if family == Family::V4 { &mut *errors } else { &mut *minor };
             errors.extend(self.write_host(family, HostContent { own, ports, links, inside, apart }).err());
         }
     }

@@ -3,6 +3,7 @@
 use super::Manager;
 use crate::error::{FabricError, Result};
 use crate::firewall::Firewalls;
+use crate::forwarding::Uplinks;
 use crate::journal::Journal;
 use crate::names::Names;
 use crate::netlink::Netlink;
@@ -30,13 +31,18 @@ impl Manager {
         (self.ports, self.bypass) = (Ports::default(), None);
         self.host_contents.clear();
         self.health = Default::default();
-        purge(&self.names, Some((&self.host, &self.host_netlink)), &self.journal.path).await
+        purge(&self.names, Some((&self.host, &self.host_netlink)), &self.journal.path, Uplinks::Respected).await
     }
 }
 
 /// Removes everything that carries the instance's names, whoever made it. `host` is `None` when the
 /// host's own namespace is gone already, and with it what was inside.
-pub(crate) async fn purge(names: &Names, host: Option<(&Netns, &Netlink)>, state: &Path) -> Result<()> {
+pub(crate) async fn purge(
+    names: &Names,
+    host: Option<(&Netns, &Netlink)>,
+    state: &Path,
+    uplinks: Uplinks,
+) -> Result<()> {
     let mut result = Ok(());
     let mut keep = |step: Result<()>| {
         if let Err(error) = step {
@@ -61,7 +67,7 @@ pub(crate) async fn purge(names: &Names, host: Option<(&Netns, &Netlink)>, state
             Err(error) => keep(Err(error)),
         }
         for family in Family::BOTH {
-            keep(forwarding::turn_off(place, netlink, names, family).await);
+            keep(forwarding::turn_off(place, netlink, names, family, uplinks).await);
             // A kernel without IPv6 has no such table to remove.
             let removed = nft::apply(place, "this host", &rules::no_table(family, &names.host_table()));
             keep(family.pick(removed, Ok(())));

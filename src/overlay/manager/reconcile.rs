@@ -23,7 +23,7 @@ impl Manager {
     /// One pass: from what is there to what is wanted. Where only endpoints have changed it costs their services.
     pub async fn reconcile(&mut self) -> Vec<FabricError> {
         let is_whole = std::mem::take(&mut self.unsettled) || !self.troubles.is_empty();
-        let mut errors = Vec::new();
+        let (mut errors, mut minor) = (Vec::new(), Vec::new());
         if is_whole {
             let mut plan = self.new_plan();
             errors.append(&mut plan.errors);
@@ -39,17 +39,19 @@ impl Manager {
         }
         let plan = self.plan.clone();
         for network in plan.networks.values() {
+            let errors = if network.net.has_way_out() { &mut errors } else { &mut minor };
             errors.extend(self.sync_network(network).await.err());
         }
         if is_whole {
-            self.sync_host(&plan, &mut errors);
+            self.sync_host(&plan, &mut errors, &mut minor);
             let gone: Vec<u32> = self.networks.keys().filter(|id| !plan.networks.contains_key(id)).copied().collect();
             for overlay_id in gone {
                 errors.extend(self.remove_network(overlay_id).await.err());
             }
             self.stale.retain(|id, _| self.networks.contains_key(id));
         }
-        self.note_rules(&errors);
+        self.note_rules(&errors, &minor);
+        errors.append(&mut minor);
         self.troubles = errors.iter().map(|error| chain(error)).collect();
         errors
     }

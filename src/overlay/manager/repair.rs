@@ -20,7 +20,12 @@ pub(super) struct Health {
     pub version: Option<Version>,
     /// Our own tables cannot be applied.
     rules: Option<String>,
+    /// The same for IPv6 alone or for an internal network, which leaves the other published ports working.
+    minor_rules: Option<String>,
+    /// IPv4 forwarding cannot be turned on.
     forwarding: Option<String>,
+    /// The same for IPv6, which is only logged.
+    lacks_forwarding6: bool,
     /// A chain of another firewall may drop our packets.
     blocked: Option<String>,
     /// What was last logged about other firewalls.
@@ -49,6 +54,25 @@ impl Manager {
         rules.as_ref().or(forwarding.as_ref()).or(blocked.as_ref()).cloned()
     }
 
+    fn rules_fault(&self) -> Option<&String> {
+        self.health.rules.as_ref().or(self.health.minor_rules.as_ref())
+    }
+
+    /// Includes the faults that `fault` does not report.
+    pub(super) fn has_fault(&self) -> bool {
+        self.fault().is_some() || self.health.minor_rules.is_some()
+    }
+
+    pub fn is_firewall_awaited(&self) -> bool {
+        self.firewalls.is_awaited()
+    }
+
+    /// Whether `id` has an uplink that firewalld is about to admit.
+    pub fn awaits_firewall(&self, id: &str) -> bool {
+        let legs = || self.attachments.get(id).and_then(|one| one.record.legs().ok()).unwrap_or_default();
+        self.is_firewall_awaited() && legs().iter().any(|leg| leg.net.parent.is_none() && leg.net.has_way_out())
+    }
+
     fn has_uplink(&self, family: Family) -> bool {
         self.networks.values().any(|network| network.uplink.is_some() && network.net.has(family))
     }
@@ -59,7 +83,7 @@ impl Manager {
 
     /// Whether `repair` has anything to look after.
     pub fn needs_repairs(&self) -> bool {
-        self.host_contents.values().any(|content| !content.is_void()) || self.has_uplinks() || self.fault().is_some()
+        self.host_contents.values().any(|content| !content.is_void()) || self.has_uplinks() || self.has_fault()
     }
 
     /// Costs a few system calls unless the host's rules have changed or a retry is due.
@@ -67,14 +91,14 @@ impl Manager {
         if !self.needs_repairs() {
             return;
         }
-        let is_failing = self.fault().is_some() || self.firewalls.is_pending();
+        let is_failing = self.has_fault() || self.firewalls.is_pending();
         self.health.failing = if is_failing { self.health.failing.saturating_add(1) } else { 0 };
         let retries = self.health.failing.is_power_of_two();
-        self.unsettled |= retries && self.health.rules.is_some();
+        self.unsettled |= retries && self.rules_fault().is_some();
         self.repair_forwarding().await;
         // Read first, so that a change during the repair is seen by the next call.
         let version = self.host.enter(probe::version).ok();
-        let examines = retries || version != self.health.version;
+        let examines = retries || self.is_firewall_awaited() || version != self.health.version;
         self.health.version = version;
         if examines {
             self.forget_damaged_tables();
@@ -87,19 +111,34 @@ impl Manager {
 
     async fn repair_forwarding(&mut self) {
         let mut fault = None;
+        let lacked_forwarding6 = std::mem::take(&mut self.health.lacks_forwarding6);
         for family in Family::BOTH {
             if !self.has_uplink(family) || forwarding::is_on(&self.host, family) {
                 continue;
             }
-            if self.health.forwarding.is_none() {
+            if family.pick(self.health.forwarding.is_none(), !lacked_forwarding6) {
                 tokio::time::sleep(FORWARDING_GRACE).await;
             }
             match forwarding::turn_on(&self.host, &self.host_netlink, &self.names, family).await {
                 Ok(false) => {}
                 Ok(true) => {
                     tracing::warn!("{} forwarding was turned off on the host; turned it on again", family.name());
+                    let apart = forwarding::apart(&self.names, family);
+                    if apart.len() > 1 {
+                        tracing::warn!(
+                            interfaces = Vec::from_iter(apart).join(" "),
+                            "forwarding between these interfaces stays blocked; if this host is a router, delete {}",
+                            self.names.forwarding(family).display()
+                        );
+                    }
                     // The table has the interfaces to keep apart.
                     self.unsettled = true;
+                }
+                Err(error) if family == Family::V6 => {
+                    self.health.lacks_forwarding6 = true;
+                    if !lacked_forwarding6 {
+                        tracing::warn!(error = %chain(&error), "failed to turn IPv6 forwarding on again");
+                    }
                 }
                 Err(error) => fault = Some(format!("{} forwarding is off: {}", family.name(), chain(&error))),
             }
@@ -137,10 +176,11 @@ impl Manager {
         }
     }
 
-    /// Takes the errors of a pass.
-    pub(super) fn note_rules(&mut self, errors: &[FabricError]) {
-        let failed = errors.iter().find(|error| matches!(error, FabricError::Nft { .. } | FabricError::NftMissing(_)));
-        let mut fault = failed.map(|error| chain(error));
+    /// Takes the errors of a pass. `minor` are those of the host's IPv6 table and of internal networks.
+    pub(super) fn note_rules(&mut self, errors: &[FabricError], minor: &[FabricError]) {
+        let is_of_nft = |error: &&FabricError| matches!(error, FabricError::Nft { .. } | FabricError::NftMissing(_));
+        self.health.minor_rules = minor.iter().find(is_of_nft).map(|error| chain(error));
+        let mut fault = errors.iter().find(is_of_nft).map(|error| chain(error));
         // With the last rejected task its networks go, and a pass without rules proves nothing.
         if fault.is_none() && self.health.rules.is_some() && !self.has_uplinks() {
             fault = preflight::check_rules_in(&self.host).err().map(|error| chain(&error));
@@ -150,7 +190,7 @@ impl Manager {
 
     /// Fails if a table that `record` depends on could not be applied.
     pub(super) fn require_rules(&self, record: &Record) -> Result<()> {
-        let Some(fault) = &self.health.rules else { return Ok(()) };
+        let Some(fault) = self.rules_fault() else { return Ok(()) };
         let legs = record.legs()?;
         let mut networks = legs.iter().filter_map(|leg| self.networks.get(&leg.net.overlay_id));
         let lacks_rules = networks.any(|network| {

@@ -109,7 +109,7 @@ impl Manager {
         self.named(record);
         self.start_resolver(id)?;
         self.unsettled = true;
-        let lacks_rules = self.fault().is_some() || self.networks.values().any(|one| one.shares.table.is_none());
+        let lacks_rules = self.has_fault() || self.networks.values().any(|one| one.shares.table.is_none());
         if !record.spec.host_ports.is_empty() || lacks_rules {
             // Its ports are open, and its networks have their rules, when the caller is told so.
             self.settle().await;

@@ -266,3 +266,33 @@ async fn settings_of_the_host_do_not_cut_tasks_off() {
     serve(&lab.outside, 80, "out");
     call(&task, (OUTSIDE, 80));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repair_keeps_later_interfaces_routed_and_teardown_disables_forwarding_beside_a_bridge() {
+    let disable = "sysctl net.ipv4.ip_forward=0";
+    let rig = Rig::new(&[disable, "ip link add br0 type bridge"]).await;
+    rig.run("ip link add vpn0 type veth peer name vpn1");
+    rig.run(disable);
+    rig.wait_working("forwarding was disabled");
+    // Answered after the repair has ended.
+    assert_eq!(rig.fault(), None);
+    let apart = rig.run(&format!("nft list set {} apart", rig.table()));
+    assert!(apart.contains("eth0") && !apart.contains("vpn0") && !apart.contains("br0"), "{apart}");
+    rig.run("ip link del vpn0");
+    rig.lab.host(1).fabric().teardown().await.expect("torn down");
+    assert_eq!(rig.run("sysctl -n net.ipv4.ip_forward").trim(), "0");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_internal_network_without_rules_refuses_tasks_but_is_no_fault_of_the_node() {
+    let mut rig = Rig::new(&[]).await;
+    rig.lab.network(2, true);
+    rig.lab.attach(1, 2, &[(2, [10, 0, 2, 5])]).await;
+    let network = rig.lab.host(1).options.run_dir.join("netns/net-2");
+    let _owner = Owner::new(&network, "delete table ip overlay; table ip overlay { flags owner; }");
+    wait("the table is taken", || run_in(&network, "nft list ruleset").contains("flags owner").then_some(()));
+    rig.lab.restart(1).await;
+    let refused = rig.lab.host(1).fabric().attach(TaskId(3), rig.lab.spec(&[(2, [10, 0, 2, 6])])).await;
+    assert!(matches!(refused, Err(FabricError::NoRules(_))), "{refused:?}");
+    assert_eq!(rig.fault(), None);
+}
