@@ -82,7 +82,11 @@ installed() {
 removing() {
     if systemd_runs; then systemctl stop swarm.service swarm-containers.service || true; fi
     if command -v systemctl >/dev/null; then systemctl --quiet disable swarm.service swarm-containers.service || true; fi
-    "$swarm" daemon --cleanup || {
+    set -- "$swarm" daemon --cleanup
+    # A package manager may run its scripts in private namespaces, as rpm's unshare plugin does. Never leave a chroot.
+    # shellcheck disable=SC3013
+    if systemd_runs && [ / -ef /proc/1/root ] && command -v nsenter >/dev/null; then set -- nsenter --target 1 --mount --net "$@"; fi
+    "$@" || {
         say "cleanup failed: containers, mounts and firewall rules may remain until the next reboot"
         return 1
     }
