@@ -110,7 +110,9 @@ fn resources(cluster: &Cluster) -> BTreeSet<String> {
         let rules = cluster.within(index, list).expect("nft runs");
         assert_success("nft list ruleset", &rules);
         let rules = String::from_utf8_lossy(&rules.stdout).into_owned();
-        found.extend(rules.lines().map(|rule| format!("host {index}: rule {}", rule.trim())));
+        // The set `stamp` holds a checksum of the other elements.
+        let blocks = rules.split("\n\t}\n").filter(|block| !block.contains("\tset stamp {"));
+        found.extend(blocks.flat_map(str::lines).map(|rule| format!("host {index}: rule {}", rule.trim())));
     }
     found
 }
