@@ -79,7 +79,7 @@ make_root() {
     local dir program
     rm -rf "$root"; mkdir -p "$root"/{usr/{bin,sbin,lib,lib64},proc,sys,dev,run,tmp,etc,root,var/lib,tests}
     for dir in bin sbin lib lib64; do ln -s "usr/$dir" "$root/$dir"; done
-    for program in busybox mount umount unshare ip nft; do put "$(found $program)" "/usr/bin/$program"; done
+    for program in busybox mount umount unshare ip nft tar; do put "$(found $program)" "/usr/bin/$program"; done
     ln -s ../bin/busybox "$root/usr/sbin/modprobe"  # where the kernel looks for it
     unpack runc; put "$vm/runc/usr/sbin/runc" /usr/sbin/runc
     [ ! -x "$top/target/tools/docker-registry" ] || put "$top/target/tools/docker-registry" /usr/bin/docker-registry
@@ -149,7 +149,7 @@ found qemu-system-x86_64 >/dev/null
 mkdir -p "$vm"; fetch_kernel; make_root
 for part in "$@"; do
     case $part in
-        runtime) put_tests runtime runtime-shim ;;
+        runtime) put_tests runtime runtime-shim; mkdir -p "$root$top/src/runtime"; put "$top/fuzz/seeds/volume/two-passes" ;;
         overlay) put_overlay ;;
         swarm) put_swarm ;;
         *) die "unknown part '$part'; known: runtime overlay swarm" ;;

@@ -303,6 +303,8 @@ fn not_compared(key: &str) -> bool {
         "SigIgn" | "SigBlk" => true,
         // What HOME and PATH are is Docker's doing, not runc's.
         "home" | "path" => true,
+        // runc hands down its caller's limit; ours has a fixed default, which confinement.rs checks.
+        "nofile" => true,
         // runc 1.1 leaves the directory that holds the v1 mounts writable.
         "cgroup_mkdir" | "mount /sys/fs/cgroup" => !v2(),
         _ => false,
