@@ -44,7 +44,8 @@ pub fn is_enabled() -> bool {
     is_in_kernel() && Path::new(PROFILES).exists() && parser().is_some()
 }
 
-fn is_in_kernel() -> bool {
+/// Whether the kernel has AppArmor enabled, whatever tools are installed.
+pub fn is_in_kernel() -> bool {
     std::fs::read(ENABLED).is_ok_and(|value| value.starts_with(b"Y"))
 }
 

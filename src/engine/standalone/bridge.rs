@@ -14,6 +14,11 @@ use swarm_core::NodeId;
 use swarm_core::fabric::Offloads;
 use tokio::sync::OnceCell;
 
+/// The overlay instance of a daemon's bridge networks. The cluster's overlay has the plain name.
+pub fn bridge_instance(instance: &str) -> String {
+    format!("{instance}-bridge")
+}
+
 /// Handle; clones are the same network.
 #[derive(Clone)]
 pub(super) struct Bridge {
@@ -25,8 +30,7 @@ pub(super) struct Bridge {
 
 impl Bridge {
     pub fn new(state_dir: PathBuf, run_dir: PathBuf, instance: &str) -> Self {
-        // The cluster's overlay has the plain name.
-        Self { fabric: Arc::default(), state_dir, run_dir, instance: format!("{instance}-bridge") }
+        Self { fabric: Arc::default(), state_dir, run_dir, instance: bridge_instance(instance) }
     }
 
     /// The overlay behind it, started if need be. One that did not start is tried again by the next caller.

@@ -16,6 +16,7 @@ mod run;
 mod sharing;
 mod supervisor;
 
+pub use bridge::bridge_instance;
 pub use record::Record;
 
 use crate::tasks::LocalEngine;

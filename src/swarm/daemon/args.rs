@@ -3,6 +3,7 @@
 use super::listener::{Address, Group, Reception};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
+use cli::client::endpoint::DEFAULT_HOST;
 use cli::tls;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -42,7 +43,7 @@ pub struct DaemonArgs {
         long = "host",
         alias = "socket",
         value_name = "ADDRESS",
-        default_value = "unix:///run/swarm/swarm.sock"
+        default_value = DEFAULT_HOST
     )]
     pub hosts: Vec<String>,
     /// Group whose members may use the Unix socket [default: swarm, if that group exists]

@@ -12,6 +12,7 @@ mod systemd;
 
 pub use args::{DaemonArgs, TlsArgs};
 pub use config::configured_data_dir;
+pub(crate) use systemd::DAEMON_UNIT;
 
 use backend::{BoundCluster, connections};
 use engine::backend::BoundLocal;

@@ -3,6 +3,7 @@
 //! The data directory is left as a reboot would leave it, so a daemon that starts later carries on from there.
 
 use super::{DaemonArgs, config, instance, line, open_containers};
+use engine::standalone::bridge_instance;
 use node::disk::DirLock;
 use overlay::{Fabric, FabricOptions};
 use runtime::Containers;
@@ -52,7 +53,7 @@ pub(super) async fn run(args: &DaemonArgs) -> Result<(), String> {
         containers.remove_parent_cgroup().await.map_err(|error| line("cannot remove the cgroups", &error))?;
         let instance = instance(&args.data_dir);
         remove_network(&instance, &args.run_dir.join("network")).await?;
-        remove_network(&format!("{instance}-bridge"), &args.run_dir.join("bridge")).await?;
+        remove_network(&bridge_instance(&instance), &args.run_dir.join("bridge")).await?;
         unmount_data(&args.data_dir).await?;
         remove_run_dir(&args.run_dir)?;
     }

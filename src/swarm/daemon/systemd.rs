@@ -8,7 +8,7 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::process::Stdio;
 use std::time::Duration;
 
-const DAEMON_UNIT: &str = "swarm.service";
+pub(crate) const DAEMON_UNIT: &str = "swarm.service";
 const CONTAINERS_UNIT: &str = "swarm-containers.service";
 /// The same as `TimeoutStopSec` of swarm-containers.service.
 const STOP_CONTAINERS_TIMEOUT: Duration = Duration::from_secs(600);

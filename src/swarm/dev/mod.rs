@@ -12,7 +12,7 @@
 //! a veth to each host and one to the machine. Frames between hosts cross no rule of the machine: a
 //! FORWARD chain that drops (as Docker sets it) and bridge netfilter act per namespace, and the
 //! switch's namespace has none. The machine has an address on the switch, so that a browser on it
-//! reaches every host, and by default the hosts have no way out to other networks.
+//! reaches every host, and by default the hosts have no route to other networks.
 
 mod down;
 mod egress;

@@ -1,6 +1,7 @@
 //! Gathers facts about this host, without judging them. Blocking. Trials run in namespaces of their own and leave
 //! nothing behind.
 
+use crate::daemon::DAEMON_UNIT;
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
@@ -19,7 +20,6 @@ const SYSTEM_CALLS: [(&str, libc::c_long); 5] = [
     ("openat2", libc::SYS_openat2),
     ("seccomp", libc::SYS_seccomp),
 ];
-const UNIT: &str = "swarm.service";
 
 /// The outcome of trying something that needs root.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -252,7 +252,7 @@ pub struct Security {
 
 pub fn security() -> Security {
     Security {
-        apparmor_in_kernel: read("/sys/module/apparmor/parameters/enabled").is_some_and(|value| value == "Y"),
+        apparmor_in_kernel: runtime::apparmor::is_in_kernel(),
         apparmor_usable: runtime::apparmor::is_enabled(),
         selinux_enforcing: read("/sys/fs/selinux/enforce").is_some_and(|value| value == "1"),
     }
@@ -269,7 +269,7 @@ pub fn boot(in_daemon: bool) -> Boot {
     let systemd = Path::new("/run/systemd/system").exists();
     let own_cgroups = read("/proc/self/cgroup").unwrap_or_default();
     Boot {
-        unit_state: systemd.then(|| output("systemctl", &["is-enabled", UNIT]).unwrap_or_default()),
-        outside_unit: in_daemon && !own_cgroups.split(['/', '\n']).any(|part| part == UNIT),
+        unit_state: systemd.then(|| output("systemctl", &["is-enabled", DAEMON_UNIT]).unwrap_or_default()),
+        outside_unit: in_daemon && !own_cgroups.split(['/', '\n']).any(|part| part == DAEMON_UNIT),
     }
 }
