@@ -13,7 +13,7 @@ NODES ?= 3
 PREFIX ?= /usr/local
 # The architecture of `make dist`.
 ARCH := $(shell uname -m)
-# A prebuilt binary for `install`, `dist`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -127,6 +127,12 @@ test-cluster: ## test the real binary on three hosts in network namespaces
 with_release = release=$${SWARM_RELEASE_BINARY:-$$(scripts/build-release.sh)}; SWARM_RELEASE_BINARY=$$(realpath "$$release") \
   $(CARGO) nextest run --locked --workspace --profile cluster --run-ignored only --no-capture $(1)
 
+.PHONY: test-docker lint-python
+test-docker: ## compare with Docker 28 what containers see and the API returns; ONLY="dns. run.hosts" selects probes (not in `make test`)
+	scripts/setup.sh test-docker
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	$(AS_ROOT) python3 -B tests/docker/run.py $(or $(BINARY),target/debug/swarm) $(ONLY)
+
 test-upgrade: ## upgrade three hosts from the last release, one at a time and under load (not in `make test`)
 	scripts/setup.sh test
 	$(call with_release,release::upgrade::)
@@ -162,7 +168,7 @@ test-vm-arm64: ## cross-build for arm64 and run a node in an emulated VM (not in
 check: ## formatting, lints, fuzz target build, licences, advisories, docs, tidy and 50 simulated clusters
 	scripts/setup.sh check
 	$(CARGO) fmt --all --check
-	$(MAKE) lint-scripts
+	$(MAKE) lint-scripts lint-python
 	$(CARGO) clippy --locked --workspace --all-targets --quiet -- -D warnings
 	$(CARGO) check --locked --quiet --manifest-path fuzz/Cargo.toml --target-dir target
 	$(MAKE) deny
@@ -178,6 +184,13 @@ lint-scripts: ## run shellcheck on the packaging scripts and actionlint on the w
 	shellcheck -x packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,vm-debian}.sh scripts/vm/debian/*.sh
 	@if [ -x target/tools/actionlint ]; then target/tools/actionlint .github/workflows/*.yml; \
 	else echo "lint-scripts: workflow NOT checked: install actionlint or micromamba" >&2; fi
+
+lint-python: export PYTHONPATH := $(CURDIR)/target/tools/python-lint
+lint-python: ## run ruff and mypy on tests/docker
+	scripts/setup.sh lint-python
+	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff tests/docker
+	$$PYTHONPATH/bin/ruff check --no-cache --quiet tests/docker
+	cd tests/docker && python3 -m mypy --cache-dir $(CURDIR)/target/mypy --no-error-summary .
 
 tidy: ## check source tree rules: imports, file sizes, unsafe, terminology
 	$(CARGO) test --locked --quiet -p tidy

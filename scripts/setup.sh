@@ -120,6 +120,63 @@ take_peer() {
     rm -rf "$work"
 }
 
+is_docker_28() { [[ $("$1" --version 2>/dev/null) = "Docker version 28."* ]]; }
+
+# Docker 28 for `make test-docker`, linked into target/tools/docker-28/bin, unless the machine has that version.
+# Debian's stable releases are older, so it is unpacked from testing or unstable, with package lists of its own.
+# Nothing is installed and no service is started. runc and tini come from this release, to match its libraries.
+take_docker_28() {
+    local into=$top/target/tools/docker-28 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+    local PATH=$into/bin:$PATH:/usr/sbin work site suite version package program wanted=() apt
+    is_docker_28 dockerd && is_docker_28 docker && return
+    say "fetching Docker 28 (not its service) into target/tools/docker-28"
+    as_root apt-get -qq update >&2
+    site=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sed -n 1p)
+    [ -n "$site" ] || return
+    work=$(mktemp -d); mkdir -p "$work"/{lists,cache/archives}/partial
+    for suite in testing unstable; do echo "deb [signed-by=$keyring] $site $suite main"; done > "$work/sources.list"
+    apt=(-qq -o "Dir::Etc::sourcelist=$work/sources.list" -o Dir::Etc::sourceparts=- -o "Dir::State::lists=$work/lists"
+        -o "Dir::Cache=$work/cache" -o Acquire::Languages=none -o APT::Sandbox::User=root)
+    apt-get "${apt[@]}" update >&2
+    version=$(apt-cache "${apt[@]}" madison docker.io | awk '$3 ~ /^28\./ && !found++ { print $3 }')
+    is_docker_28 docker || wanted=("docker-cli=$version")
+    if [ -n "$version" ] && (cd "$work" && apt-get "${apt[@]}" download "docker.io=$version" containerd "${wanted[@]}" \
+        && apt-get -qq -o APT::Sandbox::User=root download runc tini); then
+        rm -rf "$into"; mkdir -p "$into/bin"
+        for package in "$work"/*.deb; do dpkg-deb -x "$package" "$into"; done
+        for program in "$into"/usr/{bin,sbin}/*; do ln -sfr "$program" "$into/bin/${program##*/}"; done
+        ln -sf tini-static "$into/bin/docker-init"
+    fi
+    rm -rf "$work"
+    hash -r
+    is_docker_28 dockerd && is_docker_28 docker
+}
+
+# take_python NAME REQUIREMENT...: packages from PyPI in target/tools/NAME, installed again when a pin changes.
+take_python() {
+    local into=$top/target/tools/$1; shift
+    [ "$(cat "$into/pins" 2>/dev/null)" = "$* $(python3 -V)" ] && return
+    say "installing $* into ${into#"$top"/}"
+    rm -rf "$into"
+    python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore --no-compile \
+        --no-warn-conflicts --target "$into" "$@" >&2 && echo "$* $(python3 -V)" > "$into/pins"
+}
+
+# Testcontainers and Ansible in target/tools/clients. Only two of the collections in the `ansible` package are unpacked.
+take_clients() {
+    local into=$top/target/tools/clients work
+    take_python clients testcontainers==4.15.0 ansible-core==2.19.3 docker==7.1.0 || return
+    [ -d "$into/ansible_collections/community/docker" ] && return
+    work=$(mktemp -d)
+    python3 -m pip download --quiet --disable-pip-version-check --no-deps --dest "$work" ansible==12.1.0 >&2 \
+        && python3 -c 'import sys, zipfile
+wheel = zipfile.ZipFile(sys.argv[1])
+wanted = ("ansible_collections/community/docker/", "ansible_collections/community/library_inventory_filtering")
+wheel.extractall(sys.argv[2], [name for name in wheel.namelist() if name.startswith(wanted)])' "$work"/*.whl "$into"
+    rm -rf "$work"
+    [ -d "$into/ansible_collections/community/docker" ]
+}
+
 top=$(cd "$(dirname "$0")/.." && pwd)
 command -v cargo >/dev/null || die "no cargo in PATH; install Rust first: https://rustup.rs"
 [ $# -gt 0 ] || die "usage: scripts/setup.sh PART..."
@@ -133,6 +190,7 @@ for part in "$@"; do
         test) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static redis-check-rdb=redis-tools \
                 ethtool=ethtool sysctl=procps python3=python3 pip3=python3-pip runc=runc curl=curl
             take_docker_py
+            take_clients || say "cannot install Testcontainers and Ansible: their tests will be skipped"
             # The command line as a client, a registry to pull from. The former is in docker.io in older releases.
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
             take_out prometheus prometheus
@@ -141,6 +199,9 @@ for part in "$@"; do
                 take_conda "${package%=*}" $package || say "cannot get ${package%=*} without micromamba: its test will be skipped"
             done
             cargo_tool nextest cargo-nextest ;;
+        test-docker) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static python3=python3 ps=procps
+            take_docker_28 || die "cannot get Docker 28 from Debian testing or unstable; put its dockerd, containerd, runc and docker into PATH" ;;
+        lint-python) packages python3=python3 pip3=python3-pip; take_python python-lint ruff==0.17.8 mypy==2.5.0 ;;
         bench) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
             take_peer ;;
@@ -170,6 +231,6 @@ for part in "$@"; do
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build test check demo bench bench-network fuzz vm vm-systemd vm-arm64 cross dist check-dist publish lint-scripts wan" ;;
+        *) die "unknown part '$part'; known: build test test-docker check demo bench bench-network fuzz vm vm-systemd vm-arm64 cross dist check-dist publish lint-scripts lint-python wan" ;;
     esac
 done

@@ -1,0 +1,1 @@
+"""Starts the daemons, runs the probes and compares their results."""
