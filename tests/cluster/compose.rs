@@ -78,6 +78,15 @@ fn docker_compose_runs_a_project_changes_it_and_takes_it_down() {
     assert_eq!(inside("web", "wget -q -O- http://db:8080/"), "app 2\n");
     assert_eq!(inside("beside", "wget -q -O- http://127.0.0.1:8080/"), "app 1\n", "it is in the network of web");
 
+    let containers = || {
+        let mut ids: Vec<String> = compose(&["ps", "--quiet"]).lines().map(str::to_owned).collect();
+        ids.sort();
+        ids
+    };
+    let first = containers();
+    compose(&["up", "--detach", "--wait"]);
+    assert_eq!((containers(), first.len()), (first, 4), "a second `up` recreates nothing");
+
     // The overlay leads to services on other hosts.
     let elsewhere = format!("node.hostname!={}-1", cluster.name);
     let far = ["--constraint", &elsewhere, "--network", "proxy", "--name", "remote", "app:2"];
