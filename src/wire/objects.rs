@@ -11,7 +11,8 @@ message!(Meta => pb::Meta { version; created, updated });
 message!(ClusterSpec => pb::ClusterSpec {
     name, labels, task_history_limit, snapshot_interval, log_entries_for_slow_followers, heartbeat_period,
     node_cert_expiry, autolock, address_pools, subnet_size, data_path_port, aes_gcm, binpack, preemption,
-    rebalance_moves_per_minute, spec_history_limit, force_rotate, replace_after, restart_grace
+    rebalance_moves_per_minute, spec_history_limit, force_rotate, replace_after, restart_grace, keep_old_snapshots,
+    election_tick, heartbeat_tick
 });
 message!(ClusterCa => pb::ClusterCa { certificate_der, sealed_key });
 enumeration!(CaStep => pb::CaStep { Learn, Renew });

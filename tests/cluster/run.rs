@@ -186,6 +186,18 @@ fn a_container_is_started_again_as_its_policy_says_and_tells_of_its_health() {
     wait_until("its life is told in docker's order", SOON, || {
         docker(&events).lines().eq(["create", "attach", "start", "die", "destroy"])
     });
+    let id = docker(&["create", "--rm", "--name", "mounts", "-v", "/data", "app:1", "true"]);
+    let volume = docker(&["inspect", "-f", "{{range .Mounts}}{{.Name}}{{end}}", "mounts"]);
+    docker(&["start", "mounts"]);
+    let format = "{{.Type}} {{.Action}} {{.Actor.ID}} {{index .Actor.Attributes \"container\"}}";
+    wait_until("its volume and network events are in docker's order", SOON, || {
+        let all = docker(&["events", "--since", "10m", "--until", "0s", "--format", format]);
+        let own = all.lines().filter(|line| line.contains(id.trim()) || line.contains(volume.trim()));
+        let own: Vec<_> = own.flat_map(|line| line.split(' ').take(2)).collect();
+        own.join(" ")
+            == "volume create container create volume mount network connect container start network disconnect \
+                volume unmount container die volume destroy container destroy"
+    });
     docker(&["rm", "-f", "fails", "always", "never", "ill"]);
 }
 

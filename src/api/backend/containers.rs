@@ -500,4 +500,7 @@ pub trait Containers: Send + Sync + 'static {
 
     /// Tells those who follow events of something done to a container.
     fn tell(&self, id: &str, action: &str, attributes: &[(&str, String)]);
+
+    /// Emits the `prune` event for containers, volumes or networks.
+    fn tell_pruned(&self, _kind: &'static str, _reclaimed_bytes: i64) {}
 }

@@ -283,7 +283,7 @@ impl Client {
 /// Several values of one filter are alternatives, all filters must hold.
 fn passes(filters: &Filters, record: &Record) -> bool {
     let name = record.attributes.get("name").map_or("", String::as_str);
-    let is = |wanted: &str| wanted == record.id || wanted == name || record.id.starts_with(wanted);
+    let is = |wanted: &str| record.id.starts_with(wanted) || name.starts_with(wanted);
     let of_kind = |kind: &str| filters.values(kind).is_empty() || (record.kind == kind && filters.any(kind, is));
     KINDS.into_iter().all(of_kind)
         && filters.any("image", |image| is_of_image(record, image))
@@ -395,6 +395,7 @@ mod tests {
         assert!(!passes(&filters(r#"{"container":["web"],"network":["web"]}"#), &container));
         assert!(passes(&filters(r#"{"scope":["local"],"event":["start","stop"],"type":["container"]}"#), &container));
         assert!(!passes(&filters(r#"{"scope":["swarm"]}"#), &container));
+        assert!(passes(&filters(r#"{"container":["we"]}"#), &container), "a name matches by its prefix");
     }
 
     #[test]

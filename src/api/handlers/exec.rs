@@ -200,7 +200,7 @@ fn write(id: &str, record: &Record) -> Value {
     json!({
         "ID": id, "Running": running, "ExitCode": exit_code, "Pid": pid, "ContainerID": record.container,
         "OpenStdin": request.attach_stdin, "OpenStdout": request.attach_stdout, "OpenStderr": request.attach_stderr,
-        "CanRemove": !running, "DetachKeys": "",
+        "CanRemove": false, "DetachKeys": "",
         "ProcessConfig": {
             "tty": request.tty, "entrypoint": entrypoint, "arguments": arguments, "privileged": request.privileged,
             "user": request.user,
@@ -343,6 +343,9 @@ async fn drain(mut output: Output, end: End) {
 
 async fn serve(upgrade: hyper::upgrade::OnUpgrade, pump: Pump, end: End) {
     let (ended, output, connection) = pump.run(upgrade).await;
+    if ended == Ended::Detached {
+        end.server.ports.local.tell(&end.container, "exec_detach", &[("execID", end.id.clone())]);
+    }
     match ended {
         Ended::Output => {
             end.note().await;

@@ -148,9 +148,10 @@ pub async fn create(mut call: Call) -> Outcome {
     }
     let view = call.view().await?;
     let id = NetworkId(call.ports.cluster.random());
+    let warning = swarm_core::spec::ignored_in_network(&spec).join("; ");
     let txn = control::create_network(&view, spec, id, call.ports.cluster.now())?;
     call.submit(txn).await?;
-    created(Fields::new().set("Id", id.to_string()).set("Warning", ""))
+    created(Fields::new().set("Id", id.to_string()).set("Warning", warning))
 }
 
 pub async fn inspect(call: Call, name: &str) -> Outcome {

@@ -176,6 +176,9 @@ pub async fn update(mut call: Call) -> Outcome {
             None
         },
     };
+    for warning in swarm_core::spec::ignored_in_cluster(&spec) {
+        tracing::warn!("{warning}");
+    }
     let txn = control::update_cluster(&view, version, spec, rotation, call.ports.cluster.now())?;
     call.submit(txn).await?;
     empty(StatusCode::OK)

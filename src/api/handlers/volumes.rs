@@ -101,6 +101,7 @@ pub async fn prune(call: Call) -> Outcome {
             Err(failure) => return Err(failure.into()),
         }
     }
+    local.tell_pruned("volume", reclaimed);
     ok(Fields::new().set("VolumesDeleted", deleted).set("SpaceReclaimed", reclaimed))
 }
 

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use swarm_core::model::{Cluster, ClusterSpec, NodeDescription, TASK_HISTORY_LIMIT_MAX};
 use swarm_core::trust::{CaDigest, authorities, lasting_authority};
 
-/// Raft ticks in units of which Docker's spec speaks; ours are not set by users.
+/// Docker's defaults. Other values are stored and shown, without effect.
 const ELECTION_TICK: u64 = 10;
 const HEARTBEAT_TICK: u64 = 1;
 /// Snapshots kept beside the newest.
@@ -35,7 +35,7 @@ pub fn merge_cluster_spec(mut object: Object, mut spec: ClusterSpec) -> Result<C
         orchestration.finish()?;
     }
     if let Some(raft) = object.object("Raft")? {
-        merge_raft(raft, &spec)?;
+        merge_raft(raft, &mut spec)?;
     }
     if let Some(mut dispatcher) = object.object("Dispatcher")? {
         if let Some(period) = dispatcher.duration("HeartbeatPeriod")?.filter(|period| !period.is_zero()) {
@@ -108,21 +108,21 @@ fn merge_extension(mut object: Object, spec: &mut ClusterSpec) -> Result<(), Api
     object.finish()
 }
 
-/// The managers choose these themselves: anything else is refused, not taken and forgotten.
-fn merge_raft(mut raft: Object, spec: &ClusterSpec) -> Result<(), ApiError> {
-    let only = [
-        ("SnapshotInterval", spec.snapshot_interval),
-        ("LogEntriesForSlowFollowers", spec.log_entries_for_slow_followers),
-        ("ElectionTick", ELECTION_TICK),
-        ("HeartbeatTick", HEARTBEAT_TICK),
-        ("KeepOldSnapshots", KEPT_SNAPSHOTS),
-    ];
-    for (name, only) in only {
-        if let Some(other) = raft.opt_u64(name)?.filter(|number| *number != 0 && *number != only) {
-            return Err(ApiError::bad(format!(
-                "{}: {other} is not supported, the value is fixed at {only}",
-                raft.path(name)
-            )));
+/// Absent and 0 keep the stored value, except that 0 is the default of `KeepOldSnapshots`.
+fn merge_raft(mut raft: Object, spec: &mut ClusterSpec) -> Result<(), ApiError> {
+    for (name, stored) in [
+        ("SnapshotInterval", &mut spec.snapshot_interval),
+        ("LogEntriesForSlowFollowers", &mut spec.log_entries_for_slow_followers),
+    ] {
+        *stored = raft.opt_u64(name)?.filter(|number| *number != 0).unwrap_or(*stored);
+    }
+    for (name, default, stored) in [
+        ("KeepOldSnapshots", KEPT_SNAPSHOTS, &mut spec.keep_old_snapshots),
+        ("ElectionTick", ELECTION_TICK, &mut spec.election_tick),
+        ("HeartbeatTick", HEARTBEAT_TICK, &mut spec.heartbeat_tick),
+    ] {
+        if let Some(number) = raft.opt_u64(name)?.filter(|number| *number != 0 || default == 0) {
+            *stored = (number != default).then_some(number);
         }
     }
     raft.finish()
@@ -163,10 +163,10 @@ fn write_extension(spec: &ClusterSpec) -> Value {
 fn write_raft(spec: &ClusterSpec) -> Value {
     json!({
         "SnapshotInterval": spec.snapshot_interval,
-        "KeepOldSnapshots": KEPT_SNAPSHOTS,
+        "KeepOldSnapshots": spec.keep_old_snapshots.unwrap_or(KEPT_SNAPSHOTS),
         "LogEntriesForSlowFollowers": spec.log_entries_for_slow_followers,
-        "ElectionTick": ELECTION_TICK,
-        "HeartbeatTick": HEARTBEAT_TICK,
+        "ElectionTick": spec.election_tick.unwrap_or(ELECTION_TICK),
+        "HeartbeatTick": spec.heartbeat_tick.unwrap_or(HEARTBEAT_TICK),
     })
 }
 
@@ -218,4 +218,23 @@ pub fn pem(der: &[u8]) -> String {
     }
     out.push_str("-----END CERTIFICATE-----\n");
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn raft_settings_are_read_back_and_those_without_effect_draw_a_warning() {
+        let merge =
+            |raft: &Value, spec| merge_cluster_spec(Object::root(json!({ "Raft": raft })).unwrap(), spec).unwrap();
+        let raft = json!({
+            "SnapshotInterval": 5000, "KeepOldSnapshots": 2, "LogEntriesForSlowFollowers": 100, "ElectionTick": 20,
+            "HeartbeatTick": 2,
+        });
+        let spec = merge(&json!({ "SnapshotInterval": 0, "ElectionTick": 0 }), merge(&raft, ClusterSpec::default()));
+        assert_eq!(write_raft(&spec), raft);
+        assert_eq!(swarm_core::spec::ignored_in_cluster(&spec).len(), 3);
+        assert_eq!(merge(&write_raft(&ClusterSpec::default()), spec), ClusterSpec::default());
+    }
 }

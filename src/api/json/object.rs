@@ -156,7 +156,8 @@ impl Object {
             Value::Array(items) => {
                 let texts = items.into_iter().map(|item| match item {
                     Value::String(text) => Some(text),
-                    Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => None,
+                    Value::Null => Some(String::new()),
+                    Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => None,
                 });
                 texts.collect::<Option<_>>().map_or_else(|| self.wrong(name, "a list of strings"), Ok)
             }

@@ -16,7 +16,7 @@ use super::endpoint::read_networks;
 use super::fields::says_nothing;
 use super::object::Object;
 use crate::server::error::ApiError;
-use access::{check_access, read_access, read_device_requests, read_log, read_security};
+use access::{check_access, read_access, read_cgroup_parent, read_device_requests, read_log, read_security};
 use joined::{check_shared_network, read_other, read_volumes_from};
 use mounts::{read_bind, read_tmpfs, volume};
 use ports::read_ports;
@@ -91,15 +91,41 @@ fn read_program(config: &mut Object) -> Read<ContainerSpec> {
 }
 
 /// Words for the one there is.
-const RUNTIMES: [(&str, ()); 3] = [("", ()), ("swarm", ()), ("runc", ())];
+const RUNTIMES: [(&str, ()); 4] = [("", ()), ("swarm", ()), ("runc", ()), ("io.containerd.runc.v2", ())];
 
 /// Fields of `HostConfig` that are shown as they were given: whoever compares the two would make the container anew.
-const AS_GIVEN: [&str; 7] = ["Mounts", "Runtime", "SecurityOpt", "Tmpfs", "UsernsMode", "VolumeDriver", "VolumesFrom"];
+const AS_GIVEN: [&str; 8] =
+    ["Annotations", "Mounts", "Runtime", "SecurityOpt", "Tmpfs", "UsernsMode", "VolumeDriver", "VolumesFrom"];
+
+/// Lists of `HostConfig` that Docker shows as null unless they were given.
+pub const LISTS: [&str; 15] = [
+    "BlkioDeviceReadBps",
+    "BlkioDeviceReadIOps",
+    "BlkioDeviceWriteBps",
+    "BlkioDeviceWriteIOps",
+    "BlkioWeightDevice",
+    "CapAdd",
+    "CapDrop",
+    "Devices",
+    "Dns",
+    "DnsOptions",
+    "DnsSearch",
+    "ExtraHosts",
+    "GroupAdd",
+    "SecurityOpt",
+    "Ulimits",
+];
 
 /// API `HostConfig`: how the host treats it.
 fn read_host(host: &mut Object, spec: &mut StandaloneSpec, warnings: &mut Vec<String>) -> Read<()> {
     let given = AS_GIVEN.into_iter().filter_map(|name| Some((name.to_owned(), host.peek(name)?.clone())));
     spec.as_given = given.filter(|(_, value)| !says_nothing(value)).collect();
+    // An empty list stays a list, and null stays null.
+    let lists = LISTS.into_iter().filter(|name| host.peek(name).and_then(Value::as_array).is_some_and(Vec::is_empty));
+    spec.as_given.extend(lists.map(|name| (name.to_owned(), Value::Array(Vec::new()))));
+    if host.peek("Runtime").is_some_and(|runtime| runtime == "runc" || runtime == "io.containerd.runc.v2") {
+        warnings.push("Runtime is ignored: containers run with the built-in runtime, not runc".to_owned());
+    }
     // The client writes it.
     host.take("ContainerIDFile")?;
     for (name, words) in [
@@ -144,8 +170,9 @@ fn read_host(host: &mut Object, spec: &mut StandaloneSpec, warnings: &mut Vec<St
     spec.terminal = read_terminal(host)?;
     (spec.pid_of, spec.ipc_of) = (read_other(host, "PidMode")?, read_other(host, "IpcMode")?);
     spec.volumes_from = read_volumes_from(host)?;
+    spec.cgroup_parent = read_cgroup_parent(host)?;
     let container = &mut spec.container;
-    read_security(host, container)?;
+    read_security(host, container, &mut spec.writable_cgroups)?;
     container.host = read_access(host)?;
     container.cap_add = host.strings("CapAdd")?;
     container.cap_drop = host.strings("CapDrop")?;

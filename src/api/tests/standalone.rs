@@ -190,7 +190,7 @@ async fn ports_are_read_with_their_addresses_and_shown_as_asked() {
     let shown = world.get("/containers/box/json").await.json()["HostConfig"].clone();
     let expected = json!({
         "53/udp": [{ "HostIp": "127.0.0.1", "HostPort": "" }],
-        "80/tcp": [{ "HostIp": "0.0.0.0", "HostPort": "8080" }],
+        "80/tcp": [{ "HostIp": "", "HostPort": "8080" }],
     });
     assert_eq!(shown["PortBindings"], expected);
     body["HostConfig"]["PortBindings"]["80/tcp"] = json!([{ "HostPort": "8000-8010" }]);
@@ -231,6 +231,7 @@ async fn what_is_not_honoured_is_refused_by_name() {
         ("NetworkMode", json!("container:"), "Invalid network mode: invalid container format"),
         ("Binds", json!(["a:b"]), "HostConfig.Binds: invalid volume specification: 'a:b'"),
         ("Binds", json!(["/a:/b:odd"]), "invalid mode of '/a:/b:odd': odd"),
+        ("CgroupParent", json!("/a/../.."), "use a path from the root of the cgroup hierarchy"),
         ("Tmpfs", json!({"/t": "mpol=bind"}), "option mpol=bind of /t is not supported"),
         ("PortBindings", json!({"80/dccp": []}), "invalid port"),
         ("PortBindings", json!({"80": [{"HostPort": "5-1"}]}), "\"5-1\" is neither a port nor a range of ports"),
@@ -328,4 +329,19 @@ async fn a_prune_removes_what_does_not_run_and_is_asked_for() {
     assert_eq!(answer, json!({ "ContainersDeleted": ["a".repeat(64), "b".repeat(64)], "SpaceReclaimed": 20 }));
     let left: Vec<String> = world.local.containers.lock().unwrap().iter().map(|one| one.id[..1].to_owned()).collect();
     assert_eq!(left, ["c", "d", "e"]);
+}
+
+#[tokio::test]
+async fn inspect_keeps_null_and_empty_lists_apart_and_adds_no_log_options() {
+    let world = World::manager();
+    let host = json!({
+        "dns": [], "CapAdd": null, "Runtime": "runc", "Annotations": { "a": "b" }, "Binds": ["/anonymous"],
+        "LogConfig": { "Config": { "max-size": "1.5m" } },
+    });
+    let created = world.post("/containers/create?name=box", json!({ "Image": "app:1", "HostConfig": host })).await;
+    assert!(created.json()["Warnings"].to_string().contains("Runtime is ignored"), "{}", created.json());
+    let shown = world.get("/containers/box/json").await.json()["HostConfig"].clone();
+    assert_eq!((&shown["Dns"], &shown["CapAdd"], &shown["Ulimits"]), (&json!([]), &json!(null), &json!(null)));
+    assert_eq!(shown["LogConfig"], json!({ "Type": "json-file", "Config": { "max-size": "1.5m" } }));
+    assert_eq!(shown["Annotations"], json!({ "a": "b" }));
 }

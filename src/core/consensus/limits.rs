@@ -42,7 +42,7 @@ pub const SNAPSHOT_BYTES_MAX: usize = 1024 * 1024 * 1024;
 /// Bytes of one message between managers: a snapshot, its members and framing.
 pub const MESSAGE_BYTES_MAX: usize = SNAPSHOT_BYTES_MAX + 1024 * 1024;
 
-/// Applied entries after which a snapshot is taken and the log cut.
+/// Applied entries after which a snapshot is taken and the log cut, unless the cluster sets another number.
 pub const SNAPSHOT_EVERY_ENTRIES: u64 = 10_000;
 
 /// Applied bytes after which a snapshot is taken: the log is held in memory too.

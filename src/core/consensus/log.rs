@@ -2,7 +2,7 @@
 //! until `Persisted` says so). Bounded by the snapshot and keep limits; raft never waits for a disk to read.
 
 use super::codec::{self, Meta};
-use super::limits::{KEEP_BYTES, KEEP_ENTRIES};
+use super::limits::KEEP_BYTES;
 use bytes::Bytes;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
@@ -92,10 +92,10 @@ impl LogCache {
     }
 
     /// Where the log may be cut when a snapshot covers `snapshot_index`: index and term of the last entry to go.
-    pub fn floor_for(&self, snapshot_index: u64) -> (u64, u64) {
+    pub fn floor_for(&self, snapshot_index: u64, keep_entries: u64) -> (u64, u64) {
         let mut floor = snapshot_index;
         let mut kept = 0;
-        while floor > self.floor.0 && snapshot_index - floor < KEEP_ENTRIES {
+        while floor > self.floor.0 && snapshot_index - floor < keep_entries {
             let at = usize::try_from(floor - self.first()).unwrap_or(usize::MAX);
             let Some(entry) = self.entries.get(at) else { break };
             kept += cost(entry);
@@ -214,10 +214,10 @@ mod tests {
     #[test]
     fn the_floor_keeps_a_tail_for_followers_that_are_a_little_behind() {
         let mut log = log(2000);
-        assert_eq!(log.floor_for(1500), (1000, 1));
+        assert_eq!(log.floor_for(1500, 500), (1000, 1));
         log.compact((1000, 1));
         assert_eq!((log.first(), log.last(), log.term_of(1000), log.term_of(999)), (1001, 2000, Some(1), None));
-        assert_eq!(log.floor_for(1200), (1000, 1), "never below the floor");
+        assert_eq!(log.floor_for(1200, 500), (1000, 1), "never below the floor");
         log.compact((900, 1));
         assert_eq!(log.first(), 1001);
     }
@@ -227,7 +227,7 @@ mod tests {
         let mut log = LogCache::new(HardState::default(), ConfState::default(), (0, 0));
         let big = |index| Entry { index, term: 1, data: Bytes::from(vec![0; 1 << 20]), ..Default::default() };
         log.append(&(1..=20).map(big).collect::<Vec<_>>());
-        assert_eq!(log.floor_for(20).0, 17, "three entries of 1 MiB and their overhead fit into 4 MiB");
+        assert_eq!(log.floor_for(20, 500).0, 17, "three entries of 1 MiB and their overhead fit into 4 MiB");
     }
 
     #[test]

@@ -3,7 +3,8 @@
 use super::codec::{self, Meta};
 use super::io::{Effects, SnapshotRequest};
 use super::limits::{
-    SNAPSHOT_CACHE_TICKS, SNAPSHOT_EVERY_BYTES, SNAPSHOT_EVERY_BYTES_MAX, SNAPSHOT_EVERY_ENTRIES, SNAPSHOT_SEND_TICKS,
+    KEEP_ENTRIES, SNAPSHOT_CACHE_TICKS, SNAPSHOT_EVERY_BYTES, SNAPSHOT_EVERY_BYTES_MAX, SNAPSHOT_EVERY_ENTRIES,
+    SNAPSHOT_SEND_TICKS,
 };
 use super::log::CachedSnapshot;
 use super::machine::Consensus;
@@ -24,6 +25,9 @@ pub(super) struct Snapshots {
     /// Entries and bytes are counted from here.
     since_index: u64,
     since_bytes: u64,
+    /// Applied entries after which the next one is due, and entries kept before it.
+    every_entries: u64,
+    keep_entries: u64,
     /// Applied bytes after which the next one is due.
     every_bytes: u64,
     taking: Option<Taking>,
@@ -39,6 +43,8 @@ impl Snapshots {
         Self {
             since_index: index,
             since_bytes: 0,
+            every_entries: SNAPSHOT_EVERY_ENTRIES,
+            keep_entries: KEEP_ENTRIES,
             every_bytes: SNAPSHOT_EVERY_BYTES,
             taking: None,
             not_before_tick: 0,
@@ -75,15 +81,22 @@ impl Snapshots {
 /// All members count the same entries: each adds up to a quarter of its own, so that their disks are not busy with
 /// snapshots at the same moment, when no write would find a majority.
 fn staggered(every: u64, raft_id: u64) -> u64 {
-    every + raft_id % (every / 4)
+    every.saturating_add(raft_id % (every / 4).max(1))
 }
 
 impl Consensus {
+    /// Sets after how many applied entries a snapshot is taken, and how many entries before it stay in the log. The
+    /// limits in bytes apply as well.
+    pub fn set_snapshot_entries(&mut self, every: u64, keep: u64) {
+        (self.snapshots.every_entries, self.snapshots.keep_entries) = (every.max(1), keep);
+    }
+
     /// Asks for a snapshot when the log has grown enough, or a follower needs one that is not in memory.
     pub(super) fn request_snapshot(&mut self, out: &mut Effects) {
         let wanted = self.raw.store().wanted.get() && self.tick >= self.snapshots.not_before_tick;
         let id = self.raw.raft.id;
-        let due = self.applied >= self.snapshots.since_index + staggered(SNAPSHOT_EVERY_ENTRIES, id)
+        let due = self.applied
+            >= self.snapshots.since_index.saturating_add(staggered(self.snapshots.every_entries, id))
             || self.snapshots.since_bytes >= staggered(self.snapshots.every_bytes, id);
         let possible = self.applied > 0 && self.snapshots.taking.is_none() && !self.disk.restoring();
         if !possible || !(wanted || due) {
@@ -96,7 +109,7 @@ impl Consensus {
             conf_state: self.conf_state.clone(),
             members: self.members.clone(),
         };
-        let floor = self.raw.store().floor_for(self.applied);
+        let floor = self.raw.store().floor_for(self.applied, self.snapshots.keep_entries);
         out.snapshot = Some(SnapshotRequest {
             index: meta.index,
             meta: codec::encode_meta(&meta),

@@ -318,21 +318,39 @@ fn a_service_without_a_name_gets_one_that_is_free() {
 }
 
 #[test]
-fn a_job_has_no_update_and_is_not_run_again_once_it_completed() {
-    let job = || ServiceSpec { mode: ServiceMode::GlobalJob, update: None, rollback: None, ..spec("job") };
-    assert!(
-        refused(job()).starts_with("TaskTemplate.RestartPolicy.Condition: completed job tasks are never restarted")
-    );
-    let once = || {
-        let mut job = job();
-        job.task.restart.condition = RestartCondition::OnFailure;
-        job
-    };
-    let updating = ServiceSpec { update: Some(UpdateConfig::default()), ..once() };
+fn a_job_has_no_update_config() {
+    let job = ServiceSpec { mode: ServiceMode::GlobalJob, update: None, rollback: None, ..spec("job") };
+    assert_eq!(fits::service(&World::new().view(), &job, ServiceId(9)), Ok(()));
+    let updating = ServiceSpec { update: Some(UpdateConfig::default()), ..job };
     assert_eq!(refused(updating), "UpdateConfig: Jobs may not have an update config");
-    let going_back = ServiceSpec { rollback: Some(UpdateConfig::default()), ..once() };
-    assert_eq!(refused(going_back), "RollbackConfig: Jobs may not have a rollback config");
-    assert_eq!(fits::service(&World::new().view(), &once(), ServiceId(9)), Ok(()));
+}
+
+#[test]
+fn what_the_first_release_rejected_is_stored_only_at_feature_level_2() {
+    let (mut old, mut new) = (World::new(), World::new());
+    let cluster = Cluster { feature_level: 2, ..old.cluster() };
+    new.put(vec![Object::Cluster(Arc::new(cluster))]);
+    let check = |what: &str, fits: &dyn Fn(&View) -> Result<(), Refusal>| {
+        let refusal = fits(&old.view()).expect_err(what).to_string();
+        assert!(refusal.contains(&format!("{what} needs cluster feature level 2")), "{refusal}");
+        assert_eq!(fits(&new.view()), Ok(()), "{what}");
+    };
+    let service = |what: &str, warnings: usize, change: fn(&mut ServiceSpec)| {
+        let mut spec = spec("web");
+        change(&mut spec);
+        assert_eq!(crate::spec::ignored_in_service(&spec).len(), warnings, "{what}");
+        check(what, &|view| fits::service(view, &spec, ServiceId(9)));
+    };
+    service("\"any\"", 0, |spec| spec.mode = ServiceMode::GlobalJob);
+    service("RollbackConfig", 1, |spec| {
+        (spec.mode, spec.task.restart.condition) = (ServiceMode::GlobalJob, RestartCondition::None);
+        spec.rollback = Some(UpdateConfig::default());
+    });
+    let driver_options = [("mtu".to_owned(), "1400".to_owned())].into();
+    let network = NetworkSpec { name: "back".to_owned(), driver_options, ..NetworkSpec::default() };
+    check("Options.mtu", &|view| create_network(view, network.clone(), NetworkId(50), NOW).map(drop));
+    let settings = ClusterSpec { keep_old_snapshots: Some(2), ..ClusterSpec::default() };
+    check("Raft.KeepOldSnapshots", &|view| fits::cluster(view, &settings));
 }
 
 #[test]
@@ -430,13 +448,6 @@ fn the_ingress_network_is_not_for_services_to_name() {
 fn a_network_in_use_stays() {
     let mut world = World::new();
     let wish = NetworkSpec { name: "back".to_owned(), ..NetworkSpec::default() };
-    let mut odd = wish.clone();
-    odd.driver_options.insert("mtu".to_owned(), "1400".to_owned());
-    let refusal = create_network(&world.view(), odd, NetworkId(50), NOW).unwrap_err().to_string();
-    assert!(
-        refusal.contains("Options.mtu: is not supported; the supported options are com.docker.network.driver.mtu"),
-        "{refusal}"
-    );
     world.commit(create_network(&world.view(), wish.clone(), NetworkId(50), NOW).unwrap()).unwrap();
     assert!(matches!(create_network(&world.view(), wish, NetworkId(51), NOW), Err(Refusal::Exists(_))));
     let mut user = spec("web");

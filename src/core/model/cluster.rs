@@ -23,6 +23,14 @@ pub struct ClusterSpec {
     pub snapshot_interval: u64,
     /// Entries kept after a snapshot for slow followers.
     pub log_entries_for_slow_followers: u64,
+    /// API `Raft.KeepOldSnapshots`, `ElectionTick` and `HeartbeatTick`. Stored and shown, but without effect: see
+    /// [`crate::spec::ignored_in_cluster`]. `None`: the API's default.
+    #[serde(default)]
+    pub keep_old_snapshots: Option<u64>,
+    #[serde(default)]
+    pub election_tick: Option<u64>,
+    #[serde(default)]
+    pub heartbeat_tick: Option<u64>,
     /// Period of node heartbeats (API `Dispatcher.HeartbeatPeriod`, there 5 s; here 1 s).
     pub heartbeat_period: Duration,
     /// Life of a node certificate (API `CAConfig.NodeCertExpiry`, default 90 days).
@@ -73,6 +81,9 @@ impl Default for ClusterSpec {
             task_history_limit: 5,
             snapshot_interval: 10_000,
             log_entries_for_slow_followers: 500,
+            keep_old_snapshots: None,
+            election_tick: None,
+            heartbeat_tick: None,
             heartbeat_period: Duration::from_secs(1),
             node_cert_expiry: Duration::from_secs(90 * 24 * 3600),
             force_rotate: 0,

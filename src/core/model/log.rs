@@ -41,15 +41,20 @@ fn size(text: &str) -> Option<u64> {
     if text == "-1" {
         return Some(u64::MAX);
     }
-    let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
-    let unit = match text[digits.len()..].to_ascii_lowercase().as_str() {
-        "" | "b" => 1,
-        "k" | "kb" => 1 << 10,
-        "m" | "mb" => 1 << 20,
-        "g" | "gb" => 1 << 30,
+    // Docker's forms: `10m`, `10MB`, `10 MiB`, `1.5g`.
+    let number = text.trim_end_matches(|c: char| !c.is_ascii_digit());
+    let shift = match text[number.len()..].trim_start().to_ascii_lowercase().as_str() {
+        "" | "b" => 0,
+        "k" | "kb" | "kib" => 10,
+        "m" | "mb" | "mib" => 20,
+        "g" | "gb" | "gib" => 30,
+        "t" | "tb" | "tib" => 40,
         _ => return None,
     };
-    digits.parse::<u64>().ok()?.checked_mul(unit)
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
+    let scale = 10u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    let fraction = u64::try_from((u128::from(fraction.parse::<u64>().ok()?) << shift) / scale).ok()?;
+    whole.parse::<u64>().ok()?.checked_mul(1 << shift)?.checked_add(fraction)
 }
 
 #[cfg(test)]
@@ -67,7 +72,10 @@ mod tests {
         let read = limits(&[("max-size", "10m"), ("max-file", "3")]);
         assert_eq!(read, Ok(LogLimits { file_bytes_max: Some(10 << 20), files_max: Some(3) }));
         assert_eq!(limits(&[("max-size", "-1")]).map(|limits| limits.file_bytes_max), Ok(Some(u64::MAX)));
-        for wrong in ["", "0", "ten", "1x", "-2"] {
+        for (text, bytes) in [("1.5m", 3 << 19), ("10 MiB", 10 << 20), ("0.25K", 256)] {
+            assert_eq!(limits(&[("max-size", text)]).map(|limits| limits.file_bytes_max), Ok(Some(bytes)), "{text}");
+        }
+        for wrong in ["", "0", "1.", "1.2.3m", "ten", "1x", "-2"] {
             assert!(limits(&[("max-size", wrong)]).is_err_and(|said| said.starts_with("max-size: ")), "{wrong}");
         }
         for wrong in ["", "0", "-1", "1.5"] {

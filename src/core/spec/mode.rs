@@ -1,7 +1,7 @@
 //! What a service's mode allows (API `ServiceSpec.Mode`).
 
 use super::{Refusal, invalid};
-use crate::model::{RestartCondition, ServiceMode, ServiceSpec, UpdateConfig};
+use crate::model::{ServiceMode, ServiceSpec, UpdateConfig};
 
 /// Tasks of one service at most, of which the API and swarmkit say nothing: far more than a cluster holds, few enough that the leader can count them.
 const REPLICAS_MAX: u64 = 1_000_000;
@@ -24,7 +24,7 @@ fn amounts(mode: &ServiceMode) -> Result<(), Refusal> {
     }
 }
 
-/// A job has no rolling update (swarmkit's `validateJob`), and ends.
+/// A job has no rolling update (swarmkit's `validateJob`).
 pub(super) fn mode(spec: &ServiceSpec) -> Result<(), Refusal> {
     amounts(&spec.mode)?;
     if !spec.mode.is_job() {
@@ -40,15 +40,6 @@ pub(super) fn mode(spec: &ServiceSpec) -> Result<(), Refusal> {
     }
     if spec.update.is_some() {
         return invalid("UpdateConfig: Jobs may not have an update config");
-    }
-    if spec.rollback.is_some() {
-        return invalid("RollbackConfig: Jobs may not have a rollback config");
-    }
-    if spec.task.restart.condition == RestartCondition::Any {
-        return invalid(
-            "TaskTemplate.RestartPolicy.Condition: completed job tasks are never restarted, use \"on-failure\" or \
-             \"none\"",
-        );
     }
     Ok(())
 }

@@ -69,21 +69,9 @@ fn named(spec: &NetworkSpec) -> Result<(), Refusal> {
     labels("Labels", &spec.labels)
 }
 
-/// Every overlay network is encrypted, so that may be asked for; the API reads these from `Options`.
+/// Of an overlay network only the MTU has an effect: see [`super::ignored_in_network`].
 fn options(spec: &NetworkSpec) -> Result<(), Refusal> {
-    for (option, value) in &spec.driver_options {
-        match option.as_str() {
-            "encrypted" => {}
-            MTU_OPTION => mtu(spec, value)?,
-            _ => {
-                return invalid(format!(
-                    "Options.{option}: is not supported; the supported options are {MTU_OPTION} and encrypted \
-                     (overlay networks are always encrypted)"
-                ));
-            }
-        }
-    }
-    Ok(())
+    spec.driver_options.get(MTU_OPTION).map_or(Ok(()), |value| mtu(spec, value))
 }
 
 fn mtu(spec: &NetworkSpec, value: &str) -> Result<(), Refusal> {
@@ -109,6 +97,7 @@ fn bridge_options(spec: &NetworkSpec) -> Result<(), Refusal> {
             | ("gateway_mode_ipv4" | "gateway_mode_ipv6", "nat" | "") => {}
             // Of an interface that is not there: see `unheeded_bridge_name`.
             ("name", _) => {}
+            _ if !super::ignored::is_bridge_option(option) => {}
             ("host_binding_ipv4", _) if spec.host_binding().is_some() => {}
             ("host_binding_ipv4", _) => {
                 return invalid(format!("Options.{option}: \"{value}\" is not a valid IPv4 address"));

@@ -108,10 +108,20 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if !(spec.task.container.seccomp_profile.is_empty() && spec.task.container.apparmor_profile.is_empty()) {
         feature::require(view, "a seccomp or AppArmor profile")?;
     }
+    if spec.mode.is_job() && spec.task.restart.condition == RestartCondition::Any {
+        feature::require(view, "a job with the restart condition \"any\"")?;
+    }
+    admit_ignored(view, &spec::ignored_in_service(spec))?;
     no_cycle(view, spec)?;
     networks::networks(view, spec, id)?;
     port_conflicts(view, spec, id)?;
     contents(view, spec)
+}
+
+/// Settings without effect need level 2. Each warning begins with the path of its field.
+fn admit_ignored(view: &View, warnings: &[String]) -> Result<(), Refusal> {
+    let field = warnings.first().and_then(|warning| warning.split([':', ' ']).next());
+    field.map_or(Ok(()), |field| feature::require(view, &format!("this value of {field}")))
 }
 
 fn no_cycle(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> {
@@ -172,6 +182,7 @@ const SHARED_SUBNETS_SINCE: u32 = 4;
 
 /// Of a network, by the `rules` of this number: see [`NetworkSpec::may_overlap`].
 pub fn network(view: &View, spec: &NetworkSpec, id: NetworkId, rules: u32) -> Result<(), Refusal> {
+    admit_ignored(view, &spec::ignored_in_network(spec))?;
     let present = view.ingress_network().filter(|present| spec.ingress && present.id != id);
     if let Some(present) = present {
         let until = if present.removing { " until its last tasks have stopped; try again then" } else { "" };
@@ -208,6 +219,7 @@ pub fn cluster(view: &View, spec: &ClusterSpec) -> Result<(), Refusal> {
     if spec.restart_grace.is_some() {
         feature::require(view, "Swarm.RestartGrace")?;
     }
+    admit_ignored(view, &spec::ignored_in_cluster(spec))?;
     let fits = |service: &&Arc<Service>| spec::outlasts_heartbeats(&service.spec, spec.heartbeat_period).is_ok();
     match view.services().find(|service| !fits(service)) {
         Some(service) => invalid(format!(

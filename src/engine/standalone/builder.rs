@@ -93,6 +93,10 @@ impl Maker {
         let asked = &record.spec;
         let mut made = spec::container(task, image, &rootfs.path).map_err(invalid)?;
         made.resources = host::all_limits(&asked.limits()).map_err(invalid)?;
+        made.cgroup_parent.clone_from(&asked.cgroup_parent);
+        made.writable_cgroups = asked.writable_cgroups;
+        // Files may be copied there before the start, which reports a failure.
+        let _ = runtime::rootfs::create_dir(&rootfs.path, Path::new(&made.process.cwd));
         made.labels = image.config.labels.clone();
         made.labels.extend(asked.container.labels.clone());
         [made.process.tty_rows, made.process.tty_columns] = asked.terminal;
@@ -110,8 +114,10 @@ impl Maker {
             // Not the task, which the agent would take for one of its own.
             holder: &record.id,
         };
-        made.mounts.extend(spec::mounts(&place, image).await.map_err(invalid)?);
         let mut notes = Notes::new(task, image, &AttachSpec::default());
+        let new_volumes = self.engine.missing_volumes(&notes).await;
+        made.mounts.extend(spec::mounts(&place, image).await.map_err(invalid)?);
+        new_volumes.iter().for_each(|name| self.engine.events.tell_volume("create", name, &[]));
         notes.name = record.name.clone();
         notes.exposed.extend(asked.exposed.iter().filter(|port| !image.config.exposed_ports.contains(port)).cloned());
         notes.put(&mut made).map_err(invalid)?;

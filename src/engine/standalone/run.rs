@@ -150,6 +150,7 @@ impl Maker {
         } else {
             let place = self.place(record).await?;
             notes.networks = place.notes();
+            notes.on_local_networks = !record.places.is_empty();
             let (attached, ports) = self.join(record, place, &spec.hostname, &notes.exposed).await?;
             notes.ports = ports;
             spec.network = Network::Path(attached.netns);
@@ -328,8 +329,11 @@ impl Maker {
             if users.map_or(true, |users| !users.is_empty()) {
                 continue;
             }
-            if let Err(error) = self.engine.volumes.remove(name).await {
-                tracing::warn!(volume = name, error = %chain(&error), "failed to remove a volume of the container");
+            match self.engine.volumes.remove(name).await {
+                Ok(_) => self.engine.events.tell_volume("destroy", name, &[]),
+                Err(error) => {
+                    tracing::warn!(volume = name, error = %chain(&error), "failed to remove a volume of the container");
+                }
             }
         }
     }

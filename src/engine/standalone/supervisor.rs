@@ -430,8 +430,6 @@ impl Keeper {
                     let (maker, id) = (self.maker.clone(), id.to_owned());
                     tokio::spawn(async move { maker.attach(&id, client).await });
                 }
-                let places = entry.record.places.clone();
-                self.tell_places("connect", id, &places);
                 self.input(id, Input::Started);
                 self.save(id).await;
                 if let Some(entry) = self.entries.get(id)
@@ -466,8 +464,7 @@ impl Keeper {
         let ran = Duration::from_millis(exit.finished_at_ms.saturating_sub(exit.started_at_ms));
         let code = exit.code;
         (entry.record.runs, entry.record.exit) = (false, Some(exit));
-        let places = std::mem::take(&mut entry.record.places);
-        self.tell_places("disconnect", id, &places);
+        entry.record.places.clear();
         self.input(id, Input::Ended { code, ran });
         self.over(id).await;
     }

@@ -34,6 +34,8 @@ pub struct Notes {
     /// What the image's commands in one line run in; empty is `/bin/sh -c`.
     pub shell: Vec<String>,
     pub networks: Vec<NetworkNote>,
+    /// `networks` are of this host, not of the cluster.
+    pub on_local_networks: bool,
     /// Names of the volumes mounted, by path in the container.
     pub volumes: BTreeMap<PathBuf, String>,
     /// Ports of this node that lead to the container.
@@ -107,6 +109,7 @@ impl Notes {
             health: image.config.healthcheck.clone(),
             shell: image.config.shell.clone(),
             networks: networks.collect(),
+            on_local_networks: false,
             volumes: own.chain(named).collect(),
             ports: attached.host_ports.clone(),
             entrypoint_words: super::spec::entrypoint(task, image).len(),

@@ -3,6 +3,7 @@
 //! A task has one container, whose id is derived from the task's: nothing has to be remembered to find it.
 //! Everything here can be called again after a crash in the middle.
 
+mod announce;
 mod api_socket;
 mod contents;
 mod events;
@@ -182,6 +183,9 @@ impl Engine for LocalEngine {
         Box::pin(async move {
             let id = container_id(task);
             exit::start(&engine.containers, &id).await.map_err(not_started)?;
+            if let Ok(spec) = engine.containers.spec(&id) {
+                engine.events.tell_attached(&id, &spec);
+            }
             engine.tell("start", &id, &[]);
             let pid = match engine.containers.status(&id).await {
                 Ok(Status::Running { pid, .. } | Status::Created { pid } | Status::Paused { pid, .. }) => pid,
@@ -205,7 +209,12 @@ impl Engine for LocalEngine {
             if exit.oom_killed {
                 engine.tell("oom", &id, &[]);
             }
-            engine.tell("die", &id, &[("exitCode", exit.code.to_string())]);
+            if let Ok(spec) = engine.containers.spec(&id) {
+                engine.events.tell_detached(&id, &spec);
+            }
+            let ran_s =
+                if exit.started_at_ms == 0 { 0 } else { exit.finished_at_ms.saturating_sub(exit.started_at_ms) / 1000 };
+            engine.tell("die", &id, &[("exitCode", exit.code.to_string()), ("execDuration", ran_s.to_string())]);
             exited(exit)
         })
     }
@@ -220,15 +229,17 @@ impl Engine for LocalEngine {
     }
 
     fn stop(&self, task: TaskId, grace: Duration) -> BoxFuture<'static, ()> {
-        let containers = self.containers.clone();
+        let (engine, containers) = (self.clone(), self.containers.clone());
         Box::pin(async move {
             let id = container_id(task);
             let signal = stop_signal(&containers, &id);
             let grace = hooks::pre_stop(&containers, &id, grace).await;
+            engine.tell("kill", &id, &[("signal", signal.to_string())]);
             if let Err(error) = containers.stop(&id, signal, grace).await {
                 tracing::warn!(%task, error = %node::error::chain(&error), "failed to stop the container; killing it");
                 exit::put_down(&containers, &id).await;
             }
+            engine.tell("stop", &id, &[]);
         })
     }
 

@@ -27,7 +27,9 @@ impl LocalEngine {
         let mut attach = attachment(task, given);
         let wired = self.wire(task, &mut attach).await?;
         let notes = Notes::new(task, &image, &attach);
+        let new_volumes = self.missing_volumes(&notes).await;
         let mut spec = self.specify(&id, &image, task, given, wired).await?;
+        new_volumes.iter().for_each(|name| self.events.tell_volume("create", name, &[]));
         notes.put(&mut spec)?;
         self.containers.create(&id, &spec).await.map_err(container_line)?;
         self.tell("create", &id, &[]);
@@ -38,7 +40,7 @@ impl LocalEngine {
         Ok(Prepared { container_id: id, health })
     }
 
-    /// Has the image here: as it is, or else pulled.
+    /// Pulls the image if it is missing or its tag has moved.
     pub(super) async fn fetch_image(&self, task: &Task, progress: &Progress) -> Result<(), EngineError> {
         let name = task.spec.container.image.clone();
         if self.image_by_id(&name).is_some() {
@@ -66,10 +68,11 @@ impl LocalEngine {
             match task.spec.container.pull_policy {
                 // What a digest names does not change.
                 PullPolicy::Always if reference.digest().is_none() => {
-                    self.images.pull(&reference, None, auth.as_ref(), tell).await
+                    self.images.pull_to_run(&reference, auth.as_ref(), tell).await
                 }
                 PullPolicy::Missing | PullPolicy::Always => {
-                    self.images.ensure(&reference, None, auth.as_ref(), tell).await
+                    let replicas = format!("{}/{}", task.service, task.spec_version);
+                    self.images.refresh(&reference, auth.as_ref(), &replicas, tell).await
                 }
                 PullPolicy::Never => self.images.inspect(&task.spec.container.image),
             }

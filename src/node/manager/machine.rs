@@ -143,6 +143,11 @@ impl StoreMachine {
 impl StateMachine for StoreMachine {
     type Reply = (u64, Result<(), Conflict>);
 
+    fn snapshot_entries(&self) -> Option<(u64, u64)> {
+        let view = self.store.view();
+        view.cluster().map(|cluster| (cluster.spec.snapshot_interval, cluster.spec.log_entries_for_slow_followers))
+    }
+
     /// An entry that can't be understood is an error the node stops at: going on would make managers differ.
     fn apply(&mut self, index: u64, term: u64, data: &Bytes) -> Result<Self::Reply, ApplyError> {
         let txn = decode_entry(data).map_err(|error| ApplyError(error.to_string()))?;

@@ -37,6 +37,11 @@ pub trait StateMachine: Send + 'static {
     /// one of them is applied: a hundred writes that were committed together wake readers once.
     fn publish(&mut self) {}
 
+    /// The entries between snapshots and those kept before one, if the state sets them.
+    fn snapshot_entries(&self) -> Option<(u64, u64)> {
+        None
+    }
+
     /// Captures the state as it is now, quickly; the closure makes the bytes later, on another thread. Any size is
     /// stored; at most `SNAPSHOT_BYTES_MAX` can be sent to another member.
     fn snapshot(&self) -> Box<dyn FnOnce() -> Bytes + Send>;

@@ -160,7 +160,12 @@ impl<S: StateMachine> Shell<S> {
                 () = sleep_until(gather_until.unwrap_or_else(Instant::now)), if gather_until.is_some() => {
                     self.propose()?;
                 }
-                _ = ticks.tick() => self.input(Input::Tick)?,
+                _ = ticks.tick() => {
+                    if let Some((every, keep)) = self.machine.snapshot_entries() {
+                        self.consensus.set_snapshot_entries(every, keep);
+                    }
+                    self.input(Input::Tick)?;
+                }
                 _ = inbox.recv_many(&mut messages, MESSAGE_BATCH), if !inbox.is_closed() || !inbox.is_empty() => {
                     for (from, bytes) in messages.drain(..) {
                         self.input(Input::Message { from, bytes })?;

@@ -61,6 +61,13 @@ pub struct ClusterSpec {
     /// Feature level 2. Absent: 60 s.
     #[prost(uint64, optional, tag = "19")]
     pub restart_grace: ::core::option::Option<u64>,
+    /// Feature level 2, all three. Absent: the Engine API's default.
+    #[prost(uint64, optional, tag = "20")]
+    pub keep_old_snapshots: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "21")]
+    pub election_tick: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "22")]
+    pub heartbeat_tick: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClusterCa {

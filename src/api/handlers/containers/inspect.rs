@@ -79,6 +79,7 @@ fn write_config(container: &ContainerRecord) -> Value {
         .set("Volumes", if volumes.is_empty() { Value::Null } else { set_of(volumes.into_iter()) })
         .set("WorkingDir", container.working_dir.as_str())
         .set("Entrypoint", or_null(entrypoint))
+        .set("OnBuild", Value::Null)
         .set("Labels", strings(&container.labels))
         .filled("StopSignal", container.stop_signal.as_str())
         .opt("StopTimeout", container.stop_grace_s)
@@ -108,6 +109,7 @@ fn write_host_config(container: &ContainerRecord) -> Value {
         .set("VolumeDriver", given("VolumeDriver", "".into()))
         .set("VolumesFrom", given("VolumesFrom", Value::Null))
         .set("ConsoleSize", json!(own.map_or([0, 0], |own| own.terminal)))
+        .filled("Annotations", given("Annotations", Value::Null))
         .set("CapAdd", host.cap_add.clone())
         .set("CapDrop", host.cap_drop.clone())
         .set("CgroupnsMode", if host.cgroup_mode.is_empty() { "private" } else { host.cgroup_mode.as_str() })
@@ -136,7 +138,13 @@ fn write_host_config(container: &ContainerRecord) -> Value {
         .set("Init", host.init)
         .opt("MaskedPaths", host.masked_paths.clone())
         .opt("ReadonlyPaths", host.readonly_paths.clone());
-    write_resources(fields, host, own).into()
+    let mut config = Value::from(write_resources(fields, host, own));
+    for name in crate::json::HOST_CONFIG_LISTS {
+        if config[name].as_array().is_none_or(Vec::is_empty) {
+            config[name] = given(name, Value::Null);
+        }
+    }
+    config
 }
 
 /// API `HostConfig.LogConfig`.
@@ -147,7 +155,11 @@ fn write_log(container: &ContainerRecord) -> Value {
     }
     let driver = container.own.as_ref().and_then(|own| own.log_driver.as_ref());
     let asked = driver.map_or("", |driver| &driver.name);
-    let mut config = json!({ "max-size": host.log_bytes_max.to_string(), "max-file": host.log_files_max.to_string() });
+    // Clients compare the options with those they sent. A task's container records only the limits.
+    let mut config = match container.own {
+        Some(_) => json!({}),
+        None => json!({ "max-size": host.log_bytes_max.to_string(), "max-file": host.log_files_max.to_string() }),
+    };
     for (option, value) in driver.iter().flat_map(|driver| &driver.options) {
         config[option] = Value::from(value.as_str());
     }
@@ -173,7 +185,7 @@ fn write_resources(fields: Fields, host: &HostSettings, own: Option<&StandaloneS
         .set("CpuShares", host.cpu_shares)
         .set("Memory", host.memory_bytes)
         .set("NanoCpus", host.nano_cpus)
-        .set("CgroupParent", "")
+        .set("CgroupParent", own.map_or("", |own| own.cgroup_parent.as_str()))
         .set("BlkioWeight", kernel.block_weight)
         .set("BlkioWeightDevice", Value::Null)
         .set("CpuPeriod", kernel.cpu_period_us)
@@ -231,11 +243,11 @@ fn write_asked_mount(mount: &ContainerMount) -> Value {
 }
 
 /// API `PortMap` of the ports of this host that lead to the container.
-fn write_bindings(ports: &[PortConfig]) -> Value {
+fn write_bindings(ports: &[PortConfig], any_address: &str) -> Value {
     let mut map = Map::new();
     for port in ports {
         let name = format!("{}/{}", port.target_port, port.protocol.name());
-        let host_ip = port.host_ip.map_or_else(|| "0.0.0.0".to_owned(), |ip| ip.to_string());
+        let host_ip = port.host_ip.map_or_else(|| any_address.to_owned(), |ip| ip.to_string());
         // One that was left to choose.
         let number = if port.published_port == 0 { String::new() } else { port.published_port.to_string() };
         let binding = json!({ "HostIp": host_ip, "HostPort": number });
@@ -248,11 +260,11 @@ fn write_bindings(ports: &[PortConfig]) -> Value {
 
 /// API `PortMap` of what was asked for.
 fn write_asked_ports(container: &ContainerRecord) -> Value {
-    let Some(own) = &container.own else { return write_bindings(&container.ports) };
-    let mut ports = write_bindings(&own.ports);
+    let Some(own) = &container.own else { return write_bindings(&container.ports, "") };
+    let mut ports = write_bindings(&own.ports, "");
     for range in &own.port_ranges {
         let numbers = format!("{}-{}", range.port.published_port, range.last);
-        let Value::Object(one) = write_bindings(std::slice::from_ref(&range.port)) else { continue };
+        let Value::Object(one) = write_bindings(std::slice::from_ref(&range.port), "") else { continue };
         for (name, mut bindings) in one {
             bindings[0]["HostPort"] = numbers.as_str().into();
             if let (Value::Object(all), Value::Array(bindings)) = (&mut ports, bindings)
@@ -270,7 +282,7 @@ fn write_ports(container: &ContainerRecord) -> Value {
     if !is_active(container) {
         return json!({});
     }
-    let mut ports = write_bindings(&container.ports);
+    let mut ports = write_bindings(&container.ports, "0.0.0.0");
     if let Value::Object(map) = &mut ports {
         for exposed in &container.exposed {
             map.entry(exposed.clone()).or_insert(Value::Null);

@@ -175,5 +175,6 @@ pub async fn prune(call: Call) -> Outcome {
             Err(failure) => return Err(failure.into()),
         }
     }
+    call.ports.local.tell_pruned("container", reclaimed);
     ok(json!({ "ContainersDeleted": deleted, "SpaceReclaimed": reclaimed }))
 }

@@ -14,7 +14,7 @@ use serde_json::Value;
 use std::sync::Arc;
 use swarm_core::WallTime;
 use swarm_core::model::{Network, NetworkDriver, NetworkSpec};
-use swarm_core::spec::unheeded_bridge_name;
+use swarm_core::spec::ignored_in_network;
 use swarm_core::standalone::networks::Taken;
 
 /// Those that the caller may know of: whoever is held to stacks has nothing to do with a host.
@@ -45,7 +45,7 @@ pub async fn create(call: Call, spec: NetworkSpec) -> Outcome {
         let pools = view.cluster().map(|cluster| cluster.spec.address_pools.clone()).unwrap_or_default();
         taken.pools = pools.into_iter().map(IpNet::V4).collect();
     }
-    let warning = unheeded_bridge_name(&spec).unwrap_or_default();
+    let warning = ignored_in_network(&spec).join("; ");
     let id = call.ports.local.create_network(spec, taken).await?;
     created(Fields::new().set("Id", id.to_string()).set("Warning", warning))
 }
@@ -86,6 +86,7 @@ pub async fn prune(call: &Call, filters: &Filters, until: Option<WallTime>) -> R
             Err(failure) => return Err(failure.into()),
         }
     }
+    call.ports.local.tell_pruned("network", 0);
     Ok(deleted)
 }
 

@@ -57,6 +57,7 @@ pub fn read_service_spec(mut object: Object, view: &View) -> Read<ServiceReading
     }
     object.finish()?;
     warnings.extend(swarm_core::volume::start_first_warning(&spec));
+    warnings.extend(swarm_core::spec::ignored_in_service(&spec));
     Ok(ServiceReading { spec, warnings, extended })
 }
 
@@ -120,7 +121,7 @@ fn read_resources(mut object: Object) -> Read<ResourceRequirements> {
     if let Some(mut limits) = object.object("Limits")? {
         resources.limit_nano_cpus = limits.i64("NanoCPUs")?;
         resources.limit_memory_bytes = limits.i64("MemoryBytes")?;
-        resources.limit_pids = limits.i64("Pids")?;
+        resources.limit_pids = limits.i64("Pids")?.max(0); // -1 is no limit, like 0.
         limits.finish()?;
     }
     if let Some(mut reserved) = object.object("Reservations")? {

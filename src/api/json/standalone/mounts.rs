@@ -13,8 +13,12 @@ pub(super) fn volume(name: String, target: String, no_copy: bool) -> Mount {
 }
 
 /// `SOURCE:TARGET[:OPTION,...]`; a source with a slash in front is a path of the host, which is made when missing.
+/// A target alone gets an anonymous volume.
 pub(super) fn read_bind(place: &str, text: &str) -> Read<Mount> {
     let wrong = || ApiError::bad(format!("{place}: invalid volume specification: '{text}'"));
+    if text.starts_with('/') && !text.contains(':') {
+        return Ok(volume(String::new(), text.to_owned(), false));
+    }
     let mut parts = text.split(':');
     let (Some(source), Some(target), options, None) = (parts.next(), parts.next(), parts.next(), parts.next()) else {
         return Err(wrong());
@@ -49,10 +53,19 @@ pub(super) fn read_tmpfs(place: &str, target: String, options: &str) -> Read<Mou
     for option in options.split(',') {
         let wrong = || ApiError::bad(format!("{place}: option {option} of {target} is not supported"));
         match option.split_once('=') {
+            Some(("size", size)) if size.strip_suffix('%').is_some_and(|share| share.parse::<u32>().is_ok()) => {
+                more.push(option.to_owned());
+            }
+            None if matches!(option, "suid" | "dev" | "noatime" | "nodiratime" | "relatime" | "strictatime") => {
+                more.push(option.to_owned());
+            }
             Some(("size", size)) => size_bytes = bytes(size).ok_or_else(wrong)?,
             Some(("mode", text)) => mode = u32::from_str_radix(text, 8).map_err(|_| wrong())?,
             // What holds in any case.
-            None if matches!(option, "" | "rw" | "noexec" | "nosuid" | "nodev") => {}
+            None if matches!(
+                option,
+                "" | "rw" | "noexec" | "nosuid" | "nodev" | "defaults" | "private" | "rprivate"
+            ) => {}
             None if option == "ro" => read_only = true,
             _ if is_tmpfs_option(option) => more.push(option.to_owned()),
             Some(_) | None => return Err(wrong()),

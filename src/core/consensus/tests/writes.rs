@@ -139,6 +139,18 @@ fn the_log_is_cut_behind_a_snapshot_and_a_lagging_follower_gets_it() {
 }
 
 #[test]
+fn the_snapshot_interval_and_the_entries_kept_can_be_set() {
+    let mut cluster = Cluster::of(1, 13);
+    for (every, keep) in [(20, 5), (1, 2)] {
+        let consensus = cluster.members.get_mut(&1).and_then(|member| member.consensus.as_mut());
+        consensus.expect("it runs").set_snapshot_entries(every, keep);
+        let last = (0..60).map(|_| cluster.write("entry")).max().expect("60 writes");
+        cluster.run_until("the log is cut", 3_000, |c| c.status(1).first_index + 2 * every + keep > last);
+        assert!(cluster.status(1).first_index + keep <= last + 1, "{keep} entries stay");
+    }
+}
+
+#[test]
 fn a_log_that_has_outgrown_its_snapshots_admits_only_removals() {
     let mut cluster = Cluster::new(12);
     cluster.snapshots_stall = true;

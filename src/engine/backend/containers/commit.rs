@@ -43,6 +43,11 @@ pub async fn commit(
         engine.tell("unpause", id, &[]);
     }
     let image = made?;
+    for (action, name) in [("create", &image), ("tag", &request.reference)] {
+        if !name.is_empty() {
+            engine.events.tell("image", action, &image, [("name".to_owned(), name.clone())].into());
+        }
+    }
     let more = [("comment", request.message), ("imageID", image.clone()), ("imageRef", request.reference)];
     engine.tell("commit", id, &more);
     Ok(image)

@@ -259,6 +259,10 @@ impl Containers for BoundLocal {
     fn tell(&self, id: &str, action: &str, attributes: &[(&str, String)]) {
         self.engine.tell(action, id, attributes);
     }
+
+    fn tell_pruned(&self, kind: &'static str, reclaimed_bytes: i64) {
+        self.engine.events.tell(kind, "prune", "", [("reclaimed".to_owned(), reclaimed_bytes.to_string())].into());
+    }
 }
 
 impl BoundLocal {

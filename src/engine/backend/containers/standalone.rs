@@ -77,7 +77,9 @@ pub async fn restart(local: &BoundLocal, id: &str, signal: &str, timeout_s: Opti
     if matches!(containers.status(id).await, Ok(Status::Running { .. } | Status::Paused { .. })) {
         let ended = local.standalone.wait(id, Until::NextExit);
         local.standalone.halt(id, true).await.map_err(failure)?;
+        local.engine.tell("kill", id, &[("signal", signal.to_string())]);
         containers.stop(id, signal, grace).await.map_err(super::failure)?;
+        local.engine.tell("stop", id, &[]);
         ended.await.map_err(failure)?;
     }
     local.standalone.start_one(id).await.map_err(failure)

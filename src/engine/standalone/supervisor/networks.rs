@@ -266,7 +266,8 @@ impl Keeper {
         let containers = &self.maker.engine.containers;
         let noted = async {
             let mut spec = containers.spec(id).map_err(|error| chain(&error))?;
-            let notes = Notes { networks, ..Notes::of(&spec) };
+            let on_local_networks = networks.iter().any(|note| self.networks().contains_key(&note.id));
+            let notes = Notes { networks, on_local_networks, ..Notes::of(&spec) };
             notes.put(&mut spec).map_err(|error| error.0)?;
             containers.describe(id, &spec).await.map_err(|error| chain(&error))
         };

@@ -1,0 +1,46 @@
+//! Settings that Docker accepts and that have no effect here. They are stored, so that clients read back what they
+//! sent, and each yields a warning.
+//!
+//! The first release rejects them when it applies a transaction, so the store admits them from feature level 2 on.
+
+use crate::model::*;
+
+const BRIDGE_NAME_OPTION: &str = "com.docker.network.bridge.name";
+
+/// One warning for each such setting of a service. Docker Swarm ignores the same ones.
+pub fn ignored_in_service(spec: &ServiceSpec) -> Vec<String> {
+    let rollback = spec.rollback.as_ref().filter(|_| spec.mode.is_job());
+    rollback.map(|_| "RollbackConfig: ignored; jobs have no rolling updates".to_owned()).into_iter().collect()
+}
+
+/// Whether Docker's bridge driver would act on the option. It ignores all others.
+pub(super) fn is_bridge_option(option: &str) -> bool {
+    option.starts_with("com.docker.network.")
+}
+
+/// One warning for each driver option of a network that has no effect.
+pub fn ignored_in_network(spec: &NetworkSpec) -> Vec<String> {
+    let warning = |option: &String| match (spec.driver, option.as_str()) {
+        (NetworkDriver::Overlay, "encrypted" | MTU_OPTION) => None,
+        (NetworkDriver::Overlay, _) => {
+            Some(format!("Options.{option}: ignored; overlay networks support {MTU_OPTION}, and are always encrypted"))
+        }
+        (NetworkDriver::Bridge, BRIDGE_NAME_OPTION) => super::unheeded_bridge_name(spec),
+        (NetworkDriver::Bridge, _) if !is_bridge_option(option) => {
+            Some(format!("Options.{option}: ignored; bridge networks support {MTU_OPTION} and {HOST_BINDING_OPTION}"))
+        }
+        _ => None,
+    };
+    spec.driver_options.keys().filter_map(warning).collect()
+}
+
+/// One warning for each such setting of the cluster.
+pub fn ignored_in_cluster(spec: &ClusterSpec) -> Vec<String> {
+    let settings = [
+        ("KeepOldSnapshots", spec.keep_old_snapshots, "managers keep only the newest snapshot; use \"swarm backup\""),
+        ("ElectionTick", spec.election_tick, "the election timeout is fixed at 1 to 2 s"),
+        ("HeartbeatTick", spec.heartbeat_tick, "the leader sends a heartbeat every 200 ms"),
+    ];
+    let set = settings.into_iter().filter(|(_, value, _)| value.is_some());
+    set.map(|(name, _, why)| format!("Raft.{name} has no effect: {why}")).collect()
+}
