@@ -266,7 +266,7 @@ message!(Service => pb::Service {
 message!(StackNetwork => pb::StackNetwork { id, name, own });
 message!(StackContent => pb::StackContent { name, labels; content });
 message!(StackRevision => pb::StackRevision {
-    number, written, author, found, restores, services, networks, contents
+    number, written, author, found, restores, services, networks, contents, free_replicas
 });
 message!(Stack => pb::Stack { id, name, revisions; meta });
 

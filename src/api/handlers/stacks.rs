@@ -16,7 +16,9 @@ use axum::http::StatusCode;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::control::{self, Deed, Deployed, Deployment, Refusal};
-use swarm_core::model::{ConfigSpec, ContentId, NetworkSpec, SecretSpec, Stack, StackContent, StackRevision};
+use swarm_core::model::{
+    ConfigSpec, ContentId, NetworkSpec, SecretSpec, ServiceMode, Stack, StackContent, StackRevision,
+};
 use swarm_core::store::Conflict;
 use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, StackId};
 
@@ -100,8 +102,22 @@ impl Wish {
         let view = deployment.view();
         let (mut specs, mut warnings) = (Vec::new(), Vec::new());
         for service in services() {
-            let reading = read_service_spec(service, &view)?;
+            let name = service.clone().string("Name")?;
+            let is_counted = has_replicas(service.clone());
+            let reading = read_service_spec(service, &view).map_err(|mut error| {
+                error.message = format!("invalid service {name}: {}", error.message);
+                error
+            })?;
             let mut spec = reading.spec;
+            if !is_counted {
+                deployment.keep_replicas(&mut spec);
+                let is_stopped = spec.mode == ServiceMode::Replicated { replicas: 0 };
+                warnings.extend(is_stopped.then(|| {
+                    format!(
+                        "service {name}: stays at 0 replicas, because the stack gives no count; scale it to start it"
+                    )
+                }));
+            }
             warnings.extend(reading.warnings.into_iter().map(|warning| format!("service {}: {warning}", spec.name)));
             spec.task.container.pull_auth = self.auths.get(&spec.name).cloned();
             specs.push(spec);
@@ -109,6 +125,13 @@ impl Wish {
         deployment.services(specs, id)?;
         Ok((deployment.finish(&self.author, StackId(id()))?, warnings))
     }
+}
+
+/// Whether an API `ServiceSpec` gives a replica count. In a stack, one that does not keeps the count that it has.
+fn has_replicas(mut service: Object) -> bool {
+    let mode = service.object("Mode").ok().flatten();
+    let replicated = mode.and_then(|mut mode| mode.object("Replicated").ok().flatten());
+    replicated.is_some_and(|mut replicated| matches!(replicated.opt_u64("Replicas"), Ok(Some(_))))
 }
 
 pub async fn deploy(mut call: Call, name: &str) -> Outcome {

@@ -133,3 +133,15 @@ async fn a_content_is_kept_for_as_long_as_a_revision_needs_it_and_no_longer() {
     }
     assert_eq!(kept(), [0u64; 0]);
 }
+
+#[tokio::test]
+async fn a_service_without_a_replica_count_keeps_the_one_it_has() {
+    let world = World::manager();
+    for (mode, wanted) in [(json!({}), 1), (json!({ "Replicas": 3 }), 3), (json!({}), 3), (json!({ "Replicas": 1 }), 1)]
+    {
+        let mut body = body("web:1", "b25l");
+        body["Services"][0]["Mode"] = json!({ "Replicated": mode });
+        deploy(&world, body).await;
+        assert_eq!(world.get("/services/shop_web").await.json()["Spec"]["Mode"]["Replicated"]["Replicas"], wanted);
+    }
+}

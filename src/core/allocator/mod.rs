@@ -15,6 +15,7 @@ mod tasks;
 pub use books::Books;
 pub use default_pool::default_pool;
 pub use networks::allocate_networks;
+pub(crate) use ports::is_given_up;
 pub use services::{Obstacle, allocate_services};
 pub use tasks::{allocate_attachments, allocate_tasks};
 

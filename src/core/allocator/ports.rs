@@ -10,6 +10,23 @@ use std::sync::Arc;
 /// Where ports come from when none is named (as in Docker's swarm mode).
 const DYNAMIC_PORTS: RangeInclusive<u16> = 30000..=32767;
 
+/// Whether `port`, which `service` holds, was asked for by number and is not among those `wanted` now.
+pub(crate) fn is_given_up(service: &Service, port: &PortConfig, wanted: &[PortConfig]) -> bool {
+    let names = |ports: &[PortConfig]| ports.iter().any(|asked| asked.meets(port));
+    names(&service.endpoint.spec.ports) && !names(wanted)
+}
+
+/// The ports that a service keeps while it cannot be served. It releases those that it has given up and another
+/// service asks for: two services that were rolled back to each other's ports would otherwise wait forever.
+pub(super) fn kept_while_waiting(view: &View, service: &Service) -> Vec<PortConfig> {
+    let is_awaited = |port: &PortConfig| {
+        let mut others = view.publishers(port.protocol, port.published_port).filter(|other| !other.removing);
+        others.any(|other| other.spec.endpoint.ports.iter().any(|wanted| wanted.excludes(port)))
+    };
+    let is_kept = |port: &&PortConfig| !(is_given_up(service, port, &service.spec.endpoint.ports) && is_awaited(port));
+    service.endpoint.ports.iter().filter(is_kept).cloned().collect()
+}
+
 /// Ports of all services as allocated, looked up by number in the snapshot.
 pub(super) struct PortTable<'a> {
     view: &'a View,

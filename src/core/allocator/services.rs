@@ -2,7 +2,7 @@
 
 use super::books::Books;
 use super::pool::{Draw, not_ready};
-use super::ports::PortTable;
+use super::ports::{PortTable, kept_while_waiting};
 use crate::NetworkId;
 use crate::model::{Endpoint, EndpointMode, NetworkDriver, NetworkTarget, PublishMode, Service, VirtualIp};
 use crate::store::{Change, View};
@@ -23,7 +23,9 @@ pub fn allocate_services(view: &View, books: &Books, limit: usize) -> Vec<Change
         let endpoint = match serve(view, service, &mut pools, &mut ports) {
             Ok(endpoint) => endpoint,
             // What it had it keeps, so that what runs goes on.
-            Err(pending_reason) => Endpoint { pending_reason, ..service.endpoint.clone() },
+            Err(pending_reason) => {
+                Endpoint { pending_reason, ports: kept_while_waiting(view, service), ..service.endpoint.clone() }
+            }
         };
         if endpoint != service.endpoint {
             changes.push(Change::ServiceEndpoint { service: service.id, endpoint });

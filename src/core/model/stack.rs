@@ -3,7 +3,7 @@
 //! What belongs to a stack is told by its label, as docker's command line has it; a stack made by that has no object here
 //! until it is first deployed through our API.
 
-use super::{ContentId, ContentVersion, Labels, Meta, NetworkSpec, ServiceSpec};
+use super::{ContentId, ContentVersion, Labels, Meta, NetworkSpec, ServiceMode, ServiceSpec};
 use crate::{NetworkId, StackId, WallTime};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -52,12 +52,24 @@ pub struct StackRevision {
     pub networks: Vec<StackNetwork>,
     /// Its own secrets and configs.
     pub contents: Vec<StackContent>,
+    /// Names of the services that were deployed without a replica count: scaling them does not change the stack.
+    /// Feature level 2.
+    #[serde(default)]
+    pub free_replicas: Vec<String>,
 }
 
 impl StackRevision {
-    /// Whether the stack was the same then.
+    /// Whether the stack was the same then, apart from replica counts that both leave free.
     pub fn is_like(&self, other: &Self) -> bool {
-        (&self.services, &self.networks, &self.contents) == (&other.services, &other.networks, &other.contents)
+        let same = |(a, b): (&Arc<ServiceSpec>, &Arc<ServiceSpec>)| {
+            let is_free = || self.free_replicas.contains(&a.name) && other.free_replicas.contains(&a.name);
+            let is_replicated = |spec: &ServiceSpec| matches!(spec.mode, ServiceMode::Replicated { .. });
+            let rescaled = || ServiceSpec { mode: b.mode.clone(), ..(**a).clone() };
+            a == b || (is_free() && is_replicated(a) && is_replicated(b) && rescaled() == **b)
+        };
+        (self.services.len(), &self.networks, &self.contents)
+            == (other.services.len(), &other.networks, &other.contents)
+            && self.services.iter().zip(&other.services).all(same)
     }
 
     /// Contents of secrets and configs that going back to it takes.

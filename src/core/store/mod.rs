@@ -129,6 +129,15 @@ impl Store {
     }
 }
 
+impl View {
+    /// This view with `service` as given, version included: a state to decide on that is never stored.
+    pub(crate) fn with_service(mut self, service: Arc<crate::model::Service>) -> Self {
+        let old = index::get(&self, ObjectRef::Service(service.id));
+        index::put(&mut self, Object::Service(service), old.as_ref());
+        self
+    }
+}
+
 impl From<crate::model::Node> for Object {
     fn from(node: crate::model::Node) -> Self {
         Object::Node(Arc::new(node))

@@ -1101,6 +1101,9 @@ pub struct StackRevision {
     pub networks: ::prost::alloc::vec::Vec<StackNetwork>,
     #[prost(message, repeated, tag = "8")]
     pub contents: ::prost::alloc::vec::Vec<StackContent>,
+    /// Feature level 2.
+    #[prost(string, repeated, tag = "9")]
+    pub free_replicas: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Stack {

@@ -259,6 +259,7 @@ fn stack(text: &str, service: &Service) -> Stack {
         author: text.into(),
         found: true,
         restores: Some(3),
+        free_replicas: vec![text.into()],
         services: vec![Arc::clone(&service.spec)],
         networks: vec![network(Some(spec)), network(None)],
         contents: vec![StackContent {

@@ -52,7 +52,10 @@ pub(super) fn present(view: &View, name: &str) -> StackRevision {
     });
     let mut contents: Vec<StackContent> = secrets.chain(configs).collect();
     contents.sort_by(|a, b| (&a.name, a.content.content).cmp(&(&b.name, b.content.content)));
-    StackRevision { networks: networks.collect(), contents, services, ..StackRevision::default() }
+    let newest = view.stack_by_name(name).and_then(|stack| stack.revisions.first());
+    let mut free_replicas = newest.map(|newest| newest.free_replicas.clone()).unwrap_or_default();
+    free_replicas.retain(|name| services.iter().any(|spec| spec.name == *name));
+    StackRevision { networks: networks.collect(), contents, services, free_replicas, ..StackRevision::default() }
 }
 
 /// Contents that are not the stack's have no version in it: going back takes the newest.
@@ -101,11 +104,21 @@ pub(super) fn write(
     let next = |revisions: &[StackRevision]| revisions.first().map_or(1, |newest| newest.number + 1);
     if !before.is_empty() && !revisions.iter().any(|known| known.is_like(&before)) {
         let number = next(&revisions);
-        revisions.insert(0, StackRevision { number, written: after.written, found: true, ..before });
+        revisions.insert(0, StackRevision { number, written: after.written, found: true, ..before.clone() });
     }
-    if !revisions.first().is_some_and(|newest| newest.is_like(&after)) {
-        let number = next(&revisions);
-        revisions.insert(0, StackRevision { number, ..after });
+    match revisions.first_mut() {
+        // A count that undoes a scale is a change, even if it is the recorded one.
+        Some(newest) if newest.is_like(&after) && (before.is_like(&after) || !newest.is_like(&before)) => {
+            newest.free_replicas = after.free_replicas
+        }
+        newest => {
+            // A revision ends with the replica counts that it was scaled to: those are what undoing this one restores.
+            if let Some(newest) = newest.filter(|newest| newest.is_like(&before)) {
+                newest.services = before.services;
+            }
+            let number = next(&revisions);
+            revisions.insert(0, StackRevision { number, ..after });
+        }
     }
     let revision = revisions.first().map_or(0, |newest| newest.number);
     bound(&mut revisions, view.spec_history_limit());

@@ -5,6 +5,7 @@
 //! refusal of any part leaves nothing. Only contents of secrets and configs that do not fit beside the rest are
 //! written before it, when all of it was found good.
 
+mod handover;
 mod history;
 mod restore;
 
@@ -89,6 +90,9 @@ pub struct Deployment {
     contents: Vec<Txn>,
     rest: Vec<Txn>,
     done: Vec<Done>,
+    handover: handover::Handover,
+    /// See [`StackRevision::free_replicas`].
+    free_replicas: Vec<String>,
 }
 
 impl Deployment {
@@ -107,6 +111,8 @@ impl Deployment {
             contents: Vec::new(),
             rest: Vec::new(),
             done: Vec::new(),
+            handover: handover::Handover::default(),
+            free_replicas: Vec::new(),
         })
     }
 
@@ -239,8 +245,23 @@ impl Deployment {
         made.map_err(|refusal| of("update", "config", &name, refusal))
     }
 
+    /// For a spec that gives no replica count: sets the count that the service has now, if it exists. The write requires
+    /// the service's version, so a concurrent scale is not undone.
+    pub fn keep_replicas(&mut self, spec: &mut ServiceSpec) {
+        let ServiceMode::Replicated { replicas } = &mut spec.mode else { return };
+        self.free_replicas.push(spec.name.clone());
+        let Some(old) = self.start.service_by_name(&spec.name).filter(|old| !old.removing) else { return };
+        // The autoscaler starts again from a count that changes, so its own count is taken only when it is removed.
+        match (&old.spec.mode, old.wanted_replicas()) {
+            (_, Some(now)) if spec.autoscale.is_none() => *replicas = now,
+            (ServiceMode::Replicated { replicas: base }, _) => *replicas = *base,
+            (ServiceMode::Global | ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob, _) => {}
+        }
+    }
+
     /// Makes or changes services. One may take what another gives up, such as a port: their order does not matter.
     pub fn services(&mut self, wanted: Vec<ServiceSpec>, id: &mut dyn FnMut() -> u128) -> Result<(), Refused> {
+        self.release_ports(&wanted.iter().collect::<Vec<_>>());
         self.in_any_order(wanted, &mut |deployment, spec| deployment.service(spec, ServiceId(id())))
     }
 
@@ -267,7 +288,7 @@ impl Deployment {
     }
 
     fn service(&mut self, mut spec: ServiceSpec, id: ServiceId) -> Result<(), Refused> {
-        let view = self.view();
+        let view = self.view_for(&spec.name);
         let name = spec.name.clone();
         let Some(old) = view.service_by_name(&name) else {
             let done = Done { object: ObjectRef::Service(id), name: name.clone(), deed: Deed::Create };
@@ -278,10 +299,11 @@ impl Deployment {
         keep(old, &mut spec);
         let done = Done { object: ObjectRef::Service(old.id), name: name.clone(), deed: Deed::Update };
         let made = update_service(&view, old.id, old.meta.version, spec, self.now);
-        if made.as_ref().is_ok_and(|txn| leaves(old, txn)) {
+        if made.as_ref().is_ok_and(|txn| leaves(old, txn)) && !self.handover.is_giver(old.id) {
             self.keep(ObjectRef::Service(old.id), &name);
             return Ok(());
         }
+        let made = made.map(|txn| self.handover.allocate(txn));
         made.and_then(|txn| self.take(txn, done)).map_err(|refusal| of("update", "service", &name, refusal))
     }
 
@@ -295,12 +317,20 @@ impl Deployment {
             let words = format!("Author: must be at most {AUTHOR_BYTES_MAX} bytes, without control characters");
             return Err(Refusal::Invalid(words).into());
         }
-        let after = StackRevision {
+        let mut after = StackRevision {
             written: self.now,
             author: author.to_owned(),
             restores,
             ..history::present(&self.view(), &self.name)
         };
+        // A service that this deployment does not name stays as it was deployed.
+        let is_named =
+            |name: &String| self.done.iter().any(|done| done.object.words().0 == "service" && done.name == *name);
+        after.free_replicas.retain(|name| !is_named(name));
+        if crate::feature::active(&self.start) {
+            after.free_replicas.append(&mut self.free_replicas);
+            after.free_replicas.sort();
+        }
         let (revision, change) = history::write(&self.start, &self.name, self.before.clone(), after, id);
         let mut rest = joined(self.now, std::mem::take(&mut self.rest));
         share_histories(&mut rest.changes);
@@ -366,7 +396,8 @@ fn keep(old: &Service, spec: &mut ServiceSpec) {
     }
 }
 
-/// One transaction of several, each of which was decided on what those before it made. No object is written twice.
+/// One transaction of several, each of which was decided on what those before it made. Only a port handover
+/// writes an object twice.
 fn joined(now: WallTime, parts: Vec<Txn>) -> Txn {
     let mut whole = Txn { term: None, wall: now, preconditions: Vec::new(), changes: Vec::new() };
     for part in parts {

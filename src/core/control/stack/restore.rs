@@ -41,7 +41,16 @@ impl Deployment {
         }
         let number = revision.number;
         let view = self.view();
-        let specs: Vec<Arc<ServiceSpec>> = revision.services.iter().map(|spec| renamed.apply(&view, spec)).collect();
+        let mut specs: Vec<Arc<ServiceSpec>> =
+            revision.services.iter().map(|spec| renamed.apply(&view, spec)).collect();
+        for spec in specs.iter_mut().filter(|spec| revision.free_replicas.contains(&spec.name)) {
+            // A count that a later deploy set is undone with it.
+            match self.before.free_replicas.contains(&spec.name) {
+                true => self.keep_replicas(Arc::make_mut(spec)),
+                false => self.free_replicas.push(spec.name.clone()),
+            }
+        }
+        self.release_ports(&specs.iter().map(|spec| &**spec).collect::<Vec<_>>());
         self.in_any_order(specs, &mut |deployment, spec| deployment.service_again(spec, number, ServiceId(id())))?;
         self.end(author, Some(number), StackId(id()))
     }
@@ -114,7 +123,7 @@ impl Deployment {
     }
 
     fn service_again(&mut self, spec: Arc<ServiceSpec>, revision: u64, id: ServiceId) -> Result<(), Refused> {
-        let view = self.view();
+        let view = self.view_for(&spec.name);
         let name = spec.name.clone();
         let Some(old) = view.service_by_name(&name) else {
             if let Some(lacking) = view.missing(&spec.task) {
@@ -127,15 +136,15 @@ impl Deployment {
             return self.service((*spec).clone(), id);
         };
         self.check_own("service", &name, &old.spec.labels)?;
-        if old.spec == spec {
+        if old.spec == spec && !self.handover.is_giver(old.id) {
             self.keep(ObjectRef::Service(old.id), &name);
             return Ok(());
         }
         let message = format!("rollback of the stack to revision {revision}");
         let done = Done { object: ObjectRef::Service(old.id), name: name.clone(), deed: Deed::Update };
         let version = spec_version(&view, old, &spec);
-        let made = go_back(&view, old, &spec, version, message, self.now).and_then(|txn| self.take(txn, done));
-        made.map_err(|refusal| of("update", "service", &name, refusal))
+        let made = go_back(&view, old, &spec, version, message, self.now).map(|txn| self.handover.allocate(txn));
+        made.and_then(|txn| self.take(txn, done)).map_err(|refusal| of("update", "service", &name, refusal))
     }
 }
 

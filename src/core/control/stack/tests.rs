@@ -1,3 +1,6 @@
+mod handover;
+mod replicas;
+
 use super::*;
 use crate::control::tests::{World, port, spec};
 use crate::spec::RULES;
@@ -33,11 +36,13 @@ fn service(name: &str, image: &str) -> ServiceSpec {
 struct Shop {
     world: World,
     next: u128,
+    /// The files give no replica counts.
+    free_replicas: bool,
 }
 
 impl Shop {
     fn new() -> Self {
-        Self { world: World::new(), next: 100 }
+        Self { world: World::new(), next: 100, free_replicas: false }
     }
 
     fn id(&mut self) -> u128 {
@@ -63,7 +68,9 @@ impl Shop {
             spec.task.container.configs = vec![ConfigReference { id, name, file: file(), version: 0 }];
             spec
         };
-        deployment.services(services.into_iter().map(used).collect(), &mut || self.id())?;
+        let mut services: Vec<ServiceSpec> = services.into_iter().map(used).collect();
+        services.iter_mut().filter(|_| self.free_replicas).for_each(|spec| deployment.keep_replicas(spec));
+        deployment.services(services, &mut || self.id())?;
         let id = StackId(self.id());
         deployment.finish("me", id)
     }
@@ -86,6 +93,10 @@ impl Shop {
     fn image(&self, name: &str) -> Option<String> {
         let view = self.world.view();
         view.service_by_name(name).map(|service| service.spec.task.container.image.clone())
+    }
+
+    fn service(&self, name: &str) -> Arc<Service> {
+        Arc::clone(self.world.view().service_by_name(name).expect("the service exists"))
     }
 
     fn revisions(&self) -> Vec<u64> {
