@@ -61,7 +61,7 @@ pub(crate) fn word<T: Copy + Default>(
 ) -> T {
     let Some(node) = node.filter(|node| !node.is_zero()) else { return T::default() };
     let text = node.as_text().unwrap_or_default();
-    if let Some((_, value)) = words.iter().find(|(name, _)| *name == text) {
+    if let Some((_, value)) = words.iter().find(|(name, _)| name.eq_ignore_ascii_case(text)) {
         return *value;
     }
     let names: Vec<_> = words.iter().map(|(name, _)| *name).collect();

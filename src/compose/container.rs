@@ -82,7 +82,7 @@ fn image(written: &str) -> String {
 
 /// `net_admin` and `CAP_NET_ADMIN` are one: docker keeps the long form, each once.
 fn capabilities(written: Vec<String>) -> Vec<String> {
-    let long = written.iter().map(|name| match name.to_ascii_uppercase() {
+    let long = written.iter().map(|name| match name.trim().to_ascii_uppercase() {
         name if name == "ALL" || name.starts_with("CAP_") => name,
         name => format!("CAP_{name}"),
     });

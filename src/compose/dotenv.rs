@@ -99,8 +99,17 @@ impl<'a> Reader<'a> {
                 continue;
             }
             let line = self.line;
+            let text = self.rest.lines().next().unwrap_or_default().split(" #").next().unwrap_or_default();
+            // All white space separates here, and what is in quotes is meant.
+            let is_stray = |(at, _): &(usize, String)| {
+                !text[*at..].starts_with(char::is_whitespace) && !text[..*at].contains(['"', '\''])
+            };
+            let stray = super::lookalike(text).filter(is_stray).map(|(_, why)| why);
+            if let Some(why) = stray.clone().filter(|_| self.told.warnings.len() < NOTES_MAX) {
+                self.told.warnings.push(Warning(self.told.note(line, "", why)));
+            }
             if let Err(message) = self.statement() {
-                self.told.error(line, message);
+                self.told.error(line, stray.unwrap_or(message));
                 // The rest of a line that is not understood is no statement of its own.
                 if self.line == line {
                     self.take_line();

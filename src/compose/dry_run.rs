@@ -5,9 +5,10 @@
 //! Called by `stack` when every part is right by itself.
 
 use super::context::Context;
+use super::fields::locate;
 use super::interpolate::join;
 use super::stack::{Lookup, Stack};
-use super::value::{Node, Pos};
+use super::value::{Entry, Node, Pos, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use swarm_core::control::{Refusal, create_config, create_network, create_secret, create_service, predefined_networks};
@@ -51,51 +52,6 @@ pub(crate) fn rehearse(context: &mut Context<'_>, stack: &Stack) {
     }
 }
 
-/// Which key of a service a refusal is about: it begins with the path of a field of the API. With it the words to show:
-/// without that path where the key says as much.
-fn part(failure: &str) -> Option<(&'static str, &str)> {
-    const TELLING: [(&str, &str); 15] = [
-        ("Swarm.Policy", "x-policy"),
-        ("Swarm.Host.Devices[", "devices"),
-        ("Swarm.Host.DeviceCgroupRules", "device_cgroup_rules"),
-        ("Swarm.Host.UTSMode", "uts"),
-        ("Swarm.Host.CpuShares", "cpu_shares"),
-        ("Swarm.Host.CpusetCpus", "cpuset"),
-        ("Swarm.NetworkOf", "network_mode"),
-        ("TaskTemplate.ContainerSpec.DNSConfig", "dns"),
-        ("TaskTemplate.ContainerSpec.Hosts", "extra_hosts"),
-        ("Swarm.PostStart", "post_start"),
-        ("Swarm.PreStop", "pre_stop"),
-        ("TaskTemplate.Resources.MemorySwappiness", "mem_swappiness"),
-        ("TaskTemplate.ContainerSpec.Image", "image"),
-        ("TaskTemplate.ContainerSpec.Mounts[", "volumes"),
-        ("EndpointSpec.Ports[", "ports"),
-    ];
-    const OTHERS: [(&str, &str); 11] = [
-        ("TaskTemplate.LogDriver", "logging"),
-        ("TaskTemplate.ContainerSpec.Hostname", "hostname"),
-        ("TaskTemplate.Networks[", "networks"),
-        ("TaskTemplate.ContainerSpec.Healthcheck", "healthcheck"),
-        ("TaskTemplate.Placement", "deploy"),
-        ("TaskTemplate.Resources", "deploy"),
-        ("UpdateConfig", "deploy"),
-        ("RollbackConfig", "deploy"),
-        ("Swarm.Autoscale", "deploy"),
-        ("Swarm.Readiness", "deploy"),
-        ("Swarm.Liveness", "deploy"),
-    ];
-    let of = |parts: &[(&str, &'static str)]| {
-        parts.iter().find(|(path, _)| failure.starts_with(path)).map(|(_, part)| *part)
-    };
-    let words = failure.split_once(": ").map_or(failure, |(_, words)| words);
-    of(&TELLING).map(|part| (part, words)).or_else(|| of(&OTHERS).map(|part| (part, failure)))
-}
-
-/// Without what the place in the file says already.
-fn by_itself(failure: &str) -> String {
-    failure.strip_prefix("Name: ").or_else(|| failure.strip_prefix("Data: ")).unwrap_or(failure).to_owned()
-}
-
 impl Rehearsal<'_, '_> {
     fn id(&mut self) -> u128 {
         self.next += 1;
@@ -115,50 +71,14 @@ impl Rehearsal<'_, '_> {
         }
     }
 
+    /// Reports a refusal at the key that it is about; `path` is that of the object.
     fn make(&mut self, made: Result<Txn, Refusal>, (pos, path): (Pos, String)) {
-        if let Some(failure) = self.refusal(made) {
-            self.context.report.error(pos, &path, by_itself(&failure));
-        }
-    }
-
-    /// As above, at the key of the network that it is about.
-    fn make_network(&mut self, made: Result<Txn, Refusal>, (pos, path): (Pos, String)) {
         let Some(failure) = self.refusal(made) else { return };
-        const KEYS: [(&str, &str); 4] = [
-            ("Options.", "driver_opts"),
-            ("IPAM.", "ipam"),
-            ("EnableIPv4: ", "enable_ipv4"),
-            ("Swarm.Policy", "x-policy"),
-        ];
-        let key = KEYS.iter().find(|(field, _)| failure.starts_with(field)).map(|(_, key)| *key);
-        let node = key.and_then(|key| {
-            let network = path.strip_prefix("networks.")?;
-            self.context.root.get("networks")?.get(network)?.get(key)
-        });
-        match (key, node) {
-            (Some(key), Some(node)) => self.context.report.error(node.pos, &join(&path, key), failure),
-            (Some(_) | None, _) => self.context.report.error(pos, &path, by_itself(&failure)),
-        }
-    }
-
-    /// As above, at the key of the service that it is about.
-    fn make_service(&mut self, made: Result<Txn, Refusal>, key: &str, place: (Pos, String)) {
-        let Some(failure) = self.refusal(made) else { return };
-        let part = part(&failure);
-        let service = self.context.root.get("services").and_then(|services| services.get(key));
-        let node = part.and_then(|(part, _)| service?.get(part));
-        // The one way or the other to say on which networks it is.
-        let part = match (part, node) {
-            (Some(("networks", words)), None) => Some(("network_mode", words)),
-            (part, _) => part,
-        };
-        let node = node.or_else(|| service?.get(part?.0));
-        match (part, node) {
-            (Some((part, words)), Some(node)) => {
-                self.context.report.error(node.pos, &join(&place.1, part), words.to_owned());
-            }
-            (Some(_) | None, _) => self.context.report.error(place.0, &place.1, by_itself(&failure)),
-        }
+        let (section, key) = path.split_once('.').unwrap_or((&path, ""));
+        let declared = self.context.root.get(section).and_then(|members| members.as_map()?.entry(key));
+        let implied = Entry { key: key.to_owned(), pos, node: Node::new(pos, Value::Null) };
+        let (pos, path, message) = locate(section, declared.unwrap_or(&implied), &failure);
+        self.context.report.error(pos, &path, message);
     }
 
     /// Where each final name of a section is declared.
@@ -180,6 +100,13 @@ impl Rehearsal<'_, '_> {
                 self.context.report.error(place.0, &place.1, message);
                 continue;
             }
+            let key = place.1.strip_prefix("networks.").unwrap_or_default();
+            if let Some(entry) = self.context.root.get("networks").and_then(|networks| networks.as_map()?.entry(key)) {
+                for warning in swarm_core::spec::ignored_in_network(&spec) {
+                    let (pos, path, message) = locate("networks", entry, &warning);
+                    self.context.report.warn(pos, &path, message);
+                }
+            }
             let id = NetworkId(self.id());
             let made = match predefined_networks([id; 3]).into_iter().find(|network| network.spec.name == spec.name) {
                 Some(there) if stack.external_networks.contains(&spec.name) => {
@@ -187,7 +114,7 @@ impl Rehearsal<'_, '_> {
                 }
                 Some(_) | None => create_network(&self.store.view(), spec, id, NOW),
             };
-            self.make_network(made, place);
+            self.make(made, place);
         }
     }
 
@@ -242,8 +169,7 @@ impl Rehearsal<'_, '_> {
                         }
                     }
                     let made = alone.and_then(|()| create_service(&view, spec, id, NOW));
-                    let key = service.spec.name.strip_prefix(&format!("{}_", stack.name)).unwrap_or_default();
-                    self.make_service(made, key, place);
+                    self.make(made, place);
                 }
                 Err(unknown) => self.context.report.error(place.0, &place.1, unknown.to_string()),
             }

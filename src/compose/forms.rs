@@ -139,7 +139,7 @@ fn range(text: &str) -> Result<(u16, u16), String> {
 /// `[[IP:][PUBLISHED[-LAST]]:]TARGET[-LAST][/PROTOCOL]`. In docker's order: by target as text, then by published port.
 fn short_ports(text: &str) -> Result<Vec<Port>, String> {
     let (rest, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
-    let protocol = protocol.to_ascii_lowercase();
+    let protocol = if protocol.is_empty() { "tcp".to_owned() } else { protocol.to_ascii_lowercase() };
     if Protocol::named(&protocol).is_none() {
         return Err("the protocol must be tcp, udp or sctp".to_owned());
     }
@@ -191,7 +191,11 @@ pub(crate) fn volumes(normal: &mut Normal<'_>, node: Node, path: &str) -> Option
     Some(Node::new(node.pos, Value::List(out)))
 }
 
-fn check_mount(normal: &mut Normal<'_>, mount: Node, here: &str) -> Option<Node> {
+fn check_mount(normal: &mut Normal<'_>, mut mount: Node, here: &str) -> Option<Node> {
+    if let Some(kind) = mount.as_map_mut().and_then(|map| map.get_mut("type")) {
+        let written = kind.as_text().unwrap_or_default().to_ascii_lowercase();
+        *kind = Node::text(kind.pos, if written.is_empty() { "volume" } else { &written });
+    }
     let text = |key| mount.get(key).and_then(Node::as_text).unwrap_or_default();
     let wrong = match text("type") {
         "" => Some("type is missing; use volume, bind or tmpfs"),
@@ -255,7 +259,7 @@ fn short_volume(normal: &mut Normal<'_>, text: &str, pos: Pos, here: &str) -> Op
     for option in sections.get(2).map(|options| options.split(',')).into_iter().flatten() {
         match option {
             "ro" => map.put("read_only", pos, flag()),
-            "rw" => {}
+            "rw" => _ = map.remove("read_only"),
             "nocopy" => map.put("volume", pos, super::normal::single("nocopy", flag())),
             option if PROPAGATIONS.contains(&option) => {
                 map.put("bind", pos, super::normal::single("propagation", Node::text(pos, option)));

@@ -139,7 +139,8 @@ impl Reader<'_> {
         }
         if named.is_none() {
             let full = format!("{}/.env", directory.trim_end_matches('/'));
-            let text = self.files.read(&full).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+            let text = self.files.read(&full).ok().map(|bytes| super::decode(&bytes)).transpose();
+            let text = text.map_err(|why| self.report.error(at, &path, format!("cannot read {full}: {why}"))).ok()?;
             sources.extend(text.map(|text| SourceFile { name: self.shown(&full), text }));
         }
         match variables(&sources, &around.env) {

@@ -25,19 +25,38 @@ const COLUMNS: usize = 64;
 /// stays as it is: a bracket that is never closed is best told of where the parser first stumbled.
 pub(super) fn moved(text: &str) -> Result<(Cow<'_, str>, BTreeMap<usize, usize>), TooDense> {
     let (mut out, mut shifts) = (Cow::Borrowed(text), BTreeMap::new());
-    let mut parsed = 0;
+    let (mut parsed, mut base) = (0, Cow::Borrowed(text));
     while parsed + out.len() <= BYTES_MAX {
         parsed += out.len();
         let Some(error) = first_error(&out)? else { return Ok((out, shifts)) };
-        let Some(lines) = too_far_left(&out, &error).filter(|lines| !shifts.contains_key(lines.start())) else { break };
-        shifts.extend(lines.map(|line| (line, COLUMNS)));
+        if let Some(lines) = too_far_left(&out, &error).filter(|lines| !shifts.contains_key(lines.start())) {
+            shifts.extend(lines.map(|line| (line, COLUMNS)));
+        } else {
+            let shift = shifts.get(&error.marker().line()).copied().unwrap_or_default();
+            let Some(strict) = respelled(&base, &error, shift) else { break };
+            base = Cow::Owned(strict);
+        }
         if shifts.len() * COLUMNS > BYTES_MAX {
             break;
         }
         let blanks = |number| " ".repeat(shifts.get(&number).copied().unwrap_or_default());
-        out = text.split_inclusive('\n').zip(1..).map(|(line, number)| blanks(number) + line).collect();
+        out = base.split_inclusive('\n').zip(1..).map(|(line, number)| blanks(number) + line).collect();
     }
     Ok((Cow::Borrowed(text), BTreeMap::new()))
+}
+
+/// Docker's parser also takes a bare dash in brackets, `[cat, -]`, and a comment that touches a quote or bracket. The
+/// text with the one that `error` is about in standard YAML; its line was moved by `shift` columns.
+fn respelled(text: &str, error: &ScanError, shift: usize) -> Option<String> {
+    let (old, new) = match error.info() {
+        info if info.starts_with("plain scalar cannot start with '-'") => ('-', "'-'"),
+        info if info.starts_with("comments must be separated") => ('#', " #"),
+        _ => return None,
+    };
+    let start: usize = text.split_inclusive('\n').take(error.marker().line().checked_sub(1)?).map(str::len).sum();
+    let (before, after) =
+        text.split_at(start + text[start..].char_indices().nth(error.marker().col().checked_sub(shift)?)?.0);
+    Some(format!("{before}{new}{}", after.strip_prefix(old)?))
 }
 
 /// The numbers of the lines that `error` wants further right; `None` for any other error.

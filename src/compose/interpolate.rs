@@ -16,6 +16,8 @@ const VALUE_BYTES_MAX: usize = 128 * 1024;
 /// Most unset variables of one value that are warned about.
 const UNSET_MAX: usize = 100;
 
+const STRAY_DOLLAR: &str = "has a $ that does not start a variable; write $$ for a dollar sign";
+
 pub(crate) type Environment = BTreeMap<String, String>;
 
 /// Expands all values below `node`. `path` is the node's own.
@@ -27,7 +29,17 @@ pub(crate) fn expand_tree(node: &mut Node, path: &str, env: &Environment, report
             }
             let mut unset = Vec::new();
             let mut expander = Expander { env, unset: &mut unset, keeps_others: false, inserted: 0 };
-            let result = expander.text(text, 0);
+            let mut result = expander.text(text, 0);
+            if result.as_ref().is_err_and(|error| error.ends_with(STRAY_DOLLAR))
+                && let Some((lenient, dropped)) = expander.like_docker(text)
+            {
+                if dropped {
+                    let message =
+                        "a $ that does not start a variable is dropped, as by docker stack; write $$ to keep it";
+                    report.warn(node.pos, path, message);
+                }
+                result = Ok(lenient);
+            }
             if report.spend(expander.inserted, node.pos, path).is_none() {
                 return;
             }
@@ -144,6 +156,35 @@ impl Expander<'_> {
         Ok(out)
     }
 
+    /// Reads a text that the specification rejects as `docker stack` does, if that accepts it: a default is literal and
+    /// ends at the first `}`, and a stray `$` is dropped provided that a variable follows. Also whether one was dropped.
+    fn like_docker(&mut self, text: &str) -> Option<(String, bool)> {
+        self.unset.clear();
+        let (mut out, mut rest, mut dropped, mut is_pardoned) = (String::new(), text, false, true);
+        while let Some((before, after)) = rest.split_once('$') {
+            out.push_str(before);
+            rest = after;
+            let len = name_len(after);
+            if let Some(after) = after.strip_prefix('$') {
+                out.push('$');
+                rest = after;
+            } else if let Some(inside) = after.strip_prefix('{') {
+                let (inside, after) = inside.split_once('}')?;
+                out.push_str(&self.braced(&inside.replace('$', "$$"), text, 0).ok()?);
+                (rest, is_pardoned) = (after, true);
+            } else if len > 0 {
+                out.push_str(&self.plain(&after[..len]));
+                (rest, is_pardoned) = (&after[len..], true);
+            } else {
+                (dropped, is_pardoned) = (true, false);
+            }
+            if out.len() > VALUE_BYTES_MAX {
+                return None;
+            }
+        }
+        is_pardoned.then(|| (out + rest, dropped))
+    }
+
     fn plain(&mut self, name: &str) -> String {
         let value = self.env.get(name).cloned().unwrap_or_else(|| {
             if self.unset.len() < UNSET_MAX {
@@ -184,5 +225,5 @@ impl Expander<'_> {
 }
 
 fn bad(text: &str) -> String {
-    format!("\"{}\" has a $ that does not start a variable; write $$ for a dollar sign", brief(text))
+    format!("\"{}\" {STRAY_DOLLAR}", brief(text))
 }

@@ -19,6 +19,7 @@ mod dotenv;
 mod dry_run;
 mod emit;
 mod extends;
+mod fields;
 mod forms;
 mod gpus;
 mod host;
@@ -28,6 +29,7 @@ mod interpolate;
 mod lookahead;
 mod marks;
 mod merge;
+mod near_miss;
 mod networks;
 mod normal;
 mod origin;
@@ -46,6 +48,7 @@ mod stack;
 mod stateful;
 #[cfg(test)]
 mod tests;
+mod text;
 mod units;
 mod unsupported;
 mod unused;
@@ -53,8 +56,10 @@ mod value;
 mod words;
 
 pub use dotenv::{Variables, variables};
+pub use fields::Places;
 pub use report::{ComposeError, Note, Warning};
 pub use stack::{Attachment, FileUse, Lookup, Stack, StackService, UnknownName};
+pub use text::{NotText, decode, lookalike};
 
 use include::Trail;
 use interpolate::Environment;
@@ -86,12 +91,17 @@ pub trait Files {
     fn directory(&self) -> &str;
     /// Content of the file at the absolute `path`; the error in words ("No such file or directory").
     fn read(&self, path: &str) -> Result<Vec<u8>, String>;
+    /// Whether a variable is in the caller's own environment, and not only in a file such as `.env`.
+    fn is_exported(&self, _name: &str) -> bool {
+        true
+    }
 }
 
 /// A stack, and what was said about its files.
 #[derive(Clone, Debug)]
 pub struct Loaded {
     pub stack: Stack,
+    pub places: Places,
     pub warnings: Vec<Warning>,
 }
 
@@ -117,11 +127,12 @@ pub fn load(
     let env = &*project::with_name(name, files, env);
     let name = name.or_else(|| project::name(env));
     let stack = document(files, env, reader, true, &mut report)
-        .and_then(|(root, origins)| stack::build(&root, name, &origins, reader, &mut report));
+        .and_then(|(root, origins)| Some((stack::build(&root, name, &origins, reader, &mut report)?, root)));
+    let names = report.files.clone();
     let warnings = report.finish()?;
     // A reader that gave up without a word would be a bug of ours; say so instead of panicking.
-    let stack = stack.ok_or_else(|| vec![incomplete(files)])?;
-    Ok(Loaded { stack, warnings })
+    let (stack, root) = stack.ok_or_else(|| vec![incomplete(files)])?;
+    Ok(Loaded { places: Places { stack: stack.name.clone(), root, files: names }, stack, warnings })
 }
 
 /// The canonical form of the merged files, as `docker stack config` prints it; ports keep their `host_ip`.

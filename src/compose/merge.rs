@@ -51,6 +51,15 @@ fn apart(base: &Node, over: &Node) -> bool {
     base.is_reset() || over.mark != Mark::Plain
 }
 
+/// An external object becomes one that the stack creates, or the reverse: nothing of the earlier definition applies.
+fn changes_owner(base: &Node, over: &Node) -> bool {
+    let has = |node: &Node, key: &str| node.get(key).is_some_and(|value| !value.is_zero());
+    match has(base, "external") {
+        true => !has(over, "external") && ["file", "content", "environment", "driver"].iter().any(|key| has(over, key)),
+        false => has(over, "external") && !has(base, "x-placement") && !has(base, "x-policy"),
+    }
+}
+
 fn value(kind: &Kind, how: Merge, mut base: Node, over: Node) -> Node {
     if over.is_null() {
         return base;
@@ -81,7 +90,13 @@ fn value(kind: &Kind, how: Merge, mut base: Node, over: Node) -> Node {
     }
     match kind {
         Kind::Object(keys) | Kind::ObjectOrNull(keys) => merge(keys, base, over),
-        Kind::Members(member) => named(base, over, |old, new| value(member, Merge::Deep, old, new)),
+        Kind::Members(member) => {
+            named(
+                base,
+                over,
+                |old, new| if changes_owner(&old, &new) { new } else { value(member, Merge::Deep, old, new) },
+            )
+        }
         Kind::ServiceNetworks => {
             named(base, over, |old, new| if new.is_null() { old } else { merge(super::schema::ATTACHMENT, old, new) })
         }

@@ -7,7 +7,7 @@ use super::parse::brief;
 use super::report::{Report, closest};
 use super::schema::{Key, Kind, Standing};
 use super::value::{Entry, Map, Node, Pos, Value};
-use super::{forms, units, words};
+use super::{forms, near_miss, schema, units, words};
 
 /// Brings `node` into the form of `kind`. `None`: it is wrong, and `report` says why.
 pub(crate) fn normal(kind: &Kind, node: Node, path: &str, report: &mut Report) -> Option<Node> {
@@ -164,8 +164,8 @@ impl Normal<'_> {
     fn choice(&mut self, words: &[&str], node: Node, path: &str) -> Option<Node> {
         let node = self.text(node, path)?;
         let text = node.as_text().unwrap_or_default();
-        if text.is_empty() || words.contains(&text) {
-            return Some(node);
+        if let Some(word) = words.iter().chain(&[""]).find(|word| word.eq_ignore_ascii_case(text)) {
+            return Some(Node::text(node.pos, *word));
         }
         let message = format!("must be one of {}, got \"{}\"", words.join(", "), brief(text));
         self.report.error(node.pos, path, message);
@@ -176,8 +176,12 @@ impl Normal<'_> {
         let Some(text) = node.as_text() else {
             return if node.is_null() { Some(node) } else { self.list(&Kind::Text, node, path) };
         };
-        match words::split(text) {
+        match words::split_like_docker(text) {
             Ok(words) => {
+                if words::split(text).is_ok_and(|plain| plain != words) {
+                    let message = "a backslash is removed or a # starts a comment, as with docker stack; write the command as a list to keep them";
+                    self.report.warn(node.pos, path, message);
+                }
                 let words = words.into_iter().map(|word| Node::text(node.pos, word)).collect();
                 Some(Node::new(node.pos, Value::List(words)))
             }
@@ -263,7 +267,11 @@ impl Normal<'_> {
         };
         let mut out = Map::default();
         let mut good = true;
-        for entry in map.0 {
+        for mut entry in map.0 {
+            let known = keys.iter().find(|key| schema::is_open(keys) && key.name.eq_ignore_ascii_case(&entry.key));
+            if let Some(known) = known.filter(|known| out.get(known.name).is_none()) {
+                known.name.clone_into(&mut entry.key);
+            }
             let here = join(path, &entry.key);
             match self.member(keys, entry.node, &entry.key, entry.pos, &here) {
                 Some(node) => out.0.push(Entry { key: entry.key, pos: entry.pos, node }),
@@ -276,9 +284,20 @@ impl Normal<'_> {
     fn member(&mut self, keys: &[Key], node: Node, name: &str, pos: Pos, path: &str) -> Option<Node> {
         let Some(key) = keys.iter().find(|key| key.name == name) else {
             if name.starts_with("x-") {
+                // At the top, names such as x-volumes are customary for fragments.
+                let plain = || near_miss::plain(keys, name).filter(|_| path != name);
+                let meant = near_miss::extension(keys, name).or_else(plain);
+                let is_fragment = path == name && self.report.anchored.contains(&node.pos);
+                if let Some(meant) = meant.filter(|_| !is_fragment && !node.is_reset()) {
+                    self.report.warn(pos, path, format!("unknown extension, ignored ({meant})"));
+                }
                 return Some(node);
             }
-            self.unknown(keys, name, pos, path);
+            if schema::is_open(keys) {
+                self.report.warn(pos, path, format!("ignored: {}", Self::unknown(keys, name)));
+                return Some(node);
+            }
+            self.report.error(pos, path, Self::unknown(keys, name));
             return None;
         };
         if node.is_reset() {
@@ -297,15 +316,15 @@ impl Normal<'_> {
         self.value(&key.kind, node, path)
     }
 
-    fn unknown(&mut self, keys: &[Key], name: &str, pos: Pos, path: &str) {
+    fn unknown(keys: &[Key], name: &str) -> String {
         let names = keys.iter().filter(|key| !matches!(key.standing, Standing::Refused(_))).map(|key| key.name);
         // A word of several, as `cpu` of `cpu_percent`, is no slip of the keyboard.
         let longer = names.clone().find(|known| known.strip_prefix(name).is_some_and(|rest| rest.starts_with('_')));
-        let message = match closest(name, names).or(longer) {
-            Some(meant) => format!("unknown key (did you mean {meant}?)"),
+        let meant = closest(&name.to_lowercase(), names).or(longer).map(|meant| format!("did you mean {meant}?"));
+        match meant.or_else(|| near_miss::extension(keys, name)) {
+            Some(meant) => format!("unknown key ({meant})"),
             None => "unknown key; remove it, or begin its name with x-".to_owned(),
-        };
-        self.report.error(pos, path, message);
+        }
     }
 
     pub(super) fn members(&mut self, member: &Kind, node: Node, path: &str) -> Option<Node> {

@@ -6,7 +6,8 @@
 
 use super::budget::{VALUE_BYTES, cost};
 use super::indent;
-use super::report::Report;
+use super::report::{Lookalike, NOTES_MAX, Report};
+use super::text::lookalike;
 use super::value::{Entry, Map, Mark, Node, Pos, Value};
 use saphyr_parser::{Event, Parser, ScalarStyle, Tag};
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,6 +60,7 @@ pub(crate) fn parse(text: &str, file: usize, report: &mut Report) -> Option<Node
     }
     // Editors put a byte order mark there; it is no part of the first key.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    report.lookalikes.extend(lookalikes(text, file).take(NOTES_MAX));
     let Ok((text, moved)) = indent::moved(text) else {
         let message = "one value or [...] or {...} has more than 250000 tokens; use block style, or move it to a file";
         report.error(top, "", message);
@@ -79,6 +81,10 @@ pub(crate) fn parse(text: &str, file: usize, report: &mut Report) -> Option<Node
             }
         };
         let pos = builder.pos(&span.start);
+        if matches!(&event, Event::Scalar(_, style, ..) if *style != ScalarStyle::Plain) {
+            let end = builder.pos(&span.end).max(pos);
+            builder.report.lookalikes.range_mut(pos..end).for_each(|(_, found)| found.is_quoted = true);
+        }
         match event {
             Event::DocumentStart(_) => {
                 documents += 1;
@@ -103,6 +109,22 @@ pub(crate) fn parse(text: &str, file: usize, report: &mut Report) -> Option<Node
         return None;
     }
     builder.root
+}
+
+/// The first look-alike character of each line, outside comments.
+fn lookalikes(text: &str, file: usize) -> impl Iterator<Item = (Pos, Lookalike)> {
+    let lines = text.lines().zip(1..).filter(|(text, _)| !text.is_ascii() && !text.trim_ascii_start().starts_with('#'));
+    lines.filter_map(move |(text, line)| {
+        let (at, message) = lookalike(text.split(" #").next()?)?;
+        let (before, after) = text.split_at(at);
+        let ends_key = before.ends_with(':') && !before.contains(": ") && !before.contains('=');
+        let is_in_key = !before.contains([':', '=']) && after.contains(": ") && !before.trim_start().contains(' ');
+        let is_syntax = before.trim_matches([' ', '-']).is_empty() || ends_key || is_in_key;
+        Some((
+            Pos { file, line, column: before.chars().count() + 1 },
+            Lookalike { message, is_quoted: false, is_syntax },
+        ))
+    })
 }
 
 /// Reading stopped; the report says why.
@@ -231,6 +253,7 @@ impl Builder<'_> {
     fn finish(&mut self, node: Node, anchor: usize) -> Result<(), Stopped> {
         self.count(1, VALUE_BYTES, node.pos)?;
         if anchor != 0 {
+            self.report.anchored.insert(node.pos);
             let size = node.size();
             self.count(size, cost(&node), node.pos)?;
             self.anchors.insert(anchor, (node.clone(), size));
@@ -352,6 +375,7 @@ fn resolve(text: &str) -> Value {
         if floating
             && digits.bytes().any(|b| b.is_ascii_digit())
             && let Ok(value) = number.parse::<f64>()
+            && value.is_finite()
         {
             return Value::Float(value);
         }
@@ -364,7 +388,7 @@ fn integer(text: &str) -> Option<i64> {
         Some(rest) => (true, rest),
         None => (false, text.strip_prefix('+').unwrap_or(text)),
     };
-    if digits.starts_with(['-', '+']) {
+    if digits.contains(['-', '+']) {
         return None;
     }
     let lower = digits.to_ascii_lowercase();

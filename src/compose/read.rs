@@ -123,8 +123,7 @@ impl<'a> Reader<'a> {
         };
         self.files_left = left;
         self.report.spend(0, at, path)?;
-        let text =
-            self.files.read(full).and_then(|bytes| String::from_utf8(bytes).map_err(|_| "not valid UTF-8".to_owned()));
+        let text = self.files.read(full).and_then(|bytes| super::decode(&bytes).map_err(|why| why.to_string()));
         match text {
             Ok(text) => {
                 let bytes = self.report.budget.cost_of_reading(full, text.len());

@@ -4,7 +4,7 @@
 
 use super::budget::{Budget, EXPANDED_BYTES_MAX};
 use super::value::Pos;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Most errors, and most warnings, kept of one run; a person reads no more, and a hostile file must not grow them without end.
@@ -54,10 +54,24 @@ impl fmt::Display for Warning {
     }
 }
 
+/// A character of a file that looks like another.
+#[derive(Debug)]
+pub(crate) struct Lookalike {
+    pub message: String,
+    /// In quotes or a block of text, where it may be meant.
+    pub is_quoted: bool,
+    /// Where the line's structure is decided, so that the file cannot mean what it seems to.
+    pub is_syntax: bool,
+}
+
 /// Collects notes.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
-    files: Vec<String>,
+    pub files: Vec<String>,
+    /// Values that have an anchor: their `x-` key only holds them for aliases.
+    pub anchored: BTreeSet<Pos>,
+    /// Look-alike characters, reported at the end: as the likely cause if there are errors, else as warnings.
+    pub lookalikes: BTreeMap<Pos, Lookalike>,
     errors: Vec<(Pos, Note)>,
     warnings: Vec<(Pos, Note)>,
     seen: BTreeSet<(Pos, String)>,
@@ -125,6 +139,15 @@ impl Report {
 
     /// The errors if there are any, else the warnings; each in the order of the files.
     pub fn finish(mut self) -> Result<Vec<Warning>, Vec<ComposeError>> {
+        let failed = self.failed();
+        for (pos, found) in std::mem::take(&mut self.lookalikes) {
+            let has_error = self.errors.iter().any(|(at, _)| (at.file, at.line) == (pos.file, pos.line));
+            if has_error || (!found.is_quoted && (failed || found.is_syntax)) {
+                self.error(pos, "", found.message);
+            } else if !found.is_quoted {
+                self.warn(pos, "", found.message);
+            }
+        }
         if self.failed() {
             self.errors.sort_by_key(|(pos, _)| *pos);
             return Err(self.errors.into_iter().map(|(_, note)| ComposeError(note)).collect());

@@ -68,7 +68,8 @@ impl Resolver<'_> {
                     return;
                 }
                 read.and_then(|bytes| {
-                    seccomp::compact(&String::from_utf8_lossy(&bytes)).map_err(|error| format!("{full}: {error}"))
+                    let text = super::decode(&bytes).map_err(|why| format!("cannot read {full}: {why}"))?;
+                    seccomp::compact(&text).map_err(|error| format!("{full}: {error}"))
                 })
             };
             match profile {
@@ -92,9 +93,15 @@ impl Resolver<'_> {
             .iter()
             .filter(|e| !others.contains(&e.key.as_str()) && !e.key.starts_with("x-") && !e.node.is_zero())
             .collect();
-        if let Some(odd) = odd.first() {
-            let message = format!("{} cannot be set on an external resource, which already exists", odd.key);
-            self.report.error(odd.pos, path, message);
+        for odd in odd {
+            // Docker rejects these on a volume and ignores them elsewhere.
+            if path.starts_with("volumes.") {
+                let message = format!("{} cannot be set on an external resource, which already exists", odd.key);
+                self.report.error(odd.pos, path, message);
+                break;
+            }
+            let message = format!("{} is ignored for an external resource, which already exists", odd.key);
+            self.report.warn(odd.pos, path, message);
         }
         if let Some(driver) = member.entry("template_driver").filter(|entry| !entry.node.is_zero()) {
             let message =
@@ -143,10 +150,27 @@ impl Resolver<'_> {
         }
         let own = service.get("environment").cloned();
         let mut all = Map::from_entries(all.into_iter().chain(own.iter().flat_map(Node::entries).cloned()));
+        self.fill_empty(&mut all, path);
         self.fill(&mut all);
         // What the service resets or overrides is gone from the earlier files already; their environment files stay.
         if let Some(pos) = own.as_ref().or(files.as_ref()).map(|node| node.pos) {
             service.put("environment", pos, Node::new(pos, Value::Map(all)));
+        }
+    }
+
+    /// `docker stack` takes an empty value for a missing one if the caller exports the variable.
+    fn fill_empty(&mut self, variables: &mut Map, path: &str) {
+        for entry in variables.0.iter_mut().filter(|entry| entry.node.as_text() == Some("")) {
+            let value = self.origins.first.env.get(&entry.key).filter(|value| !value.is_empty());
+            if let Some(value) = value.filter(|_| self.files.is_exported(&entry.key))
+                && self.report.spend(value.len(), entry.pos, "").is_some()
+            {
+                let name = brief(&entry.key);
+                let message =
+                    format!("{name} is empty, so it takes its value from your environment, as with docker stack");
+                self.report.warn(entry.pos, &join(path, "environment"), message);
+                entry.node = Node::text(entry.node.pos, value.clone());
+            }
         }
     }
 
@@ -240,9 +264,17 @@ impl Resolver<'_> {
             Ok(bytes) if bytes.len() > ENV_FILE_BYTES_MAX => {
                 Err(format!("{full} is longer than {ENV_FILE_BYTES_MAX} bytes"))
             }
-            Ok(bytes) => match String::from_utf8(bytes) {
-                Ok(text) => words::env_file(&text).map_err(|(line, why)| format!("{}:{line}: {why}", brief(&full))),
-                Err(_) => Err(format!("{full} is not valid UTF-8")),
+            Ok(bytes) => match super::decode(&bytes) {
+                Ok(text) => {
+                    let values = text.lines().zip(1..).filter(|(text, _)| !text.trim_start().starts_with('#'));
+                    for (line, (_, why)) in
+                        values.filter_map(|(text, line)| Some((line, super::lookalike(text.trim_start())?)))
+                    {
+                        self.report.warn(file.pos, path, format!("{}:{line}: {why}", brief(&full)));
+                    }
+                    words::env_file(&text).map_err(|(line, why)| format!("{}:{line}: {why}", brief(&full)))
+                }
+                Err(why) => Err(format!("cannot read {full}: {why}")),
             },
         };
         lines.unwrap_or_else(|message| {

@@ -145,6 +145,11 @@ const fn refused(name: &'static str, instead: &'static str) -> Key {
     key
 }
 
+/// Whether Docker's schema leaves a mapping open: it matches its keys in any case and ignores unknown ones.
+pub(crate) fn is_open(keys: &[Key]) -> bool {
+    [FILE_REFERENCE, MOUNT_BIND, MOUNT_VOLUME, MOUNT_TMPFS, EXTERNAL].iter().any(|open| std::ptr::eq(*open, keys))
+}
+
 /// The file.
 pub(crate) static TOP: &[Key] = &[
     key("version", Text),
@@ -360,7 +365,7 @@ static ROLLBACK: &[Key] = &[
 
 static RESOURCES: &[Key] = &[kept("limits", Object(LIMITS)), kept("reservations", Object(RESERVATIONS))];
 
-static LIMITS: &[Key] = &[key("cpus", Scalar), key("memory", Bytes), key("pids", Count)];
+static LIMITS: &[Key] = &[key("cpus", Scalar), key("memory", Bytes), key("pids", Int)];
 
 static RESERVATIONS: &[Key] = &[
     key("cpus", Scalar),

@@ -46,13 +46,21 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     stateful::apply_placement(context, deploy, &at, &mut container.mounts);
     let mut resources = resources(context, node, &path);
     gpus::reserve(&mut resources.reservations.generic, gpus.count);
-    let spec = ServiceSpec {
+    let mut restart = restart(context, node, deploy, &path, is_job);
+    if is_job && restart.condition == RestartCondition::Any {
+        let long = deploy.and_then(|deploy| deploy.get("restart_policy")?.get("condition"));
+        let key = if long.is_some() { "deploy.restart_policy.condition" } else { "restart" };
+        let pos = long.or(node.get("restart")).map_or(entry.pos, |written| written.pos);
+        context.report.warn(pos, &join(&path, key), "a job's completed tasks are never restarted; on-failure is used");
+        restart.condition = RestartCondition::OnFailure;
+    }
+    let mut spec = ServiceSpec {
         name: format!("{}_{}", context.stack, entry.key),
         labels,
         task: TaskSpec {
             container,
             resources,
-            restart: restart(context, node, deploy, &path, is_job),
+            restart,
             placement: Placement {
                 priority: priority(
                     context,
@@ -83,13 +91,18 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     for key in ["update_config", "rollback_config"] {
         if let Some(node) = deploy.and_then(|deploy| deploy.get(key)).filter(|_| is_job) {
             let message = format!("jobs have no rolling updates; remove {key}");
-            context.report.error(node.pos, &join(&at, key), message);
+            // Docker rejects the first and ignores the second.
+            match key {
+                "update_config" => context.report.error(node.pos, &join(&at, key), message),
+                _ => context.report.warn(node.pos, &join(&at, key), format!("ignored: {message}")),
+            }
+            spec.rollback = None;
         }
     }
     let networks = networks::attachments(context, entry, &path);
     let secrets = file_uses(context, node, "secrets", &path);
     let configs = file_uses(context, node, "configs", &path);
-    StackService { spec, networks, secrets, configs }
+    StackService { spec, has_replicas: count(deploy, "replicas").is_some(), networks, secrets, configs }
 }
 
 /// `true`, or for how long a task may go on without word of the managers.
@@ -139,7 +152,7 @@ fn resources(context: &mut Context<'_>, service: &Node, path: &str) -> ResourceR
     ResourceRequirements {
         limit_nano_cpus: cpus(context, limits, &join(at, "limits")),
         limit_memory_bytes: memory(limits),
-        limit_pids: limits.and_then(|node| node.get("pids")).and_then(Node::as_int).unwrap_or(0),
+        limit_pids: limits.and_then(|node| node.get("pids")).and_then(Node::as_int).unwrap_or(0).max(0),
         reservations: Resources {
             nano_cpus: cpus(context, reservations, &join(at, "reservations")),
             memory_bytes: memory(reservations),
@@ -247,12 +260,21 @@ fn placement(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Placem
     }
     Placement {
         constraints: texts(node, "constraints"),
-        spread: preferences.map(|item| text(item, "spread")).filter(|spread| !spread.is_empty()).collect(),
+        spread: preferences.map(|item| spread(&text(item, "spread"))).filter(|spread| !spread.is_empty()).collect(),
         max_replicas_per_node: count(Some(node), "max_replicas_per_node").unwrap_or(0),
         platforms: Vec::new(),
         priority: 0,
         replace_after: None,
     }
+}
+
+/// The words before the label may be in any case.
+fn spread(written: &str) -> String {
+    let parts = written.splitn(3, '.').zip(0..);
+    parts
+        .map(|(part, at)| if at < 2 { part.to_ascii_lowercase() } else { part.to_owned() })
+        .collect::<Vec<_>>()
+        .join(".")
 }
 
 /// `linux/arm64`, `linux/arm/v7`, `linux` or `arm64`: the nodes a service may run on. An image of the node's own kind is

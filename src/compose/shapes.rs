@@ -15,7 +15,7 @@ impl Normal<'_> {
             Value::Map(map) => {
                 let mut entries = map.0;
                 entries.sort_by(|a, b| a.key.cmp(&b.key));
-                for entry in entries {
+                for entry in entries.into_iter().filter(|entry| entry.node.is_reset() || !entry.node.is_null()) {
                     let here = join(path, &entry.key);
                     if entry.node.is_reset() {
                         let message = "a single host cannot be reset; replace all of extra_hosts with !override";
@@ -160,7 +160,9 @@ impl Normal<'_> {
 
     pub(super) fn file_mode(&mut self, node: Node, path: &str) -> Option<Node> {
         let mode = match &node.value {
-            Value::Text { text, .. } => i64::from_str_radix(text.trim_start_matches("0o"), 8).ok(),
+            Value::Text { text, .. } => {
+                i64::from_str_radix(text.trim_start_matches("0o"), 8).or_else(|_| text.parse()).ok()
+            }
             Value::Null | Value::Bool(_) | Value::Int(_) | Value::Float(_) | Value::List(_) | Value::Map(_) => {
                 node.as_int()
             }

@@ -43,6 +43,8 @@ pub struct Stack {
 pub struct StackService {
     /// Complete but for `task.networks`, `task.container.secrets` and `.configs`, which are empty.
     pub spec: ServiceSpec,
+    /// The files give a replica count. Without one, a service that exists keeps the count that it has.
+    pub has_replicas: bool,
     pub networks: Vec<Attachment>,
     pub secrets: Vec<FileUse>,
     pub configs: Vec<FileUse>,

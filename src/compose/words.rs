@@ -6,6 +6,16 @@ const WORDS_MAX: usize = 50_000;
 /// Splits a command as a POSIX shell does: blanks separate, `'…'` is literal, in `"…"` a backslash escapes
 /// `$ " \` and the backquote, outside it escapes anything. No expansion.
 pub(crate) fn split(text: &str) -> Result<Vec<String>, &'static str> {
+    split_as(text, false)
+}
+
+/// Splits a command as `docker stack` does. Unlike in [`split`], a backslash escapes any character, also in `"…"`, an
+/// escaped line break stays, and a `#` that begins a word comments out the rest of its line.
+pub(crate) fn split_like_docker(text: &str) -> Result<Vec<String>, &'static str> {
+    split_as(text, true)
+}
+
+fn split_as(text: &str, docker: bool) -> Result<Vec<String>, &'static str> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
     let mut chars = text.chars();
@@ -25,9 +35,10 @@ pub(crate) fn split(text: &str) -> Result<Vec<String>, &'static str> {
                     }
                 }
             }
-            '"' => double_quoted(&mut chars, word.get_or_insert_default())?,
+            '"' => double_quoted(&mut chars, word.get_or_insert_default(), docker)?,
+            '#' if docker && word.is_none() => _ = chars.find(|c| *c == '\n'),
             '\\' => match chars.next() {
-                Some('\n') => {}
+                Some('\n') if !docker => {}
                 Some(c) => word.get_or_insert_default().push(c),
                 None => return Err("it ends in a backslash"),
             },
@@ -38,11 +49,12 @@ pub(crate) fn split(text: &str) -> Result<Vec<String>, &'static str> {
     Ok(words)
 }
 
-fn double_quoted(chars: &mut std::str::Chars<'_>, word: &mut String) -> Result<(), &'static str> {
+fn double_quoted(chars: &mut std::str::Chars<'_>, word: &mut String, docker: bool) -> Result<(), &'static str> {
     loop {
         match chars.next() {
             Some('"') => return Ok(()),
             Some('\\') => match chars.next() {
+                Some(c) if docker => word.push(c),
                 Some('\n') => {}
                 Some(c @ ('$' | '"' | '\\' | '`')) => word.push(c),
                 Some(c) => word.extend(['\\', c]),
@@ -68,6 +80,9 @@ pub(crate) fn env_file(text: &str) -> Result<Vec<Variable>, (usize, String)> {
         }
         let line = line.strip_prefix("export ").map_or(line, str::trim_start);
         let (key, value) = line.split_once('=').map_or((line, None), |(key, value)| (key, Some(value.to_owned())));
+        if let Some((_, why)) = super::lookalike(key) {
+            return Err((index + 1, why));
+        }
         // Blanks before the equals sign are part of no name.
         if key.is_empty() || key.contains([' ', '\t']) {
             return Err((index + 1, "expected NAME=value, with no whitespace in the name".to_owned()));

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-const UNITS: [(&str, u64); 7] = [
+const UNITS: [(&str, u64); 8] = [
     ("ns", 1),
     ("us", 1_000),
     ("µs", 1_000),
+    ("\u{3bc}s", 1_000), // The Greek letter; the line above has the micro sign.
     ("ms", 1_000_000),
     ("s", 1_000_000_000),
     ("m", 60_000_000_000),

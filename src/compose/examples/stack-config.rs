@@ -52,7 +52,7 @@ fn run() -> Result<(String, String), String> {
     let mut files = Vec::new();
     for name in names {
         let bytes = std::fs::read(&name).map_err(|error| format!("{name}: {error}\n"))?;
-        let text = String::from_utf8(bytes).map_err(|_| format!("{name}: no UTF-8 text\n"))?;
+        let text = compose::decode(&bytes).map_err(|why| format!("{name}: {why}\n"))?;
         files.push(SourceFile { name, text });
     }
     let first = files.first().map_or("", |file| file.name.as_str());

@@ -114,7 +114,11 @@ fn processors_are_chosen_by_share_and_by_number() {
     assert_eq!(task("cpuset: 1").resources.cpuset_cpus, "1");
     refused("cpuset: some", "services.web.cpuset: ", "is not a list such as 0-3,8");
     refused("cpu_shares: 1", "services.web.cpu_shares: ", "must be 2 to 262144");
-    refused("logging: {options: {max-size: much}}", "services.web.logging: ", "max-size: must be a size such as 10m");
+    refused(
+        "logging: {options: {max-size: much}}",
+        "services.web.logging.options.max-size: ",
+        "must be a size such as 10m",
+    );
 }
 
 #[test]

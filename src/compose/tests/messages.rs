@@ -36,10 +36,10 @@ fn a_probe_that_is_none_is_an_error_at_its_place() {
         "{test: 'tcp://:80', port: 1}",
         &format!("47: {place}.port: unknown key; remove it, or begin its name with x-"),
     );
-    let short = "Swarm.Readiness.Interval: 1ms is not between 100ms and 24h";
+    let short = "x-readiness.interval: 1ms is not between 100ms and 24h";
     let said = errors(&service("deploy: {x-readiness: {test: 'tcp://:80', interval: 1ms}}"));
     assert_eq!(said.len(), 1, "{said:?}");
-    assert!(said[0].contains("services.web.deploy: ") && said[0].contains(short), "{said:?}");
+    assert!(said[0].contains("services.web.deploy.") && said[0].contains(short), "{said:?}");
 }
 
 #[test]
@@ -224,23 +224,23 @@ fn what_the_cluster_would_refuse_is_refused_with_a_place() {
     let said = errors(&service("deploy: {placement: {constraints: [nowhere]}}"));
     assert!(said[0].starts_with("stack.yml:4:40: services.web.deploy.placement.constraints[0]: "), "{said:?}");
     let said = errors(&service("deploy: {resources: {limits: {memory: 1k}}}"));
-    assert!(said[0].contains("stack.yml:4:13: services.web.deploy: ") && said[0].contains("4MiB"), "{said:?}");
+    assert!(
+        said[0].contains("stack.yml:4:43: services.web.deploy.resources.limits.memory: ") && said[0].contains("4MiB"),
+        "{said:?}"
+    );
     let said =
         errors("services: {a: {image: a, networks: [n]}}\nnetworks: {n: {ipam: {config: [{subnet: 10.1.2.3/24}]}}}\n");
     assert!(
-        said[0].contains("stack.yml:2:22: networks.n.ipam: IPAM.Config[0].Subnet") && said[0].contains("10.1.2.0/24"),
+        said[0].contains("stack.yml:2:22: networks.n.ipam: invalid subnet") && said[0].contains("10.1.2.0/24"),
         "{said:?}"
     );
     let with =
         |network: &str| errors(&format!("services: {{a: {{image: a, networks: [n]}}}}\nnetworks: {{n: {network}}}\n"));
-    assert_eq!(
-        with("{driver_opts: {mtu: 1400}}"),
-        ["stack.yml:2:29: networks.n.driver_opts: Options.mtu: is not supported; the supported options are \
-             com.docker.network.driver.mtu and encrypted (overlay networks are always encrypted)",]
-    );
+    let said = warnings("services: {a: {image: a, networks: [n]}}\nnetworks: {n: {driver_opts: {mtu: 1400}}}\n");
+    assert!(said[0].starts_with("stack.yml:2:35: networks.n.driver_opts.mtu: ignored; "), "{said:?}");
     assert!(with("{enable_ipv4: false}")[0].starts_with("stack.yml:2:29: networks.n.enable_ipv4: "));
     let said = errors(&service("networks: {default: {driver_opts: {mtu: 1400}}}"));
-    let place = "stack.yml:4:15: services.web.networks: TaskTemplate.Networks[0].DriverOpts.mtu: is not supported";
+    let place = "stack.yml:4:15: services.web.networks: driver_opts.mtu: is not supported";
     assert_eq!(said, [place]);
 }
 
@@ -332,7 +332,7 @@ fn a_service_that_is_waited_for_must_be_there() {
 fn limits_of_autoscaling_that_cannot_be_kept_are_refused_at_their_service() {
     service_error(
         "deploy: {x-autoscale: {min: 3, max: 2, cpu_percent: 70}}",
-        "13: services.web.deploy: Swarm.Autoscale.Max: must be between Min (3) and 10000",
+        "41: services.web.deploy.x-autoscale.max: must be between min (3) and 10000",
     );
     service_error(
         "deploy: {x-autoscale: {max: 2, cpu: 70}}",

@@ -1,10 +1,12 @@
 //! Tests of the compose module as its callers see it: text in, stacks, canonical text and messages out.
 
 mod canonical;
+mod docker;
 mod extends;
 mod forms;
 mod host;
 mod include;
+mod interpolation;
 mod limits;
 mod marks;
 mod merging;
@@ -14,6 +16,7 @@ mod parsing;
 mod profiles;
 mod properties;
 mod reference;
+mod saved;
 mod specs;
 
 use super::*;

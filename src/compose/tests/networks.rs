@@ -46,18 +46,15 @@ fn a_service_is_in_the_network_of_another_of_the_stack() {
             "networks: [default]",
             "services.web.networks: a service with network_mode: service:db has no networks of its own",
         ),
-        (
-            "ports: ['80:80']",
-            "services.web.ports: the service shares the network namespace of shop_db (Swarm.NetworkOf)",
-        ),
+        ("ports: ['80:80']", "services.web.ports: the service shares the network namespace of shop_db (network_mode)"),
         ("hostname: box", "services.web.hostname: "),
         (
             "extra_hosts: ['a:192.0.2.1']",
             "services.web.extra_hosts: the service shares the network namespace of shop_db",
         ),
         ("dns: 192.0.2.1", "services.web.dns: the service shares the network namespace of shop_db"),
-        ("deploy: {placement: {constraints: [node.role==worker]}}", "services.web.deploy: TaskTemplate.Placement.Con"),
-        ("deploy: {update_config: {order: start-first}}", "services.web.deploy: UpdateConfig.Order: start-first would"),
+        ("deploy: {placement: {constraints: [node.role==worker]}}", "services.web.deploy.placement.constraints: "),
+        ("deploy: {update_config: {order: start-first}}", "services.web.deploy.update_config.order: start-first would"),
     ] {
         let said = errors(&with(lines));
         assert!(said.len() == 1 && said[0].contains(words), "{lines}: {said:?}");

@@ -98,7 +98,7 @@ fn sizes_are_powers_of_1024() {
     for (text, size) in cases {
         assert_eq!(units::bytes(text), Some(size), "{text}");
     }
-    for text in ["", "m", "-1", "1.5", "1x", "99999999999p"] {
+    for text in ["", "m", "-1", "inf", "1x", "99999999999p"] {
         assert_eq!(units::bytes(text), None, "{text}");
     }
     assert_eq!(units::nano_cpus("0.5"), Some(500_000_000));

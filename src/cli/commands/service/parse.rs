@@ -285,11 +285,20 @@ pub fn host(text: &str) -> Result<String> {
 
 /// Variables of a file: `KEY=VALUE` lines; a line `KEY` takes the value of this process, if there is one.
 pub fn env_file(path: &Path) -> Result<Vec<String>> {
-    let text = std::fs::read_to_string(path).map_err(|error| CliError::file("read", path, &error))?;
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim_start);
+    let bytes = std::fs::read(path).map_err(|error| CliError::file("read", path, &error))?;
+    let text =
+        compose::decode(&bytes).map_err(|why| CliError::usage(format!("cannot read {}: {why}", path.display())))?;
+    let lines = text.lines().map(str::trim_start).zip(1..);
     let mut out = Vec::new();
-    for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
+    for (line, number) in lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#')) {
         let key = line.split('=').next().unwrap_or("");
+        if let Some((at, why)) = compose::lookalike(line) {
+            let message = format!("{}:{number}: {why}", path.display());
+            if at < key.len() {
+                return Err(CliError::usage(message));
+            }
+            eprintln!("warning: {message}");
+        }
         if key.is_empty() || key.contains(char::is_whitespace) {
             return Err(CliError::usage(format!("{}: \"{line}\" is not KEY=VALUE", path.display())));
         }

@@ -87,6 +87,10 @@ impl<'a> Names<'a> {
     fn spec(&self, service: &StackService) -> Result<Value> {
         let spec = service.resolve(self).map_err(|error| CliError::usage(error.to_string()))?;
         let mut spec = api::json::write_service_spec(&spec);
+        if !service.has_replicas && spec.pointer("/Mode/Replicated").is_some() {
+            // The manager fills in the current count, in the same transaction.
+            set(&mut spec, "/Mode/Replicated", json!({}));
+        }
         for network in list_mut(&mut spec, "/TaskTemplate/Networks") {
             let name = self.name(text(network, "/Target")).map(str::to_owned);
             set(network, "/Target", name);
@@ -135,6 +139,7 @@ mod tests {
         let spec = &body["Services"][0]["TaskTemplate"];
         let targets: Vec<&str> =
             spec["Networks"].as_array().into_iter().flatten().map(|n| text(n, "/Target")).collect();
+        assert_eq!(body["Services"][0]["Mode"], json!({"Replicated": {}}), "no count was given");
         assert_eq!(targets, ["far", "shop_back"]);
         let secret = &spec["ContainerSpec"]["Secrets"][0];
         assert_eq!((text(secret, "/SecretName"), secret.get("SecretID")), ("shop_key", None));

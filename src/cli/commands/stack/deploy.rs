@@ -14,7 +14,7 @@ use crate::error::{CliError, Result};
 use crate::json::{int, list, set, text, texts};
 use crate::output::table::write_out;
 use clap::Args;
-use compose::{Canonical, Loaded, Stack};
+use compose::{Canonical, Loaded, Places, Stack};
 use serde_json::{Map, Value};
 
 #[derive(Debug, Args)]
@@ -83,22 +83,25 @@ impl DeployArgs {
         }
     }
 
-    pub(super) fn load(&self) -> Result<Stack> {
-        let Loaded { stack, warnings } = loaded(&self.files.read()?, self.stack.as_deref())?;
+    pub(super) fn load(&self) -> Result<(Stack, Places)> {
+        let Loaded { stack, places, warnings } = loaded(&self.files.read()?, self.stack.as_deref())?;
         warn(&warnings);
-        Ok(stack)
+        Ok((stack, places))
     }
 }
 
 pub async fn run(context: &Context, args: &DeployArgs) -> Result<()> {
     // Files that are wrong are told of before anything is asked of the daemon.
-    let stack = args.load()?;
+    let (stack, places) = args.load()?;
     let client = &context.client().await?;
     let mut body = args.body(client, &stack).await?;
     if args.with_registry_auth {
         set(&mut body, "/RegistryAuth", credentials(&stack).await);
     }
-    let told = client.post(&path(&stack.name, "/deploy"), &[], Some(&body)).await?;
+    let told = client
+        .post(&path(&stack.name, "/deploy"), &[], Some(&body))
+        .await
+        .map_err(|error| explained(&places, error))?;
     texts(&told, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
     write_out(&lines(&told, false));
     if args.detach {
@@ -126,6 +129,16 @@ impl DeployArgs {
         set(&mut body, "/Version", version);
         Ok(body)
     }
+}
+
+/// The error of a deploy request, with the file, line and key that it is about.
+pub(super) fn explained(places: &Places, mut error: CliError) -> CliError {
+    if let CliError::Daemon { message, .. } = &mut error
+        && let Some(explained) = places.explain(message)
+    {
+        *message = explained;
+    }
+    error
 }
 
 /// What must exist already does.

@@ -1,6 +1,6 @@
 //! `swarm stack diff`: what the files would change of what runs, by the names of the API.
 
-use super::deploy::DeployArgs;
+use super::deploy::{DeployArgs, explained};
 use super::files::FileArgs;
 use super::images::ImageArgs;
 use super::path;
@@ -38,10 +38,13 @@ pub struct DiffArgs {
 pub async fn run(context: &Context, args: DiffArgs) -> Result<()> {
     let DiffArgs { files, prune, images, stack } = args;
     let args = DeployArgs::planned(files, prune, images, stack);
-    let stack = args.load()?;
+    let (stack, places) = args.load()?;
     let client = &context.client().await?;
     let body = args.body(client, &stack).await?;
-    let told = client.post(&path(&stack.name, "/deploy"), &[("dryRun", Some("objects"))], Some(&body)).await?;
+    let told = client
+        .post(&path(&stack.name, "/deploy"), &[("dryRun", Some("objects"))], Some(&body))
+        .await
+        .map_err(|error| explained(&places, error))?;
     let mut out = String::new();
     for object in list(&told, "/Objects").iter().filter(|object| dry_run::differs(object)) {
         out += &dry_run::whole(object);

@@ -3,7 +3,7 @@
 use crate::error::{CliError, Result};
 use clap::Args;
 use compose::{ComposeError, Files, SourceFile, Warning, variables};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
@@ -36,11 +36,17 @@ const PROFILES: &str = "COMPOSE_PROFILES";
 /// Files below the directory of the first compose file.
 pub struct Disk {
     directory: String,
+    /// Names of the variables of this process.
+    exported: BTreeSet<String>,
 }
 
 impl Files for Disk {
     fn directory(&self) -> &str {
         &self.directory
+    }
+
+    fn is_exported(&self, name: &str) -> bool {
+        self.exported.contains(name)
     }
 
     fn read(&self, path: &str) -> std::result::Result<Vec<u8>, String> {
@@ -81,7 +87,7 @@ fn source(path: &Path) -> Result<SourceFile> {
         false => std::fs::File::open(path).map_err(|error| words(&error)).and_then(bounded),
     };
     let bytes = bytes.map_err(|why| CliError::usage(format!("cannot read {name}: {why}")))?;
-    let text = String::from_utf8(bytes).map_err(|_| CliError::usage(format!("{name} is not valid UTF-8")))?;
+    let text = compose::decode(&bytes).map_err(|why| CliError::usage(format!("cannot read {name}: {why}")))?;
     Ok(SourceFile { name, text })
 }
 
@@ -102,11 +108,12 @@ impl FileArgs {
         let directory = self.directory()?;
         let variables = variables(&self.env_sources(&env, &directory)?, &env).map_err(failure)?;
         warn(&variables.warnings);
+        let exported = env.into_keys().collect();
         let mut env = variables.environment;
         if !self.profiles.is_empty() {
             env.insert(PROFILES.to_owned(), self.profiles.join(","));
         }
-        Ok(Sources { files, env, disk: Disk { directory } })
+        Ok(Sources { files, env, disk: Disk { directory, exported } })
     }
 
     /// The files of variables: those that are named, else `.env` where there is one.

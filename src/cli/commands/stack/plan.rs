@@ -1,6 +1,6 @@
 //! `swarm stack plan`: what `stack deploy` would do, asked of the cluster in the same request and not done.
 
-use super::deploy::DeployArgs;
+use super::deploy::{DeployArgs, explained};
 use super::path;
 use crate::Context;
 use crate::commands::dry_run::{DRY_RUN, EndOptions};
@@ -28,8 +28,13 @@ pub struct PlanArgs {
 pub async fn run(context: &Context, args: PlanArgs) -> Result<()> {
     let PlanArgs { files, prune, images, end, stack } = args;
     let args = DeployArgs::planned(files, prune, images, stack);
-    let stack = args.load()?;
+    let (stack, places) = args.load()?;
     let client = &context.client().await?;
     let body = args.body(client, &stack).await?;
-    end.print(&client.post(&path(&stack.name, "/deploy"), &[DRY_RUN], Some(&body)).await?)
+    end.print(
+        &client
+            .post(&path(&stack.name, "/deploy"), &[DRY_RUN], Some(&body))
+            .await
+            .map_err(|error| explained(&places, error))?,
+    )
 }

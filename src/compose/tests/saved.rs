@@ -1,0 +1,58 @@
+//! Files as people save and paste them.
+
+use super::*;
+
+fn encodings(text: &str) -> Vec<Vec<u8>> {
+    let mut all = Vec::new();
+    for text in [text.to_owned(), format!("\u{feff}{text}"), text.replace('\n', "\r\n"), text.replace('\n', "\r")] {
+        all.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
+        all.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
+        all.push(text.chars().flat_map(|c| u32::from(c).to_le_bytes()).collect());
+        all.push(text.chars().flat_map(|c| u32::from(c).to_be_bytes()).collect());
+        all.push(text.into_bytes());
+    }
+    all
+}
+
+#[test]
+fn every_unicode_encoding_and_line_end_reads_alike_in_every_kind_of_file() {
+    let files = [
+        ("in.yml", "services:\n  web:\n    extends: {file: base.yml, service: base}\n    env_file: a.env\n"),
+        ("base.yml", "services:\n  base:\n    image: web:1\n    user: $WHO\n"),
+        (".env", "WHO=zoë\nB=1\n"),
+        ("a.env", "A=\u{1f600}\nB=2\n"),
+    ];
+    let read = |form: usize| {
+        let saved = files.map(|(name, text)| (format!("/project/{name}"), encodings(text).swap_remove(form)));
+        config(&sources(&["include: [in.yml]"]), &environment(), &Memory(saved.into())).unwrap().yaml
+    };
+    assert!(read(4).contains("zoë") && read(4).contains('\u{1f600}'));
+    (0..20).for_each(|form| assert_eq!(read(form), read(4), "{form}"));
+}
+
+#[test]
+fn what_is_not_unicode_is_rejected_with_its_line() {
+    for (bytes, cause) in [(&b"a: 1\r\nb: caf\xe9\n"[..], "Latin-1"), (b"a\0\n\0b", "UTF-16"), (b"ab\nc\0", "NUL")] {
+        let error = decode(bytes).unwrap_err().to_string();
+        assert!(error.starts_with("line 2: ") && error.contains(cause), "{error}");
+    }
+}
+
+#[test]
+fn pasted_characters_are_named_with_their_line() {
+    for (lines, cause) in [
+        ("user: a\n\u{a0}\u{a0}tty: true", "no-break space"),
+        ("environment:\n  \u{a0}A: b", "no-break space"),
+        ("user: a\nhostname:\u{a0}b", "no-break space"),
+        ("user: a\nt\u{200b}ty: true", "zero-width space"),
+        ("user: a\nports: ['80\u{200b}']", "zero-width space"),
+        ("ports:\n  - \u{201c}80:80\u{201d}", "curly quote"),
+    ] {
+        let found = errors(&service(lines));
+        assert!(found.iter().any(|error| error.starts_with("stack.yml:5:") && error.contains(cause)), "{found:?}");
+    }
+    assert!(warnings(&service("user: \u{201c}a\u{201d}"))[0].starts_with("stack.yml:4:11: a curly quote"));
+    assert_eq!(warnings(&service("user: 'a\u{a0}b' # c\u{a0}d\nlabels:\n  a: |\n    x\n    \u{a0}y")), [""; 0]);
+    let dotenv = [SourceFile { name: ".env".to_owned(), text: "A=1\n\u{200b}B=2".to_owned() }];
+    assert!(variables(&dotenv, &environment()).unwrap_err()[0].to_string().starts_with(".env:2:1: a zero-width space"));
+}
