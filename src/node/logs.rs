@@ -23,6 +23,8 @@ const DIAL: Duration = Duration::from_secs(3);
 const HOLD_BACK: Duration = Duration::from_millis(20);
 /// Records read ahead of a slow reader.
 const AHEAD: usize = 256;
+/// A longer line waits until the reader has taken all before it.
+const LONG_LINE_BYTES: usize = 32 << 10;
 
 /// A line and whose it is.
 pub type TaskLine = (TaskId, LogLine);
@@ -174,6 +176,10 @@ async fn read(stream: Stream, lines: mpsc::Sender<Followed<Result<TaskLine, Stri
             Err(error) => Followed::Item(Err(crate::error::chain(&error))),
         };
         let over = matches!(line, Followed::Item(Err(_)));
+        let is_long = matches!(&line, Followed::Item(Ok((_, line))) if line.data.len() > LONG_LINE_BYTES);
+        if is_long && lines.reserve_many(AHEAD).await.is_err() {
+            return;
+        }
         if lines.send(line).await.is_err() || over {
             return;
         }

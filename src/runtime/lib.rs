@@ -9,6 +9,7 @@ pub mod container;
 pub mod image;
 mod pieces;
 pub mod renewed;
+pub mod rootfs;
 pub mod seccomp;
 pub mod shim;
 pub mod signals;

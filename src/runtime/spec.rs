@@ -25,6 +25,10 @@ pub struct ContainerSpec {
     /// In the order in which they are mounted.
     pub mounts: Vec<Mount>,
     pub resources: Resources,
+    /// Docker's `--cgroup-parent`; empty is the daemon's.
+    pub cgroup_parent: String,
+    /// Whether its own cgroups are mounted read-write. `None`: if it is privileged.
+    pub writable_cgroups: Option<bool>,
     /// Names with or without `CAP_`, or `ALL`.
     pub cap_add: Vec<String>,
     pub cap_drop: Vec<String>,
@@ -77,6 +81,8 @@ impl Default for ContainerSpec {
             joined: JoinedNamespaces::default(),
             mounts: Vec::new(),
             resources: Resources::default(),
+            cgroup_parent: String::new(),
+            writable_cgroups: None,
             cap_add: Vec::new(),
             cap_drop: Vec::new(),
             privileged: false,
@@ -198,7 +204,8 @@ pub enum MountKind {
     /// A file or directory within a directory that containers write to, such as a volume's: nothing they put there leads
     /// out of it. It must exist.
     Within { directory: PathBuf, path: PathBuf },
-    /// Memory. `size` in bytes (`None`: half of the machine's memory), `mode` as in chmod (`None`: 1777).
+    /// Memory. `size` in bytes (`None`: half of the machine's memory), `mode` as in chmod (`None`: that of the
+    /// directory it covers, else 1777).
     Tmpfs { size: Option<u64>, mode: Option<u32>, options: Vec<String> },
 }
 

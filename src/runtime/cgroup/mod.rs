@@ -189,7 +189,7 @@ impl Cgroup {
                 }
             }
             Hierarchy::V2 { root } => {
-                self.enable_controllers(root)?;
+                self.enable_controllers(root, false)?;
                 self.set_limits(resources)?;
                 bpf::attach(&root.join(&self.path), devices)?;
             }
@@ -212,7 +212,7 @@ impl Cgroup {
     /// Moves a process into this cgroup in every hierarchy. For the shim itself, which has no limits.
     pub fn join(&self, pid: i32) -> Result<()> {
         if let Hierarchy::V2 { root } = &self.hierarchy {
-            self.enable_controllers(root)?;
+            self.enable_controllers(root, true)?;
         }
         for dir in self.directories() {
             let cpuset = dir.components().any(|part| part.as_os_str() == "cpuset");
@@ -243,7 +243,11 @@ impl Cgroup {
     /// Process ids inside, as this pid namespace sees them. Empty when the cgroup is gone.
     pub fn processes(&self) -> Vec<i32> {
         let mut pids: Vec<i32> = Vec::new();
-        for dir in self.directories().iter().flat_map(|dir| tree(dir)) {
+        let mut dirs = self.directories();
+        if let Hierarchy::V1 { mounts, .. } = &self.hierarchy {
+            dirs.truncate(mounts.len()); // The others also hold the shim's helpers.
+        }
+        for dir in dirs.iter().flat_map(|dir| tree(dir)) {
             let text = std::fs::read_to_string(dir.join("cgroup.procs")).unwrap_or_default();
             pids.extend(text.lines().filter_map(|line| line.parse::<i32>().ok()).filter(|pid| *pid > 0));
         }
@@ -372,7 +376,12 @@ impl Cgroup {
             let name = path.file_name()?.to_str()?.to_owned();
             Some((name, path.join(&self.path)))
         });
-        mounts.iter().map(|mount| (mount.name.clone(), mount.path.join(&self.path))).chain(named).collect()
+        // Programs look for `cpu,cpuacct` as `cpu`, too.
+        let views = mounts.iter().flat_map(|mount| {
+            let names = mount.name.split(',').filter(|name| *name != mount.name).chain([mount.name.as_str()]);
+            names.map(|name| (name.to_owned(), mount.path.join(&self.path)))
+        });
+        views.chain(named).collect()
     }
 
     fn directories(&self) -> Vec<PathBuf> {
@@ -396,11 +405,12 @@ impl Cgroup {
 
     /// Makes the directories and turns the controllers on for every level above the leaf, which holds the processes
     /// (cgroup-v2.rst, "No Internal Process Constraint").
-    fn enable_controllers(&self, root: &Path) -> Result<()> {
+    /// `own_unit`: a systemd service on the way is ours, which that of a `--cgroup-parent` need not be.
+    fn enable_controllers(&self, root: &Path, own_unit: bool) -> Result<()> {
         make_room(root)?;
         let mut dir = root.to_owned();
         for part in self.path.components() {
-            if dir.extension().is_some_and(|extension| extension == "service") {
+            if own_unit && dir.extension().is_some_and(|extension| extension == "service") {
                 make_room(&dir)?; // A delegated systemd unit has its main process at the top.
             }
             let wanted = std::fs::read_to_string(dir.join("cgroup.controllers")).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! Cgroups of containers that were started under another cgroup parent. A running container is never moved, so after the
+//! Cgroups of containers with `--cgroup-parent`, or started while the daemon had another parent.
+//! A running container is never moved, so after the
 //! daemon's parent changes (it now runs under systemd, for example) it has to be managed where it is.
 
 use std::collections::HashMap;
@@ -27,7 +28,11 @@ impl ForeignCgroups {
         self.lock().get(id).cloned()
     }
 
-    /// Called before a container starts again, which it does under the current parent.
+    pub(super) fn insert(&self, id: &str, parent: &str) {
+        self.lock().insert(id.to_owned(), format!("{parent}/{id}"));
+    }
+
+    /// Called when a container is deleted, and before it starts again.
     pub(super) fn forget(&self, id: &str) {
         self.lock().remove(id);
     }

@@ -1,6 +1,5 @@
 //! Reading a container's log, also while it grows, without the shim.
 
-use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::MetadataExt;
@@ -12,6 +11,7 @@ use futures_util::{Stream, StreamExt as _};
 use serde::Deserialize;
 use tokio::sync::mpsc;
 
+use super::log_lines::{Joiner, LastLines};
 use super::watch::Watch;
 use super::{Containers, Output, Result, check_id, io_error};
 use crate::shim::log::{now_ns, parse_rfc3339};
@@ -21,6 +21,8 @@ use crate::shim::protocol::{EXIT_FILE, LOG_FILE};
 const PIECE_BYTES: usize = 64 << 10;
 /// Lines ahead of a reader: enough to keep it busy, little enough to stop when it stops.
 const LINES_AHEAD: usize = 256;
+/// A longer line waits until the reader has taken all before it, which bounds the memory of a stalled reader.
+const LONG_LINE_BYTES: usize = 32 << 10;
 /// Bytes of one stored entry: 16 KiB of text, each byte escaped to six at worst, and the rest of the object.
 const ENTRY_BYTES_MAX: usize = 256 << 10;
 
@@ -29,7 +31,7 @@ const ENTRY_BYTES_MAX: usize = 256 << 10;
 pub struct LogOptions {
     /// Go on with what is written later, until the container ends.
     pub follow: bool,
-    /// Only this many entries before the present.
+    /// Only this many lines before the present.
     pub tail: Option<usize>,
     /// Nanoseconds since 1970, inclusive.
     pub since_ns: Option<u64>,
@@ -45,7 +47,7 @@ impl Default for LogOptions {
     }
 }
 
-/// One entry. A line longer than 16 KiB comes in parts, of which only the last ends with a newline.
+/// One line. A line longer than 1 MB comes in pieces, of which only the last ends with a newline.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogLine {
     pub stream: Output,
@@ -81,9 +83,19 @@ impl Containers {
         let (sender, receiver) = mpsc::channel(LINES_AHEAD);
         tokio::spawn(async move {
             let mark_at_ns = options.follow.then(now_ns);
-            let mut reader = Reader { dir, run_dir, options, sender, file: None, rest: Vec::new(), mark_at_ns };
-            if let Err(error) = reader.run(watch).await {
-                let _ = reader.sender.send(Err(error)).await;
+            let mut reader = Reader {
+                dir,
+                run_dir,
+                options,
+                sender,
+                file: None,
+                rest: Vec::new(),
+                joiner: Joiner::default(),
+                mark_at_ns,
+            };
+            match reader.run(watch).await {
+                Ok(()) => reader.finish().await,
+                Err(error) => _ = reader.sender.send(Err(error)).await,
             }
         });
         Ok(Box::pin(futures_util::stream::unfold(receiver, |mut receiver| async move {
@@ -109,6 +121,7 @@ struct Reader {
     file: Option<(File, u64)>,
     /// Bytes behind the last whole entry.
     rest: Vec<u8>,
+    joiner: Joiner,
     /// When reading began, until the end of the past has been told. A program may write faster than the client reads:
     /// then no end of a file is ever seen.
     mark_at_ns: Option<u64>,
@@ -122,8 +135,8 @@ impl Reader {
                 let options = self.options;
                 let found = blocking(move || tail(&dir, &options, count)).await?;
                 self.file = found.file;
-                for line in found.lines {
-                    if !self.give(line).await {
+                for line in found.lines.entries {
+                    if !self.offer(line).await {
                         return Ok(());
                     }
                 }
@@ -210,11 +223,30 @@ impl Reader {
         }
     }
 
-    /// Gives a line if it is wanted. False when the rest is not.
-    async fn offer(&mut self, line: LogLine) -> bool {
-        if self.options.until_ns.is_some_and(|until| line.time_ns > until) {
+    /// Takes a stored entry. False when the rest is not wanted.
+    async fn offer(&mut self, entry: LogLine) -> bool {
+        if self.options.until_ns.is_some_and(|until| entry.time_ns > until) {
+            self.joiner = Joiner::default();
             return false;
         }
+        for line in self.joiner.push(entry).into_iter().flatten() {
+            if !self.offer_line(line).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Gives the lines that have no end.
+    async fn finish(&mut self) {
+        for stream in [Output::Stdout, Output::Stderr] {
+            if let Some(line) = self.joiner.take(stream) {
+                self.offer_line(line).await;
+            }
+        }
+    }
+
+    async fn offer_line(&mut self, line: LogLine) -> bool {
         if self.mark_at_ns.is_some_and(|began| line.time_ns > began) && !self.mark().await {
             return false;
         }
@@ -227,6 +259,9 @@ impl Reader {
     }
 
     async fn give(&mut self, line: LogLine) -> bool {
+        if line.bytes.len() > LONG_LINE_BYTES && self.sender.reserve_many(LINES_AHEAD).await.is_err() {
+            return false;
+        }
         self.sender.send(Ok(Some(line))).await.is_ok()
     }
 }
@@ -307,14 +342,14 @@ fn successor(dir: &Path, current: Option<u64>) -> io::Result<Option<(File, u64)>
 }
 
 struct Tail {
-    lines: VecDeque<LogLine>,
+    lines: LastLines,
     /// The newest file, positioned behind what was read.
     file: Option<(File, u64)>,
 }
 
-/// The last `count` wanted entries, read backwards from the newest file.
+/// The entries of the last `count` wanted lines, read backwards from the newest file.
 fn tail(dir: &Path, options: &LogOptions, count: usize) -> io::Result<Tail> {
-    let mut out = Tail { lines: VecDeque::new(), file: None };
+    let mut out = Tail { lines: LastLines::new(options, count), file: None };
     let mut seen = Vec::new();
     for path in log_files(dir).iter().rev() {
         let Some((mut file, number)) = open(path)? else { continue };
@@ -323,14 +358,12 @@ fn tail(dir: &Path, options: &LogOptions, count: usize) -> io::Result<Tail> {
         }
         seen.push(number);
         let end = whole_entries_end(&mut file)?;
-        if count > out.lines.len() {
-            backwards(&mut file, end, options, count, &mut out.lines)?;
-        }
+        backwards(&mut file, end, options, &mut out.lines)?;
         if out.file.is_none() {
             file.seek(SeekFrom::Start(end))?;
             out.file = Some((file, number));
         }
-        if out.lines.len() >= count {
+        if out.lines.is_complete() {
             break;
         }
     }
@@ -351,16 +384,10 @@ fn whole_entries_end(file: &mut File) -> io::Result<u64> {
     Ok(0)
 }
 
-fn backwards(
-    file: &mut File,
-    end: u64,
-    options: &LogOptions,
-    count: usize,
-    lines: &mut VecDeque<LogLine>,
-) -> io::Result<()> {
+fn backwards(file: &mut File, end: u64, options: &LogOptions, lines: &mut LastLines) -> io::Result<()> {
     let mut end = end;
     let mut carry: Vec<u8> = Vec::new();
-    while end > 0 && lines.len() < count {
+    while end > 0 && !lines.is_complete() {
         let begin = end.saturating_sub(PIECE_BYTES as u64);
         let mut piece = read_range(file, begin, end)?;
         piece.extend_from_slice(&carry);
@@ -368,11 +395,12 @@ fn backwards(
         let whole =
             if begin == 0 { 0 } else { piece.iter().position(|byte| *byte == b'\n').map_or(piece.len(), |at| at + 1) };
         for line in piece[whole..].split(|byte| *byte == b'\n').rev().filter(|line| !line.is_empty()) {
-            if lines.len() >= count {
+            if lines.is_complete() {
                 return Ok(());
             }
-            if let Some(line) = parse(line).filter(|line| wanted(options, line)) {
-                lines.push_front(line);
+            if let Some(entry) = parse(line) {
+                let wanted = wanted(options, &entry);
+                lines.push(entry, line.len(), wanted);
             }
         }
         piece.truncate(whole);
@@ -406,8 +434,16 @@ mod tests {
         let (sender, mut receiver) = mpsc::channel(LINES_AHEAD);
         let options = LogOptions { follow: true, ..LogOptions::default() };
         let (dir, mark_at_ns) = (dir.path().to_owned(), Some(2_000_000_000));
-        let mut reader =
-            Reader { run_dir: dir.clone(), dir, options, sender, file: None, rest: Vec::new(), mark_at_ns };
+        let mut reader = Reader {
+            run_dir: dir.clone(),
+            dir,
+            options,
+            sender,
+            file: None,
+            rest: Vec::new(),
+            joiner: Joiner::default(),
+            mark_at_ns,
+        };
         assert!(reader.next_file().await.expect("read") && reader.mark().await);
         drop(reader);
         let mut given = Vec::new();

@@ -12,6 +12,7 @@ mod foreign;
 mod held;
 mod kept;
 mod link;
+mod log_lines;
 mod logs;
 mod recover;
 mod spawner;
@@ -27,6 +28,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use swarm_core::standalone::cgroup::parent_path;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -221,6 +223,12 @@ impl Containers {
     async fn spawn_shim(&self, id: &str, state_dir: &Path, run_dir: &Path) -> Result<Response> {
         let failed = |message: String| Error::Create { id: id.to_owned(), message };
         self.inner.foreign.forget(id);
+        // The shim reports a damaged specification or an invalid parent.
+        if let Some(spec) = self.spec(id).ok().filter(|spec| !spec.cgroup_parent.is_empty())
+            && let Ok(parent) = parent_path(&spec.cgroup_parent, &self.inner.options.cgroup_parent)
+        {
+            self.inner.foreign.insert(id, &parent);
+        }
         let arguments = Arguments {
             id: id.to_owned(),
             state_dir: state_dir.to_owned(),
@@ -449,6 +457,7 @@ impl Containers {
         }
         let cgroup = self.cgroup(id)?;
         blocking(move || cgroup.remove()).await??;
+        self.inner.foreign.forget(id);
         for dir in [self.run_dir(id), self.state_dir(id)] {
             match std::fs::remove_dir_all(&dir) {
                 Ok(()) => {}

@@ -272,7 +272,7 @@ fn an_image_of_very_many_layers_or_of_none_can_be_mounted() {
     let many = TestImage::new((0..crate::image::layer::LAYERS_MAX).map(layer).collect(), "");
     let image = store.load(&many.docker_save(&["many:1"])[..]).expect("loads").remove(0).image;
     let root = store.prepare("many", &image).expect("mounts");
-    assert_eq!(fs::read_dir(&root.path).expect("list").count(), crate::image::layer::LAYERS_MAX);
+    assert!((0..crate::image::layer::LAYERS_MAX).all(|i| root.path.join(format!("f{i}")).exists()));
     store.release("many").expect("releases");
     let none = store.load(&TestImage::new(vec![], "").docker_save(&["none:1"])[..]).expect("loads").remove(0).image;
     let root = store.prepare("none", &none).expect("mounts");
@@ -407,4 +407,21 @@ fn the_store_opens_and_removes_images_on_a_full_disk() {
     let store = reopen(store);
     assert_eq!((names(&store).len(), layers_on_disk(&store)), (0, 0));
     umount2(dir.path(), MntFlags::MNT_DETACH).expect("unmounts");
+}
+
+#[test]
+fn a_root_is_0755_and_has_the_standard_files_whatever_the_image_has_there() {
+    use std::os::unix::fs::MetadataExt;
+    let (_dir, store) = store();
+    let layer =
+        TarBuilder::new().owned("./", 0o700, (5, 5)).symlink("etc/resolv.conf", "../run/x").symlink("dev", "/a");
+    let archive = TestImage::new(vec![layer.file("etc/mtab", 0o644, "old").finish()], "").docker_save(&["a:1"]);
+    let image = store.load(&archive[..]).expect("loads").remove(0).image;
+    let root = store.prepare("c", &image).expect("mounts").path;
+    let modes = ["", "dev", ".dockerenv", "etc/resolv.conf"]
+        .map(|path| fs::symlink_metadata(root.join(path)).map(|meta| (meta.mode(), meta.uid())).ok());
+    let mtab = fs::read_link(root.join("etc/mtab")).ok();
+    store.release("c").expect("releases");
+    assert_eq!(modes, [0o40755, 0o40755, 0o100_755, 0o100_644].map(|mode| Some((mode, 0))));
+    assert_eq!(mtab, Some("/proc/mounts".into()));
 }

@@ -18,6 +18,7 @@ use super::notes::Notes;
 use super::ulimits;
 use super::within::{self, Held};
 use crate::apparmor;
+use crate::cgroup::Cgroup;
 
 /// The library's name for the container; each has a state directory of its own.
 const NAME: &str = "c";
@@ -43,7 +44,14 @@ pub(crate) struct Helper {
 }
 
 /// Forks a helper that does the job. The caller reads the report until its end.
-pub(crate) fn spawn(run_dir: &Path, job: Job, mut plan: Plan, stdio: Stdio, tty: bool) -> io::Result<Helper> {
+pub(crate) fn spawn(
+    run_dir: &Path,
+    cgroup: &Cgroup,
+    job: Job,
+    mut plan: Plan,
+    stdio: Stdio,
+    tty: bool,
+) -> io::Result<Helper> {
     let (ours, theirs) = socket_pair()?;
     plan.report = theirs.as_raw_fd();
     // SAFETY: the shim has one thread, so the child may do anything.
@@ -54,7 +62,11 @@ pub(crate) fn spawn(run_dir: &Path, job: Job, mut plan: Plan, stdio: Stdio, tty:
             reset_signals();
             let fd = theirs.as_raw_fd();
             Notes::install(fd);
-            let result = work(run_dir, &job, plan, stdio, tty);
+            // The process inherits these cgroups before it gets a cgroup namespace, whose root they become.
+            let result = match cgroup.adopt(std::process::id() as i32) {
+                Err(error) if matches!(job, Job::Container { .. }) => Err(chain(&error)),
+                Ok(()) | Err(_) => work(run_dir, &job, plan, stdio, tty),
+            };
             match result {
                 Ok((pid, master)) => send_pid(fd, pid, master.as_ref().map(AsRawFd::as_raw_fd)),
                 Err(message) => report(fd, &Report::Failed { code: RUNTIME_FAILED, message }),

@@ -8,16 +8,18 @@
 use std::collections::HashMap;
 use std::ffi::{CStr, CString};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use libcontainer::oci_spec::runtime::Spec;
 use libcontainer::workload::{Executor, ExecutorError, ExecutorSetEnvsError, ExecutorValidationError};
+use nix::unistd::{Gid, Uid, setfsgid, setfsuid};
 use serde::{Deserialize, Serialize};
 
 use crate::apparmor::{self, Transition};
 use crate::caps::CapSet;
 use crate::seccomp::Filter;
-use crate::shim::init;
+use crate::shim::late::Late;
+use crate::shim::{init, user};
 use crate::spec::Propagation;
 
 /// What a shell searches when the container has no PATH.
@@ -48,6 +50,7 @@ pub(crate) struct Plan {
     pub oom_score_adj: i32,
     /// Mounts whose later mounts come and go less far than others'.
     pub narrowed_mounts: Vec<(PathBuf, Propagation)>,
+    pub late: Late,
     pub init: bool,
     /// Where to report; closed by a successful execve.
     pub report: i32,
@@ -123,13 +126,17 @@ impl Plan {
         let invalid =
             |_| Failure { code: CANNOT_RUN, message: "an argument or environment variable contains a NUL byte".into() };
         let args: Vec<CString> = strings(&self.args).map_err(invalid)?;
-        let env: Vec<CString> = strings(&self.env).map_err(invalid)?;
+        let mut env: Vec<CString> = strings(&self.env).map_err(invalid)?;
+        if !self.env.iter().any(|entry| entry.starts_with("HOME=")) {
+            env.push(CString::new(format!("HOME={}", user::home(self.uid))).map_err(invalid)?);
+        }
         reset_signals();
         // SAFETY: umask(2) takes a plain number.
         unsafe { libc::umask(0o022) };
-        self.narrow_mounts().map_err(runtime("set mount propagation"))?;
         self.own_stdio();
         self.name_core();
+        self.late.apply().map_err(runtime("finish the mounts"))?;
+        self.narrow_mounts().map_err(runtime("set mount propagation"))?;
         match std::fs::write("/proc/self/oom_score_adj", self.oom_score_adj.to_string()) {
             // Nobody asked for the default, and a daemon without CAP_SYS_RESOURCE may not reach it.
             Err(error) if self.oom_score_adj != 0 => return Err(runtime("set oom_score_adj")(error)),
@@ -203,6 +210,15 @@ impl Plan {
             }
             // SAFETY: plain numbers. A file system that refuses keeps its owner, which the program then sees.
             unsafe { libc::fchown(fd, self.uid, data.st_gid) };
+            // For a process that changes its user later. Others reach a pipe only with ptrace access to a process that
+            // holds it. A terminal has a path, so others may only write to it.
+            let mode = if data.st_mode & libc::S_IFMT == libc::S_IFIFO { 0o666 } else { 0o622 };
+            // SAFETY: plain numbers.
+            unsafe {
+                if mode == 0o666 || libc::isatty(fd) == 1 {
+                    libc::fchmod(fd, mode);
+                }
+            }
         }
         if let Some((rows, columns)) = self.tty_size.filter(|(rows, columns)| *rows > 0 && *columns > 0) {
             let size = libc::winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
@@ -213,8 +229,13 @@ impl Plan {
 
     fn enter_cwd(&self) -> Result<(), Failure> {
         let cwd = if self.cwd.is_empty() { "/" } else { &self.cwd };
-        if self.first && !std::path::Path::new(cwd).exists() {
-            std::fs::create_dir_all(cwd).map_err(|error| Failure {
+        if self.first && !Path::new(cwd).exists() {
+            // In a mount. It belongs to root, as with runc.
+            let (uid, gid) = (setfsuid(Uid::from_raw(0)), setfsgid(Gid::from_raw(0)));
+            let created = crate::rootfs::create_dir(Path::new("/"), Path::new(cwd));
+            setfsuid(uid);
+            setfsgid(gid);
+            created.map_err(|error| Failure {
                 code: NOT_FOUND,
                 message: format!("cannot create the working directory {cwd}: {error}"),
             })?;

@@ -13,7 +13,7 @@ use super::protocol::LOG_FILE;
 use crate::spec::LogLimits;
 
 /// Bytes of a line after which it is written in parts: Docker's.
-const LINE_BYTES_MAX: usize = 16 << 10;
+pub(crate) const LINE_BYTES_MAX: usize = 16 << 10;
 
 /// One of the two output streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,12 +50,22 @@ pub(crate) struct LogWriter {
     torn: bool,
     /// Bytes of a line whose end has not come.
     partial: [Vec<u8>; 2],
+    /// A part of that line has been written.
+    continued: [bool; 2],
 }
 
 impl LogWriter {
     pub(crate) fn open(dir: PathBuf, limits: LogLimits) -> io::Result<Self> {
-        let mut log =
-            Self { dir, limits, file: None, size: 0, lost: 0, torn: false, partial: [Vec::new(), Vec::new()] };
+        let mut log = Self {
+            dir,
+            limits,
+            file: None,
+            size: 0,
+            lost: 0,
+            torn: false,
+            partial: [Vec::new(), Vec::new()],
+            continued: [false; 2],
+        };
         if !limits.off {
             log.reopen()?;
         }
@@ -80,9 +90,12 @@ impl LogWriter {
         let mut pending = std::mem::take(&mut self.partial[index]);
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
             pending.extend_from_slice(piece);
-            if pending.last() == Some(&b'\n') || pending.len() >= LINE_BYTES_MAX {
-                entry(&mut entries, &pending, output, &now);
-                pending.clear();
+            let ended = pending.last() == Some(&b'\n');
+            let end = if ended { pending.len() } else { whole_characters(&pending) };
+            if ended || end >= LINE_BYTES_MAX {
+                entry(&mut entries, &pending[..end], output, &now);
+                pending.drain(..end);
+                self.continued[index] = !ended;
             }
         }
         pending.shrink_to(256);
@@ -93,8 +106,10 @@ impl LogWriter {
     /// Writes what has no end of line.
     pub(crate) fn finish(&mut self) {
         for output in [Output::Stdout, Output::Stderr] {
-            let pending = std::mem::take(&mut self.partial[usize::from(output.number() - 1)]);
-            if !pending.is_empty() {
+            let index = usize::from(output.number() - 1);
+            let pending = std::mem::take(&mut self.partial[index]);
+            // Even an empty entry ends a long line, which the next run would continue otherwise.
+            if std::mem::take(&mut self.continued[index]) || !pending.is_empty() {
                 let mut entries = Vec::new();
                 entry(&mut entries, &pending, output, &rfc3339_nanos(now_ns()));
                 self.append(&entries);
@@ -156,6 +171,14 @@ impl LogWriter {
         (self.file, self.size) = (None, 0);
         let _ = self.reopen(); // Or at the next line.
     }
+}
+
+/// The length of `bytes` without a UTF-8 sequence that is incomplete at the end.
+fn whole_characters(bytes: &[u8]) -> usize {
+    let is_cut = |at: &usize| {
+        std::str::from_utf8(&bytes[*at..]).is_err_and(|error| error.valid_up_to() == 0 && error.error_len().is_none())
+    };
+    (bytes.len().saturating_sub(3)..bytes.len()).find(is_cut).unwrap_or(bytes.len())
 }
 
 fn entry(out: &mut Vec<u8>, line: &[u8], output: Output, time: &str) {

@@ -12,14 +12,15 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use crate::cgroup::{Cgroup, DeviceKind, DeviceRule, default_rules, everything};
+use crate::shim::late::Late;
+use crate::shim::mounts::mounts;
 use crate::shim::propagation;
 use crate::shim::sysctl::sysctls;
-use crate::shim::targets::placed;
 use crate::shim::user::User;
-use crate::spec::{ContainerSpec, Device, HookStage, Mount, MountKind, Network, ProcessSpec, RuntimeHook, Ulimit};
+use crate::spec::{
+    ContainerSpec, Device, HookStage, Mount, MountKind, Network, ProcessSpec, Propagation, RuntimeHook, Ulimit,
+};
 
-/// Docker's size of `/dev/shm`, in bytes.
-const SHM_BYTES: u64 = 64 << 20;
 /// Entries looked at below `/dev` for a privileged container; a host has a few hundred.
 const HOST_DEVICES_MAX: usize = 4_096;
 
@@ -55,6 +56,10 @@ pub(crate) enum SpecError {
     Proc(PathBuf),
     #[error("mount target {0:?} has too many levels of symbolic links")]
     Links(PathBuf),
+    #[error("cannot mount at {0:?}: not a directory: are you trying to mount a directory onto a file (or vice versa)?")]
+    Mismatch(PathBuf),
+    #[error("/dev in the container is a symbolic link: create the container again")]
+    Dev,
     #[error("bind source path does not exist: {0}")]
     Source(PathBuf),
     #[error("mount source {path} within {directory} {why}")]
@@ -81,6 +86,7 @@ pub(crate) enum SpecError {
 
 /// A device to make inside, with the rule that lets it be opened.
 pub(crate) struct DeviceNode {
+    host: PathBuf,
     path: PathBuf,
     rule: DeviceRule,
     mode: u32,
@@ -112,6 +118,16 @@ pub(crate) fn devices(spec: &ContainerSpec) -> Result<Vec<DeviceNode>, SpecError
         }
     }
     Ok(out)
+}
+
+/// libcontainer creates nodes only below `/dev`, so others are bind mounts. Read-only protects the host's node from
+/// chmod and does not restrict I/O.
+pub(crate) fn device_mounts(devices: &[DeviceNode]) -> impl Iterator<Item = Mount> {
+    devices.iter().filter(|device| !device.path.starts_with("/dev")).map(|device| Mount {
+        target: device.path.clone(),
+        kind: MountKind::Bind { source: device.host.clone(), propagation: Propagation::Rprivate },
+        read_only: true,
+    })
 }
 
 /// What the container may open.
@@ -153,6 +169,7 @@ fn node(host: &Path, inside: &Path, access: &str) -> Option<DeviceNode> {
     let access = if access.is_empty() { "rwm" } else { access };
     let (major, minor) = (libc::major(data.rdev()), libc::minor(data.rdev()));
     Some(DeviceNode {
+        host: host.to_owned(),
         path: inside.to_owned(),
         rule: DeviceRule::new(kind, Some(major), Some(minor), access),
         mode: data.mode() & 0o7777,
@@ -187,23 +204,24 @@ pub(crate) fn container(
     cgroup: &Cgroup,
     cgroup_path: &str,
     devices: &[DeviceNode],
-) -> Result<Value, SpecError> {
+) -> Result<(Value, Late), SpecError> {
     if !spec.rootfs.is_dir() {
         return Err(SpecError::Rootfs(spec.rootfs.clone()));
     }
     propagation::check(spec)?;
+    let mounts = mounts(spec, cgroup)?;
     let mut config = json!({
         "ociVersion": "1.0.2",
         "process": process(&spec.process, user, &spec.ulimits)?,
         "root": { "path": spec.rootfs, "readonly": spec.read_only_rootfs },
-        "mounts": mounts(spec, cgroup)?,
+        "mounts": mounts.list,
         "linux": {
             "namespaces": namespaces(spec, cgroup)?,
             "cgroupsPath": cgroup_path,
             "sysctl": sysctls(spec)?,
             "devices": nodes(devices),
             "maskedPaths": masked(spec),
-            "readonlyPaths": read_only(spec, cgroup),
+            "readonlyPaths": read_only(spec, mounts.read_only),
             "rootfsPropagation": propagation::of_tree(spec),
         }
     });
@@ -216,7 +234,7 @@ pub(crate) fn container(
     if !spec.hooks.is_empty() {
         config["hooks"] = hooks(&spec.hooks);
     }
-    Ok(config)
+    Ok((config, mounts.late))
 }
 
 fn hooks(hooks: &[RuntimeHook]) -> Value {
@@ -285,7 +303,11 @@ fn rlimit(limit: &Ulimit) -> Result<Value, SpecError> {
 /// One at each path: the first, as runc leaves a node that is there. Its rules hold all the same.
 fn nodes(devices: &[DeviceNode]) -> Vec<Value> {
     let mut paths = BTreeSet::new();
-    devices.iter().filter(|device| paths.insert(device.path.as_path())).map(device_json).collect()
+    devices
+        .iter()
+        .filter(|device| device.path.starts_with("/dev") && paths.insert(device.path.as_path()))
+        .map(device_json)
+        .collect()
 }
 
 fn device_json(device: &DeviceNode) -> Value {
@@ -339,7 +361,7 @@ fn thermal_throttles(cpus: &Path) -> Vec<String> {
     paths.filter(|path| path.exists()).map(|path| path.display().to_string()).collect()
 }
 
-fn read_only(spec: &ContainerSpec, cgroup: &Cgroup) -> Vec<String> {
+fn read_only(spec: &ContainerSpec, cgroups: Option<String>) -> Vec<String> {
     if spec.privileged {
         return Vec::new();
     }
@@ -347,94 +369,14 @@ fn read_only(spec: &ContainerSpec, cgroup: &Cgroup) -> Vec<String> {
         Some(paths) => paths.clone(),
         None => READ_ONLY.iter().map(|path| (*path).to_owned()).collect(),
     };
-    if !cgroup.hierarchy().is_v2() {
-        out.push("/sys/fs/cgroup".to_owned()); // The directory that holds the views; each view is read-only itself.
-    }
+    out.extend(cgroups);
     out
-}
-
-fn mount(target: &str, kind: &str, source: &str, options: &[&str]) -> Value {
-    json!({ "destination": target, "type": kind, "source": source, "options": options })
-}
-
-fn mounts(spec: &ContainerSpec, cgroup: &Cgroup) -> Result<Vec<Value>, SpecError> {
-    let mut out = default_mounts(spec, cgroup);
-    for (place, mount) in placed(&spec.rootfs, &spec.mounts)? {
-        out.retain(|default| default["destination"].as_str().map(Path::new) != Some(place.as_path()));
-        out.push(own_mount(&place, mount)?);
-    }
-    Ok(out)
-}
-
-fn default_mounts(spec: &ContainerSpec, cgroup: &Cgroup) -> Vec<Value> {
-    let safe = ["nosuid", "noexec", "nodev"];
-    let sealed: Vec<&str> = if spec.privileged { safe.to_vec() } else { [&safe[..], &["ro"]].concat() };
-    let shm = if spec.shm_size == 0 { SHM_BYTES } else { spec.shm_size };
-    let mut out = vec![
-        mount("/proc", "proc", "proc", &safe),
-        mount("/dev", "tmpfs", "tmpfs", &["nosuid", "strictatime", "mode=755", "size=65536k"]),
-        mount(
-            "/dev/pts",
-            "devpts",
-            "devpts",
-            &["nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"],
-        ),
-        mount("/sys", "sysfs", "sysfs", &sealed),
-    ];
-    if cgroup.hierarchy().is_v2() {
-        out.push(mount("/sys/fs/cgroup", "cgroup", "cgroup", &[&sealed[..], &["relatime"]].concat()));
-    } else {
-        out.push(mount("/sys/fs/cgroup", "tmpfs", "tmpfs", &[&safe[..], &["mode=755"]].concat()));
-        for (name, source) in cgroup.v1_views() {
-            let options = [&["bind"], &sealed[..]].concat();
-            out.push(json!({
-                "destination": format!("/sys/fs/cgroup/{name}"), "type": "bind", "source": source, "options": options,
-            }));
-        }
-    }
-    if spec.namespaces_of_host.ipc {
-        // What the processes of one IPC namespace share is in these, too.
-        let there = ["/dev/mqueue", "/dev/shm"].into_iter().filter(|path| Path::new(path).is_dir());
-        out.extend(there.map(|path| mount(path, "bind", path, &[&safe[..], &["rbind"]].concat())));
-        return out;
-    }
-    out.push(mount("/dev/mqueue", "mqueue", "mqueue", &safe));
-    if !spec.no_shm {
-        out.push(mount("/dev/shm", "tmpfs", "shm", &[&safe[..], &["mode=1777", &format!("size={shm}")]].concat()));
-    }
-    out
-}
-
-fn own_mount(place: &Path, mount: &Mount) -> Result<Value, SpecError> {
-    match &mount.kind {
-        MountKind::Bind { source, propagation: _ } => {
-            if !source.exists() {
-                return Err(SpecError::Source(source.clone()));
-            }
-            // "rro" makes what is mounted below read-only too, as Docker does since 25.
-            let options: &[&str] = if mount.read_only { &["rbind", "ro", "rro"] } else { &["rbind"] };
-            Ok(json!({ "destination": place, "type": "bind", "source": source, "options": options }))
-        }
-        // Made a bind by now; by its path alone it would be looked for again.
-        MountKind::Within { directory, .. } => Err(SpecError::Source(directory.clone())),
-        MountKind::Tmpfs { size, mode, options } => {
-            let mut all: Vec<String> = ["nosuid", "noexec", "nodev"].iter().map(|name| (*name).to_owned()).collect();
-            all.push(format!("mode={:o}", mode.unwrap_or(0o1777)));
-            all.extend(size.map(|size| format!("size={size}")));
-            all.extend(options.iter().cloned());
-            if mount.read_only {
-                all.push("ro".to_owned());
-            }
-            Ok(json!({ "destination": place, "type": "tmpfs", "source": "tmpfs", "options": all }))
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::cgroup::Hierarchy;
-    use crate::spec::Propagation;
 
     fn cgroup() -> Cgroup {
         Cgroup::new(Hierarchy::V2 { root: "/sys/fs/cgroup".into() }, "/swarm/a").expect("path")
@@ -446,8 +388,8 @@ mod tests {
     }
 
     fn config(spec: &ContainerSpec) -> Result<Value, SpecError> {
-        let user = User { uid: 0, gid: 0, groups: vec![0], home: "/root".into() };
-        container(spec, &user, &cgroup(), "/swarm/a", &[])
+        let user = User { uid: 0, gid: 0, groups: vec![0] };
+        container(spec, &user, &cgroup(), "/swarm/a", &[]).map(|(config, _)| config)
     }
 
     #[test]

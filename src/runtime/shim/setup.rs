@@ -6,8 +6,11 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 
+use swarm_core::standalone::cgroup::parent_path;
+
 use super::create::{self, Job, Stdio};
 use super::executor::{DEFAULT_PATH, Plan, RUNTIME_FAILED};
+use super::late::Late;
 use super::log::LogWriter;
 use super::protocol::{PID_FILE, Response, SOCKET, SPEC_FILE};
 use super::reports::Reports;
@@ -90,7 +93,8 @@ pub(super) fn answer(ready: &mut File, response: &Response) {
 pub(super) fn create(arguments: &Arguments) -> Result<Shim, Failure> {
     let spec = load_spec(&arguments.state_dir)?;
     let hierarchy = Hierarchy::known().map_err(|error| failed("find the cgroups", error))?;
-    let path = format!("{}/{}", arguments.cgroup_parent, arguments.id);
+    let parent = parent_path(&spec.cgroup_parent, &arguments.cgroup_parent);
+    let path = format!("{}/{}", parent.map_err(|error| failed("use the cgroup parent", error))?, arguments.id);
     let cgroup = Cgroup::new(hierarchy.clone(), &path).map_err(|error| failed("name the cgroup", error))?;
     // Out of the daemon's cgroup, so that stopping the daemon's service leaves shims alone. All shims share one.
     if let Ok(shims) = Cgroup::new(hierarchy, &format!("{}/shims", arguments.cgroup_parent)) {
@@ -110,14 +114,17 @@ fn create_in(arguments: &Arguments, spec: ContainerSpec, cgroup: &Cgroup, path: 
     let user = user::resolve(&spec.rootfs, &spec.process.user, &spec.process.additional_groups)
         .map_err(|error| invalid(&error))?;
     let mut inside = spec.clone();
+    inside.mounts.extend(oci::device_mounts(&devices));
     let mut held = within::hold(&mut inside.mounts, &arguments.run_dir).map_err(|error| invalid(&error))?;
     held.extend(joined::hold(&mut inside, &arguments.run_dir).map_err(|error| invalid(&error))?);
-    let config = oci::container(&inside, &user, cgroup, path, &devices).map_err(|error| invalid(&error))?;
+    let (config, late) = oci::container(&inside, &user, cgroup, path, &devices).map_err(|error| invalid(&error))?;
     std::fs::write("config.json", config.to_string()).map_err(|error| failed("write config.json", error))?;
     cgroup.create(&spec.resources, &rules).map_err(|error| failed("set the limits", chain(&error)))?;
-    let plan = plan(&spec, &spec.process, &user).map_err(|error| invalid(&*error))?;
+    // Before the root becomes read-only. The executor reports a failure, unless a mount provides the directory.
+    let _ = crate::rootfs::create_dir(&spec.rootfs, Path::new(&spec.process.cwd));
+    let plan = Plan { late, ..plan(&spec, &spec.process, &user).map_err(|error| invalid(&*error))? };
     let (stdio, streams) = stdio(spec.process.tty, spec.open_stdin).map_err(|error| failed("create pipes", error))?;
-    let helper = create::spawn(&arguments.run_dir, Job::Container { held }, plan, stdio, spec.process.tty)
+    let helper = create::spawn(&arguments.run_dir, cgroup, Job::Container { held }, plan, stdio, spec.process.tty)
         .map_err(|error| failed("fork", error))?;
     let mut reports = Reports::new(helper.report);
     let (pid, master) = reports.wait_for_pid(CREATE_MS_MAX).map_err(|message| Failure {
@@ -129,7 +136,6 @@ fn create_in(arguments: &Arguments, spec: ContainerSpec, cgroup: &Cgroup, path: 
         unsafe { libc::kill(pid, libc::SIGKILL) };
         failure
     };
-    cgroup.adopt(pid).map_err(|error| kill(failed("move the process into its cgroup", chain(&error))))?;
     let log = LogWriter::open(arguments.state_dir.clone(), spec.log)
         .map_err(|error| kill(failed("open the container log", error)))?;
     let listener = listen().map_err(|error| kill(failed("open shim.sock", error)))?;
@@ -162,7 +168,7 @@ pub(super) fn plan(
     let tty_size = process.tty.then_some((process.tty_rows, process.tty_columns));
     Ok(Plan {
         args: process.args.clone(),
-        env: environment(process, user, &spec.hostname),
+        env: environment(process, &spec.hostname),
         cwd: process.cwd.clone(),
         first: std::ptr::eq(process, &raw const spec.process),
         uid: user.uid,
@@ -174,13 +180,14 @@ pub(super) fn plan(
         no_new_privileges: spec.no_new_privileges,
         oom_score_adj: spec.oom_score_adj,
         narrowed_mounts: propagation::narrowed(spec),
+        late: Late::default(),
         init: spec.init && std::ptr::eq(process, &raw const spec.process),
         report: -1,
     })
 }
 
-/// Docker's additions: PATH, HOSTNAME and HOME when missing, TERM for a terminal.
-fn environment(process: &ProcessSpec, user: &User, hostname: &str) -> Vec<String> {
+/// Docker's additions: PATH and HOSTNAME when missing, TERM for a terminal. The executor adds HOME.
+fn environment(process: &ProcessSpec, hostname: &str) -> Vec<String> {
     let mut env: Vec<String> = Vec::new();
     let has = |name: &str| process.env.iter().any(|entry| entry.split('=').next() == Some(name));
     if !has("PATH") {
@@ -192,10 +199,7 @@ fn environment(process: &ProcessSpec, user: &User, hostname: &str) -> Vec<String
     if process.tty && !has("TERM") {
         env.push("TERM=xterm".to_owned());
     }
-    env.extend(process.env.iter().cloned());
-    if !has("HOME") {
-        env.push(format!("HOME={}", user.home));
-    }
+    env.extend(process.env.iter().filter(|entry| *entry != "HOME=").cloned());
     env
 }
 

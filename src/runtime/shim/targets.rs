@@ -1,13 +1,14 @@
 //! Where in a container its own mounts may be.
 
 use std::collections::BTreeSet;
-use std::ffi::{OsStr, OsString};
+use std::fs::{File, Metadata};
 use std::path::{Path, PathBuf};
 
 use swarm_core::model::clean_path;
 
 use super::oci::SpecError;
-use crate::spec::Mount;
+use crate::rootfs;
+use crate::spec::{Mount, MountKind};
 
 /// Files that lxcfs may give a container instead of the kernel's (as runc allows).
 const LXCFS: [&str; 10] = [
@@ -22,56 +23,76 @@ const LXCFS: [&str; 10] = [
     "/proc/sys/kernel/ns_last_pid",
     "/proc/uptime",
 ];
-/// Links followed in one path, as the kernel's own limit (path_resolution(7)).
-const LINKS_MAX: usize = 40;
 
-/// Own mounts with their places, each place once, so that which of two is seen is never left to their order. A mount
-/// inside another one comes after it.
-///
-/// None is in `/proc`, where the runtime and the container's programs learn from the kernel what they may do.
-pub(super) fn placed<'a>(rootfs: &Path, mounts: &'a [Mount]) -> Result<Vec<(PathBuf, &'a Mount)>, SpecError> {
-    let mut places = BTreeSet::new();
-    let mut out = Vec::new();
-    for mount in mounts {
-        let place = place(&mount.target)?;
-        if !places.insert(place.clone()) {
-            return Err(SpecError::Twice(place));
-        }
-        let found = resolved(rootfs, &place).ok_or_else(|| SpecError::Links(place.clone()))?;
-        if found.starts_with("/proc") && !LXCFS.iter().any(|file| found == Path::new(file)) {
-            return Err(SpecError::Proc(place));
-        }
-        out.push((place, mount));
-    }
-    out.sort_by_key(|(place, _)| place.components().count());
-    Ok(out)
+/// A mount and where its target leads.
+#[derive(Debug)]
+pub(super) struct Placed<'a> {
+    /// Without symlinks.
+    pub place: PathBuf,
+    pub mount: &'a Mount,
+    /// What is there before it is mounted.
+    pub covered: Option<Metadata>,
+    /// The mount point is in the root file system, not in another mount.
+    pub in_rootfs: bool,
 }
 
-/// Where the links of the image lead to from there; what is missing is made, and leads nowhere. `None`: in circles.
-fn resolved(rootfs: &Path, place: &Path) -> Option<PathBuf> {
-    let parts = |path: &Path| -> Vec<OsString> { path.iter().rev().map(OsStr::to_owned).collect() };
-    let mut todo = parts(place);
-    let mut found = PathBuf::from("/");
-    let mut links = 0;
-    while let Some(part) = todo.pop() {
-        if part == ".." {
-            found.pop();
-            continue;
-        }
-        let next = found.join(&part);
-        // Without a link in it so far, the path does not leave the root.
-        match std::fs::read_link(rootfs.join(next.strip_prefix("/").unwrap_or(&next))) {
-            Ok(target) => {
-                links += 1;
-                if links > LINKS_MAX {
-                    return None;
-                }
-                todo.extend(parts(&target));
-            }
-            Err(_) => found = next,
-        }
+/// The container's files while it is being mounted: mount points in order, each with its source if it is a bind mount.
+struct Tree<'a>(Vec<(PathBuf, Option<&'a Path>)>);
+
+impl Tree<'_> {
+    /// Index of the mount that shows at `path`.
+    fn mount_at(&self, path: &Path) -> usize {
+        self.0.iter().rposition(|(place, _)| path.starts_with(place)).unwrap_or(0)
     }
-    Some(found)
+
+    fn lookup(&self, path: &Path) -> Option<File> {
+        let (place, source) = &self.0[self.mount_at(path)];
+        rootfs::lookup((*source)?, path.strip_prefix(place).ok()?)
+    }
+}
+
+/// Own mounts in Docker's order, outermost first. Symlinks in a target are followed through the image and the mounts
+/// before it, also dangling ones, which libcontainer rejects. It resolves the result inside the root again, so a link
+/// that changes meanwhile cannot lead out.
+///
+/// None is in `/proc`, where the runtime and the container's programs learn from the kernel what they may do.
+pub(super) fn placed<'a>(rootfs: &'a Path, mounts: &'a [Mount]) -> Result<Vec<Placed<'a>>, SpecError> {
+    let mut targets = BTreeSet::new();
+    let mut sorted = Vec::new();
+    for mount in mounts {
+        let target = place(&mount.target)?;
+        if !targets.insert(target.clone()) {
+            return Err(SpecError::Twice(target));
+        }
+        sorted.push((target, mount));
+    }
+    sorted.sort_by_key(|(target, _)| target.components().count());
+    let mut tree = Tree(vec![("/".into(), Some(rootfs))]);
+    tree.0.extend(["/proc", "/dev", "/sys"].map(|place| (PathBuf::from(place), None)));
+    let mut out = Vec::new();
+    for (target, mount) in sorted {
+        let place = rootfs::resolve(&target, |path| rootfs::read_link(&tree.lookup(path)?));
+        let place = place.ok_or_else(|| SpecError::Links(target.clone()))?;
+        if place.parent().is_none() {
+            return Err(SpecError::Target(target));
+        }
+        if place.starts_with("/proc") && !LXCFS.iter().any(|file| place == Path::new(file)) {
+            return Err(SpecError::Proc(target));
+        }
+        let source = match &mount.kind {
+            MountKind::Bind { source, .. } => Some(source.as_path()),
+            MountKind::Within { .. } | MountKind::Tmpfs { .. } => None,
+        };
+        let covered = tree.lookup(&place).and_then(|found| found.metadata().ok());
+        let is_dir = source.map_or(Some(true), |source| source.metadata().ok().map(|source| source.is_dir()));
+        if covered.as_ref().zip(is_dir).is_some_and(|(covered, is_dir)| covered.is_dir() != is_dir) {
+            return Err(SpecError::Mismatch(target));
+        }
+        let in_rootfs = tree.mount_at(&place) == 0;
+        tree.0.push((place.clone(), source));
+        out.push(Placed { place, mount, covered, in_rootfs });
+    }
+    Ok(out)
 }
 
 fn place(target: &Path) -> Result<PathBuf, SpecError> {
@@ -86,7 +107,6 @@ fn place(target: &Path) -> Result<PathBuf, SpecError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::MountKind;
 
     const NO_ROOTFS: &str = "/nonexistent";
 
@@ -100,7 +120,7 @@ mod tests {
     fn a_mount_inside_another_one_comes_after_it() {
         let mounts = mounts(&["/a/b/c", "/x/../a/", "/a//b"]);
         let placed: Vec<PathBuf> =
-            placed(Path::new(NO_ROOTFS), &mounts).expect("valid").into_iter().map(|(place, _)| place).collect();
+            placed(Path::new(NO_ROOTFS), &mounts).expect("valid").into_iter().map(|one| one.place).collect();
         assert_eq!(placed, ["/a", "/a/b", "/a/b/c"].map(PathBuf::from));
     }
 
@@ -126,13 +146,13 @@ mod tests {
             std::os::unix::fs::symlink(target, rootfs.path().join(name)).expect("link");
         };
         std::fs::create_dir(rootfs.path().join("srv")).expect("mkdir");
-        link("/proc/missing", "absolute");
-        link("../../../proc", "srv/relative");
+        link("/opt/missing", "absolute");
+        link("../../../opt", "srv/relative");
         link("srv", "chain");
         link("circle", "circle");
-        let found = |place: &str| resolved(rootfs.path(), Path::new(place));
-        assert_eq!(found("/absolute/sys"), Some("/proc/missing/sys".into()));
-        assert_eq!(found("/chain/relative/sys"), Some("/proc/sys".into()));
+        let found = |target: &str| placed(rootfs.path(), &mounts(&[target])).ok().map(|all| all[0].place.clone());
+        assert_eq!(found("/absolute/sys"), Some("/opt/missing/sys".into()));
+        assert_eq!(found("/chain/relative/sys"), Some("/opt/sys".into()));
         assert_eq!(found("/chain/new/data"), Some("/srv/new/data".into()));
         assert_eq!(found("/circle/data"), None);
     }

@@ -18,7 +18,6 @@ pub(crate) struct User {
     pub gid: u32,
     /// Supplementary groups, the primary one included.
     pub groups: Vec<u32>,
-    pub home: String,
 }
 
 /// Why a user could not be resolved.
@@ -48,11 +47,11 @@ fn resolve_in(passwd: &str, group: &str, user: &str, additional: &[String]) -> R
     let entry = passwd
         .lines()
         .map(|line| line.split(':').collect::<Vec<_>>())
-        .filter(|fields| fields.len() >= 6)
+        .filter(|fields| fields.len() >= 4)
         .find(|fields| fields[0] == name || fields[2] == name);
-    let (uid, primary, login, home) = match &entry {
-        Some(fields) => (id(fields[2]), id(fields[3]).unwrap_or(0), fields[0], fields[5].to_owned()),
-        None => (id(name), 0, "", String::new()),
+    let (uid, primary, login) = match &entry {
+        Some(fields) => (id(fields[2]), id(fields[3]).unwrap_or(0), fields[0]),
+        None => (id(name), 0, ""),
     };
     let uid = uid.ok_or_else(|| UserError::NoUser(name.to_owned()))?;
     let gid = match wanted_group {
@@ -77,8 +76,14 @@ fn resolve_in(passwd: &str, group: &str, user: &str, additional: &[String]) -> R
             true
         }
     });
-    let home = if home.is_empty() { "/".to_owned() } else { home };
-    Ok(User { uid, gid, groups, home })
+    Ok(User { uid, gid, groups })
+}
+
+/// The home directory of `uid`, or `/`. Called inside the container, so that a mounted `/etc/passwd` counts, as in runc.
+pub(crate) fn home(uid: u32) -> String {
+    let passwd = read(Path::new("/"), "/etc/passwd").unwrap_or_default();
+    let entry = passwd.lines().find(|line| line.split(':').nth(2).and_then(id) == Some(uid));
+    entry.and_then(|line| line.split(':').nth(5)).filter(|home| !home.is_empty()).unwrap_or("/").to_owned()
 }
 
 fn group_entries(text: &str) -> impl Iterator<Item = (&str, &str, &str, &str)> {
@@ -126,9 +131,9 @@ mod tests {
     }
 
     #[test]
-    fn a_name_brings_its_groups_and_home() {
+    fn a_name_brings_its_groups() {
         let web = user("web").expect("known");
-        assert_eq!(web, User { uid: 1000, gid: 1001, groups: vec![1001, 4], home: "/srv/web".into() });
+        assert_eq!(web, User { uid: 1000, gid: 1001, groups: vec![1001, 4] });
         assert_eq!(user("1000").expect("by number"), web);
     }
 
@@ -142,7 +147,7 @@ mod tests {
     #[test]
     fn a_number_without_an_entry_is_itself() {
         let found = user("4242").expect("a number");
-        assert_eq!((found.uid, found.gid, found.home.as_str()), (4242, 0, "/"));
+        assert_eq!((found.uid, found.gid), (4242, 0));
     }
 
     #[test]

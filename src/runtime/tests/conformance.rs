@@ -258,7 +258,7 @@ async fn nothing_is_mounted_over_proc_but_what_lxcfs_gives() {
     assert_eq!(log, "1.00 1.00\n");
 }
 
-/// A link in a volume, which a container that had it before may have made, is not seen before it is mounted.
+/// A link in a volume may change after it was checked; a hook stands in for that race.
 #[tokio::test]
 async fn a_false_proc_behind_a_link_in_a_volume_gives_no_capability() {
     let host = Host::new().await;
@@ -268,6 +268,16 @@ async fn a_false_proc_behind_a_link_in_a_volume_gives_no_capability() {
     std::os::unix::fs::symlink("../proc", volume.join("proc")).expect("link");
     let mut spec = host.shell(PROBES);
     spec.mounts = vec![bind(&volume, "/volume"), bind(&source.join("sys/kernel"), "/volume/kernel")];
+    host.containers.create("a", &spec).await.expect_err("the link leads into /proc");
+    spec.mounts.clear();
+    let (from, to) = (source.join("sys/kernel"), host.rootfs.join("proc/sys/kernel"));
+    spec.hooks = vec![runtime::spec::RuntimeHook {
+        stage: runtime::spec::HookStage::CreateContainer,
+        path: host.rootfs.join("bin/mount"),
+        args: vec!["mount".into(), "--bind".into(), from.display().to_string(), to.display().to_string()],
+        env: Vec::new(),
+        timeout_s: None,
+    }];
     for (facts, who) in both(&host, &spec).await.iter().zip(["init", "exec"]) {
         check(facts, who, &[("CapBnd", "00000000a80425fb"), ("CapEff", "00000000a80425fb")]);
     }

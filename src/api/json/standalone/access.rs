@@ -6,19 +6,25 @@ use crate::json::object::Object;
 use crate::server::error::ApiError;
 use swarm_core::model::*;
 use swarm_core::spec::{host_access, log_driver, security_profiles};
-use swarm_core::standalone::devices;
+use swarm_core::standalone::{cgroup, devices};
 
 /// Characters of a security option that a refusal repeats: it may be a whole profile.
 const OPTION_CHARACTERS_MAX: usize = 60;
 
 /// `no-new-privileges`, and the seccomp and AppArmor profiles. No SELinux label is ever applied, so labelling may be
 /// disabled but not configured.
-pub(super) fn read_security(host: &mut Object, container: &mut ContainerSpec) -> Read<()> {
+pub(super) fn read_security(
+    host: &mut Object,
+    container: &mut ContainerSpec,
+    writable_cgroups: &mut Option<bool>,
+) -> Read<()> {
     let place = host.path("SecurityOpt");
     for option in host.strings("SecurityOpt")? {
         match option.split_once(['=', ':']) {
             None if option == "no-new-privileges" => container.no_new_privileges = true,
             Some(("no-new-privileges", value @ ("true" | "false"))) => container.no_new_privileges = value == "true",
+            None if option == "writable-cgroups" => *writable_cgroups = Some(true),
+            Some(("writable-cgroups", value @ ("true" | "false"))) => *writable_cgroups = Some(value == "true"),
             Some(("seccomp", value)) if !value.is_empty() => {
                 (container.seccomp, container.seccomp_profile) = match value {
                     "unconfined" => (Seccomp::Unconfined, String::new()),
@@ -35,6 +41,14 @@ pub(super) fn read_security(host: &mut Object, container: &mut ContainerSpec) ->
         }
     }
     Ok(security_profiles(&place, &place, container)?)
+}
+
+pub(super) fn read_cgroup_parent(host: &mut Object) -> Read<String> {
+    let parent = host.string("CgroupParent")?;
+    match cgroup::parent_path(&parent, "") {
+        Ok(_) => Ok(parent),
+        Err(error) => Err(ApiError::bad(format!("{}: {error}", host.path("CgroupParent")))),
+    }
 }
 
 /// Devices and namespaces of the host.

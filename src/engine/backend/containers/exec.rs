@@ -22,14 +22,12 @@ const SIZES_AHEAD: usize = 4;
 pub async fn start(containers: &Containers, id: &str, request: ExecRequest) -> Result<ExecSession, Failure> {
     let own = containers.spec(id).map_err(|error| Failure::NotFound(chain(&error)))?.process;
     let or = |given: String, own: String| if given.is_empty() { own } else { given };
-    // Groups belong to the user they were given with.
-    let additional_groups = if request.user.is_empty() { own.additional_groups } else { Vec::new() };
     let process = ProcessSpec {
         args: request.command,
         env: overlaid(own.env, request.env),
         cwd: or(request.working_dir, own.cwd),
         user: or(request.user, own.user),
-        additional_groups,
+        additional_groups: own.additional_groups,
         tty: request.tty,
         privileged: request.privileged,
         ..ProcessSpec::default()

@@ -21,12 +21,14 @@ const DEPTH_MAX: usize = 200;
 /// Bytes of a note of overlayfs: a path at most.
 const MARK_BYTES_MAX: usize = 4096;
 /// Made for every container, which nobody asked for: told only when something was put there.
-const PLUMBING: [&[u8]; 10] = [
+const PLUMBING: [&[u8]; 12] = [
+    b".dockerenv",
     b"dev",
     b"dev/console",
     b"dev/mqueue",
     b"dev/pts",
     b"dev/shm",
+    b"etc",
     b"etc/hostname",
     b"etc/hosts",
     b"etc/resolv.conf",
@@ -153,9 +155,11 @@ impl Walk {
         let changed = if old.is_some() { ChangeKind::Modified } else { ChangeKind::Added };
         let at = self.found.len();
         self.tell(path, changed)?;
-        let plumbing = old.is_none() && PLUMBING.contains(&path);
+        let plumbing = old.is_none_or(|old| kind(old) != kind(new)) && PLUMBING.contains(&path);
         if !in_root::is_dir(new) {
-            if plumbing && new.st_size == 0 {
+            let is_mtab = path == b"etc/mtab"
+                && nix::fcntl::readlinkat(Some(upper.as_raw_fd()), name).is_ok_and(|target| target == "/proc/mounts");
+            if is_mtab || (plumbing && new.st_size == 0) {
                 self.found.truncate(at);
             }
             return Ok(());

@@ -35,8 +35,10 @@ pub(super) fn open(spec: &ContainerSpec, scope: Scope) -> io::Result<InRoot> {
     }
     let root = InRoot::new(open_host_dir(&spec.rootfs)?)?;
     if scope == Scope::Mounted {
-        for mount in &spec.mounts {
-            place(&root, mount)?;
+        let mut mounts: Vec<&Mount> = spec.mounts.iter().collect();
+        mounts.sort_by_key(|mount| mount.target.components().count());
+        for mount in mounts {
+            place(&spec.rootfs, &root, mount)?;
         }
     }
     Ok(root)
@@ -60,7 +62,7 @@ fn change(place: &Path, flags: MsFlags) -> io::Result<()> {
 }
 
 /// A source or target that is gone is left out: the rest can still be looked at.
-fn place(root: &InRoot, one: &Mount) -> io::Result<()> {
+fn place(rootfs: &Path, root: &InRoot, one: &Mount) -> io::Result<()> {
     let target = one.target.as_os_str().as_encoded_bytes();
     let held;
     let source = match &one.kind {
@@ -77,8 +79,8 @@ fn place(root: &InRoot, one: &Mount) -> io::Result<()> {
         }
     };
     // As its start does: what is copied there before is for what is mounted there.
-    if Path::new(&source).is_dir() {
-        let _ = root.open_or_make_dir(target);
+    if let Ok(metadata) = source.metadata() {
+        let _ = crate::rootfs::mount_point(rootfs, &one.target, metadata.is_dir());
     }
     let found = match root.open(target, OFlag::O_PATH) {
         Ok(found) => found,

@@ -219,10 +219,15 @@ impl Inner {
             lower.push(self.dir.join("empty"));
         }
         // They appear together, so a kept one has all of them or was never made.
-        if !(existed && meta.kept && dir.is_dir()) {
-            self.make_directories(meta, &dir, &lower[0])?;
+        let is_new = !(existed && meta.kept && dir.is_dir());
+        if is_new {
+            self.make_directories(meta, &dir)?;
         }
         Overlay { lower: &lower, upper: &upper, work: &work, kept: meta.kept }.mount(&path)?;
+        if is_new && let Err(error) = crate::rootfs::initialize(&path) {
+            overlay::unmount(&path)?;
+            return Err(ImageError::io("cannot create the standard files in", &path, error));
+        }
         Ok(rootfs)
     }
 
@@ -240,17 +245,15 @@ impl Inner {
     }
 
     /// All at once, by a rename.
-    fn make_directories(&self, meta: &SnapshotMeta, dir: &Path, top: &Path) -> Result<()> {
+    fn make_directories(&self, meta: &SnapshotMeta, dir: &Path) -> Result<()> {
         let scratch = Scratch::directory(&self.tmp, "snapshot")?;
         for sub in ["upper", "work", "rootfs"] {
             disk::make_dir(&scratch.path().join(sub))?;
         }
         let upper = scratch.path().join("upper");
-        overlay::copy_root_attributes(top, &upper)?;
-        if meta.chain_ids.is_empty() {
-            fs::set_permissions(&upper, std::os::unix::fs::PermissionsExt::from_mode(0o755))
-                .map_err(|e| ImageError::io("cannot set the mode of", &upper, e))?;
-        }
+        // The overlay shows the upper directory's mode. As in Docker, a layer's entry for its root does not count.
+        fs::set_permissions(&upper, std::os::unix::fs::PermissionsExt::from_mode(0o755))
+            .map_err(|e| ImageError::io("cannot set the mode of", &upper, e))?;
         let file = scratch.path().join("snapshot.json");
         let json = serde_json::to_vec(meta).map_err(|e| ImageError::io("cannot write", &file, e.into()))?;
         disk::write_atomic(&file, &json)?;

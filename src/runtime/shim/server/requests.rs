@@ -193,7 +193,7 @@ impl Shim {
         std::fs::write(&file, config.to_string()).map_err(|error| format!("cannot write {file}: {error}"))?;
         let process_file = self.arguments.run_dir.join(&file);
         let job = Job::Exec { process: process_file, number, below: self.cgroup.below(self.pid) };
-        let helper = create::spawn(&self.arguments.run_dir, job, plan, stdio, process.tty)
+        let helper = create::spawn(&self.arguments.run_dir, &self.cgroup, job, plan, stdio, process.tty)
             .map_err(|error| format!("cannot fork: {error}"))?;
         Ok(Starting {
             client: 0,
