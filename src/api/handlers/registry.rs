@@ -18,7 +18,7 @@ pub fn parse(header: &Sensitive<String>) -> Option<RegistryAuth> {
 
 /// API `AuthConfig`, with its older form `auth`: "user:password" in base64.
 fn read(config: &Value) -> RegistryAuth {
-    let text = |name: &str| config[name].as_str().unwrap_or_default().to_owned();
+    let text = |name: &str| field(config, name).to_owned();
     let mut auth = RegistryAuth {
         username: text("username"),
         password: Sensitive::new(text("password")),
@@ -36,10 +36,16 @@ fn read(config: &Value) -> RegistryAuth {
     auth
 }
 
+/// Keys match in any letter case: docker-py sends `Username` for credentials from a helper.
+fn field<'a>(config: &'a Value, name: &str) -> &'a str {
+    let matching = config.as_object().into_iter().flatten().filter(|(key, _)| key.eq_ignore_ascii_case(name));
+    matching.filter_map(|(_, value)| value.as_str()).find(|text| !text.is_empty()).unwrap_or_default()
+}
+
 /// `POST /auth`: asks the registry whether it takes the credentials.
 pub async fn check(mut call: Call) -> Outcome {
     let config = call.value().await?;
-    let server = config["serveraddress"].as_str().unwrap_or_default();
+    let server = field(&config, "serveraddress");
     let identity = call.ports.local.log_in(server, read(&config)).await?;
     ok(json!({ "Status": "Login Succeeded", "IdentityToken": identity.expose() }))
 }

@@ -110,7 +110,7 @@ async fn a_push_tells_its_steps_and_what_the_registry_has_then() {
 #[tokio::test]
 async fn credentials_are_checked_by_the_registry() {
     let world = World::outside();
-    let right = json!({ "username": "u", "password": "right", "serveraddress": "host:5000" });
+    let right = json!({ "Username": "u", "PASSWORD": "right", "ServerAddress": "host:5000" });
     let answer = world.post("/auth", right).await.json();
     assert_eq!(answer, json!({ "Status": "Login Succeeded", "IdentityToken": "" }));
     let answer = world.post("/auth", json!({ "username": "u", "password": "right" })).await.json();

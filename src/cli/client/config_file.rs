@@ -20,9 +20,28 @@ pub fn read() -> Result<Option<(PathBuf, Value)>> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(CliError::file("read", &path, &error)),
     };
-    let config = serde_json::from_str(&text)
+    let config = parse(&text)
         .map_err(|error| CliError::usage(format!("{} is not a valid Docker config file: {error}", path.display())))?;
     Ok(Some((path, config)))
+}
+
+/// An empty file is an empty configuration. The keys about credentials match in any letter case, as in Docker.
+fn parse(text: &str) -> serde_json::Result<Value> {
+    let text = text.trim_start_matches('\u{feff}').trim();
+    let mut config: Value = serde_json::from_str(if text.is_empty() { "{}" } else { text })?;
+    respell(&mut config, &["auths", "credsStore", "credHelpers"]);
+    for entry in config.get_mut("auths").and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut) {
+        respell(entry, &["auth", "username", "password", "identitytoken", "registrytoken"]);
+    }
+    Ok(config)
+}
+
+/// Renames the keys that differ from one of `names` only in letter case.
+pub(super) fn respell(object: &mut Value, names: &[&str]) {
+    let Some(object) = object.as_object_mut() else { return };
+    let spell =
+        |key: String| names.iter().find(|name| name.eq_ignore_ascii_case(&key)).map_or(key, |n| (*n).to_owned());
+    *object = std::mem::take(object).into_iter().map(|(key, value)| (spell(key), value)).collect();
 }
 
 /// The variables by which programs in containers find the proxy that the configuration names for this daemon, or for
@@ -115,6 +134,13 @@ pub fn setting(name: &str) -> Option<String> {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn credentials_are_read_in_any_letter_case() {
+        let config = parse("\u{feff}{\"Auths\": {\"Reg\": {\"AUTH\": \"x\"}}, \"credsstore\": \"pass\"}\r\n").ok();
+        assert_eq!(config, Some(json!({ "auths": { "Reg": { "auth": "x" } }, "credsStore": "pass" })));
+        assert_eq!(parse("\n").ok(), Some(json!({})));
+    }
 
     #[test]
     fn a_proxy_is_given_to_containers_unless_they_have_one() {

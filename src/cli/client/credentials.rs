@@ -67,8 +67,13 @@ fn of_file(config: &Value, key: &str) -> std::result::Result<Option<Value>, &'st
     if !text(entry, "/identitytoken").is_empty() {
         return Ok(Some(json!({ "identitytoken": text(entry, "/identitytoken"), "serveraddress": key })));
     }
+    if !text(entry, "/registrytoken").is_empty() {
+        return Ok(Some(json!({ "registrytoken": text(entry, "/registrytoken"), "serveraddress": key })));
+    }
     if text(entry, "/auth").is_empty() {
-        return Ok(None);
+        let (username, password) = (text(entry, "/username"), text(entry, "/password"));
+        let auth = json!({ "username": username, "password": password, "serveraddress": key });
+        return Ok((!username.is_empty()).then_some(auth));
     }
     let decoded = STANDARD.decode(text(entry, "/auth")).ok().and_then(|bytes| String::from_utf8(bytes).ok());
     let decoded = decoded.ok_or("invalid base64")?;
@@ -78,7 +83,9 @@ fn of_file(config: &Value, key: &str) -> std::result::Result<Option<Value>, &'st
 }
 
 fn of_helper(answer: &Value, key: &str) -> Result<Value> {
-    let (username, secret) = (text(answer, "/Username"), text(answer, "/Secret"));
+    let mut answer = answer.clone();
+    config_file::respell(&mut answer, &["Username", "Secret"]);
+    let (username, secret) = (text(&answer, "/Username"), text(&answer, "/Secret"));
     Ok(match username {
         TOKEN_USER => json!({ "identitytoken": secret, "serveraddress": key }),
         _ => json!({ "username": username, "password": secret, "serveraddress": key }),

@@ -137,6 +137,7 @@ fn pull_line(progress: &PullProgress) -> Option<Progress> {
         }
         PullState::Waiting
         | PullState::AlreadyExists
+        | PullState::Warning(_)
         | PullState::Retrying { .. }
         | PullState::DownloadComplete
         | PullState::Extracting
@@ -201,7 +202,14 @@ async fn pull_one(
         Some(line) => drop(telling.try_send(Ok(line))),
         None => drop(ended.set(progress.state)),
     };
-    engine.images.pull(reference, platform, auth, tell).await.map_err(failure)?;
+    engine.images.pull(reference, platform, auth, tell).await.map_err(|error| match error {
+        // Docker's status and wording, which clients match on.
+        ImageError::Unauthorized { denied: true, .. } => Failure::NotFound(format!(
+            "pull access denied for {}, repository does not exist or may require 'swarm login': {error}",
+            reference.familiar_name()
+        )),
+        other => failure(other),
+    })?;
     let name = reference.familiar();
     if !matches!(outcome.get(), Some(PullState::UpToDate { .. })) {
         engine.events.tell("image", "pull", &name, [("name".to_owned(), name.clone())].into());

@@ -69,6 +69,7 @@ impl Pulling {
             PullState::Retrying { reason, .. } => self.retrying = Some(reason.clone()),
             PullState::Pulling { .. }
             | PullState::Waiting
+            | PullState::Warning(_)
             | PullState::Digest(_)
             | PullState::UpToDate { .. }
             | PullState::Downloaded { .. } => {}

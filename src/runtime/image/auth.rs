@@ -47,7 +47,11 @@ impl RegistryAuth {
         }
         let not_object = |_| bad("they are not an AuthConfig object");
         let object: serde_json::Map<String, serde_json::Value> = serde_json::from_slice(&json).map_err(not_object)?;
-        let config: AuthConfig = serde_json::from_value(object.into()).map_err(not_object)?;
+        // Go matches keys in any letter case and skips nulls, and clients rely on both.
+        let fields = object.into_iter().filter(|(_, value)| !value.is_null());
+        let config: AuthConfig =
+            serde_json::from_value(fields.map(|(key, value)| (key.to_lowercase(), value)).collect())
+                .map_err(not_object)?;
         if !config.registrytoken.is_empty() {
             return Ok(Some(RegistryAuth::Bearer(Sensitive::new(config.registrytoken))));
         }
@@ -106,6 +110,8 @@ mod tests {
     fn credentials_come_from_the_header_of_the_api_and_are_never_printed() {
         let auth = RegistryAuth::from_auth_config(&encode(r#"{"username":"u","password":"p?~>ÿ"}"#)).expect("parses");
         assert_eq!(auth, Some(RegistryAuth::basic("u", "p?~>ÿ")));
+        let helper = encode(r#"{"Username":"u","Password":"p?~>ÿ","IdentityToken":null}"#);
+        assert_eq!(RegistryAuth::from_auth_config(&helper).expect("parses"), auth);
         assert!(!format!("{auth:?}").contains("p?~>"));
         assert_eq!(RegistryAuth::from_auth_config(&encode("{}")).expect("parses"), None);
         assert_eq!(RegistryAuth::from_auth_config("").expect("parses"), None);

@@ -26,7 +26,19 @@ pub enum ImageError {
     NotInRegistry { registry: String, reference: String },
     /// The registry refused the credentials, or wants some. Registries also say this of images that do not exist.
     #[error("registry {registry} refused {reference}: {hint}")]
-    Unauthorized { registry: String, reference: String, hint: &'static str },
+    Unauthorized {
+        registry: String,
+        reference: String,
+        hint: String,
+        /// The client got as far as the repository, and may not use it or it does not exist.
+        denied: bool,
+    },
+    /// A file in `certs.d` cannot be used.
+    #[error("cannot use {}: {reason}", .path.display())]
+    BadCertificate { path: PathBuf, reason: String },
+    /// An insecure registry or a mirror is not valid.
+    #[error("invalid {setting} {value:?}: {remedy}")]
+    BadSetting { setting: &'static str, value: String, remedy: &'static str },
     /// No answer from the registry after all attempts.
     #[error("registry {registry} cannot be reached: {reason}")]
     Unreachable { registry: String, reason: String },

@@ -118,7 +118,7 @@ pub(crate) fn choose<'a>(entries: &'a [Descriptor], wanted: &Platform, reference
     let images: Vec<&Descriptor> = entries.iter().filter(|d| d.is_image()).collect();
     let best = images
         .iter()
-        .filter_map(|d| d.platform.as_ref().and_then(|p| wanted.distance(p)).map(|distance| (distance, *d)))
+        .filter_map(|d| d.platform.as_ref().and_then(|p| wanted.rank(p)).map(|distance| (distance, *d)))
         .min_by_key(|(distance, _)| *distance);
     if let Some((_, found)) = best {
         return Ok(found);

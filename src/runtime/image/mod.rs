@@ -40,6 +40,9 @@ pub use error::{ImageError, Result};
 pub use platform::Platform;
 pub use prune::Pruned;
 pub use reference::{DEFAULT_REGISTRY, DEFAULT_TAG, Reference};
-pub use registry::{Fetched, PullProgress, PullState, PushProgress, PushState, Pushed, Resolved, RetryPolicy};
+pub use registry::{
+    CERTS_DIRS, Fetched, PullProgress, PullState, PushProgress, PushState, Pushed, RegistrySettings, Resolved,
+    RetryPolicy,
+};
 pub use snapshot::{Prepared, RootParts, Rootfs};
 pub use store::{Image, ImageStore, Removed, StoreOptions};

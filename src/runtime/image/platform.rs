@@ -59,6 +59,39 @@ impl Platform {
         // Without a wish any baseline build will do; a build for a newer variant will not.
         if offered.variant.is_empty() { Some(1) } else { None }
     }
+
+    /// Like [`Self::distance`], and after those the older variants and the 32-bit architecture, as containerd has it.
+    pub(crate) fn rank(&self, offered: &Platform) -> Option<u32> {
+        const FALLBACK: u32 = 10;
+        let like = |architecture: &str, variant: &str| Platform {
+            os: self.os.clone(),
+            architecture: architecture.into(),
+            variant: variant.into(),
+        };
+        let wanted = self.clone().normalised();
+        let next = match (wanted.architecture.as_str(), wanted.variant.as_str()) {
+            ("amd64", "v4") => like("amd64", "v3"),
+            ("amd64", "v3") => like("amd64", "v2"),
+            ("amd64", _) => like("386", ""),
+            ("arm64", _) => like("arm", "v8"),
+            _ => return self.distance(offered),
+        };
+        let is_older = next.architecture == "amd64" && !offered.variant.is_empty();
+        self.distance(offered)
+            .map(|distance| distance * 2)
+            .or_else(|| if is_older { next.rank(offered).map(|_| 1) } else { Some(next.rank(offered)? + FALLBACK) })
+    }
+
+    /// Whether QEMU is registered with binfmt_misc for this architecture.
+    pub(crate) fn is_emulated(&self) -> bool {
+        let machine = match self.architecture.as_str() {
+            "amd64" => "x86_64",
+            "386" => "i386",
+            "arm64" => "aarch64",
+            other => other,
+        };
+        std::path::Path::new("/proc/sys/fs/binfmt_misc").join(format!("qemu-{machine}")).exists()
+    }
 }
 
 impl From<ImagePlatform> for Platform {
@@ -93,6 +126,16 @@ mod tests {
         assert!(
             Platform::parse("").is_err() && Platform::parse("a/b/c/d").is_err() && Platform::parse("linux/").is_err()
         );
+    }
+
+    #[test]
+    fn a_64_bit_machine_falls_back_to_32_bits() {
+        for (wanted, better, worse) in
+            [("arm64", "arm64", "linux/arm/v7"), ("arm64", "linux/arm/v7", "linux/arm/v6"), ("amd64", "amd64", "386")]
+        {
+            assert!(p(wanted).rank(&p(better)).expect(better) < p(wanted).rank(&p(worse)).expect(worse));
+        }
+        assert_eq!((p("amd64").rank(&p("arm64")), p("386").rank(&p("amd64"))), (None, None));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use super::disk;
 use super::error::{ImageError, Result};
 use super::layer::{LayerStore, Limits, overlay};
 use super::reference::Reference;
-use super::registry::{Registries, RetryPolicy};
+use super::registry::{Registries, RegistrySettings, RetryPolicy};
 use super::snapshot::SnapshotMeta;
 use nix::fcntl::{Flock, FlockArg};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -19,12 +19,14 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 /// How the store reaches registries.
 #[derive(Clone, Debug, Default)]
 pub struct StoreOptions {
-    /// `host` or `host:port` of registries spoken to in plain http. `localhost` and 127.0.0.0/8 always are.
+    /// `host`, `host:port` or subnets of registries that may use unverified HTTPS or plain HTTP. Loopback always may.
     pub insecure_registries: Vec<String>,
-    /// `host` or `host:port` asked before docker.io for its images.
+    /// URLs, or `host[:port]` for HTTPS, asked before docker.io for its images.
     pub mirrors: Vec<String>,
     /// PEM files of certificate authorities trusted beside those of the system.
     pub ca_files: Vec<PathBuf>,
+    /// Directories with a subdirectory of certificates for each registry, such as [`super::CERTS_DIRS`].
+    pub certs_dirs: Vec<PathBuf>,
     pub retry: RetryPolicy,
 }
 
@@ -238,14 +240,14 @@ impl State {
 }
 
 impl ImageStore {
-    /// The registries that may be reached over plain HTTP.
-    pub fn insecure_registries(&self) -> Vec<String> {
-        self.inner.registries.insecure()
+    /// The insecure registries and the mirrors.
+    pub fn registry_settings(&self) -> RegistrySettings {
+        self.inner.registries.settings()
     }
 
-    /// Replaces that list for pulls and pushes that start from now on.
-    pub fn set_insecure_registries(&self, hosts: Vec<String>) {
-        self.inner.registries.set_insecure(hosts);
+    /// Replaces them for pulls and pushes that start from now on.
+    pub fn set_registry_settings(&self, settings: RegistrySettings) {
+        self.inner.registries.set_settings(settings);
     }
 
     /// Opens the store in `dir`, makes it if needed, and clears away what a killed process left.
@@ -267,7 +269,7 @@ impl ImageStore {
         let inner = Inner {
             blobs: BlobStore::new(&dir)?,
             layers: LayerStore::new(dir.join("layers"), tmp.clone(), Limits::default())?,
-            registries: Registries::new(options),
+            registries: Registries::new(options)?,
             state: Mutex::default(),
             snapshot_idle: Condvar::new(),
             _lock: lock,

@@ -5,6 +5,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use cli::client::endpoint::DEFAULT_HOST;
 use cli::tls;
+use runtime::image::RegistrySettings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -51,9 +52,12 @@ pub struct DaemonArgs {
     pub group: Option<String>,
     #[command(flatten)]
     pub tls: TlsArgs,
-    /// Allow plain HTTP for this registry (repeatable)
-    #[arg(long = "insecure-registry", value_name = "HOST[:PORT]")]
+    /// Allow unverified HTTPS and plain HTTP for this registry or subnet (repeatable)
+    #[arg(long = "insecure-registry", value_name = "HOST[:PORT]|CIDR")]
     pub insecure_registries: Vec<String>,
+    /// Try this mirror before Docker Hub (repeatable)
+    #[arg(long = "registry-mirror", value_name = "URL")]
+    pub registry_mirrors: Vec<String>,
     /// Set an engine label on this node (repeatable)
     #[arg(long = "label", value_name = "KEY=VALUE")]
     pub labels: Vec<String>,
@@ -128,9 +132,14 @@ impl DaemonArgs {
         self.generic_resources.iter().try_for_each(add)
     }
 
+    pub(super) fn registries(&self) -> Result<RegistrySettings, String> {
+        RegistrySettings::parse(&self.insecure_registries, &self.registry_mirrors).map_err(|error| error.to_string())
+    }
+
     /// Checks every setting that can be checked without changing the host.
     pub(super) fn check(&self) -> Result<(), String> {
         self.addresses()?;
+        self.registries()?;
         self.engine_labels()?;
         self.add_generic_resources(&mut Resources::default())?;
         Group::find(self.group.as_deref())?;

@@ -41,6 +41,8 @@ enum Problem {
     Unknown { key: String, known: Vec<String> },
     #[error("\"{key}\" {rule}")]
     Value { key: &'static str, rule: &'static str },
+    #[error("{0}")]
+    Registry(#[from] runtime::image::ImageError),
 }
 
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -57,6 +59,7 @@ struct File {
     tlskey: Option<PathBuf>,
     tls_san: Option<Vec<String>>,
     insecure_registries: Option<Vec<String>>,
+    registry_mirrors: Option<Vec<String>>,
     labels: Option<Vec<String>>,
     node_generic_resources: Option<Vec<String>>,
     data_path_shards: Option<u8>,
@@ -119,6 +122,7 @@ fn merge(flags: &DaemonArgs, file: File) -> DaemonArgs {
         args.tls.names = file.tls_san.unwrap_or_default();
     }
     fill(flags, "insecure_registries", &mut args.insecure_registries, file.insecure_registries);
+    fill(flags, "registry_mirrors", &mut args.registry_mirrors, file.registry_mirrors);
     fill(flags, "labels", &mut args.labels, file.labels);
     fill(flags, "generic_resources", &mut args.generic_resources, file.node_generic_resources);
     fill(flags, "data_path_shards", &mut args.data_path_shards, file.data_path_shards.map(Some));
@@ -191,6 +195,8 @@ fn check_values(file: &File) -> Result<(), Problem> {
     const ABSOLUTE: &str = "must be an absolute path";
     const ALWAYS_TLS: &str = "cannot be false: TCP listeners always use TLS and authenticate clients";
     const _: () = assert!(overlay::SHARDS_MAX == 16, "update the rule of data-path-shards");
+    let (insecure, mirrors) = (file.insecure_registries.as_deref(), file.registry_mirrors.as_deref());
+    runtime::image::RegistrySettings::parse(insecure.unwrap_or_default(), mirrors.unwrap_or_default())?;
     let relative = |path: &Option<PathBuf>| path.as_ref().is_some_and(|path| path.is_relative());
     let tls_files = [&file.tlscacert, &file.tlscert, &file.tlskey].into_iter().flatten().count();
     // `target=level` directives are checked when the filter is built.
@@ -207,11 +213,6 @@ fn check_values(file: &File) -> Result<(), Problem> {
         ("tlsverify", file.tlsverify == Some(false), ALWAYS_TLS),
         ("live-restore", file.live_restore == Some(false), "cannot be false: containers always outlive the daemon"),
         ("hosts", file.hosts.as_ref().is_some_and(Vec::is_empty), "must list at least one address"),
-        (
-            "insecure-registries",
-            file.insecure_registries.iter().flatten().any(|host| host.is_empty() || host.contains('/')),
-            "must list HOST or HOST:PORT, without a scheme, path or prefix length",
-        ),
         (
             "data-path-shards",
             file.data_path_shards.is_some_and(|shards| !(1..=overlay::SHARDS_MAX).contains(&shards)),

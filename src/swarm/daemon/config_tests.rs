@@ -70,7 +70,8 @@ fn mistakes_are_named_with_a_remedy() {
         (r#"{"tlskey": "/k"}"#, "must be set together"),
         (r#"{"tlsverify": false}"#, "always use TLS"),
         (r#"{"log-level": "verbose"}"#, "must be error, warn"),
-        (r#"{"insecure-registries": ["http://reg"]}"#, "without a scheme"),
+        (r#"{"insecure-registries": ["reg/path"]}"#, "use HOST, HOST:PORT or a subnet"),
+        (r#"{"registry-mirrors": ["mirror.lan"]}"#, "starts with https://"),
         (r#"{"data-path-shards": 0}"#, "must be from 1"),
         (r#"{"hosts": []}"#, "at least one"),
     ] {

@@ -34,7 +34,7 @@ impl Reloader {
         args.check()?;
         self.log.reload(log::filter(&args.log_level)?).map_err(|error| error.to_string())?;
         let pending = config::changes_that_need_a_restart(&self.started, &args);
-        images.set_insecure_registries(args.insecure_registries);
+        images.set_registry_settings(args.registries()?);
         tracing::info!(level = args.log_level, "reloaded the configuration");
         if !pending.is_empty() {
             tracing::warn!(keys = pending.join(", "), "restart the daemon to apply these changes");

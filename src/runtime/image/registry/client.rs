@@ -1,38 +1,44 @@
 //! One registry seen with one set of credentials.
 
-use super::Endpoint;
-use super::login::{Access, Login};
-use super::retry::Fault;
+use super::certs::Certificates;
+use super::login::{Access, Challenge, Grant, Login};
+use super::retry::{Fault, retry_after};
+use super::settings::{Endpoint, host_name};
 use crate::image::auth::RegistryAuth;
 use crate::image::error::{ImageError, Result};
-use reqwest::{RequestBuilder, Response, StatusCode, Url, header};
+use reqwest::redirect::Policy;
+use reqwest::{Method, Request, RequestBuilder, Response, StatusCode, Url, header};
 use std::collections::HashMap;
-use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use swarm_core::Sensitive;
 use tokio::sync::Mutex;
 
 /// Time to connect, with the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Redirects followed; registries use one, to where the blobs are.
-const REDIRECTS_MAX: usize = 5;
+const REDIRECTS_MAX: usize = 10;
 /// Bytes read of an error's body.
 const ERROR_BODY_BYTES_MAX: usize = 8 << 10;
 /// Logins that a client keeps, each for what it may do in a repository.
 const LOGINS_MAX: usize = 1000;
 const USER_AGENT: &str = concat!("swarm/", env!("CARGO_PKG_VERSION"));
 
+/// The origin that a login is for, unless it is the registry's own, and its scopes.
+type LoginKey = (Option<String>, Vec<String>);
+
 pub(super) struct RegistryClient {
     pub endpoint: Endpoint,
     pub(super) auth: Option<RegistryAuth>,
-    /// Starts as the endpoint says, and ends when a server turns out to speak TLS.
-    plain_http: AtomicBool,
+    /// An insecure registry has turned out not to speak TLS.
+    fell_back: AtomicBool,
     pub(super) http: reqwest::Client,
     /// Without a limit on the time to the answer: it comes after all that is sent.
     pub(super) uploads: reqwest::Client,
-    /// By their scopes; learned when the registry first refuses.
-    logins: Mutex<HashMap<Vec<String>, Login>>,
+    /// For token services. The only one that follows redirects by itself.
+    pub(super) tokens: reqwest::Client,
+    /// Learned when a server first refuses.
+    logins: Mutex<HashMap<LoginKey, Grant>>,
 }
 
 impl RegistryClient {
@@ -40,19 +46,29 @@ impl RegistryClient {
     pub(super) fn new(
         endpoint: Endpoint,
         auth: Option<RegistryAuth>,
-        authorities: Vec<Vec<u8>>,
+        certificates: Certificates,
         answer_max: Duration,
     ) -> Result<Self> {
-        install_provider();
-        let authorities = roots(&endpoint, authorities)?;
-        let http = http_client(&endpoint, &authorities, Some(answer_max))?;
-        let uploads = http_client(&endpoint, &authorities, None)?;
-        let plain_http = AtomicBool::new(endpoint.plain_http);
-        Ok(Self { endpoint, auth, plain_http, http, uploads, logins: Mutex::default() })
+        let tls = super::tls::config(certificates, endpoint.insecure)
+            .map_err(|error| ImageError::Unreachable { registry: endpoint.host.clone(), reason: error.to_string() })?;
+        let http = http_client(&endpoint, &tls, Some(answer_max), Policy::none())?;
+        let uploads = http_client(&endpoint, &tls, None, Policy::none())?;
+        let tokens = http_client(&endpoint, &tls, Some(answer_max), follow_redirects())?;
+        Ok(Self { endpoint, auth, fell_back: AtomicBool::new(false), http, uploads, tokens, logins: Mutex::default() })
     }
 
-    pub(super) fn is_plain(&self) -> bool {
-        self.plain_http.load(Ordering::Relaxed)
+    pub(super) fn allows_plain(&self) -> bool {
+        self.endpoint.plain_http || self.endpoint.insecure
+    }
+
+    fn base(&self, plain: bool) -> String {
+        format!("{}://{}{}", if plain { "http" } else { "https" }, self.endpoint.host, self.endpoint.prefix)
+    }
+
+    /// Credentials are for the registry's own origin only.
+    fn is_own(&self, url: &Url) -> bool {
+        let is_at = |plain| Url::parse(&self.base(plain)).is_ok_and(|base| base.origin() == url.origin());
+        is_at(false) || self.allows_plain() && is_at(true)
     }
 
     /// GET below `/v2/<repository>/`, logging in when asked to. The answer is 200, or 206 if `from` was given.
@@ -75,95 +91,144 @@ impl RegistryClient {
         self.check(&access, what, response).await
     }
 
-    /// Any request, made for the address of the registry (`https://host:5000`), logging in when asked to. The answer is of
-    /// any status.
+    /// Any request, made for the address of the registry (`https://host:5000`). Follows redirects and logs in wherever it
+    /// is asked to. The answer is of any status.
     pub(super) async fn ask(
         &self,
         access: &Access,
         request: impl Fn(&str) -> std::result::Result<RequestBuilder, Fault> + Send + Sync,
     ) -> std::result::Result<Response, Fault> {
-        let mut login = self.logins.lock().await.get(&access.scopes).cloned();
-        let mut retried = false;
-        loop {
-            let plain = self.is_plain();
-            let base = format!("{}://{}", if plain { "http" } else { "https" }, self.endpoint.host);
-            let response = self.send(&base, request(&base)?, login.as_ref()).await?;
-            if response.status() == StatusCode::BAD_REQUEST && plain {
-                let body = error_body(response).await;
-                if !body.contains("HTTPS") {
-                    return Err(self.protocol(format!("{}: {body}", StatusCode::BAD_REQUEST)).into());
+        let mut target: Option<Url> = None;
+        for _ in 0..=REDIRECTS_MAX {
+            let build = |base: &str| -> std::result::Result<(reqwest::Client, Request), Fault> {
+                let (client, built) = request(base)?.build_split();
+                let mut built = built.map_err(|error| self.fault(&error))?;
+                if let Some(url) = &target {
+                    *built.url_mut() = url.clone();
                 }
-                // What servers say who expect TLS. From here on it is, with all its checks.
-                self.plain_http.store(false, Ordering::Relaxed);
-                continue;
-            }
-            if response.status() != StatusCode::UNAUTHORIZED || retried {
+                Ok((client, built))
+            };
+            let response = match target {
+                Some(_) => self.send(access, &build, &self.base(false)).await?,
+                None => self.send_with_fallback(access, &build).await?,
+            };
+            let location = response.headers().get(header::LOCATION).and_then(|value| value.to_str().ok());
+            let location = location.filter(|_| matches!(response.status().as_u16(), 301..=303 | 307 | 308));
+            let Some(next) = location.and_then(|location| response.url().join(location).ok()) else {
                 return Ok(response);
+            };
+            if next.scheme() != "https" && response.url().scheme() == "https" && !self.endpoint.insecure {
+                return Err(self.protocol(DOWNGRADE.to_owned()).into());
             }
-            retried = true;
-            login = Some(self.log_in(access, login.as_ref(), response.headers()).await?);
+            target = Some(next);
         }
+        Err(self.protocol("too many redirects".to_owned()).into())
     }
 
-    /// Registries name addresses to go on at: the login is for their own only.
-    async fn send(
+    /// An insecure registry gets HTTPS first and then HTTP, which is remembered for as long as it works.
+    async fn send_with_fallback(&self, access: &Access, build: &Build<'_>) -> std::result::Result<Response, Fault> {
+        if self.endpoint.plain_http || !self.endpoint.insecure {
+            return self.send(access, build, &self.base(self.endpoint.plain_http)).await;
+        }
+        // 400 is what TLS servers respond to plain HTTP.
+        let works = |sent: &std::result::Result<Response, Fault>| {
+            sent.as_ref().is_ok_and(|response| response.status() != StatusCode::BAD_REQUEST)
+        };
+        if self.fell_back.load(Ordering::Relaxed) {
+            let sent = self.send(access, build, &self.base(true)).await;
+            self.fell_back.store(works(&sent), Ordering::Relaxed);
+            if works(&sent) || sent.is_err() {
+                return sent;
+            }
+        }
+        let secure = match self.send(access, build, &self.base(false)).await {
+            Err(Fault::Down(error)) => error,
+            other => return other,
+        };
+        let sent = self.send(access, build, &self.base(true)).await;
+        self.fell_back.store(works(&sent), Ordering::Relaxed);
+        let spoke_tls = secure.to_string().contains("client certificate");
+        if spoke_tls && !works(&sent) { Err(Fault::Down(secure)) } else { sent }
+    }
+
+    /// One request, repeated once with a new login if the server asks for one or rejects the cached one.
+    async fn send(&self, access: &Access, build: &Build<'_>, base: &str) -> std::result::Result<Response, Fault> {
+        let (client, request) = build(base)?;
+        let foreign = (!self.is_own(request.url())).then(|| request.url().origin().ascii_serialization());
+        let key = (foreign, access.scopes.clone());
+        let cached = self.logins.lock().await.get(&key).cloned();
+        let grant = match cached {
+            Some(old) if old.expires.is_some_and(|at| at <= Instant::now()) => {
+                Some(self.log_in(access, &key, Some(&old.login), old.challenge.clone()).await?)
+            }
+            other => other,
+        };
+        let response = self.execute(client, request, grant.as_ref().map(|grant| &grant.login)).await?;
+        let challenge = match (response.status(), &grant) {
+            (StatusCode::UNAUTHORIZED, _) => Challenge::read(response.headers()),
+            // Some registries, such as ECR, reject an expired token with these.
+            (StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN, Some(old)) if old.expires.is_some() => {
+                old.challenge.clone()
+            }
+            _ => return Ok(response),
+        };
+        let grant = self.log_in(access, &key, grant.as_ref().map(|grant| &grant.login), challenge).await?;
+        let (client, request) = build(base)?;
+        self.execute(client, request, Some(&grant.login)).await
+    }
+
+    async fn execute(
         &self,
-        base: &str,
-        request: RequestBuilder,
+        client: reqwest::Client,
+        request: Request,
         login: Option<&Login>,
     ) -> std::result::Result<Response, Fault> {
-        let (client, request) = request.build_split();
-        let request = request.map_err(|e| self.fault(&e))?;
-        let own = Url::parse(base).is_ok_and(|base| base.origin() == request.url().origin());
         let request = RequestBuilder::from_parts(client, request);
-        let request = match login.filter(|_| own) {
+        let request = match login {
             Some(login) => login.put(request),
             None => request,
         };
         request.send().await.map_err(|e| self.fault(&e))
     }
 
-    /// Exchanges the credentials for what this registry takes. `refused` is what it just did not take.
+    /// Exchanges the credentials for what this server takes. `refused` is what it does not take any more.
     async fn log_in(
         &self,
         access: &Access,
+        key: &LoginKey,
         refused: Option<&Login>,
-        refusal: &header::HeaderMap,
-    ) -> std::result::Result<Login, Fault> {
+        challenge: Challenge,
+    ) -> std::result::Result<Grant, Fault> {
         let mut logins = self.logins.lock().await;
-        if let Some(known) = logins.get(&access.scopes).filter(|known| Some(*known) != refused) {
+        if let Some(known) = logins.get(key).filter(|known| Some(&known.login) != refused) {
             return Ok(known.clone()); // another request was faster
         }
-        let (login, _) = self.exchange(access, refusal).await?;
+        logins.remove(key);
+        let grant = self.exchange(access, challenge, key.0.is_none()).await?;
         if logins.len() >= LOGINS_MAX {
             logins.clear();
         }
-        logins.insert(access.scopes.clone(), login.clone());
-        Ok(login)
+        logins.insert(key.clone(), grant.clone());
+        Ok(grant)
     }
 
     /// Whether the registry takes the credentials; with an identity token where it gives one.
     pub(super) async fn check_login(&self) -> std::result::Result<Option<Sensitive<String>>, Fault> {
         let access = Access::none();
-        let first = self.ask_whether_served(None).await?;
-        if first.status() != StatusCode::UNAUTHORIZED {
-            return self.check(&access, "/v2/", first).await.map(|_| None);
-        }
-        let (login, identity) = self.exchange(&access, first.headers()).await?;
-        let second = self.ask_whether_served(Some(&login)).await?;
-        self.check(&access, "/v2/", second).await.map(|_| identity)
+        let response = self.ask(&access, |base| Ok(self.http.get(format!("{base}/v2/")))).await?;
+        self.check(&access, "/v2/", response).await?;
+        Ok(self.logins.lock().await.get(&(None, Vec::new())).and_then(|grant| grant.identity.clone()))
     }
 
-    async fn ask_whether_served(&self, login: Option<&Login>) -> std::result::Result<Response, Fault> {
-        loop {
-            let plain = self.is_plain();
-            let base = format!("{}://{}", if plain { "http" } else { "https" }, self.endpoint.host);
-            let response = self.send(&base, self.http.get(format!("{base}/v2/")), login).await?;
-            if !(plain && response.status() == StatusCode::BAD_REQUEST) {
-                return Ok(response);
-            }
-            self.plain_http.store(false, Ordering::Relaxed);
-        }
+    /// The headers of a manifest. Docker Hub does not count this against its pull limit.
+    pub(super) async fn head(&self, repository: &str, what: &str) -> std::result::Result<Response, Fault> {
+        let access = Access::pull(repository);
+        let request = |base: &str| {
+            let request = self.http.request(Method::HEAD, format!("{base}/v2/{repository}/{what}"));
+            Ok(request.header(header::ACCEPT, crate::image::manifest::ACCEPT))
+        };
+        let response = self.ask(&access, request).await?;
+        self.check(&access, what, response).await
     }
 
     /// Sorts the answers.
@@ -173,27 +238,25 @@ impl RegistryClient {
         what: &str,
         response: Response,
     ) -> std::result::Result<Response, Fault> {
-        let status = response.status();
+        let (status, wait) = (response.status(), retry_after(response.headers()));
         let registry = self.endpoint.host.clone();
         match status {
             status if status.is_success() => Ok(response),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-                self.logins.lock().await.remove(&access.scopes);
-                Err(self.unauthorized(&access.repository).into())
+                let grant = self.logins.lock().await.remove(&(None, access.scopes.clone()));
+                let denied = status == StatusCode::FORBIDDEN || grant.is_some_and(|grant| grant.expires.is_some());
+                let reason = if denied { error_body(response).await } else { String::new() };
+                Err(self.unauthorized(&access.repository, denied, &reason).into())
             }
             StatusCode::NOT_FOUND => {
                 let reference = format!("{} {what}", access.repository);
                 Err(Fault::Final(ImageError::NotInRegistry { registry, reference }))
             }
-            StatusCode::TOO_MANY_REQUESTS => {
-                let after = response.headers().get(header::RETRY_AFTER).and_then(|v| v.to_str().ok()?.parse().ok());
-                Err(Fault::Passing {
-                    error: ImageError::RateLimited { registry },
-                    wait: after.map(Duration::from_secs),
-                })
-            }
+            StatusCode::TOO_MANY_REQUESTS => Err(Fault::Passing { error: ImageError::RateLimited { registry }, wait }),
             StatusCode::REQUEST_TIMEOUT => Err(passing(self.protocol(status.to_string()))),
-            status if status.is_server_error() => Err(passing(self.protocol(status.to_string()))),
+            status if status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED => {
+                Err(Fault::Passing { error: self.protocol(status.to_string()), wait })
+            }
             status => {
                 let body = error_body(response).await;
                 Err(self.protocol(format!("{status} for {what}: {body}")).into())
@@ -201,40 +264,45 @@ impl RegistryClient {
         }
     }
 
-    pub(super) fn unauthorized(&self, repository: &str) -> ImageError {
+    /// `reason` is the registry's own, or empty.
+    pub(super) fn unauthorized(&self, repository: &str, denied: bool, reason: &str) -> ImageError {
         let (reference, hint) = match (&self.auth, repository) {
             (None, _) => (repository, "log in first, or check the name"),
             (Some(_), "") => ("the login", "wrong credentials"),
             (Some(_), _) => (repository, "wrong credentials, or no access to this repository"),
         };
-        ImageError::Unauthorized { registry: self.endpoint.host.clone(), reference: reference.to_owned(), hint }
+        let hint = if reason.is_empty() { hint.to_owned() } else { format!("{reason} ({hint})") };
+        ImageError::Unauthorized { registry: self.endpoint.host.clone(), reference: reference.to_owned(), hint, denied }
     }
 
     pub(super) fn protocol(&self, reason: String) -> ImageError {
         ImageError::Protocol { registry: self.endpoint.host.clone(), reason }
     }
 
-    /// An error below HTTP: passing, unless it is about certificates or addresses that will not change.
+    /// An error below HTTP.
     pub(super) fn fault(&self, error: &reqwest::Error) -> Fault {
         let registry = self.endpoint.host.clone();
-        if let Some(tls) = tls_error(error) {
-            let hint = match tls {
-                rustls::Error::InvalidCertificate(_) => {
-                    "add its CA certificate to this host's trust store, or start the daemon with --insecure-registry"
-                }
-                rustls::Error::InvalidMessage(_) => "if it uses plain http, start the daemon with --insecure-registry",
-                _ => "the TLS handshake failed",
-            };
-            return Fault::Final(ImageError::Unreachable { registry, reason: format!("{tls} ({hint})") });
-        }
-        let error_text = deepest(error);
         if error.is_redirect() || error.is_builder() {
-            return Fault::Final(self.protocol(error_text));
+            return Fault::Final(self.protocol(deepest(error)));
         }
-        let reason = if error.is_timeout() { "the request timed out".to_owned() } else { error_text };
-        passing(ImageError::Unreachable { registry, reason })
+        let tls = tls_error(error);
+        let mut reason = match tls {
+            Some(tls) => format!("{tls} ({})", super::tls::remedy(tls, &registry)),
+            None if error.is_timeout() => "the request timed out".to_owned(),
+            None => deepest(error),
+        };
+        if let Some(other) = error.url().filter(|url| !self.is_own(url)).and_then(Url::host_str) {
+            reason = format!("{other}: {reason}");
+        }
+        let unreachable = ImageError::Unreachable { registry, reason };
+        if error.is_connect() || tls.is_some() { Fault::Down(unreachable) } else { passing(unreachable) }
     }
 }
+
+/// Creates a request for a base URL.
+type Build<'a> = dyn Fn(&str) -> std::result::Result<(reqwest::Client, Request), Fault> + Send + Sync + 'a;
+
+const DOWNGRADE: &str = "the registry redirects from https to http";
 
 pub(super) fn passing(error: ImageError) -> Fault {
     Fault::Passing { error, wait: None }
@@ -249,7 +317,9 @@ pub(super) async fn error_body(mut response: Response) -> String {
             Ok(None) | Err(_) => break,
         }
     }
-    String::from_utf8_lossy(&body).chars().filter(|c| !c.is_control()).take(300).collect()
+    let json: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+    let message = json["errors"][0]["message"].as_str().map_or_else(|| String::from_utf8_lossy(&body), Into::into);
+    message.chars().filter(|c| !c.is_control()).take(300).collect()
 }
 
 pub(super) fn deepest(error: &reqwest::Error) -> String {
@@ -275,65 +345,41 @@ fn tls_error(error: &reqwest::Error) -> Option<&rustls::Error> {
     None
 }
 
-/// TLS for everybody in this process is ring's, unless somebody chose before.
-pub(super) fn install_provider() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| drop(rustls::crypto::ring::default_provider().install_default()));
-}
-
-/// Extra authorities, checked. A client for plain http on a host without any authority gets one that
-/// nobody holds the key of: it can be built, and trusts no server if it is redirected to https.
-pub(super) fn roots(endpoint: &Endpoint, mut authorities: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>> {
-    let problem = |reason: String| ImageError::Unreachable { registry: endpoint.host.clone(), reason };
-    if !authorities.is_empty() || !rustls_native_certs::load_native_certs().certs.is_empty() {
-        return Ok(authorities);
-    }
-    if !endpoint.plain_http {
-        return Err(no_authorities(endpoint));
-    }
-    let nobody =
-        rcgen::generate_simple_self_signed(vec!["nobody.invalid".to_owned()]).map_err(|e| problem(e.to_string()))?;
-    authorities.push(nobody.cert.pem().into_bytes());
-    Ok(authorities)
-}
-
-fn no_authorities(endpoint: &Endpoint) -> ImageError {
-    let reason = "this host has no CA certificates, install ca-certificates".to_owned();
-    ImageError::Unreachable { registry: endpoint.host.clone(), reason }
-}
-
-/// `answer`: time without a byte of an answer.
-pub(super) fn http_client(
-    endpoint: &Endpoint,
-    authorities: &[Vec<u8>],
-    answer: Option<Duration>,
-) -> Result<reqwest::Client> {
-    let problem = |e: reqwest::Error| ImageError::Unreachable { registry: endpoint.host.clone(), reason: deepest(&e) };
-    let mut certificates = Vec::new();
-    for pem in authorities {
-        certificates.extend(reqwest::Certificate::from_pem_bundle(pem).map_err(problem)?);
-    }
-    let redirects = reqwest::redirect::Policy::custom(|attempt| {
+pub(super) fn follow_redirects() -> Policy {
+    Policy::custom(|attempt| {
         let downgrade =
             attempt.url().scheme() == "http" && attempt.previous().iter().any(|url| url.scheme() == "https");
         if downgrade {
-            attempt.error("the registry redirects from https to http")
+            attempt.error(DOWNGRADE)
         } else if attempt.previous().len() > REDIRECTS_MAX {
             attempt.error("too many redirects")
         } else {
             attempt.follow()
         }
-    });
+    })
+}
+
+/// `answer`: time without a byte of an answer.
+fn http_client(
+    endpoint: &Endpoint,
+    tls: &rustls::ClientConfig,
+    answer: Option<Duration>,
+    redirects: Policy,
+) -> Result<reqwest::Client> {
     let mut builder = reqwest::Client::builder()
         .user_agent(USER_AGENT)
         .connect_timeout(CONNECT_TIMEOUT)
         .redirect(redirects)
-        .tls_certs_merge(certificates);
+        .tls_backend_preconfigured(tls.clone());
     if let Some(answer) = answer {
         builder = builder.read_timeout(answer);
     }
-    if super::is_loopback(&endpoint.host) {
+    let name = host_name(&endpoint.host);
+    if !endpoint.addresses.is_empty() {
+        builder = builder.resolve_to_addrs(name, &endpoint.addresses);
+    }
+    if name == "localhost" || name.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback()) {
         builder = builder.no_proxy();
     }
-    builder.build().map_err(problem)
+    builder.build().map_err(|e| ImageError::Unreachable { registry: endpoint.host.clone(), reason: deepest(&e) })
 }

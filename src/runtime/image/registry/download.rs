@@ -118,7 +118,7 @@ impl Download<'_> {
     async fn download(&self) -> Result<()> {
         let digest = &self.blob.digest;
         let mut position = self.open().await?;
-        let mut attempts = Attempts::new(self.policy);
+        let mut attempts = Attempts::resuming(self.policy);
         loop {
             let before = position.bytes;
             match self.receive(&mut position).await {

@@ -1,7 +1,7 @@
 //! What an address has, for an image to be made of: a tar of a root file system on some server (`docker import URL`).
 
 use super::Endpoint;
-use super::client::{deepest, http_client, install_provider, roots};
+use super::client::{RegistryClient, deepest};
 use super::pull::blocking;
 use crate::image::error::{ImageError, Result};
 use crate::image::store::ImageStore;
@@ -21,7 +21,7 @@ const FETCH_TIME_MAX: Duration = Duration::from_secs(2 * 3600);
 pub type Fetched = BoxStream<'static, io::Result<Bytes>>;
 
 impl ImageStore {
-    /// Begins to download from an http or https address. Certificates are checked as those of registries.
+    /// Begins to download from an http or https address. Certificates are checked against the host's trust store.
     ///
     /// Errors: [`ImageError::NotFetched`].
     pub async fn fetch(&self, address: &str) -> Result<Fetched> {
@@ -34,12 +34,12 @@ impl ImageStore {
         let shown = without_user(&url);
         let host = url.host_str().filter(|_| matches!(url.scheme(), "http" | "https"));
         let host = host.ok_or_else(|| failed(&shown, "only http and https are supported".to_owned()))?;
-        let endpoint = Endpoint { host: host.to_owned(), plain_http: url.scheme() == "http" };
+        let endpoint = Endpoint { host: host.to_owned(), ..Endpoint::default() };
         let (inner, deadline) = (self.inner.clone(), Instant::now() + time_max);
         let client = blocking("preparing the connection", move || {
-            install_provider();
-            let authorities = roots(&endpoint, inner.registries.authorities()?)?;
-            http_client(&endpoint, &authorities, Some(inner.registries.policy().answer_max))
+            let mut certificates = super::Certificates::default();
+            inner.registries.options.ca_files.iter().try_for_each(|path| certificates.add_authorities(path))?;
+            Ok(RegistryClient::new(endpoint, None, certificates, inner.registries.policy().answer_max)?.tokens)
         });
         let response = client.await?.get(url).send().await.map_err(|error| failed(&shown, deepest(&error)))?;
         if !response.status().is_success() {

@@ -1,9 +1,8 @@
 //! Logging in to a registry: its challenge (RFC 9110, "WWW-Authenticate"), and tokens of its token service (distribution
 //! project, "Docker Registry v2 authentication" and "OAuth2 Token Authentication").
 
-use super::client::{RegistryClient, error_body, passing};
-use super::retry::{Attempts, Fault};
-use super::{DOCKER_HUB_HOST, Endpoint, Registries};
+use super::client::{RegistryClient, error_body};
+use super::retry::{Attempts, Fault, retry_after};
 use crate::image::auth::RegistryAuth;
 use crate::image::error::{ImageError, Result};
 use crate::image::reference::DEFAULT_REGISTRY;
@@ -11,12 +10,19 @@ use crate::image::store::ImageStore;
 use reqwest::header::{self, HeaderMap};
 use reqwest::{RequestBuilder, Response, StatusCode, Url};
 use serde::Deserialize;
+use std::time::{Duration, Instant};
 use swarm_core::Sensitive;
 
 /// Bytes of a token service's answer; tokens have a few KiB.
 const TOKEN_BYTES_MAX: usize = 256 << 10;
 /// What this program calls itself at token services.
 const CLIENT_ID: &str = "swarm";
+
+/// Lifetime of a token in seconds if its service names none, and the longest that is believed.
+const TOKEN_SECONDS: f64 = 60.0;
+const TOKEN_SECONDS_MAX: f64 = 86_400.0;
+/// The part of its lifetime after which a token is replaced.
+const TOKEN_USED: f64 = 0.9;
 
 /// What a request is to be allowed.
 #[derive(Clone, Debug)]
@@ -64,20 +70,32 @@ impl Login {
     }
 }
 
+/// A login, and how to renew it.
+#[derive(Clone)]
+pub(super) struct Grant {
+    pub login: Login,
+    pub challenge: Challenge,
+    /// Set for tokens from a token service.
+    pub expires: Option<Instant>,
+    /// Replaces the password from now on; only given when no more than a login was asked for.
+    pub identity: Option<Sensitive<String>>,
+}
+
 /// What a registry wants to see.
-#[derive(Debug, PartialEq, Eq)]
-enum Challenge {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Challenge {
     Basic,
     /// A token of this service.
     Bearer {
         realm: String,
         service: String,
+        scope: String,
     },
 }
 
 impl Challenge {
     /// A registry that does not say takes user and password.
-    fn read(headers: &HeaderMap) -> Self {
+    pub(super) fn read(headers: &HeaderMap) -> Self {
         let values = headers.get_all(header::WWW_AUTHENTICATE).into_iter().filter_map(|value| value.to_str().ok());
         for value in values {
             let (scheme, rest) = value.trim().split_once(' ').unwrap_or((value, ""));
@@ -87,8 +105,8 @@ impl Challenge {
             let parameters = parameters(rest);
             let find = |name: &str| parameters.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
             if let Some((_, realm)) = find("realm") {
-                let service = find("service").map(|(_, service)| service.clone()).unwrap_or_default();
-                return Challenge::Bearer { realm: realm.clone(), service };
+                let text = |name| find(name).map(|(_, value)| value.clone()).unwrap_or_default();
+                return Challenge::Bearer { realm: realm.clone(), service: text("service"), scope: text("scope") };
             }
         }
         Challenge::Basic
@@ -118,46 +136,66 @@ struct Token {
     token: Option<String>,
     access_token: Option<String>,
     refresh_token: Option<String>,
+    expires_in: serde_json::Value,
 }
 
 impl RegistryClient {
-    /// What the registry takes for these credentials; with an identity token where it gives one and no more than a login
-    /// was asked for.
+    /// Responds to a challenge. A host that the registry redirects to is not its `own`, and gets no credentials.
     pub(super) async fn exchange(
         &self,
         access: &Access,
-        refusal: &HeaderMap,
-    ) -> std::result::Result<(Login, Option<Sensitive<String>>), Fault> {
-        let (realm, service) = match (Challenge::read(refusal), &self.auth) {
+        challenge: Challenge,
+        own: bool,
+    ) -> std::result::Result<Grant, Fault> {
+        let auth = self.auth.as_ref().filter(|_| own);
+        let lasting = |login| Grant { login, challenge: challenge.clone(), expires: None, identity: None };
+        let (realm, service, scope) = match (&challenge, auth) {
             (Challenge::Basic, Some(RegistryAuth::Basic { username, password })) => {
-                return Ok((Login::Basic { username: username.clone(), password: password.clone() }, None));
+                return Ok(lasting(Login::Basic { username: username.clone(), password: password.clone() }));
             }
-            (Challenge::Basic, Some(RegistryAuth::Bearer(_) | RegistryAuth::Identity(_)) | None) => {
-                return Err(self.unauthorized(&access.repository).into());
-            }
+            (Challenge::Basic, _) => return Err(self.unauthorized(&access.repository, false, "").into()),
             (Challenge::Bearer { .. }, Some(RegistryAuth::Bearer(token))) => {
-                return Ok((Login::Bearer(token.clone()), None));
+                return Ok(lasting(Login::Bearer(token.clone())));
             }
-            (Challenge::Bearer { realm, service }, _) => (realm, service),
+            (Challenge::Bearer { realm, service, scope }, _) => (realm, service, scope),
         };
-        let response = self.ask_for_token(access, &realm, &service).await?;
+        // Proxies and redirect targets may know the repository by another name.
+        let mut scopes = if own || scope.is_empty() { access.scopes.clone() } else { Vec::new() };
+        for wanted in scope.split_whitespace() {
+            let resource = |scope: &str| scope.rsplit_once(':').map(|(resource, _)| resource.to_owned());
+            if !scopes.iter().any(|known| resource(known) == resource(wanted)) {
+                scopes.push(wanted.to_owned());
+            }
+        }
+        let (access, asked) = (&Access { scopes, ..access.clone() }, Instant::now());
+        let response = self.ask_for_token(access, auth, realm, service).await?;
         let token: Token = self.token_answer(access, response).await?;
-        let identity = token.refresh_token.filter(|token| !token.is_empty()).map(Sensitive::new);
-        match token.token.or(token.access_token).filter(|token| !token.is_empty()) {
-            Some(token) => Ok((Login::Bearer(Sensitive::new(token)), identity)),
+        let seconds = token.expires_in.as_f64().filter(|seconds| *seconds > 0.0).unwrap_or(TOKEN_SECONDS);
+        let expires = Some(asked + Duration::from_secs_f64(seconds.min(TOKEN_SECONDS_MAX) * TOKEN_USED));
+        let filled = |token: Option<String>| token.filter(|token| !token.is_empty()).map(Sensitive::new);
+        match filled(token.token).or(filled(token.access_token)) {
+            Some(bearer) => {
+                Ok(Grant { expires, identity: filled(token.refresh_token), ..lasting(Login::Bearer(bearer)) })
+            }
             None => Err(self.protocol("its token service returned no token".to_owned()).into()),
         }
     }
 
-    async fn ask_for_token(&self, access: &Access, realm: &str, service: &str) -> std::result::Result<Response, Fault> {
+    async fn ask_for_token(
+        &self,
+        access: &Access,
+        auth: Option<&RegistryAuth>,
+        realm: &str,
+        service: &str,
+    ) -> std::result::Result<Response, Fault> {
         let mut url = Url::parse(realm)
             .map_err(|error| self.protocol(format!("its token service has the invalid URL {realm:?}: {error}")))?;
-        let is_allowed = url.scheme() == "https" || url.scheme() == "http" && self.is_plain();
+        let is_allowed = url.scheme() == "https" || url.scheme() == "http" && self.allows_plain();
         if !is_allowed {
             let reason = format!("its token service {realm} would receive the password in plain text");
             return Err(self.protocol(reason).into());
         }
-        let request = if let Some(RegistryAuth::Identity(token)) = &self.auth {
+        let request = if let Some(RegistryAuth::Identity(token)) = auth {
             let mut form = url.clone();
             form.query_pairs_mut()
                 .clear()
@@ -167,7 +205,7 @@ impl RegistryClient {
                 .append_pair("client_id", CLIENT_ID)
                 .append_pair("scope", &access.scopes.join(" "));
             let body = form.query().unwrap_or_default().to_owned();
-            self.http.post(url).header(header::CONTENT_TYPE, "application/x-www-form-urlencoded").body(body)
+            self.tokens.post(url).header(header::CONTENT_TYPE, "application/x-www-form-urlencoded").body(body)
         } else {
             {
                 let mut query = url.query_pairs_mut();
@@ -175,18 +213,18 @@ impl RegistryClient {
                 for scope in &access.scopes {
                     query.append_pair("scope", scope);
                 }
-                if let Some(RegistryAuth::Basic { username, .. }) = &self.auth {
+                if let Some(RegistryAuth::Basic { username, .. }) = auth {
                     query.append_pair("account", username);
                     if access.scopes.is_empty() {
                         query.append_pair("offline_token", "true").append_pair("client_id", CLIENT_ID);
                     }
                 }
             }
-            match &self.auth {
+            match auth {
                 Some(RegistryAuth::Basic { username, password }) => {
-                    self.http.get(url).basic_auth(username, Some(password.expose()))
+                    self.tokens.get(url).basic_auth(username, Some(password.expose()))
                 }
-                Some(RegistryAuth::Bearer(_) | RegistryAuth::Identity(_)) | None => self.http.get(url),
+                Some(RegistryAuth::Bearer(_) | RegistryAuth::Identity(_)) | None => self.tokens.get(url),
             }
         };
         request.send().await.map_err(|error| self.fault(&error))
@@ -194,11 +232,18 @@ impl RegistryClient {
 
     async fn token_answer(&self, access: &Access, mut response: Response) -> std::result::Result<Token, Fault> {
         let status = response.status();
-        if matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
-            return Err(self.unauthorized(&access.repository).into());
+        let (wait, denied) = (retry_after(response.headers()), status == StatusCode::FORBIDDEN);
+        if denied || status == StatusCode::UNAUTHORIZED {
+            return Err(self.unauthorized(&access.repository, denied, &error_body(response).await).into());
         }
-        if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
-            return Err(passing(self.protocol(format!("its token service returned {status}"))));
+        if status == StatusCode::TOO_MANY_REQUESTS {
+            return Err(Fault::Passing {
+                error: ImageError::RateLimited { registry: self.endpoint.host.clone() },
+                wait,
+            });
+        }
+        if status.is_server_error() {
+            return Err(Fault::Passing { error: self.protocol(format!("its token service returned {status}")), wait });
         }
         if !status.is_success() {
             let body = error_body(response).await;
@@ -224,11 +269,13 @@ impl ImageStore {
     /// Errors: [`ImageError::Unauthorized`], [`ImageError::Unreachable`], [`ImageError::Protocol`].
     pub async fn log_in(&self, server: &str, auth: &RegistryAuth) -> Result<Option<Sensitive<String>>> {
         let registries = &self.inner.registries;
-        let endpoint = registries.named(server)?;
+        let host = named(server)?.to_owned();
         // A client of its own: what others were let in with says nothing of these credentials.
         let (inner, auth) = (self.inner.clone(), auth.clone());
         let client = super::pull::blocking("preparing the connection", move || {
-            inner.registries.new_client(&endpoint, Some(&auth))
+            let endpoint = inner.registries.endpoint(&host);
+            let certificates = inner.registries.certificates(&endpoint)?;
+            RegistryClient::new(endpoint, Some(auth), certificates, inner.registries.policy().answer_max)
         });
         let client = client.await?;
         let mut attempts = Attempts::new(registries.policy());
@@ -241,21 +288,16 @@ impl ImageStore {
     }
 }
 
-impl Registries {
-    /// The registry that somebody logs in to. Never taken for a part of an image's name, in which a host without a dot or
-    /// a port would be a repository of the default registry, and that would get the password.
-    fn named(&self, server: &str) -> Result<Endpoint> {
-        let host = registry_host(server);
-        if host == DEFAULT_REGISTRY {
-            return Ok(Endpoint { host: DOCKER_HUB_HOST.to_owned(), plain_http: false });
-        }
-        let bad = |reason| ImageError::BadReference { text: server.chars().take(200).collect(), reason };
-        let url = Url::parse(&format!("https://{host}/")).map_err(|_| bad("not a valid registry address"))?;
-        if !url.username().is_empty() || url.password().is_some() || url.query().is_some() || url.fragment().is_some() {
-            return Err(bad("a registry address must contain only a host and an optional port"));
-        }
-        Ok(Endpoint { host: host.to_owned(), plain_http: self.is_plain_http(host) })
+/// The registry that somebody logs in to. Never taken for a part of an image's name, in which a host without a dot or
+/// a port would be a repository of the default registry, and that would get the password.
+fn named(server: &str) -> Result<&str> {
+    let host = registry_host(server);
+    let bad = |reason| ImageError::BadReference { text: server.chars().take(200).collect(), reason };
+    let url = Url::parse(&format!("https://{host}/")).map_err(|_| bad("not a valid registry address"))?;
+    if !url.username().is_empty() || url.password().is_some() || url.query().is_some() || url.fragment().is_some() {
+        return Err(bad("a registry address must contain only a host and an optional port"));
     }
+    Ok(host)
 }
 
 /// `https://index.docker.io/v1/` is docker.io, `https://host:5000/v2/` host:5000.
@@ -270,7 +312,6 @@ fn registry_host(server: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::image::store::StoreOptions;
 
     #[test]
     fn a_challenge_names_the_token_service_whatever_else_is_offered() {
@@ -280,7 +321,11 @@ mod tests {
         assert_eq!(Challenge::read(&headers), Challenge::Basic);
         let value = r#"bearer Realm="https://a/token?x=1,2",service=reg, scope="repository:a,b:pull""#;
         headers.append("www-authenticate", value.parse().expect("value"));
-        let expected = Challenge::Bearer { realm: "https://a/token?x=1,2".into(), service: "reg".into() };
+        let expected = Challenge::Bearer {
+            realm: "https://a/token?x=1,2".into(),
+            service: "reg".into(),
+            scope: "repository:a,b:pull".into(),
+        };
         assert_eq!(Challenge::read(&headers), expected);
     }
 
@@ -299,19 +344,17 @@ mod tests {
 
     #[test]
     fn a_password_goes_to_the_host_it_was_given_for_and_to_no_other() {
-        let options = StoreOptions { mirrors: vec!["mirror.lan".into()], ..StoreOptions::default() };
-        let registries = Registries::new(options);
         for (server, host) in [
             ("myregistry", "myregistry"),
             ("http://myregistry/v2/", "myregistry"),
             ("reg.lan:5000", "reg.lan:5000"),
             ("[::1]:5000", "[::1]:5000"),
-            ("https://index.docker.io/v1/", DOCKER_HUB_HOST),
+            ("https://index.docker.io/v1/", DEFAULT_REGISTRY),
         ] {
-            assert_eq!(registries.named(server).expect(server).host, host);
+            assert_eq!(named(server).expect(server), host);
         }
         for bad in ["ann@other", "ann:word@other", "a b", "host?x", "host#x", "host:port"] {
-            assert!(registries.named(bad).is_err(), "{bad}");
+            assert!(named(bad).is_err(), "{bad}");
         }
     }
 }

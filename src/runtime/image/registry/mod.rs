@@ -2,15 +2,20 @@
 //!
 //! Here are the options, the clients that are kept, and the limits on what runs at once.
 
+mod certs;
 mod client;
 mod download;
 mod fetch;
+mod locate;
 mod login;
 mod progress;
 mod pull;
 mod push;
+mod refresh;
 mod resolve;
 mod retry;
+mod settings;
+mod tls;
 mod upload;
 
 pub use fetch::Fetched;
@@ -18,14 +23,17 @@ pub use progress::{PullProgress, PullState};
 pub use push::{PushProgress, PushState, Pushed};
 pub use resolve::Resolved;
 pub use retry::RetryPolicy;
+pub use settings::RegistrySettings;
 
 use super::auth::RegistryAuth;
-use super::error::{ImageError, Result};
+use super::error::Result;
 use super::reference::{DEFAULT_REGISTRY, Reference};
 use super::store::StoreOptions;
+use certs::Certificates;
 use client::RegistryClient;
+use settings::Endpoint;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Semaphore;
 
 /// Layers downloaded at once by this node; more gain little and take bandwidth from containers.
@@ -34,24 +42,18 @@ const DOWNLOADS_MAX: usize = 4;
 const UNPACKS_MAX: usize = 2;
 /// Clients kept with their connections and tokens.
 const CLIENTS_MAX: usize = 32;
-/// Where docker.io's API is.
-const DOCKER_HUB_HOST: &str = "registry-1.docker.io";
+/// Where the daemon looks for the certificates of registries: its own directory, and Docker's.
+pub const CERTS_DIRS: [&str; 2] = ["/etc/swarm/certs.d", "/etc/docker/certs.d"];
 
-/// A registry's API.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Endpoint {
-    /// With port if not the default.
-    pub host: String,
-    pub plain_http: bool,
-}
-
-type ClientKey = (Endpoint, [u8; 32]);
+/// With the fingerprints of the credentials and of the certificate files.
+type ClientKey = (Endpoint, [u8; 32], [u8; 32]);
 
 /// All registries this node talks to.
 pub(crate) struct Registries {
     options: StoreOptions,
-    /// Starts as `options.insecure_registries`, and can be replaced.
-    insecure: Mutex<Vec<String>>,
+    /// Starts as `options` say, and can be replaced.
+    settings: Mutex<RegistrySettings>,
+    checks: Mutex<refresh::Checks>,
     /// Credentials are given to one client each: a client sends them to its registry only.
     clients: Mutex<HashMap<ClientKey, Arc<RegistryClient>>>,
     downloads: Semaphore,
@@ -67,122 +69,70 @@ impl std::fmt::Debug for Registries {
 }
 
 impl Registries {
-    pub(crate) fn new(options: StoreOptions) -> Self {
-        Self {
-            insecure: Mutex::new(options.insecure_registries.clone()),
+    pub(crate) fn new(options: StoreOptions) -> Result<Self> {
+        let url = |mirror: &String| if mirror.contains("://") { mirror.clone() } else { format!("https://{mirror}") };
+        let mirrors: Vec<String> = options.mirrors.iter().map(url).collect();
+        Ok(Self {
+            settings: Mutex::new(RegistrySettings::parse(&options.insecure_registries, &mirrors)?),
             options,
+            checks: Mutex::default(),
             clients: Mutex::default(),
             downloads: Semaphore::new(DOWNLOADS_MAX),
             unpacks: Semaphore::new(UNPACKS_MAX),
             pulls: pull::Pulls::default(),
             locks: download::KeyLocks::default(),
-        }
+        })
     }
 
-    pub(crate) fn insecure(&self) -> Vec<String> {
-        self.insecure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub(crate) fn settings(&self) -> RegistrySettings {
+        lock(&self.settings).clone()
     }
 
-    pub(crate) fn set_insecure(&self, hosts: Vec<String>) {
-        *self.insecure.lock().unwrap_or_else(PoisonError::into_inner) = hosts;
+    pub(crate) fn set_settings(&self, settings: RegistrySettings) {
+        *lock(&self.settings) = settings;
     }
 
     fn policy(&self) -> &RetryPolicy {
         &self.options.retry
     }
 
-    /// Where to ask for an image, in order.
-    fn endpoints(&self, reference: &Reference) -> Vec<Endpoint> {
-        let endpoint = |host: &str| Endpoint { host: host.to_owned(), plain_http: self.is_plain_http(host) };
-        if reference.registry() != DEFAULT_REGISTRY {
-            return vec![endpoint(reference.registry())];
-        }
-        let mirrors = self.options.mirrors.iter().map(|m| endpoint(m));
-        mirrors.chain([endpoint(DOCKER_HUB_HOST)]).collect()
+    /// The endpoint of a registry as images name it. Resolves the name: blocks.
+    fn endpoint(&self, registry: &str) -> Endpoint {
+        let settings = self.settings();
+        settings.endpoint(if registry == DEFAULT_REGISTRY { &settings.hub } else { registry })
     }
 
-    fn is_plain_http(&self, host: &str) -> bool {
-        is_loopback(host) || self.insecure().iter().any(|listed| listed == host)
+    /// The mirrors to ask before the image's own registry, in order.
+    fn mirrors(&self, reference: &Reference) -> Vec<reqwest::Url> {
+        if reference.registry() == DEFAULT_REGISTRY { self.settings().mirrors } else { Vec::new() }
     }
 
-    /// The kept client for these credentials, or a new one.
+    /// The cached client for these credentials, or a new one. Reads the certificates: blocks.
     fn client(&self, endpoint: &Endpoint, auth: Option<&RegistryAuth>) -> Result<Arc<RegistryClient>> {
-        let key = (endpoint.clone(), RegistryAuth::fingerprint(auth));
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let certificates = self.certificates(endpoint)?;
+        let key = (endpoint.clone(), RegistryAuth::fingerprint(auth), certificates.fingerprint());
+        let mut clients = lock(&self.clients);
         if let Some(client) = clients.get(&key) {
             return Ok(client.clone());
         }
-        let client = Arc::new(self.new_client(endpoint, auth)?);
+        let client = RegistryClient::new(endpoint.clone(), auth.cloned(), certificates, self.policy().answer_max)?;
         if clients.len() >= CLIENTS_MAX {
             clients.clear();
         }
-        clients.insert(key, client.clone());
-        Ok(client)
+        Ok(clients.entry(key).or_insert(Arc::new(client)).clone())
     }
 
-    /// Reads the certificates: blocks.
-    fn new_client(&self, endpoint: &Endpoint, auth: Option<&RegistryAuth>) -> Result<RegistryClient> {
-        RegistryClient::new(endpoint.clone(), auth.cloned(), self.authorities()?, self.options.retry.answer_max)
-    }
-
-    /// Those trusted beside the system's, in PEM.
-    fn authorities(&self) -> Result<Vec<Vec<u8>>> {
-        let read = |path: &std::path::PathBuf| {
-            std::fs::read(path).map_err(|e| ImageError::io("cannot read the CA certificate", path, e))
-        };
-        self.options.ca_files.iter().map(read).collect()
+    fn certificates(&self, endpoint: &Endpoint) -> Result<Certificates> {
+        let mut certificates = Certificates::default();
+        self.options.ca_files.iter().try_for_each(|path| certificates.add_authorities(path))?;
+        self.options.certs_dirs.iter().try_for_each(|root| certificates.add_registry(root, endpoint))?;
+        Ok(certificates)
     }
 }
 
-/// `localhost` or an address of 127.0.0.0/8, as Docker has it; ::1 too.
-fn is_loopback(host: &str) -> bool {
-    let name = match host.strip_prefix('[') {
-        Some(rest) => rest.split(']').next().unwrap_or_default(),
-        None => host.split(':').next().unwrap_or_default(),
-    };
-    name == "localhost" || name.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
 mod tests;
-
-#[cfg(test)]
-mod endpoint_tests {
-    use super::*;
-
-    #[test]
-    fn only_loopback_and_listed_registries_are_spoken_to_in_plain_http() {
-        let options = StoreOptions { insecure_registries: vec!["reg.lan:5000".into()], ..StoreOptions::default() };
-        let registries = Registries::new(options);
-        for host in ["localhost", "localhost:5000", "127.0.0.1:5000", "127.9.9.9", "[::1]:5000", "reg.lan:5000"] {
-            assert!(registries.is_plain_http(host), "{host}");
-        }
-        for host in ["reg.lan", "128.0.0.1", "localhost.example", "docker.io", "[2001:db8::1]:5000"] {
-            assert!(!registries.is_plain_http(host), "{host}");
-        }
-    }
-
-    #[test]
-    fn a_registry_taken_off_the_insecure_list_does_not_get_its_plain_http_client_again() {
-        let registries = Registries::new(StoreOptions::default());
-        let reference = Reference::parse("reg.lan:5000/web").expect("a reference");
-        let client = || registries.client(&registries.endpoints(&reference)[0], None).expect("a client");
-        registries.set_insecure(vec!["reg.lan:5000".into()]);
-        let plain = client();
-        assert!(registries.is_plain_http("reg.lan:5000") && Arc::ptr_eq(&plain, &client()));
-        registries.set_insecure(Vec::new());
-        assert!(!registries.is_plain_http("reg.lan:5000") && !Arc::ptr_eq(&plain, &client()));
-    }
-
-    #[test]
-    fn mirrors_come_before_docker_io_and_only_for_its_images() {
-        let options = StoreOptions { mirrors: vec!["mirror.lan".into()], ..StoreOptions::default() };
-        let registries = Registries::new(options);
-        let hosts = |text: &str| -> Vec<String> {
-            let reference = Reference::parse(text).expect(text);
-            registries.endpoints(&reference).into_iter().map(|e| e.host).collect()
-        };
-        assert_eq!(hosts("web"), ["mirror.lan", DOCKER_HUB_HOST]);
-        assert_eq!(hosts("other.lan/web"), ["other.lan"]);
-    }
-}

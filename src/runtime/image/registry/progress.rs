@@ -34,6 +34,8 @@ pub enum PullState {
     DownloadComplete,
     Extracting,
     PullComplete,
+    /// The pull goes on, but the image may not run here.
+    Warning(String),
     /// What the name stands for in the registry.
     Digest(Digest),
     /// Done; the image was here already.
@@ -57,6 +59,7 @@ impl std::fmt::Display for PullState {
             PullState::DownloadComplete => f.write_str("Download complete"),
             PullState::Extracting => f.write_str("Extracting"),
             PullState::PullComplete => f.write_str("Pull complete"),
+            PullState::Warning(text) => write!(f, "WARNING: {text}"),
             PullState::Digest(digest) => write!(f, "Digest: {digest}"),
             PullState::UpToDate { name } => write!(f, "Status: Image is up to date for {name}"),
             PullState::Downloaded { name } => write!(f, "Status: Downloaded newer image for {name}"),

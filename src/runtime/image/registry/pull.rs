@@ -1,6 +1,5 @@
 //! Pulling an image: find it, download the layers that are missing, unpack them in order, give it its name.
 
-use super::Endpoint;
 use super::client::RegistryClient;
 use super::download::{Download, fetch_small};
 use super::progress::{PullProgress, PullState, Reporter, Sink};
@@ -25,7 +24,7 @@ const LAYERS_AT_ONCE: usize = 3;
 
 type Answer = Result<Image>;
 type Waiting = BoxFuture<'static, Answer>;
-type Key = (Reference, Platform, [u8; 32]);
+type Key = (Reference, Platform, [u8; 32], bool);
 
 /// The pulls under way, so that those of the same image are one. Entries are dropped with their last waiter.
 #[derive(Default)]
@@ -71,8 +70,28 @@ impl ImageStore {
         progress: impl Fn(PullProgress) + Send + Sync + 'static,
     ) -> Result<Image> {
         let platform = platform.cloned().unwrap_or_else(Platform::host);
-        let key = (reference.clone(), platform.clone(), RegistryAuth::fingerprint(auth));
-        let sink: Sink = Arc::new(progress);
+        self.pull_shared(reference, platform, auth, false, Arc::new(progress)).await
+    }
+
+    /// Like [`ImageStore::pull`], but an image that this host can neither run nor emulate is an error.
+    pub async fn pull_to_run(
+        &self,
+        reference: &Reference,
+        auth: Option<&RegistryAuth>,
+        progress: impl Fn(PullProgress) + Send + Sync + 'static,
+    ) -> Result<Image> {
+        self.pull_shared(reference, Platform::host(), auth, true, Arc::new(progress)).await
+    }
+
+    async fn pull_shared(
+        &self,
+        reference: &Reference,
+        platform: Platform,
+        auth: Option<&RegistryAuth>,
+        must_run: bool,
+        sink: Sink,
+    ) -> Result<Image> {
+        let key = (reference.clone(), platform.clone(), RegistryAuth::fingerprint(auth), must_run);
         let (answer, _subscription) = {
             let mut pulls = self.inner.registries.pulls.0.lock().unwrap_or_else(PoisonError::into_inner);
             pulls.retain(|_, (pull, _)| pull.upgrade().is_some());
@@ -81,8 +100,9 @@ impl ImageStore {
                 None => {
                     let reporter = Reporter::default();
                     let subscription = reporter.subscribe(sink);
-                    let answer =
-                        start(self.inner.clone(), reference.clone(), platform, auth.cloned(), reporter.clone());
+                    let (inner, reference) = (self.inner.clone(), reference.clone());
+                    let pull = Pull { inner, reference, platform, reporter: reporter.clone(), must_run };
+                    let answer = start(pull, auth.cloned());
                     if let Some(weak) = answer.downgrade() {
                         pulls.insert(key, (weak, reporter));
                     }
@@ -106,23 +126,14 @@ impl ImageStore {
         if let Some(image) = stored {
             return Ok(image);
         }
-        self.pull(reference, platform, auth, progress).await
+        let platform = platform.cloned().unwrap_or_else(Platform::host);
+        self.pull_shared(reference, platform, auth, true, Arc::new(progress)).await
     }
 }
 
-fn start(
-    inner: Arc<Inner>,
-    reference: Reference,
-    platform: Platform,
-    auth: Option<RegistryAuth>,
-    reporter: Reporter,
-) -> Shared<Waiting> {
-    async move {
-        let pull = Pull { inner, reference, platform, reporter };
-        AbortOnDrop(tokio::spawn(async move { pull.run(auth.as_ref()).await })).join("the pull").await
-    }
-    .boxed()
-    .shared()
+fn start(pull: Pull, auth: Option<RegistryAuth>) -> Shared<Waiting> {
+    let run = async move { pull.at_first_endpoint(auth.as_ref(), |client| pull.run(client)).await };
+    async move { AbortOnDrop(tokio::spawn(run)).join("the pull").await }.boxed().shared()
 }
 
 pub(super) struct Pull {
@@ -130,6 +141,8 @@ pub(super) struct Pull {
     pub reference: Reference,
     pub platform: Platform,
     pub reporter: Reporter,
+    /// Reject an image that this host can neither run nor emulate.
+    pub must_run: bool,
 }
 
 /// What the registry says an image is.
@@ -152,11 +165,16 @@ struct Job {
 }
 
 impl Pull {
-    async fn run(self, auth: Option<&RegistryAuth>) -> Answer {
-        let tag = self.reference.digest().map(Digest::to_string).or(self.reference.tag().map(str::to_owned));
-        let name = self.reference.repository().to_owned();
-        self.reporter.image(PullState::Pulling { name, tag: tag.unwrap_or_default() });
-        let found = self.find(auth).await?;
+    async fn run(&self, client: Arc<RegistryClient>) -> Answer {
+        if let Some((image, top)) = self.already_here(&client).await? {
+            self.announce();
+            self.reporter.image(PullState::Digest(top));
+            self.reporter.image(PullState::UpToDate { name: self.reference.familiar() });
+            return Ok(image);
+        }
+        let found = self.find(client).await?;
+        // Only now, so that the API can report an earlier failure with an HTTP status.
+        self.announce();
         let config_bytes = self.config(&found.client, &found.manifest.config).await?;
         let config = ConfigFile::parse(&config_bytes, &self.reference.familiar())?;
         self.check_config(&found, &config)?;
@@ -177,9 +195,15 @@ impl Pull {
         result
     }
 
-    async fn find(&self, auth: Option<&RegistryAuth>) -> Result<Found> {
+    fn announce(&self) {
+        let tag = self.reference.digest().map(Digest::to_string).or(self.reference.tag().map(str::to_owned));
+        let name = self.reference.repository().to_owned();
+        self.reporter.image(PullState::Pulling { name, tag: tag.unwrap_or_default() });
+    }
+
+    async fn find(&self, client: Arc<RegistryClient>) -> Result<Found> {
         let shown = self.reference.familiar();
-        let (client, top, mut bytes) = self.first_document(auth).await?;
+        let (top, mut bytes) = self.document(&client, self.reference.digest()).await?;
         let mut digest = top.clone();
         for _ in 0..manifest::INDEX_DEPTH_MAX {
             match Document::parse(&bytes, &shown)? {
@@ -196,45 +220,8 @@ impl Pull {
         Err(ImageError::TooBig { what: format!("the index of {shown}"), limit })
     }
 
-    /// What the name stands for, at the first endpoint that knows it.
-    pub(super) async fn first_document(
-        &self,
-        auth: Option<&RegistryAuth>,
-    ) -> Result<(Arc<RegistryClient>, Digest, Vec<u8>)> {
-        let endpoints = self.inner.registries.endpoints(&self.reference);
-        let last = endpoints.len() - 1;
-        for (i, endpoint) in endpoints.iter().enumerate() {
-            // Credentials are for the registry, not for its mirrors.
-            let auth = auth.filter(|_| i == last);
-            match self.document_at(endpoint, auth).await {
-                Err(error) if i < last => {
-                    tracing::warn!(
-                        mirror = %endpoint.host,
-                        error = %error.one_line(),
-                        "failed to pull the image from the mirror"
-                    );
-                }
-                done => return done,
-            }
-        }
-        Err(ImageError::Interrupted { what: "the search for the image" })
-    }
-
-    async fn document_at(
-        &self,
-        endpoint: &Endpoint,
-        auth: Option<&RegistryAuth>,
-    ) -> Result<(Arc<RegistryClient>, Digest, Vec<u8>)> {
-        let (inner, at, credentials) = (self.inner.clone(), endpoint.clone(), auth.cloned());
-        // Reads certificates.
-        let client =
-            blocking("preparing the connection", move || inner.registries.client(&at, credentials.as_ref())).await?;
-        let (digest, bytes) = self.document(&client, self.reference.digest()).await?;
-        Ok((client, digest, bytes))
-    }
-
     /// A manifest or index, by digest or by the tag, verified.
-    async fn document(&self, client: &RegistryClient, digest: Option<&Digest>) -> Result<(Digest, Vec<u8>)> {
+    pub(super) async fn document(&self, client: &RegistryClient, digest: Option<&Digest>) -> Result<(Digest, Vec<u8>)> {
         let tag = self.reference.tag().unwrap_or(crate::image::reference::DEFAULT_TAG);
         let what = format!("manifests/{}", digest.map_or(tag, Digest::as_str));
         let policy = self.inner.registries.policy();
@@ -262,7 +249,9 @@ impl Pull {
         let reference = self.reference.familiar();
         match error {
             ImageError::NotInRegistry { registry, .. } => ImageError::NotInRegistry { registry, reference },
-            ImageError::Unauthorized { registry, hint, .. } => ImageError::Unauthorized { registry, reference, hint },
+            ImageError::Unauthorized { registry, hint, denied, .. } => {
+                ImageError::Unauthorized { registry, reference, hint, denied }
+            }
             other => other,
         }
     }
@@ -300,8 +289,13 @@ impl Pull {
             return Err(ImageError::BadManifest { what: format!("the manifest of {shown}"), reason });
         }
         let platform = config.to_public().platform();
-        // An empty architecture says nothing; a wrong one could only fail to run.
-        if !platform.architecture.is_empty() && self.platform.distance(&platform).is_none() {
+        // An empty architecture says nothing; a wrong one runs only with an emulator.
+        if !platform.architecture.is_empty() && self.platform.rank(&platform).is_none() {
+            if platform.os == self.platform.os && (!self.must_run || platform.is_emulated()) {
+                let warning = format!("the platform of {shown} is {platform}, not {}", self.platform);
+                self.reporter.image(PullState::Warning(warning));
+                return Ok(());
+            }
             let (wanted, available) = (self.platform.to_string(), vec![platform.to_string()]);
             return Err(ImageError::PlatformMissing { reference: shown, wanted, available });
         }

@@ -128,8 +128,8 @@ impl ImageStore {
             ImageError::NotInRegistry { registry, .. } => {
                 ImageError::Protocol { registry, reason: format!("repository not found for {shown}") }
             }
-            ImageError::Unauthorized { registry, hint, .. } => {
-                ImageError::Unauthorized { registry, reference: shown, hint }
+            ImageError::Unauthorized { registry, hint, denied, .. } => {
+                ImageError::Unauthorized { registry, reference: shown, hint, denied }
             }
             other => other,
         })
@@ -159,8 +159,7 @@ fn prepare(
     });
     let layers = layers.collect();
     // The mirrors are for reading only.
-    let endpoint = inner.registries.endpoints(&reference).pop();
-    let endpoint = endpoint.ok_or(ImageError::Interrupted { what: "the push" })?;
+    let endpoint = inner.registries.endpoint(reference.registry());
     let client = inner.registries.client(&endpoint, auth)?;
     Ok((Push { inner, client, reference, id: record.id, original, progress, _pins: pins }, layers))
 }

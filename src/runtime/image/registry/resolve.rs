@@ -1,8 +1,9 @@
 //! What a name stands for in its registry, without pulling it.
 
+use super::client::RegistryClient;
 use super::download::fetch_small;
 use super::progress::Reporter;
-use super::pull::{Pull, blocking};
+use super::pull::Pull;
 use crate::image::auth::RegistryAuth;
 use crate::image::config::ConfigFile;
 use crate::image::digest::Digest;
@@ -11,6 +12,7 @@ use crate::image::manifest::{self, Document};
 use crate::image::platform::Platform;
 use crate::image::reference::Reference;
 use crate::image::store::ImageStore;
+use std::sync::Arc;
 
 /// Tags asked for at a time, and of one repository in all: more are pulled by name.
 const TAGS_PAGE: usize = 100;
@@ -34,36 +36,41 @@ impl ImageStore {
     /// Asks the registry what a name stands for now, so that all nodes of a service run the same image.
     /// Errors as those of [`ImageStore::pull`].
     pub async fn resolve(&self, reference: &Reference, auth: Option<&RegistryAuth>) -> Result<Resolved> {
-        let pull = Pull {
-            inner: self.inner.clone(),
-            reference: reference.clone(),
-            platform: Platform::host(),
-            reporter: Reporter::default(),
-        };
-        let shown = reference.familiar();
-        let (client, digest, bytes) = pull.first_document(auth).await?;
+        let pull = self.lookup(reference);
+        pull.at_first_endpoint(auth, |client| pull.resolve(client)).await
+    }
+
+    /// The tags that a repository has (OCI distribution-spec, "Listing Tags").
+    pub async fn tags(&self, reference: &Reference, auth: Option<&RegistryAuth>) -> Result<Vec<String>> {
+        let pull = self.lookup(reference);
+        pull.at_first_endpoint(auth, |client| pull.tags(client)).await
+    }
+
+    fn lookup(&self, reference: &Reference) -> Pull {
+        let (inner, reference) = (self.inner.clone(), reference.clone());
+        Pull { inner, reference, platform: Platform::host(), reporter: Reporter::default(), must_run: false }
+    }
+}
+
+impl Pull {
+    async fn resolve(&self, client: Arc<RegistryClient>) -> Result<Resolved> {
+        let shown = self.reference.familiar();
+        let (digest, bytes) = self.document(&client, self.reference.digest()).await?;
         let platforms = match Document::parse(&bytes, &shown)? {
             Document::Index(entries) => {
                 let images = entries.iter().filter(|entry| entry.is_image());
                 images.filter_map(|entry| entry.platform.clone()).map(Platform::normalised).collect()
             }
             Document::Image(manifest) => {
-                let config = pull.config(&client, &manifest.config).await?;
+                let config = self.config(&client, &manifest.config).await?;
                 vec![ConfigFile::parse(&config, &shown)?.to_public().platform()]
             }
         };
         Ok(Resolved { digest, media_type: manifest::media_type(&bytes), size: bytes.len() as u64, platforms })
     }
 
-    /// The tags that a repository has (OCI distribution-spec, "Listing Tags").
-    pub async fn tags(&self, reference: &Reference, auth: Option<&RegistryAuth>) -> Result<Vec<String>> {
-        let (inner, name, credentials) = (self.inner.clone(), reference.clone(), auth.cloned());
-        let client = blocking("preparing the connection", move || {
-            let endpoint = inner.registries.endpoints(&name).pop();
-            let endpoint = endpoint.ok_or(ImageError::Interrupted { what: "listing the tags" })?;
-            inner.registries.client(&endpoint, credentials.as_ref())
-        });
-        let (client, policy) = (client.await?, self.inner.registries.policy());
+    async fn tags(&self, client: Arc<RegistryClient>) -> Result<Vec<String>> {
+        let (reference, policy) = (&self.reference, self.inner.registries.policy());
         let mut tags: Vec<String> = Vec::new();
         loop {
             let after = tags.last().map(|last| format!("&last={last}")).unwrap_or_default();

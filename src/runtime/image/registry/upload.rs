@@ -98,7 +98,7 @@ impl Upload<'_> {
 
     /// Sends the file, which is the blob.
     pub(super) async fn send(&self, file: &Path, told: impl Fn(Step) + Send + Sync + Clone + 'static) -> Result<()> {
-        let mut attempts = Attempts::new(self.policy);
+        let mut attempts = Attempts::resuming(self.policy);
         let mut session: Option<Session> = None;
         loop {
             let before = session.as_ref().map_or(0, |session| session.offset);

@@ -1,11 +1,15 @@
 //! Pulling from and pushing to Debian's docker-registry, and from a server that does what no real one does on purpose.
 
+mod endpoints;
 mod faults;
 mod fetch;
 mod login;
 mod push;
 mod real;
+mod refresh;
 mod servers;
+mod tls;
+mod tokens;
 
 use crate::image::testing::{TarBuilder, TestImage};
 use crate::image::{ImageError, ImageStore, PullProgress, PullState, Reference, RetryPolicy, StoreOptions};
@@ -59,4 +63,9 @@ fn assert_nothing_left(store: &ImageStore) {
 
 async fn pull(store: &ImageStore, name: &str) -> Result<crate::image::Image, ImageError> {
     store.pull(&reference(name), None, None, |_| {}).await
+}
+
+/// Makes the test's servers count as secure registries.
+fn verify_loopback(store: &ImageStore) {
+    super::lock(&store.inner.registries.settings).networks.clear();
 }

@@ -108,12 +108,14 @@ async fn tls_is_used_where_it_is_spoken_and_its_certificate_is_checked() {
     let auth = RegistryAuth::basic(USER, PASSWORD);
 
     let (_dir, store) = quick_store(StoreOptions::default());
+    verify_loopback(&store);
     let error = store.pull(&name, None, Some(&auth), |_| {}).await.expect_err("unknown authority");
     assert!(matches!(&error, ImageError::Unreachable { reason, .. } if reason.contains("CA certificate")), "{error}");
     assert_nothing_left(&store);
 
     let options = StoreOptions { ca_files: vec![registry.dir.path().join("cert.pem")], ..StoreOptions::default() };
     let (_dir, store) = quick_store(options);
+    verify_loopback(&store);
     assert_eq!(store.pull(&name, None, Some(&auth), |_| {}).await.expect("pulls").id, image().id());
 }
 

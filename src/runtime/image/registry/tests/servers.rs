@@ -254,6 +254,12 @@ async fn serve(mut stream: TcpStream, handler: Handler, log: Arc<Mutex<Vec<Strin
     while !head.ends_with(b"\r\n\r\n") {
         let Ok(byte) = stream.read_u8().await else { return };
         head.push(byte);
+        // A TLS handshake, which HTTP servers reject.
+        if head == [0x16] {
+            let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
+            let _ = stream.read_to_end(&mut head).await;
+            return;
+        }
     }
     let text = String::from_utf8(head).expect("a request is text");
     let mut lines = text.lines();
