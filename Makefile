@@ -186,11 +186,12 @@ lint-scripts: ## run shellcheck on the packaging scripts and actionlint on the w
 	else echo "lint-scripts: workflow NOT checked: install actionlint or micromamba" >&2; fi
 
 lint-python: export PYTHONPATH := $(CURDIR)/target/tools/python-lint
-lint-python: ## run ruff and mypy on tests/docker
+lint-python: ## run ruff, mypy and the unit tests of tests/docker
 	scripts/setup.sh lint-python
 	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff tests/docker
 	$$PYTHONPATH/bin/ruff check --no-cache --quiet tests/docker
 	cd tests/docker && python3 -m mypy --cache-dir $(CURDIR)/target/mypy --no-error-summary .
+	cd tests/docker && python3 -B -m unittest --quiet test_compare
 
 tidy: ## check source tree rules: imports, file sizes, unsafe, terminology
 	$(CARGO) test --locked --quiet -p tidy

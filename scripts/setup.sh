@@ -165,7 +165,7 @@ take_python() {
 # Testcontainers and Ansible in target/tools/clients. Only two of the collections in the `ansible` package are unpacked.
 take_clients() {
     local into=$top/target/tools/clients work
-    take_python clients testcontainers==4.15.0 ansible-core==2.19.3 docker==7.1.0 || return
+    take_python clients testcontainers==4.15.0 ansible-core==2.19.3 docker==7.1.0 jsondiff==2.2.1 || return
     [ -d "$into/ansible_collections/community/docker" ] && return
     work=$(mktemp -d)
     python3 -m pip download --quiet --disable-pip-version-check --no-deps --dest "$work" ansible==12.1.0 >&2 \
@@ -188,12 +188,12 @@ for part in "$@"; do
         build) packages cc=gcc ;;
         demo) packages cc=gcc nft=nftables busybox=busybox-static redis-check-rdb=redis-tools ;;
         test) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static redis-check-rdb=redis-tools \
-                ethtool=ethtool sysctl=procps python3=python3 pip3=python3-pip runc=runc curl=curl
+                ethtool=ethtool sysctl=procps python3=python3 pip3=python3-pip runc=runc curl=curl musl-gcc=musl-tools
             take_docker_py
             take_clients || say "cannot install Testcontainers and Ansible: their tests will be skipped"
             # The command line as a client, a registry to pull from. The former is in docker.io in older releases.
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
-            take_out prometheus prometheus
+            take_out prometheus prometheus; take_out etcd etcd-server
             take_postgres || say "cannot get PostgreSQL: the chaos test will be skipped"
             for package in traefik=3 docker-compose=5; do
                 take_conda "${package%=*}" $package || say "cannot get ${package%=*} without micromamba: its test will be skipped"

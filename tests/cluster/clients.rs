@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::harness::{Cluster, assert_success};
+use crate::harness::{Cluster, assert_success, tool};
 
 fn packages() -> PathBuf {
     prereq::tools_dir().join("clients")
@@ -47,13 +47,14 @@ fn testcontainers_maps_ports_waits_for_logs_and_runs_commands() {
 
 #[test]
 fn a_second_run_of_an_ansible_playbook_changes_nothing() {
+    prereq::require!("docker");
     if !is_installed("ansible_collections/community/docker") {
         return;
     }
     let cluster = Cluster::apart("ansible", 1);
     cluster.load_app(1);
-    let variables = format!("image=app:1 address={}", cluster.host(1).address);
-    for recap in [" changed=8 ", " changed=0 "] {
+    let variables = format!("image=app:1 address={} docker={}", cluster.host(1).address, tool("docker").display());
+    for recap in [" changed=9 ", " changed=0 "] {
         let output = python(&cluster, &["-m", "ansible", "playbook", "playbook.yml", "--diff", "-e", &variables]);
         assert!(output.contains(recap), "expected{recap}in: {output}");
     }

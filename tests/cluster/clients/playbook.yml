@@ -1,5 +1,5 @@
 # Every task but the two queries changes something on a new host, and none does on a second run.
-# The variable `image` names an image with busybox.
+# The variable `image` names an image with busybox, `address` is the host's, and `docker` is the path of that CLI.
 - hosts: localhost
   gather_facts: false
   tasks:
@@ -37,6 +37,14 @@
         restart_policy: unless-stopped
         memory: 64M
         stop_timeout: 1
+    - community.docker.docker_stack:
+        name: shop
+        resolve_image: never
+        docker_cli: "{{ docker | default(omit) }}"
+        compose:
+          - version: "3.9"
+            services:
+              app: {image: "{{ image }}", command: [sleep, "1000"], stop_grace_period: 1s}
     - community.docker.docker_swarm_info: {nodes: true, services: true}
       register: info
-      failed_when: info.nodes | length != 1 or info.services | map(attribute='Name') | list != ['web']
+      failed_when: info.nodes | length != 1 or info.services | map(attribute='Name') | sort != ['shop_app', 'web']

@@ -42,6 +42,8 @@ def normalise(value: Json, key: str = "") -> Json:
         for pattern, replacement in VARYING:
             value = pattern.sub(replacement, value)
         return value
+    if isinstance(value, float) and value.is_integer():
+        return int(value)
     return "<number>" if key in VARYING_NUMBERS and type(value) is int and value else value
 
 

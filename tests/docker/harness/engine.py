@@ -4,6 +4,7 @@ import ctypes
 import hashlib
 import http.client
 import json
+import re
 import shlex
 import socket
 import subprocess
@@ -116,7 +117,7 @@ class Engine:
 
     def try_docker(self, line: str, *more: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
         """Runs the docker CLI. In `line`, NAME stands for this probe's name and IMAGE for the base image."""
-        words = shlex.split(line.replace("NAME", self.name).replace("IMAGE", IMAGE))
+        words = shlex.split(re.sub(r"\bNAME\b", self.name, line).replace("IMAGE", IMAGE))
         command = ["docker", "-H", f"unix://{self.socket}", *words, *more]
         return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=TIMEOUT, check=False)
 

@@ -15,6 +15,7 @@ from pathlib import Path
 REGISTRY_PORT = 5000
 REGISTRY = f"127.0.0.1:{REGISTRY_PORT}"
 IMAGE = f"{REGISTRY}/base:1"
+BUSYBOX = Path(shutil.which("busybox") or "busybox")
 OCI = "application/vnd.oci.image"
 
 Entry = tuple[tarfile.TarInfo, bytes]
@@ -45,15 +46,14 @@ def archive(*entries: Entry) -> bytes:
 
 
 def base_layer() -> bytes:
-    busybox = Path(shutil.which("busybox") or "busybox")
-    applets = subprocess.check_output([busybox, "--list"], text=True).split()
+    applets = subprocess.check_output([BUSYBOX, "--list"], text=True).split()
     return archive(
         *map(directory, ["bin", "etc", "home", "var", "run"]),
         directory("tmp", 0o1777),
         directory("home/app", 0o750, 1000),
         directory("seed", 0o2770, 1000),
         entry("seed/file", b"from the image\n", 0o640, 1000),
-        entry("bin/busybox", busybox.read_bytes(), 0o755),
+        entry("bin/busybox", BUSYBOX.read_bytes(), 0o755),
         *(link(f"bin/{name}", "busybox") for name in applets if name != "busybox"),
         entry("etc/passwd", b"root:x:0:0::/root:/bin/sh\napp:x:1000:1000::/home/app:/bin/sh\n"),
         entry("etc/group", b"root:x:0:\nwheel:x:10:root\nstaff:x:50:app\naudio:x:63:\napp:x:1000:\n"),

@@ -7,6 +7,7 @@ from harness.engine import Engine, container_of
 from harness.probe import add, fixture
 
 SUBNETS = {"run": 10, "task": 11}
+LONG_NAME = ".".join(["n" * 60] * 4)
 # SELF is the container's name, ID its short ID and REVERSE its address in in-addr.arpa.
 QUESTIONS = {
     "name": "SELF A",
@@ -68,3 +69,28 @@ for kind in SUBNETS:
     add(f"dns.{kind}_interface", interface, kind)
     for name, question in QUESTIONS.items():
         add(f"dns.{kind}_{name}", ask, kind, question)
+
+
+@fixture
+def dns_many(engine: Engine) -> str:
+    """A container whose alias has more addresses than fit into 512 bytes, given the length of the name."""
+    engine.docker("network create -d bridge NAME")
+    return [engine.docker(f"run -d --network name=NAME,alias={LONG_NAME} IMAGE") for _ in range(17)][0]
+
+
+def large_reply(transport: str, engine: Engine) -> object:
+    kind = socket.SOCK_STREAM if transport == "tcp" else socket.SOCK_DGRAM
+    request = dns.query(LONG_NAME, "A", 4096 if transport == "edns" else 0)
+    with engine.socket_in(dns_many(engine), kind) as client:
+        client.connect(("127.0.0.11", 53))
+        if transport == "tcp":
+            dns.send_framed(client, request)
+            reply = dns.parse(dns.receive_framed(client))
+        else:
+            client.send(request)
+            reply = dns.parse(client.recv(65535))
+    return {"flags": reply.flags, "answers": len(reply.answers)}
+
+
+for transport in ("udp", "edns", "tcp"):
+    add(f"dns.large_reply_{transport}", large_reply, transport)

@@ -42,3 +42,24 @@ def wrong_state(engine: Engine) -> object:
 def exit_codes(engine: Engine) -> object:
     commands = ["absent", "/etc", "sh -c 'exit 7'"]
     return [engine.try_docker(f"run --rm --network none IMAGE {command}").returncode for command in commands]
+
+
+@probe
+def conflicts(engine: Engine) -> object:
+    engine.docker("network create -d bridge NAME")
+    engine.docker("run -d --name NAME --network NAME -v NAME:/v IMAGE")
+    engine.docker("secret create NAME -", stdin="x")
+    spec = engine.get(engine.service("--replicas 0 --secret NAME IMAGE"))["Spec"]
+    name = engine.name
+    attempts: dict[str, tuple[str, object, str]] = {
+        "container_name": (f"POST /containers/create?name={name}", {"Image": IMAGE}, "is already in use"),
+        "network_name": ("POST /networks/create", {"Name": name, "Driver": "bridge"}, "already exists"),
+        "service_name": ("POST /services/create", spec, ""),
+        "secret_name": ("POST /secrets/create", {"Name": name, "Data": "eA=="}, ""),
+        "running_container": (f"DELETE /containers/{name}", None, "running"),
+        "volume_in_use": (f"DELETE /volumes/{name}", None, "in use"),
+        "network_in_use": (f"DELETE /networks/{name}", None, "active endpoints"),
+        "secret_in_use": (f"DELETE /secrets/{name}", None, "in use"),
+        "old_version": (f"POST /services/{name}/update?version=1", spec, "update out of sequence"),
+    }
+    return {key: send(*attempt, engine) for key, attempt in attempts.items()}

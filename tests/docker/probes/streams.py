@@ -58,3 +58,22 @@ def other_events(engine: Engine) -> object:
     lines = engine.call("GET", f"/events?since={since:.6f}&until={time.time():.6f}").body.splitlines()
     seen = [(event["Type"], event["Action"]) for event in map(json.loads, lines)]
     return {kind: sorted(action for of, action in seen if of == kind) for kind in ("image", "network", "volume")}
+
+
+@probe
+def terminal_logs(engine: Engine) -> object:
+    response = engine.call("GET", engine.finish("echo out; echo err >&2", Tty=True) + "/logs?stdout=1&stderr=1")
+    return [response.headers["Content-Type"], response.body.decode()]
+
+
+@probe
+def tail_and_timestamps(engine: Engine) -> object:
+    response = engine.call("GET", engine.finish("seq 5") + "/logs?stdout=1&tail=2&timestamps=1")
+    return [response.headers["Content-Type"], *(data.decode() for _, data in response.frames())]
+
+
+@probe
+def service_logs(engine: Engine) -> object:
+    engine.service("--restart-condition none IMAGE echo hello")
+    engine.tasks("complete")
+    return engine.docker("service logs --no-trunc NAME")
