@@ -129,6 +129,19 @@ id!(/// A local named volume.
 id!(/// An access token of the API.
     AccessId);
 
+impl TaskId {
+    /// The ID of the task's container: 64 hexadecimal digits.
+    pub fn container_id(self) -> String {
+        use sha2::{Digest, Sha256};
+        let mut id = format!("{:x}", Sha256::digest(format!("swarm task {self}")));
+        // The first twelve are its hostname, and resolvers take a name without a letter for an address.
+        if id.bytes().take(12).all(|digit| digit.is_ascii_digit()) {
+            id.replace_range(..1, "a");
+        }
+        id
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -42,6 +42,8 @@ fn endpoint(node: NodeId, host: u8, networks: &[u8], receives: bool) -> FabricEn
         attachments: networks.iter().map(|n| attachment(*n, host)).collect(),
         receives,
         host_ports: Vec::new(),
+        hostname: String::new(),
+        stopping: false,
     }
 }
 
@@ -69,6 +71,7 @@ fn state() -> FabricState {
         ports: vec![port(8080, PublishMode::Ingress, None)],
         balance: Default::default(),
         policy: None,
+        stack: String::new(),
     };
     s.services.insert(ServiceId(1), web);
     s.endpoints.insert(TaskId(1), endpoint(ME, 5, &[1, 9], true));

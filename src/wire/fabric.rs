@@ -119,6 +119,7 @@ fn service_to_wire((id, service): (&ServiceId, &FabricService)) -> pb::FabricSer
         ports: service.ports.to_wire(),
         balance: unless_default(&service.balance),
         policy: service.policy.to_wire(),
+        stack: service.stack.clone(),
     }
 }
 
@@ -131,6 +132,7 @@ fn service_from_wire(pb: pb::FabricService) -> Result<(ServiceId, FabricService)
         ports: Wire::from_wire(pb.ports)?,
         balance: or_default(pb.balance)?,
         policy: Wire::from_wire(pb.policy)?,
+        stack: pb.stack,
     };
     Ok((Wire::from_wire(pb.id)?, service))
 }
@@ -144,6 +146,8 @@ fn endpoint_to_wire((id, endpoint): (&TaskId, &FabricEndpoint)) -> pb::FabricEnd
         attachments: endpoint.attachments.to_wire(),
         receives: endpoint.receives,
         host_ports: endpoint.host_ports.to_wire(),
+        hostname: endpoint.hostname.clone(),
+        stopping: endpoint.stopping,
     }
 }
 
@@ -155,6 +159,8 @@ fn endpoint_from_wire(pb: pb::FabricEndpoint) -> Result<(TaskId, FabricEndpoint)
         attachments: Wire::from_wire(pb.attachments)?,
         receives: pb.receives,
         host_ports: Wire::from_wire(pb.host_ports)?,
+        hostname: pb.hostname,
+        stopping: pb.stopping,
     };
     Ok((Wire::from_wire(pb.task)?, endpoint))
 }

@@ -1,17 +1,23 @@
 //! Answers to the names a container asks for, from a [`FabricState`]. Pure: messages, sockets and
 //! forwarding are the business of the crate `overlay`, which calls this for every query.
 //!
-//! A name is looked up in the networks of the asker, in their order; the first network that knows it
-//! answers. Known are, without regard to case and with or without a final dot:
-//! the name and aliases of a service (its virtual address, or all its receiving tasks when it has
-//! none), `tasks.` before such a name (all receiving tasks), a task's full name and its aliases.
+//! Known are, without regard to case, with or without a final dot, and with or without `.NETWORK` at the end:
+//! the name and aliases of a service (its virtual address, or all its receiving tasks when it has none), `tasks.` or a
+//! slot before such a name, and the name, aliases, short ID and hostname of a task or container.
+//!
+//! Where a name has several meanings, the asker's own stack wins, then a name or alias over a hostname, then the
+//! asker's first network. Meanings that are equal in all three are answered together.
 
-use crate::fabric::{Catalog, FabricService, FabricState, Member};
-use crate::model::{EndpointMode, TaskAttachment};
+mod names;
+
+pub use names::Names;
+
+use crate::fabric::{Catalog, FabricState};
 use crate::{NetworkId, ServiceId};
 use imbl::OrdMap;
 use ipnet::IpNet;
-use std::collections::{BTreeMap, BTreeSet};
+use names::{Entry, Rank, normal, slot_of};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -21,8 +27,11 @@ pub const TTL_VIP_SECONDS: u32 = 30;
 /// Seconds the address of a task may be kept: tasks come and go with every update, and a client that
 /// keeps a stopped one's address loses requests. One second would be longer than a task is drained.
 pub const TTL_TASK_SECONDS: u32 = 0;
-/// Addresses in one answer: as many as fit a message over TCP many times over, few enough to bound it.
-pub const ADDRESSES_MAX: usize = 1000;
+/// Addresses in one answer. No message has room for more: an A record takes 16 of its 65,535 bytes.
+pub const ADDRESSES_MAX: usize = 4096;
+/// Bytes of a label and of a name, as text (RFC 1035, section 2.3.4).
+const LABEL_BYTES_MAX: usize = 63;
+const NAME_BYTES_MAX: usize = 253;
 
 /// What is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +40,8 @@ pub enum Question {
     A,
     /// IPv6 addresses.
     Aaaa,
+    /// Mail servers. There are none, so mail goes to the name's address (RFC 5321, section 5.1).
+    Mx,
     /// Anything else there is about a name.
     Other,
 }
@@ -50,24 +61,27 @@ pub enum Answer {
     Forward,
 }
 
-/// What a name stands for in one network.
+/// A name that only one container knows (`--link`).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Link {
+    pub network: NetworkId,
+    pub alias: String,
+    /// The name on that network that it stands for.
+    pub target: String,
+}
+
+/// The container that asks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Entry {
-    /// Virtual addresses.
-    vips: Vec<IpAddr>,
-    /// Addresses of tasks.
-    tasks: Vec<IpAddr>,
+pub struct Asker {
+    /// In the order in which they are searched.
+    pub networks: Vec<NetworkId>,
+    /// Its own. They tell its service, stack and slot.
+    pub addresses: Vec<(NetworkId, IpAddr)>,
+    pub links: Vec<Link>,
 }
 
 /// Whose names they are; `None`: of containers that no manager knows of.
 type Owner = Option<ServiceId>;
-
-/// The names that one owner gives.
-#[derive(Clone, Debug, Default)]
-pub struct Names {
-    forward: BTreeMap<(NetworkId, String), Entry>,
-    reverse: BTreeMap<(NetworkId, IpAddr), String>,
-}
 
 /// All names of all networks, indexed. Asking it is cheap, a copy costs nothing, and a change costs its owner's names.
 #[derive(Clone, Debug, Default)]
@@ -77,64 +91,19 @@ pub struct Zones {
     addresses: OrdMap<(NetworkId, IpAddr), BTreeMap<Owner, String>>,
     /// Nobody else is asked about their addresses.
     pub subnets: OrdMap<NetworkId, Vec<IpNet>>,
+    /// For `NAME.NETWORK`.
+    pub network_names: OrdMap<NetworkId, String>,
 }
 
-fn normal(name: &str) -> String {
-    name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
+/// One meaning of a name.
+struct Meaning<'a> {
+    network: NetworkId,
+    owner: Owner,
+    entry: &'a Entry,
 }
 
-impl Names {
-    /// Of a service and its tasks.
-    pub fn of(catalog: &Catalog, id: ServiceId) -> Self {
-        let (state, members, mut names) = (catalog.state(), catalog.members(id), Self::default());
-        // The network of published ports is no place to find each other: its addresses are for the nodes.
-        let serves = |network: &NetworkId| state.networks.get(network).is_none_or(|network| !network.ingress);
-        let mut networks = BTreeSet::new();
-        for member in &members {
-            for place in member.endpoint.attachments.iter().filter(|place| serves(&place.network)) {
-                let aliases = place.aliases.iter().filter(|_| member.receives());
-                names.add(place, std::iter::once(&member.endpoint.name).chain(aliases));
-                networks.insert(place.network);
-            }
-        }
-        if let Some(service) = state.services.get(&id) {
-            networks.extend(service.vips.iter().map(|vip| &vip.network).chain(service.aliases.keys()));
-            networks.into_iter().filter(serves).for_each(|network| names.add_service(service, network, &members));
-        }
-        names
-    }
-
-    fn entry(&mut self, network: NetworkId, name: &str) -> &mut Entry {
-        self.forward.entry((network, normal(name))).or_default()
-    }
-
-    /// Names of one container. The first of them is also what its addresses stand for.
-    pub fn add<'a>(&mut self, place: &TaskAttachment, names: impl IntoIterator<Item = &'a String>) {
-        for name in names {
-            self.entry(place.network, name).tasks.extend(place.addrs());
-            for addr in place.addrs() {
-                self.reverse.entry((place.network, addr)).or_insert_with(|| name.clone());
-            }
-        }
-    }
-
-    fn add_service(&mut self, service: &FabricService, network: NetworkId, members: &[Member<'_>]) {
-        let places = members.iter().filter(|member| member.receives()).flat_map(|member| &member.endpoint.attachments);
-        let receiving: Vec<IpAddr> = places.filter(|at| at.network == network).flat_map(|at| at.addrs()).collect();
-        let vips = service.vips.iter().filter(|vip| vip.network == network && service.mode == EndpointMode::Vip);
-        let vips: Vec<IpAddr> = vips.flat_map(|vip| vip.addrs()).collect();
-        self.reverse.extend(vips.iter().map(|vip| ((network, *vip), service.name.clone())));
-        for name in std::iter::once(&service.name).chain(service.aliases.get(&network).into_iter().flatten()) {
-            let entry = self.entry(network, name);
-            if vips.is_empty() {
-                entry.tasks.extend(&receiving);
-            } else {
-                entry.vips.extend(&vips);
-            }
-            self.entry(network, &format!("tasks.{name}")).tasks.extend(&receiving);
-        }
-    }
-}
+/// Addresses of a name, in groups of one rank.
+type Found = Vec<(Rank, Vec<IpAddr>)>;
 
 /// Brings what `owner` has in an index from `old` to `new`.
 fn replace<K: Ord + Clone, V: Clone + PartialEq, W: Clone + From<V>>(
@@ -160,6 +129,7 @@ impl Zones {
         catalog.services().into_iter().for_each(|id| zones.put(Some(id), Names::of(&catalog, id)));
         for (id, network) in &state.networks {
             zones.subnets.insert(*id, network.subnets().map(|subnet| subnet.net).collect());
+            zones.network_names.insert(*id, network.name.clone());
         }
         zones
     }
@@ -174,24 +144,39 @@ impl Zones {
         }
     }
 
-    /// What to say to a container in `networks` that asks for `name`. `rotation` is any number: it
-    /// says which address comes first, so that clients that take the first one spread.
+    /// What to say to a container in `networks`, and of no stack, that asks for `name`.
     pub fn answer(&self, networks: &[NetworkId], name: &str, question: Question, rotation: usize) -> Answer {
+        self.answer_to(&Asker { networks: networks.to_vec(), ..Asker::default() }, name, question, rotation)
+    }
+
+    /// What to say to a container that asks for `name`. `rotation` is any number: it says which address comes first,
+    /// so that clients that take the first one spread.
+    pub fn answer_to(&self, asker: &Asker, name: &str, question: Question, rotation: usize) -> Answer {
         let name = normal(name);
-        let Some(entries) = networks.iter().find_map(|n| self.names.get(&(*n, name.clone()))) else {
+        // A container that is named after a public domain must not hide that domain's TXT, SRV or SOA records.
+        if question == Question::Other && name.contains('.') {
+            return Answer::Forward;
+        }
+        let qualified = |network: &NetworkId| {
+            let (rest, suffix) =
+                name.split_at_checked(name.len().checked_sub(self.network_names.get(network)?.len())?)?;
+            let rest = rest.strip_suffix('.').filter(|_| suffix.eq_ignore_ascii_case(&self.network_names[network]))?;
+            self.find(asker, &[*network], rest)
+        };
+        let Some(found) =
+            self.find(asker, &asker.networks, &name).or_else(|| asker.networks.iter().find_map(qualified))
+        else {
             return Answer::Forward;
         };
-        // Where several services share an alias, those with a virtual address stand for all their tasks.
-        let has_vips = entries.values().any(|entry| !entry.vips.is_empty());
-        let ttl_seconds = if has_vips { TTL_VIP_SECONDS } else { TTL_TASK_SECONDS };
-        let mut addresses: Vec<IpAddr> = entries
-            .values()
-            .flat_map(|entry| if has_vips { &entry.vips } else { &entry.tasks })
-            .copied()
+        let are_vips = found.iter().all(|(rank, _)| *rank == Rank::Vip);
+        let ttl_seconds = if are_vips { TTL_VIP_SECONDS } else { TTL_TASK_SECONDS };
+        let mut addresses: Vec<IpAddr> = found
+            .into_iter()
+            .flat_map(|(_, addresses)| addresses)
             .filter(|a| match question {
                 Question::A => a.is_ipv4(),
                 Question::Aaaa => a.is_ipv6(),
-                Question::Other => false,
+                Question::Mx | Question::Other => false,
             })
             .collect();
         addresses.sort();
@@ -205,14 +190,89 @@ impl Zones {
         Answer::Addresses { addresses, ttl_seconds }
     }
 
-    /// What to say to a container in `networks` that asks whose `addr` is.
+    /// `name` on one of `networks`: as a link's alias, as it is, or as `SLOT.SERVICE`.
+    fn find(&self, asker: &Asker, networks: &[NetworkId], name: &str) -> Option<Found> {
+        let whole = |meanings: Vec<Meaning<'_>>| {
+            let found = meanings.iter().map(|one| (one.entry.rank, one.entry.addresses.clone()));
+            (!meanings.is_empty()).then(|| found.collect())
+        };
+        let links = || asker.links.iter().filter(|link| link.alias.eq_ignore_ascii_case(name));
+        let linked = |link: &Link| whole(self.meanings(asker, &[link.network], &normal(&link.target), |_| true));
+        if let Some(found) = links().filter(|link| networks.contains(&link.network)).find_map(linked) {
+            return Some(found);
+        }
+        // On its network an alias hides the name, even while its target is not running.
+        let mut networks = networks.to_vec();
+        networks.retain(|network| links().all(|link| link.network != *network));
+        whole(self.meanings(asker, &networks, name, |_| true)).or_else(|| {
+            let (slot, service) = name.split_once('.')?;
+            let services = self.meanings(asker, &networks, service, |entry| entry.is_service);
+            let found: Found = services.iter().filter_map(|service| self.slot(asker, service, slot)).collect();
+            (!found.is_empty()).then_some(found)
+        })
+    }
+
+    /// The meanings of `name` that win, of those that `counts` accepts.
+    fn meanings(
+        &self,
+        asker: &Asker,
+        networks: &[NetworkId],
+        name: &str,
+        counts: fn(&Entry) -> bool,
+    ) -> Vec<Meaning<'_>> {
+        let mut all = Vec::new();
+        for network in networks.iter().copied() {
+            let entries = self.names.get(&(network, name.to_owned())).into_iter().flatten();
+            let entries = entries.filter(|(_, entry)| counts(entry));
+            all.extend(entries.map(|(owner, entry)| Meaning { network, owner: *owner, entry }));
+        }
+        if all.len() > 1 {
+            let owners = asker.addresses.iter().filter_map(|own| self.addresses.get(own)).flat_map(BTreeMap::keys);
+            let stack = owners.filter_map(|owner| self.stack(*owner)).next();
+            let order = |one: &Meaning<'_>| {
+                let is_foreign = stack.is_none() || self.stack(one.owner) != stack;
+                (is_foreign, one.entry.rank.max(Rank::Named), networks.iter().position(|id| *id == one.network))
+            };
+            let first = all.iter().map(order).min();
+            all.retain(|one| Some(order(one)) == first);
+        }
+        all
+    }
+
+    fn stack(&self, owner: Owner) -> Option<&str> {
+        Some(self.by_owner.get(&owner)?.stack.as_str()).filter(|stack| !stack.is_empty())
+    }
+
+    /// The task that holds `slot` of a service. To a task, that of its own slot is itself, even while it overlaps with
+    /// the one before or after it: it may bind to the address.
+    fn slot(&self, asker: &Asker, service: &Meaning<'_>, slot: &str) -> Option<(Rank, Vec<IpAddr>)> {
+        let names = self.by_owner.get(&service.owner)?;
+        let entry = names.slots.get(&(service.network, slot.to_owned()))?;
+        let is_holder = |own: &&(NetworkId, IpAddr)| {
+            own.0 == service.network && names.reverse.get(own).is_some_and(|task| slot_of(task) == Some(slot))
+        };
+        let own: Vec<IpAddr> = asker.addresses.iter().filter(is_holder).map(|(_, addr)| *addr).collect();
+        Some((entry.rank, if own.is_empty() { entry.addresses.clone() } else { own }))
+    }
+
+    /// What to say to a container in `networks` that asks whose `addr` is: `NAME.NETWORK`, as in Docker.
     pub fn reverse(&self, networks: &[NetworkId], addr: IpAddr) -> Answer {
-        if let Some(name) = networks.iter().find_map(|n| self.addresses.get(&(*n, addr))?.values().next()) {
-            return Answer::Name { name: name.clone(), ttl_seconds: TTL_TASK_SECONDS };
+        for network in networks {
+            let Some(name) = self.addresses.get(&(*network, addr)).and_then(|owners| owners.values().next()) else {
+                continue;
+            };
+            let qualified = self.network_names.get(network).map(|network| format!("{name}.{network}"));
+            let name = qualified.into_iter().chain([name.clone()]).find(|name| fits_dns(name));
+            return name.map_or(Answer::NoName, |name| Answer::Name { name, ttl_seconds: TTL_TASK_SECONDS });
         }
         let ours = networks.iter().filter_map(|n| self.subnets.get(n)).flatten().any(|s| s.contains(&addr));
         if ours { Answer::NoName } else { Answer::Forward }
     }
+}
+
+/// Whether a message can carry `name`.
+fn fits_dns(name: &str) -> bool {
+    name.len() <= NAME_BYTES_MAX && name.split('.').all(|label| (1..=LABEL_BYTES_MAX).contains(&label.len()))
 }
 
 #[cfg(test)]

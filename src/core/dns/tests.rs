@@ -1,7 +1,7 @@
 use super::*;
 use crate::fabric::FabricEndpoint;
 use crate::fabric::{FabricNetwork, FabricService};
-use crate::model::{TaskAttachment, VirtualIp};
+use crate::model::{EndpointMode, TaskAttachment, VirtualIp};
 use crate::{NodeId, TaskId};
 
 const FRONT: NetworkId = NetworkId(1);
@@ -38,6 +38,7 @@ fn service(name: &str, mode: EndpointMode, vips: &[(NetworkId, &str)], alias: &s
         ports: Vec::new(),
         balance: Default::default(),
         policy: None,
+        stack: String::new(),
     }
 }
 
@@ -57,6 +58,8 @@ fn task(service: u128, name: &str, receives: bool, at: &[(NetworkId, &str)]) -> 
             .collect(),
         receives,
         host_ports: Vec::new(),
+        hostname: String::new(),
+        stopping: false,
     }
 }
 
@@ -121,6 +124,8 @@ fn a_known_name_has_no_data_of_another_kind() {
     let zones = Zones::new(&state());
     assert_eq!(zones.answer(&[FRONT], "web", Question::Aaaa, 0), Answer::NoData);
     assert_eq!(zones.answer(&[FRONT], "web", Question::Other, 0), Answer::NoData);
+    assert_eq!(zones.answer(&[FRONT], "web.front", Question::Mx, 0), Answer::NoData);
+    assert_eq!(zones.answer(&[FRONT], "web.front", Question::Other, 0), Answer::Forward, "it may be a public domain");
 }
 
 #[test]
@@ -159,8 +164,149 @@ fn an_address_names_its_task_or_service_and_strangers_in_the_subnet_have_none() 
         Answer::Name { name, .. } => name,
         other => panic!("no name: {other:?}"),
     };
-    assert_eq!(named("10.0.1.5"), "shop_web.1.abc");
-    assert_eq!(named("10.0.1.2"), "shop_web");
+    assert_eq!(named("10.0.1.5"), "shop_web.1.abc.front");
+    assert_eq!(named("10.0.1.2"), "shop_web.front");
+    assert_eq!(addresses(ask(&named("10.0.1.5"))), ["10.0.1.5"], "the name leads back to the address");
     assert_eq!(zones.reverse(&[FRONT], ip("10.0.1.99")), Answer::NoName);
     assert_eq!(zones.reverse(&[FRONT], ip("192.0.2.1")), Answer::Forward);
+}
+
+/// The addresses that the container at `from` gets; none for a name that is forwarded.
+fn seen(state: &FabricState, from: &[(NetworkId, &str)], name: &str) -> Vec<String> {
+    let own: Vec<_> = from.iter().map(|(network, addr)| (*network, ip(addr))).collect();
+    let asker = Asker { networks: own.iter().map(|own| own.0).collect(), addresses: own, links: Vec::new() };
+    match Zones::new(state).answer_to(&asker, name, Question::A, 0) {
+        Answer::Forward => Vec::new(),
+        answer => addresses(answer),
+    }
+}
+
+const STRANGER: &[(NetworkId, &str)] = &[(FRONT, "10.0.1.200"), (BACK, "10.0.2.200")];
+
+#[test]
+fn every_name_may_end_with_its_network() {
+    let mut state = state();
+    state.networks[&FRONT].name = "Shop.front".into();
+    state.services.insert(ServiceId(3), service("shop_web", EndpointMode::Vip, &[(BACK, "10.0.2.2")], "x"));
+    state.services[&ServiceId(3)].aliases.clear();
+    for (name, expected) in [
+        ("shop_web", &["10.0.1.2"][..]),
+        ("shop_web.back", &["10.0.2.2"]),
+        ("WEB.shop.FRONT.", &["10.0.1.2"]),
+        ("tasks.web.shop.front", &["10.0.1.5"]),
+        ("2.web.shop.front", &["10.0.1.6"]),
+        ("web.back", &[]),
+        ("webshop.front", &[]),
+        ("back", &[]),
+        ("éback", &[]),
+    ] {
+        assert_eq!(seen(&state, STRANGER, name), expected, "{name}");
+    }
+    assert!(seen(&state, &STRANGER[..1], "shop_web.back").is_empty(), "it is not on that network");
+}
+
+#[test]
+fn a_task_answers_to_its_hostname_short_id_and_slot_before_it_is_ready() {
+    let mut state = state();
+    state.endpoints[&TaskId(2)].hostname = "Node2.example.com".into();
+    for name in ["node2.example.com", &TaskId(2).container_id()[..12], "2.web", "2.shop_web"] {
+        assert_eq!(seen(&state, STRANGER, name), ["10.0.1.6"], "{name}");
+    }
+    for name in ["3.web", "2.tasks.web", "2.node2.example.com", "2"] {
+        assert!(seen(&state, STRANGER, name).is_empty(), "{name}");
+    }
+}
+
+#[test]
+fn a_hostname_does_not_add_tasks_to_the_name_of_a_service() {
+    let mut state = state();
+    state.endpoints[&TaskId(1)].hostname = "web".into();
+    state.endpoints[&TaskId(2)].hostname = "kv".into();
+    state.endpoints[&TaskId(7)].hostname = "kv".into();
+    state.endpoints[&TaskId(7)].receives = false;
+    assert_eq!(seen(&state, STRANGER, "web"), ["10.0.1.2"]);
+    assert_eq!(seen(&state, STRANGER, "kv"), ["10.0.1.8", "10.0.1.9"]);
+}
+
+#[test]
+fn in_an_update_the_names_of_a_slot_pass_from_the_old_task_to_the_new() {
+    let (old, new) = ("10.0.1.5", "10.0.1.50");
+    // Whether the old task receives and is stopping, whether the new one receives, and who has the name.
+    for (receives, stopping, is_ready, expected) in [
+        (true, false, false, &[old][..]),
+        (true, false, true, &[old, new]),
+        (false, true, true, &[new]),
+        (false, true, false, &[new]),
+    ] {
+        let mut state = state();
+        let hostname = "web-1".to_owned();
+        let before = FabricEndpoint {
+            hostname: hostname.clone(),
+            stopping,
+            ..task(1, "shop_web.1.abc", receives, &[(FRONT, old)])
+        };
+        state.endpoints.insert(TaskId(1), before);
+        state
+            .endpoints
+            .insert(TaskId(3), FabricEndpoint { hostname, ..task(1, "shop_web.1.ghi", is_ready, &[(FRONT, new)]) });
+        assert_eq!(seen(&state, STRANGER, "1.web"), expected);
+        assert_eq!(seen(&state, STRANGER, "web-1"), expected);
+        for own in [old, new] {
+            assert_eq!(seen(&state, &[(FRONT, own)], "1.web"), [own], "each finds itself");
+        }
+    }
+}
+
+#[test]
+fn a_stack_finds_its_own_service_on_a_shared_network() {
+    let mut state = state();
+    state.services.insert(ServiceId(3), service("blog_web", EndpointMode::Vip, &[(FRONT, "10.0.1.3")], "web"));
+    state.endpoints.insert(TaskId(3), task(3, "blog_web.1.x", true, &[(FRONT, "10.0.1.30")]));
+    for (id, stack) in [(1, "shop"), (2, "shop"), (3, "blog")] {
+        state.services[&ServiceId(id)].stack = stack.into();
+    }
+    let (shop, blog) = (&[(FRONT, "10.0.1.7"), (BACK, "10.0.2.7")], &[(FRONT, "10.0.1.30")]);
+    for (name, of_shop, of_blog) in
+        [("web", "10.0.1.2", "10.0.1.3"), ("tasks.web", "10.0.1.5", "10.0.1.30"), ("1.web", "10.0.1.5", "10.0.1.30")]
+    {
+        assert_eq!(seen(&state, shop, name), [of_shop]);
+        assert_eq!(seen(&state, blog, name), [of_blog]);
+        assert_eq!(seen(&state, STRANGER, name), [of_shop, of_blog]);
+    }
+    assert!(seen(&state, blog, "2.web").is_empty(), "a slot that it lacks is not another stack's");
+    assert_eq!(seen(&state, blog, "kv").len(), 3, "names that it lacks are");
+
+    let own = &mut state.services[&ServiceId(1)];
+    own.aliases = [(BACK, vec!["web".to_owned()])].into();
+    own.vips = vec![VirtualIp { network: BACK, addr: ip("10.0.2.2"), addr6: None }];
+    assert_eq!(seen(&state, shop, "web"), ["10.0.2.2"], "also from a later network");
+}
+
+#[test]
+fn a_virtual_address_and_the_tasks_of_another_service_may_share_an_alias() {
+    let mut state = state();
+    state.services[&ServiceId(2)].aliases = [(FRONT, vec!["web".to_owned()])].into();
+    let addresses = ["10.0.1.2", "10.0.1.7", "10.0.1.8", "10.0.1.9"].map(ip).into();
+    let expected = Answer::Addresses { addresses, ttl_seconds: TTL_TASK_SECONDS };
+    assert_eq!(Zones::new(&state).answer(&[FRONT], "web", Question::A, 0), expected);
+}
+
+#[test]
+fn the_alias_of_a_link_stands_for_its_target_and_hides_the_name() {
+    let link = |alias: &str, target: &str| Link { network: FRONT, alias: alias.into(), target: target.into() };
+    let links = vec![link("Site", "shop_web"), link("kv", "stopped")];
+    let asker = Asker { networks: vec![FRONT], addresses: Vec::new(), links };
+    let ask = |name| Zones::new(&state()).answer_to(&asker, name, Question::A, 0);
+    assert_eq!([ask("site"), ask("site.front")].map(addresses), [["10.0.1.2"], ["10.0.1.2"]]);
+    assert_eq!(ask("kv"), Answer::Forward);
+}
+
+#[test]
+fn a_reverse_name_that_is_too_long_goes_without_its_network() {
+    let mut state = state();
+    state.networks[&FRONT].name = "n".repeat(64);
+    state.endpoints[&TaskId(1)].name = "t".repeat(64);
+    let zones = Zones::new(&state);
+    assert!(matches!(zones.reverse(&[FRONT], ip("10.0.1.2")), Answer::Name { name, .. } if name == "shop_web"));
+    assert_eq!(zones.reverse(&[FRONT], ip("10.0.1.5")), Answer::NoName);
 }

@@ -28,6 +28,7 @@ pub struct Doubts {
 /// An endpoint among those of its service.
 #[derive(Clone, Copy, Debug)]
 pub struct Member<'a> {
+    pub task: TaskId,
     pub endpoint: &'a FabricEndpoint,
     /// Why others stand in for it.
     pub avoided: Option<Doubt>,
@@ -109,7 +110,7 @@ impl Catalog {
         // Containers without a service do not stand in for each other.
         let least = all().filter(|(_, endpoint)| endpoint.receives && service != ServiceId(0)).map(doubt).min();
         let avoided = |one| doubt(one).filter(|own| least.is_some_and(|least| least < Some(*own)));
-        all().map(|one| Member { endpoint: one.1, avoided: avoided(one) }).collect()
+        all().map(|one| Member { task: *one.0, endpoint: one.1, avoided: avoided(one) }).collect()
     }
 
     fn under<'a, K: Ord + Copy>(
@@ -135,6 +136,8 @@ mod tests {
             attachments: Vec::new(),
             receives: *receives,
             host_ports: Vec::new(),
+            hostname: String::new(),
+            stopping: false,
         };
         FabricState {
             endpoints: (0..).map(TaskId).zip(endpoints.iter().map(endpoint)).collect(),

@@ -1,8 +1,9 @@
 //! From committed state to what one node's network must look like.
 
 use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState};
-use crate::model::{Attachment, Node, NodeState, PublishMode, Service, Task, TaskState};
+use crate::model::{Attachment, Node, NodeState, PublishMode, Service, Task, TaskState, stack_of};
 use crate::store::View;
+use crate::template::task::fill_hostname;
 use crate::{NetworkId, NodeId, ServiceId};
 use imbl::OrdMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,6 +92,7 @@ pub(super) fn visible_service(service: &Service, on: &impl Fn(NetworkId) -> bool
             ports,
             balance: service.spec.endpoint.balance,
             policy: service.spec.endpoint.policy.clone(),
+            stack: stack_of(&service.spec.labels).unwrap_or_default().to_owned(),
         },
     )
 }
@@ -125,6 +127,9 @@ pub(super) fn visible_endpoint(
     if attachments.is_empty() && (node != me || task.host_ports.is_empty()) {
         return None;
     }
+    // The ingress network has no names, and most nodes see most tasks only there.
+    let has_names = attachments.iter().any(|place| ingress != Some(place.network));
+    let hostname = has_names.then(|| fill_hostname(task, view.node(node).and_then(|node| node.description.as_ref())));
     Some(FabricEndpoint {
         service: task.service,
         node,
@@ -132,6 +137,8 @@ pub(super) fn visible_endpoint(
         attachments,
         receives: receives(view, task),
         host_ports: task.host_ports.clone(),
+        hostname: hostname.flatten().unwrap_or_default(),
+        stopping: !task.is_wanted(),
     })
 }
 
@@ -152,6 +159,8 @@ pub(super) fn visible_container(
         attachments,
         receives: true,
         host_ports: Vec::new(),
+        hostname: String::new(),
+        stopping: false,
     })
 }
 
@@ -241,6 +250,33 @@ mod tests {
         assert_eq!(endpoints(NodeState::Ready, 1), [(11, true), (12, true)]);
         assert_eq!(endpoints(NodeState::Down, 1), [(11, true)]);
         assert_eq!(endpoints(NodeState::Down, 2), [(11, true), (12, false)], "its containers are there for itself");
+    }
+
+    #[test]
+    fn an_endpoint_has_the_hostname_that_its_node_gives_the_container() {
+        let endpoint = |hostname: &str, desired| {
+            let (Object::Task(task), Object::Node(node)) = (task(11, NodeId(1)), node(1, 1, NodeState::Ready, 1))
+            else {
+                panic!("a task and a node")
+            };
+            let (mut task, mut node) = (Task { desired, ..(*task).clone() }, (*node).clone());
+            Arc::make_mut(&mut task.spec).container.hostname = hostname.to_owned();
+            node.description.as_mut().unwrap().hostname = "host1".to_owned();
+            let objects = [node.into(), Object::Network(Arc::new(shop())), Object::Task(Arc::new(task))];
+            let endpoint = derive(&Store::restore(9, objects).view(), NodeId(1)).endpoints[&TaskId(11)].clone();
+            (endpoint.hostname, endpoint.stopping)
+        };
+        for (template, hostname) in [
+            ("", ""),
+            ("db", "db"),
+            ("{{.Service.Name}}-{{.Task.Slot}}.{{.Node.Hostname}}", "web-1.host1"),
+            ("{{ .Node.Hostname }}-{{printf \"n%s\" .Task.Slot}}", "host1-n1"),
+            ("{{\"{{.Task.Slot}}\"}}", "{{.Task.Slot}}"),
+            ("{{.Service.Labels.missing}}", ""),
+        ] {
+            assert_eq!(endpoint(template, TaskState::Ready), (hostname.to_owned(), false), "{template}");
+        }
+        assert!(endpoint("", TaskState::Shutdown).1);
     }
 
     #[test]

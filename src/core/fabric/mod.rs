@@ -111,6 +111,9 @@ pub struct FabricService {
     pub balance: Balance,
     #[serde(default)]
     pub policy: Option<Policy>,
+    /// The stack it belongs to; empty: none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub stack: String,
 }
 
 /// A task that can be reached.
@@ -126,6 +129,12 @@ pub struct FabricEndpoint {
     pub receives: bool,
     /// Ports bound on its node.
     pub host_ports: Vec<PortConfig>,
+    /// With its template expanded. Empty: the default, which every node computes from the task's ID.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub hostname: String,
+    /// It was told to stop, so its replacement takes over its hostname and slot name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopping: bool,
 }
 
 /// Everything a node's network needs to know. A copy costs nothing, and comparing it costs what was changed since.

@@ -81,8 +81,9 @@ mod tests {
     const BEGIN: Mono = Mono(1000);
 
     fn state(receives: bool) -> FabricState {
-        let (name, attachments, host_ports) = Default::default();
-        let endpoint = FabricEndpoint { service: ServiceId(1), node: HOST, name, attachments, receives, host_ports };
+        let (name, attachments, host_ports, hostname, stopping) = Default::default();
+        let (service, node) = (ServiceId(1), HOST);
+        let endpoint = FabricEndpoint { service, node, name, attachments, receives, host_ports, hostname, stopping };
         FabricState { endpoints: [(TASK, endpoint)].into_iter().collect(), ..FabricState::default() }
     }
 

@@ -8,7 +8,9 @@
 
 use super::{Fault, Limits, Mention, Mode, Named, Template, Uses};
 use crate::NodeId;
-use crate::model::{CONFIG_BYTES_MAX, ContainerSpec, ContentId, Labels, MountSource, Platform, SECRET_BYTES_MAX, Task};
+use crate::model::{
+    CONFIG_BYTES_MAX, ContainerSpec, ContentId, Labels, MountSource, NodeDescription, Platform, SECRET_BYTES_MAX, Task,
+};
 use serde_json::{Value, json};
 use std::cell::Cell;
 
@@ -63,6 +65,32 @@ pub fn fill_volume_name(name: &str, task: &Task, slot: u64) -> Option<String> {
     });
     let limits = Limits { output_bytes: PATH_BYTES_MAX, work_bytes: 16 * PATH_BYTES_MAX };
     Template::parse(name, Uses::Fields).and_then(|template| template.render(&values, Mode::Strict, limits)).ok()
+}
+
+/// The hostname that `task` asks for, as its node expands it; `None` if that fails or is expensive. The leader calls this
+/// for every node that sees the task, so the usual fields are replaced without the template engine.
+pub fn fill_hostname(task: &Task, node: Option<&NodeDescription>) -> Option<String> {
+    let text = &task.spec.container.hostname;
+    let limits = Limits { output_bytes: HOSTNAME_BYTES_MAX, work_bytes: 16 * PATH_BYTES_MAX };
+    if text.len() > PATH_BYTES_MAX {
+        return None;
+    }
+    if !is_template(text) {
+        return Some(text.clone());
+    }
+    let node = node?;
+    let mut plain = text.replace("{{.Service.Name}}", &task.service_name);
+    if task.slot != 0 {
+        plain = plain.replace("{{.Task.Slot}}", &task.slot.to_string());
+    }
+    plain = plain.replace("{{.Node.Hostname}}", &node.hostname);
+    if !is_template(&plain) {
+        return Some(plain).filter(|name| name.len() <= HOSTNAME_BYTES_MAX);
+    }
+    let node = NodeFacts { id: task.node, hostname: node.hostname.clone(), platform: node.platform.clone() };
+    Template::parse(text, Uses::Fields)
+        .and_then(|parsed| parsed.render(&values(task, &node), Mode::Strict, limits))
+        .ok()
 }
 
 /// Every text of a container that may be a template: its place below `ContainerSpec`, its largest length, and itself.

@@ -292,6 +292,8 @@ pub struct FabricService {
     pub balance: ::core::option::Option<i32>,
     #[prost(message, optional, tag = "8")]
     pub policy: ::core::option::Option<super::objects::Policy>,
+    #[prost(string, tag = "9")]
+    pub stack: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FabricEndpoint {
@@ -309,6 +311,10 @@ pub struct FabricEndpoint {
     pub receives: bool,
     #[prost(message, repeated, tag = "7")]
     pub host_ports: ::prost::alloc::vec::Vec<super::objects::PortConfig>,
+    #[prost(string, tag = "8")]
+    pub hostname: ::prost::alloc::string::String,
+    #[prost(bool, tag = "9")]
+    pub stopping: bool,
 }
 /// A difference from the state at `base`, or with `complete` the whole.
 #[derive(Clone, PartialEq, ::prost::Message)]

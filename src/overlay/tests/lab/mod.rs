@@ -318,6 +318,7 @@ impl Lab {
             ports,
             balance: Default::default(),
             policy: None,
+            stack: String::new(),
         };
         self.state.services.insert(ServiceId(id), service);
     }
@@ -331,6 +332,8 @@ impl Lab {
             attachments: self.places(at),
             receives: true,
             host_ports: Vec::new(),
+            hostname: String::new(),
+            stopping: false,
         };
         self.state.endpoints.insert(TaskId(task), endpoint);
     }
