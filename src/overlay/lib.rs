@@ -19,6 +19,7 @@ mod conntrack;
 mod container;
 pub mod egress;
 mod error;
+mod etc_files;
 mod fabric;
 mod files;
 mod firewall;

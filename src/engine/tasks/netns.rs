@@ -9,7 +9,7 @@ use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use swarm_core::TaskId;
-use swarm_core::model::{DnsConfig, HOST_GATEWAY, Task};
+use swarm_core::model::{DnsConfig, HOST_GATEWAY, InterfaceConfig, Task};
 
 /// Numbers tried for the ports of one task.
 const PORT_TRIES: u32 = 5;
@@ -65,6 +65,8 @@ impl LocalEngine {
             return self.network_of(lender).await;
         }
         if !task.on_host_network {
+            let set = task.spec.networks.iter().filter(|to| !to.driver_options.is_empty());
+            attach.interfaces = set.map(|to| (to.target, InterfaceConfig::of_options(&to.driver_options))).collect();
             let attached = self.attach(task.id, attach).await?;
             let (hosts, resolv_conf) = (attached.hosts, attached.resolv_conf);
             return Ok(Wired { network: Network::Path(attached.netns), hosts, resolv_conf, lender: None });
@@ -114,12 +116,9 @@ pub(crate) async fn host_network(extra_hosts: &[String], dns: &DnsConfig) -> Res
     Ok(Wired { network: Network::Host, hosts, resolv_conf, lender: None })
 }
 
-/// The host's names and the task's.
+/// The task's names, and then the host's: the first line for a name wins.
 fn host_names(host: &str, extra: &[String]) -> String {
-    let mut text = host.to_owned();
-    if !text.is_empty() && !text.ends_with('\n') {
-        text.push('\n');
-    }
+    let mut text = String::new();
     for entry in extra {
         let mut words = entry.split_whitespace();
         let addr = words.next().unwrap_or_default();
@@ -127,6 +126,7 @@ fn host_names(host: &str, extra: &[String]) -> String {
         let addr = if addr == HOST_GATEWAY { Ipv4Addr::LOCALHOST.to_string() } else { addr.to_owned() };
         let _ = writeln!(text, "{addr}\t{}", words.collect::<Vec<_>>().join(" "));
     }
+    text.extend(host.lines().flat_map(|line| [line, "\n"]));
     text
 }
 
@@ -166,7 +166,7 @@ mod tests {
         let own = ["192.0.2.9 db  db.example".to_owned(), "host-gateway node".to_owned()];
         assert_eq!(
             host_names("127.0.0.1 localhost", &own),
-            "127.0.0.1 localhost\n192.0.2.9\tdb db.example\n127.0.0.1\tnode\n"
+            "192.0.2.9\tdb db.example\n127.0.0.1\tnode\n127.0.0.1 localhost\n"
         );
     }
 

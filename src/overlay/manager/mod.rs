@@ -274,11 +274,13 @@ impl Manager {
         }
         // The subnet of a macvlan is that of other machines too.
         let networks = specs().flat_map(|spec| &spec.networks).chain(&self.catalog.state().networks);
+        let network_names = networks.clone().map(|(id, network)| (*id, network.name.clone())).collect();
         let ours = networks.filter(|(_, network)| network.parent.is_none());
         let subnets = ours.map(|(id, network)| (*id, network.subnets().map(|subnet| subnet.net).collect::<Vec<_>>()));
         self.edit_zones(|zones| {
             zones.put(None, names);
             zones.subnets = subnets.collect();
+            zones.network_names = network_names;
         });
     }
 

@@ -166,8 +166,8 @@ impl Manager {
 
     /// What its resolver knows for `name`, IPv4 first.
     pub fn resolve(&self, id: String, name: &str) -> Result<Vec<IpAddr>> {
-        let networks = self.attachments.get(&id).ok_or(FabricError::NotAttached(id))?.record.networks();
-        let ask = |question| match self.zones.borrow().answer(&networks, name, question, 0) {
+        let asker = self.attachments.get(&id).ok_or(FabricError::NotAttached(id))?.record.asker();
+        let ask = |question| match self.zones.borrow().answer_to(&asker, name, question, 0) {
             Answer::Addresses { addresses, .. } => addresses,
             Answer::Name { .. } | Answer::NoData | Answer::NoName | Answer::Forward => Vec::new(),
         };
@@ -180,8 +180,10 @@ impl Manager {
         if record.spec.attachments.is_empty() {
             return Ok(());
         }
+        let host_resolv = fs::read_to_string(&self.options.resolv_conf).unwrap_or_default();
         let options = ResolverOptions {
-            networks: record.networks(),
+            searches_first: crate::etc_files::searches_first(&record.spec, &host_resolv),
+            asker: record.asker(),
             servers: record.spec.dns.nameservers.clone(),
             forwards: record.legs()?.iter().any(|leg| !leg.default.is_empty()),
             host: self.host.clone(),

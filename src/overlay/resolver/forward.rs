@@ -1,8 +1,9 @@
 //! Asks other name servers and passes their answers on unchanged: the host's from its namespace, and a container's own from
 //! that of the container, where they may be other containers.
 
-use super::{ADDRESS, ResolverOptions, UDP_BYTES_MAX};
+use super::{ADDRESS, ResolverOptions};
 use crate::netns::Netns;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use nix::net::if_::if_nametoindex;
 use std::io;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
@@ -11,13 +12,18 @@ use std::time::Duration;
 use swarm_core::model::Family;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
+use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// How long one server may take. A client of the C library asks again after 5 s: two servers fit.
-const SERVER_WAIT: Duration = Duration::from_secs(2);
+/// How long one server may take, as in Docker.
+const SERVER_WAIT: Duration = Duration::from_secs(4);
+/// Then the next server is asked too. A client of the C library asks again after 5 s: three servers fit.
+const NEXT_SERVER_AFTER: Duration = Duration::from_secs(2);
 /// Servers that are asked for one question (the C library's MAXNS).
 const SERVERS_MAX: usize = 3;
+/// Questions of one container that have sockets open at once. Others wait for their turn.
+const ACTIVE_MAX: usize = 256;
 const PORT: u16 = 53;
 /// Response codes (RFC 1035, section 4.1.1) after which the next server is asked.
 const SERVFAIL: u8 = 2;
@@ -31,6 +37,7 @@ pub(super) struct Upstreams {
     /// From where they are asked.
     place: Netns,
     host_resolv_conf: PathBuf,
+    active: Semaphore,
 }
 
 /// An address, and of one that is link-local the name or number of its link (RFC 4007, section 11).
@@ -66,7 +73,12 @@ impl Upstreams {
         // We would ask ourselves.
         let own: Vec<IpAddr> = options.servers.iter().copied().filter(|server| *server != ADDRESS).collect();
         let place = if own.is_empty() { &options.host } else { container };
-        Self { own, place: place.clone(), host_resolv_conf: options.host_resolv_conf.clone() }
+        Self {
+            own,
+            place: place.clone(),
+            host_resolv_conf: options.host_resolv_conf.clone(),
+            active: Semaphore::new(ACTIVE_MAX),
+        }
     }
 
     pub fn are_own(&self) -> bool {
@@ -93,17 +105,26 @@ impl Upstreams {
         spawn_blocking(move || place.enter(open)).await?.map_err(io::Error::other)?
     }
 
-    /// The first useful answer over UDP, or the last useless one; `None` when nobody answers.
-    pub async fn ask_udp(&self, query: &[u8]) -> Option<Vec<u8>> {
-        let mut useless = None;
-        for server in self.list() {
-            match timeout(SERVER_WAIT, self.exchange_udp(server, query)).await {
-                Ok(Ok((answer, SERVFAIL | REFUSED))) => useless = Some(answer),
-                Ok(Ok((answer, _))) => return Some(answer),
-                Ok(Err(_)) | Err(_) => {}
+    /// The first useful answer; `None` when there is none. A server that fails is followed by the next at once, and a
+    /// slow one may still answer while the next is asked.
+    async fn ask<F: Future<Output = io::Result<(Vec<u8>, u8)>>>(
+        &self,
+        exchange: impl Fn(Server) -> F,
+    ) -> Option<Vec<u8>> {
+        let _turn = timeout(SERVER_WAIT, self.active.acquire()).await.ok()?;
+        let (mut servers, mut asked) = (self.list(), FuturesUnordered::new());
+        loop {
+            asked.extend(servers.next().map(|server| timeout(SERVER_WAIT, exchange(server))));
+            match timeout(NEXT_SERVER_AFTER, asked.next()).await {
+                Ok(None) => return None,
+                Ok(Some(Ok(Ok((answer, code))))) if code != SERVFAIL && code != REFUSED => return Some(answer),
+                Ok(Some(_)) | Err(_) => {}
             }
         }
-        useless
+    }
+
+    pub async fn ask_udp(&self, query: &[u8]) -> Option<Vec<u8>> {
+        self.ask(|server| self.exchange_udp(server, query)).await
     }
 
     async fn exchange_udp(&self, server: Server, query: &[u8]) -> io::Result<(Vec<u8>, u8)> {
@@ -113,27 +134,19 @@ impl Upstreams {
         let socket = UdpSocket::from_std(socket)?;
         socket.connect(server).await?;
         socket.send(query).await?;
-        let mut answer = vec![0; UDP_BYTES_MAX];
+        // Any size: some servers ignore the client's limit, and a datagram that is cut short does not parse.
+        let mut answer = Vec::with_capacity(usize::from(u16::MAX));
         loop {
-            let bytes = socket.recv(&mut answer).await?;
-            if let Some(code) = code(query, &answer[..bytes]) {
-                answer.truncate(bytes);
+            answer.clear();
+            socket.recv_buf(&mut answer).await?;
+            if let Some(code) = code(query, &answer) {
                 return Ok((answer, code));
             }
         }
     }
 
-    /// The same over TCP.
     pub async fn ask_tcp(&self, query: &[u8]) -> Option<Vec<u8>> {
-        let mut useless = None;
-        for server in self.list() {
-            match timeout(SERVER_WAIT, self.exchange_tcp(server, query)).await {
-                Ok(Ok((answer, SERVFAIL | REFUSED))) => useless = Some(answer),
-                Ok(Ok((answer, _))) => return Some(answer),
-                Ok(Err(_)) | Err(_) => {}
-            }
-        }
-        useless
+        self.ask(|server| self.exchange_tcp(server, query)).await
     }
 
     async fn exchange_tcp(&self, server: Server, query: &[u8]) -> io::Result<(Vec<u8>, u8)> {
@@ -161,6 +174,26 @@ mod tests {
         let text = "# x\nnameserver 192.0.2.1\n nameserver\tfe80::1%eth0\nnameserver nonsense\nsearch a\n";
         let server = |addr: &str, link: Option<&str>| Server(addr.parse().expect("an address"), link.map(Into::into));
         assert_eq!(servers(text), [server("192.0.2.1", None), server("fe80::1", Some("eth0"))]);
+    }
+
+    #[tokio::test]
+    async fn the_next_server_is_asked_after_a_failure_and_beside_a_slow_one() {
+        let own = [1, 2, 3].map(|n| IpAddr::from([192, 0, 2, n]));
+        let (host_resolv_conf, active) = (PathBuf::new(), Semaphore::new(1));
+        let upstreams = Upstreams { own: own.into(), place: Netns::Own, host_resolv_conf, active };
+        let last_is_asked = tokio::sync::Notify::new();
+        let last_is_asked = &last_is_asked;
+        let slow_second = |server: Server| async move {
+            let index = own.iter().position(|addr| *addr == server.0).expect("one of them");
+            match index {
+                1 => last_is_asked.notified().await,
+                2 => last_is_asked.notify_one(),
+                _ => {}
+            }
+            Ok((vec![index as u8], [REFUSED, 0, SERVFAIL][index]))
+        };
+        assert_eq!(upstreams.ask(slow_second).await, Some(vec![1]));
+        assert_eq!(upstreams.ask(|_| async { Ok((Vec::new(), REFUSED)) }).await, None);
     }
 
     #[test]

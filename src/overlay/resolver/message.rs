@@ -4,14 +4,15 @@ use hickory_proto::op::{Edns, Message, MessageType, OpCode, ResponseCode};
 use hickory_proto::rr::rdata::{A, AAAA, PTR};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 use std::net::IpAddr;
-use swarm_core::NetworkId;
-use swarm_core::dns::{Answer, Question, Zones};
+use swarm_core::dns::{Answer, Asker, Question, Zones};
 
 /// Bytes of an answer over UDP unless the client says more (RFC 1035, section 4.2.1).
 const UDP_BYTES_DEFAULT: usize = 512;
 /// Bytes of a DNS header, and the bit in its third that tells a response from a question.
 const HEADER_BYTES: usize = 12;
 const RESPONSE_BIT: u8 = 0x80;
+/// No record is shorter: a name and a value of one byte each, and the fixed fields.
+const RECORD_BYTES_MIN: usize = 12;
 
 /// A well-formed question.
 #[derive(Debug)]
@@ -30,6 +31,8 @@ pub(super) enum Reply {
     NoName,
     /// Nobody who was asked has answered.
     Failed,
+    /// Too many questions wait already.
+    Refused,
     /// Not ours: ask others.
     Forward,
 }
@@ -66,8 +69,13 @@ impl Request {
         self.message.edns.as_ref().map_or(UDP_BYTES_DEFAULT, |_| usize::from(self.message.max_payload()))
     }
 
-    /// What `zones` know for a container in `networks`.
-    pub fn answer(&self, zones: &Zones, networks: &[NetworkId], rotation: usize) -> Reply {
+    /// Whether it asks for the addresses of a name without a dot.
+    pub fn is_for_single_label_host(&self) -> bool {
+        self.message.queries.iter().all(|query| query.query_type().is_ip_addr() && query.name().iter().count() == 1)
+    }
+
+    /// What `zones` know for `asker`.
+    pub fn answer(&self, zones: &Zones, asker: &Asker, rotation: usize) -> Reply {
         let Some(query) = self.message.queries.first() else { return Reply::Failed };
         if query.query_class() != DNSClass::IN {
             return Reply::Forward;
@@ -75,15 +83,18 @@ impl Request {
         let name = query.name();
         let reverse = (query.query_type() == RecordType::PTR).then(|| name.parse_arpa_name().ok()).flatten();
         let answer = match reverse {
-            Some(net) if net.prefix_len() == net.max_prefix_len() => zones.reverse(networks, net.addr()),
+            Some(net) if net.prefix_len() == net.max_prefix_len() => zones.reverse(&asker.networks, net.addr()),
             Some(_) => Answer::Forward,
             None => {
                 let question = match query.query_type() {
                     RecordType::A => Question::A,
                     RecordType::AAAA => Question::Aaaa,
+                    RecordType::MX => Question::Mx,
                     _ => Question::Other,
                 };
-                zones.answer(networks, &name.to_utf8(), question, rotation)
+                // Labels as they were sent: `to_utf8` would decode punycode.
+                let labels: Vec<_> = name.iter().map(String::from_utf8_lossy).collect();
+                zones.answer_to(asker, &labels.join("."), question, rotation)
             }
         };
         match answer {
@@ -97,7 +108,8 @@ impl Request {
                     .collect(),
                 ttl_seconds,
             },
-            Answer::Name { name, ttl_seconds } => match Name::from_utf8(format!("{name}.")) {
+            // From bytes, because the rules for host names reject an underscore.
+            Answer::Name { name, ttl_seconds } => match Name::from_labels(name.split('.').map(str::as_bytes)) {
                 Ok(name) => Reply::Records { data: vec![RData::PTR(PTR(name))], ttl_seconds },
                 // A name that is none in DNS (a label over 63 bytes) cannot be told.
                 Err(_) => Reply::NoName,
@@ -108,7 +120,8 @@ impl Request {
         }
     }
 
-    /// The message that says `reply`, cut to a mere "too long" (asked again over TCP) above `bytes_max`.
+    /// The message that says `reply`, marked as truncated if only some records fit in `bytes_max`. Those stay: not every
+    /// client retries over TCP.
     pub fn encode(&self, reply: &Reply, bytes_max: usize) -> Vec<u8> {
         let asked = &self.message.metadata;
         let mut out = Message::response(asked.id, OpCode::Query);
@@ -117,14 +130,15 @@ impl Request {
         out.queries.clone_from(&self.message.queries);
         match reply {
             Reply::Records { data, ttl_seconds } => {
-                for data in data {
-                    if let Some(query) = self.message.queries.first() {
-                        out.add_answer(Record::from_rdata(query.name().clone(), *ttl_seconds, data.clone()));
-                    }
+                if let Some(query) = self.message.queries.first() {
+                    let record = |data: &RData| Record::from_rdata(query.name().clone(), *ttl_seconds, data.clone());
+                    out.answers.extend(data.iter().take(bytes_max / RECORD_BYTES_MIN).map(record));
+                    out.metadata.truncation = out.answers.len() < data.len();
                 }
             }
             Reply::NoData => {}
             Reply::NoName => out.metadata.response_code = ResponseCode::NXDomain,
+            Reply::Refused => out.metadata.response_code = ResponseCode::Refused,
             Reply::Failed | Reply::Forward => out.metadata.response_code = ResponseCode::ServFail,
         }
         // RFC 6891, sections 6.1.1 and 6.1.3.
@@ -135,13 +149,33 @@ impl Request {
                 out.metadata.response_code = ResponseCode::BADVERS;
             }
         }
-        // What cannot be encoded was not decoded either: an empty answer makes the client ask again.
-        let encoded = out.to_vec().unwrap_or_default();
-        if encoded.len() <= bytes_max {
+        if let Some(encoded) = encoded_within(&out, bytes_max) {
             return encoded;
         }
-        out.truncate().to_vec().unwrap_or_default()
+        // Bisects, because the size of a record depends on how the encoder compresses its name.
+        let records = std::mem::take(&mut out.answers);
+        out.metadata.truncation = true;
+        let (mut fitting, mut too_many) = (0, records.len());
+        // What cannot be encoded was not decoded either: an empty answer makes the client ask again.
+        let mut best = out.to_vec().unwrap_or_default();
+        while fitting + 1 < too_many {
+            let count = fitting.midpoint(too_many);
+            out.answers = records[..count].to_vec();
+            match encoded_within(&out, bytes_max) {
+                Some(encoded) => (fitting, best) = (count, encoded),
+                None => too_many = count,
+            }
+        }
+        best
     }
+}
+
+/// `None` if it is longer than `bytes_max`, or if the encoder left records out to stay within 65,535 bytes.
+fn encoded_within(message: &Message, bytes_max: usize) -> Option<Vec<u8>> {
+    let encoded = message.to_vec().ok().filter(|encoded| encoded.len() <= bytes_max)?;
+    // ANCOUNT and ARCOUNT (RFC 1035, section 4.1.1).
+    let count = |at: usize| usize::from(u16::from_be_bytes([encoded[at], encoded[at + 1]]));
+    (count(6) == message.answers.len() && count(10) == usize::from(message.edns.is_some())).then_some(encoded)
 }
 
 /// An answer of another server. If it is negative it is not to be kept (RFC 2308, section 5): the name may be that of a
@@ -162,7 +196,11 @@ mod tests {
     use hickory_proto::op::Query;
     use swarm_core::fabric::{FabricEndpoint, FabricNetwork, FabricService, FabricState};
     use swarm_core::model::{EndpointMode, TaskAttachment};
-    use swarm_core::{NodeId, ServiceId, TaskId};
+    use swarm_core::{NetworkId, NodeId, ServiceId, TaskId};
+
+    fn asker() -> Asker {
+        Asker { networks: vec![NetworkId(1)], ..Asker::default() }
+    }
 
     fn zones(tasks: u8) -> Zones {
         let mut state = FabricState::default();
@@ -187,6 +225,7 @@ mod tests {
             ports: Vec::new(),
             balance: Default::default(),
             policy: None,
+            stack: String::new(),
         };
         state.services.insert(ServiceId(1), service);
         for n in 0..tasks {
@@ -194,10 +233,12 @@ mod tests {
             let endpoint = FabricEndpoint {
                 service: ServiceId(1),
                 node: NodeId(1),
-                name: format!("kv.{n}"),
+                name: format!("shop_kv.{n}"),
                 attachments: vec![TaskAttachment { network: NetworkId(1), addr, aliases: Vec::new(), addr6: None }],
                 receives: true,
                 host_ports: Vec::new(),
+                hostname: String::new(),
+                stopping: false,
             };
             state.endpoints.insert(TaskId(n.into()), endpoint);
         }
@@ -208,7 +249,7 @@ mod tests {
         let mut message = Message::query();
         message.add_query(Query::query(Name::from_ascii(name).expect("name"), kind));
         let request = Request::parse(&message.to_vec().expect("encoded")).expect("a question");
-        let reply = request.answer(&zones(tasks), &[NetworkId(1)], 0);
+        let reply = request.answer(&zones(tasks), &asker(), 0);
         let answer = Message::from_vec(&request.encode(&reply, bytes_max)).expect("decoded");
         assert_eq!((answer.metadata.id, &answer.queries), (message.metadata.id, &message.queries));
         answer
@@ -223,9 +264,9 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_too_long_for_udp_asks_for_tcp() {
+    fn an_answer_too_long_for_udp_keeps_the_records_that_fit() {
         let answer = ask("kv.", RecordType::A, 100, 512);
-        assert!(answer.metadata.truncation && answer.answers.is_empty());
+        assert!(answer.metadata.truncation && answer.answers.len() == 30);
         assert_eq!(ask("kv.", RecordType::A, 100, 65535).answers.len(), 100);
     }
 
@@ -236,12 +277,12 @@ mod tests {
             message.add_query(Query::query(Name::from_ascii("kv.").expect("name"), RecordType::A));
             message.edns.insert(Edns::new()).set_max_payload(bytes).set_version(version);
             let request = Request::parse(&message.to_vec().expect("encoded")).expect("a question");
-            let reply = request.answer(&zones(100), &[NetworkId(1)], 0);
+            let reply = request.answer(&zones(100), &asker(), 0);
             let answer = Message::from_vec(&request.encode(&reply, request.udp_bytes())).expect("decoded");
             assert_eq!(answer.edns.as_ref().map(Edns::version), Some(0));
             (answer.answers.len(), answer.metadata.truncation, u16::from(answer.metadata.response_code))
         };
-        assert_eq!([ask(4096, 0), ask(1232, 0), ask(4096, 1)], [(100, false, 0), (0, true, 0), (0, false, 16)]);
+        assert_eq!([ask(4096, 0), ask(1232, 0), ask(4096, 1)], [(100, false, 0), (75, true, 0), (0, false, 16)]);
     }
 
     #[test]
@@ -253,7 +294,7 @@ mod tests {
     #[test]
     fn an_address_of_the_network_names_its_task() {
         let answer = ask("10.1.0.10.in-addr.arpa.", RecordType::PTR, 1, 512);
-        assert_eq!(answer.answers[0].data, RData::PTR(PTR(Name::from_ascii("kv.0.").expect("name"))));
+        assert_eq!(answer.answers[0].data, RData::PTR(PTR(Name::from_ascii("shop_kv.0.n.").expect("name"))));
         let stranger = ask("99.1.0.10.in-addr.arpa.", RecordType::PTR, 1, 512);
         assert_eq!(stranger.metadata.response_code, ResponseCode::NXDomain);
     }
@@ -279,5 +320,40 @@ mod tests {
         let refusal = Message::from_vec(&refusal).expect("decoded");
         assert_eq!(refusal.metadata.id, 0x7f7f);
         assert_ne!(refusal.metadata.response_code, ResponseCode::NoError);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn any_query_gets_a_reply_that_fits_parses_and_keeps_what_fits(
+            name in "kv|tasks[.]kv[.]n|10[.]1[.]0[.]10[.]in-addr[.]arpa|[a-z]{1,63}([.][a-z]{1,40}){0,3}",
+            kind in proptest::sample::select(vec![1u16, 1, 1, 12, 15, 16, 28, 33, 255]),
+            edns in proptest::option::of(0u16..2000),
+            tasks in 0u8..100,
+            damage in proptest::collection::vec((0usize..400, 0u8..=255), 0..4),
+        ) {
+            let mut message = Message::query();
+            message.metadata.id = 7;
+            message.add_query(Query::query(Name::from_ascii(name).expect("name"), kind.into()));
+            if let Some(bytes) = edns {
+                message.edns.insert(Edns::new()).set_max_payload(bytes);
+            }
+            let mut bytes = message.to_vec().expect("encoded");
+            let length = bytes.len();
+            damage.into_iter().for_each(|(at, byte)| bytes[at % length] = byte);
+            match Request::parse(&bytes) {
+                Err(refusal) => assert!(refusal.is_empty() || Message::from_vec(&refusal).is_ok()),
+                Ok(request) => {
+                    let (reply, limit) = (request.answer(&zones(tasks), &asker(), 0), request.udp_bytes());
+                    let encoded = request.encode(&reply, limit);
+                    let mut cut = Message::from_vec(&encoded).expect("decoded");
+                    let whole = Message::from_vec(&request.encode(&reply, 65535)).expect("decoded");
+                    assert!(encoded.len() <= limit && whole.answers.starts_with(&cut.answers));
+                    if let Some(next) = whole.answers.get(cut.answers.len()) {
+                        cut.answers.push(next.clone());
+                        assert!(cut.metadata.truncation && cut.to_vec().expect("encoded").len() > limit);
+                    }
+                }
+            }
+        }
     }
 }

@@ -3,6 +3,7 @@
 //! It answers what it knows from the latest [`Zones`] and forwards the rest. Started by the manager;
 //! dropping it ends it. Every question is bounded in size and time, and their number at once.
 
+mod asker;
 mod forward;
 mod message;
 mod thread;
@@ -19,10 +20,8 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use swarm_core::NetworkId;
-use swarm_core::dns::Zones;
+use swarm_core::dns::{Asker, Zones};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{Semaphore, watch};
@@ -30,11 +29,10 @@ use tokio::task::JoinHandle;
 
 /// Where containers ask (the address Docker uses).
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
-/// Bytes of a question or answer over UDP (the size EDNS clients announce is 4096 at most in practice).
+/// Bytes of a question over UDP (the size EDNS clients announce is 4096 at most in practice).
 const UDP_BYTES_MAX: usize = 4096;
-/// Questions of one container that may wait for other servers at once; more are dropped and asked
-/// again by the client. A busy web crawler has some dozens.
-const WAITING_MAX: usize = 256;
+/// Questions of one container that may wait for other servers at once, as in Docker; more are refused.
+const WAITING_MAX: usize = 1024;
 /// Questions that are read before any is answered: their client is then woken once, which costs more than an answer does.
 const BATCH: usize = 8;
 /// Connections of one container at once.
@@ -47,12 +45,13 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Whom a container's questions go to.
 #[derive(Clone, Debug)]
 pub(crate) struct ResolverOptions {
-    /// In the order in which they are looked through.
-    pub networks: Vec<NetworkId>,
+    pub asker: Asker,
     /// Servers of the task's own; empty: the host's.
     pub servers: Vec<std::net::IpAddr>,
     /// False on internal networks: the host's servers are not asked, and without others unknown names do not exist.
     pub forwards: bool,
+    /// `ndots` is above 0. As in Docker, the addresses of a name without a dot are then not asked of other servers.
+    pub searches_first: bool,
     pub host: Netns,
     pub host_resolv_conf: PathBuf,
 }
@@ -61,7 +60,6 @@ struct Shared {
     options: ResolverOptions,
     upstreams: Upstreams,
     zones: watch::Receiver<Arc<Zones>>,
-    rotation: AtomicUsize,
     waiting: Arc<Semaphore>,
 }
 
@@ -102,7 +100,6 @@ impl Resolver {
             upstreams: Upstreams::new(&options, place),
             options,
             zones,
-            rotation: AtomicUsize::new(0),
             waiting: Arc::new(Semaphore::new(WAITING_MAX)),
         });
         let guard = runtime.enter();
@@ -118,9 +115,13 @@ impl Shared {
     /// What is known at once; `None` when others must be asked.
     fn answer(&self, request: &Request) -> Option<Reply> {
         let zones = self.zones.borrow().clone();
-        let rotation = self.rotation.fetch_add(1, Ordering::Relaxed);
-        match request.answer(&zones, &self.options.networks, rotation) {
+        // Not a counter: clients ask for A and AAAA in pairs, so of two addresses the same one would always come first.
+        let rotation = rand::random::<u32>() as usize;
+        match request.answer(&zones, &self.options.asker, rotation) {
+            // The container's own servers may know addresses of its subnets that we do not.
+            Reply::NoName if self.upstreams.are_own() => None,
             Reply::Forward if !self.options.forwards && !self.upstreams.are_own() => Some(Reply::NoName),
+            Reply::Forward if self.options.searches_first && request.is_for_single_label_host() => Some(Reply::NoData),
             Reply::Forward => None,
             known => Some(known),
         }
@@ -158,7 +159,9 @@ fn take(query: &[u8], from: SocketAddr, socket: &Arc<UdpSocket>, shared: &Arc<Sh
     if let Some(reply) = shared.answer(&request) {
         return Some(request.encode(&reply, request.udp_bytes()));
     }
-    let permit = shared.waiting.clone().try_acquire_owned().ok()?;
+    let Ok(permit) = shared.waiting.clone().try_acquire_owned() else {
+        return Some(request.encode(&Reply::Refused, request.udp_bytes()));
+    };
     let (query, socket, shared) = (query.to_vec(), socket.clone(), shared.clone());
     tokio::spawn(async move {
         let answer = match shared.upstreams.ask_udp(&query).await {

@@ -252,3 +252,68 @@ async fn a_container_that_is_in_no_state_is_found_by_the_names_it_came_with() {
     fabric.detach("box").await.expect("detached");
     assert!(find("data").is_empty());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_ndots_an_unknown_name_without_a_dot_is_not_forwarded() {
+    let (mut lab, _) = lab_with_services().await;
+    world(&lab.host(1).netns);
+    lab.endpoint(9, 1, 1, &[(1, [10, 0, 1, 19])]);
+    let mut spec = lab.spec(&[(1, [10, 0, 1, 19])]);
+    spec.dns.options = vec!["ndots:2".into()];
+    let task = lab.host(1).fabric().attach(swarm_core::TaskId(9), spec).await.expect("attached").netns;
+    let codes = ["nowhere.", "nowhere.example."].map(|name| ask(&task, name, RecordType::A).metadata.response_code);
+    assert_eq!(codes, [ResponseCode::NoError, ResponseCode::NXDomain]);
+}
+
+/// Like `getent hosts`: prints the addresses of a name, or the name of an address.
+const LOOKUP_C: &str = r#"
+#include <netdb.h>
+#include <stdio.h>
+int main(int argc, char **argv) {
+    struct addrinfo hints = { .ai_socktype = SOCK_STREAM }, *found;
+    char host[256];
+    int flags = argc > 2 ? NI_NAMEREQD : NI_NUMERICHOST;
+    if (getaddrinfo(argv[1], NULL, &hints, &found)) return 1;
+    for (; found; found = found->ai_next)
+        if (!getnameinfo(found->ai_addr, found->ai_addrlen, host, sizeof host, NULL, 0, flags)) puts(host);
+    return 0;
+}
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn glibc_and_musl_resolve_every_kind_of_name_and_a_service_too_large_for_udp() {
+    prereq::require!("cc", "musl-gcc");
+    let (mut lab, task) = lab_with_services().await;
+    for n in 21..=58u8 {
+        lab.endpoint(n.into(), 2, 2, &[(1, [10, 0, 1, n])]);
+    }
+    let starting = &mut lab.state.endpoints[&swarm_core::TaskId(2)];
+    (starting.name, starting.hostname, starting.receives) = ("shop_web.2.abc".into(), "node2".into(), false);
+    lab.apply().await;
+    let network = lab.state.networks[&lab::network_id(1)].name.clone();
+    let dir = tempfile::tempdir().expect("a directory");
+    let resolv_conf = "nameserver 127.0.0.11\noptions ndots:0\n";
+    for (name, text) in [("lookup.c", LOOKUP_C), ("resolv.conf", resolv_conf), ("nsswitch.conf", "hosts: dns\n")] {
+        std::fs::write(dir.path().join(name), text).expect("written");
+    }
+    // 30 of the 40 records fit. musl before 1.2.4 does not retry over TCP.
+    for (compiler, at_least) in [("cc", 40), ("musl-gcc", 30)] {
+        let run = |command: &mut std::process::Command| {
+            let output = command.current_dir(dir.path()).output().expect("it runs");
+            assert!(output.status.success(), "{compiler}: {command:?}: {output:?}");
+            String::from_utf8_lossy(&output.stdout).trim().to_owned()
+        };
+        run(std::process::Command::new(prereq::tool(compiler)).args(["-o", "lookup", "lookup.c"]));
+        let lookup = |args: &str| {
+            // In a mount namespace of its own, with none of the machine's settings and no name cache.
+            let script = format!("mount -n --bind . /etc && mount -n -t tmpfs none /run && exec ./lookup {args}");
+            inside(&task, || run(std::process::Command::new("unshare").args(["--mount", "sh", "-c", &script])))
+        };
+        let (short_id, full) = (swarm_core::TaskId(2).container_id(), format!("shop_web.2.abc.{network}"));
+        for name in ["NODE2", "2.web", "2.shop_web.", &short_id[..12], &full] {
+            assert_eq!(lookup(name), "10.0.1.12", "{compiler}: {name}");
+        }
+        assert_eq!(lookup("10.0.1.12 reverse"), full, "{compiler}");
+        assert!(lookup("shop_kv").lines().count() >= at_least, "{compiler}");
+    }
+}
