@@ -97,7 +97,7 @@ def internal(engine: Engine) -> object:
 def link(engine: Engine) -> object:
     engine.docker("run -d --name NAME --expose 80 -e KEY=value IMAGE")
     script = "env | grep ^DB_ | sort; ping -c1 db >/dev/null; echo reached"
-    return engine.docker("run --rm --link NAME:db IMAGE sh -ec", script).splitlines()
+    return engine.docker("run --rm --name NAME-client --link NAME:db IMAGE sh -ec", script).splitlines()
 
 
 @probe

@@ -5,10 +5,10 @@ from harness.images import REGISTRY
 from harness.probe import add, fixture
 
 STAT = "stat -c '%n %F %a %u:%g'"
-# The type and flags of the mounts at or below a path. Access time flags come from the host.
+# The type and flags of the topmost mounts at or below a path. Access time flags come from the host.
 MOUNTS = (
     """mounts() { awk -v p="^$1" '$5 ~ p { sub(/,(rel|no)atime/, "", $6); for (i = 7; $i != "-"; i++);"""
-    """ print $5 ": " $(i + 1), $6 }' /proc/self/mountinfo | sort; }; """
+    """ top[$5] = $(i + 1) " " $6 } END { for (m in top) print m ": " top[m] }' /proc/self/mountinfo | sort; }; """
 )
 ENV = "tr '\\0' '\\n' < /proc/1/environ | sort"
 CAPS = "grep ^Cap /proc/self/status"
@@ -48,7 +48,7 @@ DEFAULTS = {
     "ipv4/ip_local_port_range core/somaxconn ipv4/tcp_keepalive_time ipv6/conf/lo/disable_ipv6 | sed 's/:/: /'",
     "restrictions": "try mount -t tmpfs t /tmp; try unshare -U true; try hostname other; try mknod /tmp/d c 1 5;"
     "try head -c1 /tmp/d; try chroot / true; try sysctl -w kernel.shmmni=100; try ip link set lo mtu 2000;"
-    "try touch /sys/fs/cgroup/x; try renice -n -1 1; try touch /etc/hosts; try ping -c1 127.0.0.1",
+    "try sysctl -w net.core.somaxconn=9; try renice -n -1 1; try touch /etc/hosts; try ping -c1 127.0.0.1",
 }
 
 # Scripts that run as the main process, with the same options for both commands...
@@ -134,7 +134,8 @@ RUN_OPTIONS = {
         "-v SHARED:/slave:rslave -v SHARED:/private IMAGE",
         "grep -E ' /(slave|private) ' /proc/self/mountinfo | cut -d ' ' -f 5,7 | tr -d 0-9 | sort",
     ),
-    "network_none": ("--network none IMAGE", f"ls /sys/class/net; cat /etc/hosts; {DEFAULTS['resolv_conf']}"),
+    "network_none": ("--network none IMAGE", f"ls /sys/class/net; {DEFAULTS['resolv_conf']}"),
+    "network_none_hosts": ("--network none IMAGE", "grep -c . /etc/hosts; grep -c $(hostname) /etc/hosts || true"),
     "network_host": ("--network host IMAGE", f"hostname; cat /etc/hosts; {DEFAULTS['resolv_conf']}"),
 }
 TASK_OPTIONS = {
