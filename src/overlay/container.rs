@@ -1,8 +1,9 @@
-//! The namespace of one task: links, addresses, routes, and the texts of resolv.conf and hosts.
+//! The namespace of one task: links, addresses and routes.
 
-use crate::api::{AttachSpec, Attached, Net};
+use crate::api::{Attached, Net};
 use crate::bypass::{FRAME_BYTES_MAX, FRAME_BYTES_USUAL};
 use crate::error::{FabricError, Result};
+use crate::etc_files::{hosts, resolv_conf};
 use crate::names::{Names, container_link};
 use crate::netlink::{FarEnd, Link, Netlink, Route, everywhere};
 use crate::netns::Netns;
@@ -10,11 +11,9 @@ use crate::network::{Host, Network, ROUTER6};
 use crate::record::{Leg, Record};
 use crate::rules::network::REPLY_TABLE;
 use crate::shard::FRAME_SEGMENTS_MAX;
-use crate::uplink::End;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
-use swarm_core::model::{Family, HOST_GATEWAY, mac_address};
+use swarm_core::model::Family;
 
 /// Makes the namespace of `record` and links it to its networks, which must be built. On failure the
 /// caller removes what was made.
@@ -37,7 +36,20 @@ pub(crate) async fn wire(host: &Host<'_>, record: &Record, networks: &BTreeMap<u
         link(host, &record.id, leg, networks, (&place, &netlink)).await?;
     }
     route_replies(&legs, legs.iter().map(|leg| &leg.net), &netlink).await?;
+    route_broadcasts(&legs, &netlink).await?;
     Ok(place)
+}
+
+/// IPv4 broadcast and multicast follow the default route unless the sender names an interface. The ingress network passes
+/// neither, so a task that is on it sends them to its first other network.
+async fn route_broadcasts(legs: &[Leg], netlink: &Netlink) -> Result<()> {
+    let other = legs.iter().find(|leg| !leg.net.ingress && leg.addr(Family::V4).is_some());
+    let Some(leg) = other.filter(|_| legs.iter().any(|leg| leg.net.ingress)) else { return Ok(()) };
+    let link = netlink.link(&leg.name()).await?;
+    for (to, prefix) in [([224, 0, 0, 0], 4), ([255; 4], 32)] {
+        netlink.route(Route::direct(IpNet::new_assert(to.into(), prefix), &link)).await?;
+    }
+    Ok(())
 }
 
 /// Changes the links of a container from those of `old` to those of `new`, while it runs.
@@ -51,13 +63,13 @@ pub(crate) async fn rewire(
     let (old, legs) = (old.legs()?, new.legs()?);
     for gone in old.iter().filter(|old| !legs.iter().any(|leg| leg.is(old))) {
         // With its routes, and with its other end.
-        netlink.remove(&inner_link(gone.number)).await?;
+        netlink.remove(&gone.name()).await?;
     }
     for leg in &legs {
         if !old.iter().any(|old| old.is(leg)) {
             link(host, &new.id, leg, networks, (&place, &netlink)).await?;
         } else {
-            route(leg, &leg.net, &netlink.link(&inner_link(leg.number)).await?, &netlink).await?;
+            route(leg, &leg.net, &netlink.link(&leg.name()).await?, &netlink).await?;
         }
     }
     route_replies(&legs, legs.iter().map(|leg| &leg.net), &netlink).await
@@ -75,7 +87,7 @@ pub(crate) async fn follow(names: &Names, record: &Record, network: &Network) ->
         }
         if network.net.subnets.len() > leg.net.subnets.len() || outer.mtu != network.mtu.link {
             let inside = Netlink::open(&place)?;
-            let inner = inside.link(&inner_link(leg.number)).await?;
+            let inner = inside.link(&leg.name()).await?;
             inside.set_up(&inner, network.mtu.link).await?;
             network.netlink.set_up(&outer, network.mtu.link).await?;
             // The container may have chosen another way out since, as a VPN does.
@@ -86,11 +98,7 @@ pub(crate) async fn follow(names: &Names, record: &Record, network: &Network) ->
     Ok(())
 }
 
-fn inner_link(number: usize) -> String {
-    format!("eth{number}")
-}
-
-/// One link: `eth<number>` in the container.
+/// One link of the container.
 async fn link(
     host: &Host<'_>,
     id: &str,
@@ -98,8 +106,8 @@ async fn link(
     networks: &BTreeMap<u32, Network>,
     (place, netlink): (&Netns, &Netlink),
 ) -> Result<()> {
-    let (unique, name) = (container_link(id, leg.number), inner_link(leg.number));
-    let end = FarEnd { name: &name, place: place.open()?, mac: leg.addrs.first().copied().map(mac_address) };
+    let (unique, name) = (container_link(id, leg.number), leg.name());
+    let end = FarEnd { name: &name, place: place.open()?, mac: leg.mac() };
     let net = if let Some(parent) = &leg.net.parent {
         let missing = || FabricError::NoParent { network: leg.net.name.clone(), parent: parent.clone() };
         let parent = host.netlink.find(parent).await?.ok_or_else(missing)?;
@@ -125,11 +133,18 @@ async fn link(
     let inner = netlink.link(&name).await?;
     netlink.set_up(&inner, inner.mtu).await?;
     for addr in &leg.addrs {
-        let on_wire = net.subnets.iter().find(|subnet| net.parent.is_some() && subnet.net.contains(addr));
-        let whole = on_wire.and_then(|subnet| IpNet::new(*addr, subnet.net.prefix_len()).ok());
-        netlink.add_address(&inner, whole.unwrap_or((*addr).into())).await?;
+        let subnet = net.subnets.iter().find(|subnet| subnet.net.contains(addr));
+        let addr = subnet.and_then(|subnet| IpNet::new(*addr, subnet.net.prefix_len()).ok()).unwrap_or((*addr).into());
+        if net.parent.is_some() {
+            netlink.add_address(&inner, addr).await?;
+        } else {
+            // Peers are behind the gateway, and with IPv6 an on-link route would win over that one.
+            netlink.add_unrouted_address(&inner, addr).await?;
+        }
     }
-    route(leg, net, &inner, netlink).await
+    route(leg, net, &inner, netlink).await?;
+    let sysctls = leg.interface.sysctls(&name);
+    if sysctls.is_empty() { Ok(()) } else { place.sysctl(&sysctls) }
 }
 
 /// Bytes of the largest frame that a container sends by the link whose `outer` end this is, if more than usual.
@@ -146,7 +161,7 @@ async fn size_frames(leg: &Leg, network: &Network, outer: &Link, (place, inside)
         return Ok(());
     }
     // A container that has renamed its link keeps what it has.
-    let Some(inner) = inside.find(&inner_link(leg.number)).await? else { return Ok(()) };
+    let Some(inner) = inside.find(&leg.name()).await? else { return Ok(()) };
     inside.set_gso_segments(&inner, FRAME_SEGMENTS_MAX as u32).await?;
     inside.set_gso_ipv4_max(&inner, bytes.unwrap_or(FRAME_BYTES_USUAL)).await?;
     // A connection learns the size with its route.
@@ -183,7 +198,7 @@ async fn route(leg: &Leg, net: &Net, link: &Link, netlink: &Netlink) -> Result<(
 /// the route, where a socket without an address of its own would not find it.
 async fn route_replies<'a>(legs: &[Leg], nets: impl Iterator<Item = &'a Net>, netlink: &Netlink) -> Result<()> {
     let Some(ingress) = legs.iter().find(|leg| leg.net.ingress) else { return Ok(()) };
-    let link = netlink.link(&inner_link(ingress.number)).await?;
+    let link = netlink.link(&ingress.name()).await?;
     let mut sources = BTreeSet::new();
     for subnet in nets.filter(|net| !net.ingress).flat_map(|net| &net.subnets) {
         let family = subnet.family();
@@ -208,7 +223,7 @@ pub(crate) async fn unwire(names: &Names, record: &Record, networks: &BTreeMap<u
     for leg in record.legs()? {
         if leg.net.parent.is_some() && Netns::exists(&path) {
             // It would go on answering for its address.
-            Netlink::open(&Netns::At(path.clone()))?.remove(&inner_link(leg.number)).await?;
+            Netlink::open(&Netns::At(path.clone()))?.remove(&leg.name()).await?;
         } else if let Some(network) = networks.get(&leg.net.overlay_id)
             && let Some(link) = network.netlink.find(&container_link(&record.id, leg.number)).await?
         {
@@ -225,96 +240,5 @@ pub(crate) fn attached(names: &Names, record: &Record, host_resolv: &str) -> Att
         netns: names.task_netns(&record.id),
         resolv_conf: resolv_conf(&record.spec, host_resolv),
         hosts: hosts(&record.spec),
-    }
-}
-
-fn resolv_conf(spec: &AttachSpec, host_resolv: &str) -> String {
-    if spec.attachments.is_empty() {
-        return "# no network\n".into();
-    }
-    let mut text = String::from("nameserver 127.0.0.11\n");
-    let search = if spec.dns.search.is_empty() {
-        let line = host_resolv.lines().rev().find_map(|l| l.trim().strip_prefix("search "));
-        line.unwrap_or("").split_whitespace().map(str::to_owned).collect()
-    } else {
-        // "." alone is the way to say: none at all.
-        spec.dns.search.iter().filter(|s| *s != ".").cloned().collect::<Vec<_>>()
-    };
-    if !search.is_empty() {
-        let _ = writeln!(text, "search {}", search.join(" "));
-    }
-    // Names of services have no dot: without ndots:0 they would be tried under the search domains first.
-    let ndots = spec.dns.options.iter().any(|o| o.starts_with("ndots:"));
-    let options: Vec<&str> = spec.dns.options.iter().map(String::as_str).chain((!ndots).then_some("ndots:0")).collect();
-    let _ = writeln!(text, "options {}", options.join(" "));
-    text
-}
-
-fn hosts(spec: &AttachSpec) -> String {
-    let mut text = String::from(
-        "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\n\
-         ff00::\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n",
-    );
-    for line in &spec.extra_hosts {
-        let mut words = line.split_whitespace();
-        if let Some(addr) = words.next() {
-            let addr = if addr == HOST_GATEWAY { End::HOST.0.to_string() } else { addr.to_owned() };
-            let _ = writeln!(text, "{addr}\t{}", words.collect::<Vec<_>>().join(" "));
-        }
-    }
-    if !spec.hostname.is_empty() {
-        // The full name first: it is what a look-up by address gives.
-        let names = match spec.domainname.as_str() {
-            "" => spec.hostname.clone(),
-            domain => format!("{0}.{domain} {0}", spec.hostname),
-        };
-        for addr in spec.attachments.iter().flat_map(|attachment| attachment.addrs()) {
-            let _ = writeln!(text, "{addr}\t{names}");
-        }
-        if spec.attachments.is_empty() {
-            let _ = writeln!(text, "127.0.1.1\t{names}");
-        }
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use swarm_core::NetworkId;
-    use swarm_core::model::TaskAttachment;
-
-    fn spec() -> AttachSpec {
-        let addr = "10.0.1.5".parse().expect("address");
-        AttachSpec {
-            attachments: vec![TaskAttachment { network: NetworkId(1), addr, aliases: Vec::new(), addr6: None }],
-            hostname: "web1".into(),
-            extra_hosts: vec!["192.0.2.9 db  db.example".into()],
-            ..AttachSpec::default()
-        }
-    }
-
-    #[test]
-    fn resolv_conf_names_the_resolver_and_the_hosts_search_domains() {
-        let host = "nameserver 192.0.2.1\nsearch a.example b.example\n";
-        assert_eq!(resolv_conf(&spec(), host), "nameserver 127.0.0.11\nsearch a.example b.example\noptions ndots:0\n");
-        let mut own = spec();
-        own.dns.search = vec!["c.example".into()];
-        own.dns.options = vec!["ndots:2".into()];
-        assert_eq!(resolv_conf(&own, host), "nameserver 127.0.0.11\nsearch c.example\noptions ndots:2\n");
-        own.dns.search = vec![".".into()];
-        assert!(!resolv_conf(&own, host).contains("search"));
-    }
-
-    #[test]
-    fn hosts_has_the_hostname_and_the_extra_lines() {
-        let text = hosts(&spec());
-        assert!(text.contains("10.0.1.5\tweb1\n"));
-        assert!(text.contains("192.0.2.9\tdb db.example\n"));
-        let mut own = spec();
-        own.domainname = "shop.example".into();
-        own.extra_hosts = vec!["host-gateway node".into()];
-        let text = hosts(&own);
-        assert!(text.contains("10.0.1.5\tweb1.shop.example web1\n") && text.contains("169.254.192.1\tnode\n"));
     }
 }

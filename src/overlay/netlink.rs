@@ -8,7 +8,7 @@ use crate::netns::Netns;
 use futures_util::{StreamExt, TryStreamExt};
 use ipnet::IpNet;
 use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
-use rtnetlink::packet_route::address::AddressHeaderFlags;
+use rtnetlink::packet_route::address::{AddressAttribute, AddressFlags, AddressHeaderFlags};
 use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkInfo, MacVlanMode};
 use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteScope, RouteType};
 use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute};
@@ -280,9 +280,17 @@ impl Netlink {
         unless(request.execute().await, &[libc::EEXIST], || format!("configure {} with address {addr}", link.name))
     }
 
+    /// The same without the on-link route that the kernel would add for the prefix.
+    pub async fn add_unrouted_address(&self, link: &Link, addr: IpNet) -> Result<()> {
+        let mut request = self.handle.address().add(link.index, addr.addr(), addr.prefix_len());
+        let mut flags = AddressFlags::Noprefixroute;
+        flags.set(AddressFlags::Nodad, addr.addr().is_ipv6());
+        request.message_mut().attributes.push(AddressAttribute::Flags(flags));
+        unless(request.execute().await, &[libc::EEXIST], || format!("configure {} with address {addr}", link.name))
+    }
+
     /// The first IPv4 address of `link`.
     pub async fn address(&self, link: &Link) -> Result<Option<Ipv4Addr>> {
-        use rtnetlink::packet_route::address::AddressAttribute;
         let wrap = |source| FabricError::Netlink { what: format!("list the addresses of {}", link.name), source };
         let found: Vec<_> = self
             .handle

@@ -45,6 +45,8 @@ pub(crate) struct Network {
     pub has_bypass: bool,
     /// Where they can, and have a way out.
     pub outbound: Option<Outbound>,
+    /// The families whose table has the chains for broadcast and multicast.
+    pub broadcasts: Vec<Family>,
 }
 
 /// Bytes of the largest packet.
@@ -121,6 +123,7 @@ impl Network {
             is_followed: false,
             has_bypass: false,
             outbound: None,
+            broadcasts: Vec::new(),
         };
         network.set_mtu(mtu).await?;
         network.grow(host, net).await?;

@@ -2,7 +2,9 @@
 
 use crate::api::Net;
 use crate::error::{FabricError, Result};
+use crate::names::container_link;
 use crate::record::Record;
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -28,6 +30,10 @@ pub(crate) struct NetworkPlan {
     pub host_ports: BTreeMap<LinkPort, SocketAddr>,
     /// Addresses attached here.
     pub local: BTreeSet<IpAddr>,
+    /// The interface that leads to each of them.
+    pub links: BTreeMap<IpAddr, String>,
+    /// For those that external clients can reach: the subnets of the container's other networks.
+    pub other_subnets: BTreeMap<IpAddr, Vec<IpNet>>,
     taken: BTreeSet<LinkPort>,
     /// Of the plan before. The host's rules change a moment after the network's: a number must not mean another meanwhile.
     kept: BTreeMap<(Family, HostPort), LinkPort>,
@@ -160,10 +166,21 @@ impl Plan {
             if self.networks.get(&net.overlay_id).is_none_or(|known| known.net.subnets.len() < net.subnets.len()) {
                 let policy = state.networks.get(id).unwrap_or(network).policy.clone();
                 let guarded = !net.ingress && (policy.is_some() || guarded.contains(&net.id));
-                let (published, host_ports, local, taken, kept) = Default::default();
+                let (published, host_ports, local, links, other_subnets, taken, kept) = Default::default();
                 self.networks.insert(
                     net.overlay_id,
-                    NetworkPlan { net, policy, guarded, published, host_ports, local, taken, kept },
+                    NetworkPlan {
+                        net,
+                        policy,
+                        guarded,
+                        published,
+                        host_ports,
+                        local,
+                        links,
+                        other_subnets,
+                        taken,
+                        kept,
+                    },
                 );
             }
         }
@@ -185,8 +202,20 @@ impl Plan {
     fn add_record(&mut self, record: &Record) {
         let legs = record.legs().unwrap_or_default();
         for leg in &legs {
-            if let Some(network) = self.networks.get_mut(&leg.net.overlay_id) {
-                network.local.extend(&leg.addrs);
+            // From the plan, which has the subnets added since the record was made, and no macvlan.
+            let others = legs.iter().filter(|other| !other.is(leg));
+            let others = others.filter_map(|other| self.networks.get(&other.net.overlay_id));
+            let others: Vec<IpNet> = others.flat_map(|other| &other.net.subnets).map(|subnet| subnet.net).collect();
+            let Some(network) = self.networks.get_mut(&leg.net.overlay_id) else { continue };
+            network.local.extend(&leg.addrs);
+            for addr in leg.addrs.iter().copied() {
+                let family = Family::of(addr);
+                network.links.insert(addr, container_link(&record.id, leg.number));
+                let is_published = leg.net.ingress || (leg.leads_to_host(family) && !record.spec.host_ports.is_empty());
+                let others: Vec<_> = others.iter().copied().filter(|net| Family::of(net.addr()) == family).collect();
+                if is_published && !others.is_empty() {
+                    network.other_subnets.insert(addr, others);
+                }
             }
         }
         let way = |family| legs.iter().find(|leg| leg.leads_to_host(family));

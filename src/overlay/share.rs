@@ -5,6 +5,7 @@
 use crate::balance::{Loads, Pick};
 use crate::plan::{LinkPort, NetworkPlan};
 use crate::rules::Table;
+use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use swarm_core::fabric::{Catalog, Doubt};
@@ -57,6 +58,10 @@ pub(crate) struct Share {
     pub guards: BTreeMap<IpAddr, Guard>,
     /// Addresses attached here.
     pub local: BTreeSet<IpAddr>,
+    /// See [`NetworkPlan::links`].
+    pub links: BTreeMap<IpAddr, String>,
+    /// See [`NetworkPlan::other_subnets`].
+    pub other_subnets: BTreeMap<IpAddr, Vec<IpNet>>,
     pub subnets: Vec<Subnet>,
 }
 
@@ -69,6 +74,8 @@ impl Share {
         Self {
             fronts: fronts.collect(),
             local: plan.local.clone(),
+            links: plan.links.clone(),
+            other_subnets: plan.other_subnets.clone(),
             subnets: plan.net.subnets.clone(),
             ..Self::default()
         }
@@ -125,6 +132,8 @@ impl Share {
         self.fronts.extend(other.fronts);
         self.guards.extend(other.guards);
         self.local.extend(other.local);
+        self.links.extend(other.links);
+        self.other_subnets.extend(other.other_subnets);
         self.subnets.extend(other.subnets);
     }
 }

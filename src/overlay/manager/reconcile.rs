@@ -9,15 +9,30 @@ use crate::balance::Loads;
 use crate::bypass::{Bypass, FRAME_BYTES_MAX};
 use crate::error::{FabricError, Result, chain};
 use crate::names::{NETWORK_TABLE, UPLINK};
+use crate::netns::Netns;
 use crate::network::Network;
 use crate::outbound::Outbound;
 use crate::plan::{NetworkPlan, Plan};
 use crate::rules::network::{base, elements};
-use crate::rules::{Elements, Table};
+use crate::rules::{Elements, Table, broadcast};
+use crate::share::Share;
 use crate::{conntrack, container, nft};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use swarm_core::model::Family;
 use tokio::time::Instant;
+
+/// Whether the kernel can copy broadcast and multicast packets. Only success is remembered: a module may be installed later.
+fn check_broadcast(place: &Netns, family: Family) -> Result<()> {
+    static SUPPORTED: [AtomicBool; 2] = [const { AtomicBool::new(false) }; 2];
+    let supported = &SUPPORTED[family.pick(0, 1)];
+    if !supported.load(Ordering::Relaxed) {
+        nft::check(place, "broadcast and multicast", &broadcast::trial(family))?;
+        supported.store(true, Ordering::Relaxed);
+    }
+    Ok(())
+}
 
 impl Manager {
     /// One pass: from what is there to what is wanted. Where only endpoints have changed it costs their services.
@@ -155,7 +170,9 @@ impl Manager {
     /// Routes, then the rules that lead there, then an end to the connections that the old rules have misled.
     fn sync_shares(&mut self, plan: &NetworkPlan) -> Result<()> {
         let net = &plan.net;
-        let Some(Network { shares, place, uplink, has_bypass, .. }) = self.networks.get_mut(&net.overlay_id) else {
+        let Some(Network { shares, place, uplink, has_bypass, broadcasts, .. }) =
+            self.networks.get_mut(&net.overlay_id)
+        else {
             return Ok(());
         };
         let (old, new) = shares.renew(&self.catalog, plan, |node| self.slots.of(node));
@@ -168,12 +185,40 @@ impl Manager {
         if !moved.is_empty() {
             self.shards.route(net.overlay_id, &moved)?;
         }
-        let (script, before, mut table) = match table {
-            Some(table) => (String::new(), elements(net, &old, &table), table),
-            None => (base(net, *uplink, plan.guarded, *has_bypass), Elements::default(), Table::default()),
+        let mut unsupported = Vec::new();
+        let (mut script, before, mut table) = match table {
+            Some(table) => {
+                let script = broadcasts.iter().map(|family| broadcast::change(*family, &old, &new)).collect();
+                (script, elements(net, *uplink, &old, &table), table)
+            }
+            None => {
+                let mut script = base(net, *uplink, plan.guarded, *has_bypass);
+                broadcasts.clear();
+                // Tasks on the ingress network do not reach each other.
+                for family in net.families().filter(|_| !net.ingress) {
+                    if let Err(error) = check_broadcast(place, family) {
+                        unsupported.push((family, error));
+                        continue;
+                    }
+                    broadcasts.push(family);
+                    script += &broadcast::base(family, plan.guarded);
+                    script += &broadcast::change(family, &Share::default(), &new);
+                }
+                (script, Elements::default(), Table::default())
+            }
         };
-        let script = script + &table.change(NETWORK_TABLE, &before, &elements(net, &new, &table));
+        script += &table.change(NETWORK_TABLE, &before, &elements(net, *uplink, &new, &table));
         nft::apply(place, &format!("network {}", net.name), &script)?;
+        // Only now: if `nft` does not work at all, no module is to blame.
+        for (family, error) in unsupported {
+            tracing::warn!(
+                error = %chain(&error),
+                network = net.name,
+                "{} broadcast and multicast do not work; install the kernel module {} and restart the daemon",
+                family.name(),
+                family.pick("nft_dup_ipv4", "nft_dup_ipv6")
+            );
+        }
         shares.table = Some(table);
         let stale = std::mem::take(stale);
         if !stale.is_empty()

@@ -8,6 +8,7 @@ macro_rules! line {
     ($out:expr, $($arg:tt)*) => {{ $out.push_str(&format!($($arg)*)); $out.push('\n'); }};
 }
 
+pub(crate) mod broadcast;
 pub(crate) mod host;
 pub(crate) mod network;
 pub(crate) mod policy;

@@ -4,6 +4,8 @@
 //! number into the packet's mark, and is sent to the task that has this number (`vip_tasks`, `port_tasks`). The client's
 //! address stays. Without any task it goes to the gateway, where nothing listens: the client is refused at once.
 //! A task that is drawn for its own connection (`hairpin`) sees the gateway as the client.
+//! An external client whose address lies in another network of the task (`lookalikes`) gets the uplink's address, so that
+//! it does not pass for a neighbour.
 
 use super::table::Value;
 use super::{Elements, Table, no_table, policy, spare_hop, words};
@@ -43,6 +45,7 @@ pub(crate) fn base(net: &Net, uplink: Option<End>, guarded: bool, bypass: bool) 
         line!(s, "set subnets {{ type {addr}; flags interval; }}");
         line!(s, "set gateways {{ type {addr}; }}");
         line!(s, "set hairpin {{ type {addr} . {addr}; }}");
+        line!(s, "map lookalikes {{ type {addr} : verdict; }}");
         balancing(&mut s, gateway);
         translation(&mut s, gateway, uplink, net.ingress);
         if net.ingress {
@@ -92,6 +95,7 @@ fn translation(s: &mut String, gateway: IpAddr, uplink: Option<End>, ingress: bo
     line!(s, "{ip} saddr . {ip} daddr @hairpin snat to {gateway}");
     if let Some(end) = uplink {
         line!(s, "oifname {UPLINK} {ip} saddr @subnets snat to {}", end.addr(family));
+        line!(s, "{ip} daddr vmap @lookalikes");
     }
     line!(s, "}}");
 }
@@ -169,7 +173,7 @@ fn draw(pick: &Pick, count: usize, family: Family, key: &str) -> String {
 }
 
 /// What `share` is in the tables of `net`.
-pub(crate) fn elements(net: &Net, share: &Share, table: &Table) -> Elements {
+pub(crate) fn elements(net: &Net, uplink: Option<End>, share: &Share, table: &Table) -> Elements {
     let mut all = Elements::default();
     for (front, backends) in &share.fronts {
         let family = front.family();
@@ -191,6 +195,11 @@ pub(crate) fn elements(net: &Net, share: &Share, table: &Table) -> Elements {
     }
     for addr in &share.local {
         all.put(Family::of(*addr), "hairpin", format!("{addr} . {addr}"), Value::None);
+    }
+    for (addr, subnets) in &share.other_subnets {
+        let (family, Some(end)) = (Family::of(*addr), uplink) else { continue };
+        let rules = subnets.iter().map(|net| format!("{} saddr {net} snat to {}\n", words(family).0, end.addr(family)));
+        all.put(family, "lookalikes", addr, Value::Chain(rules.collect()));
     }
     for subnet in &share.subnets {
         all.put(subnet.family(), "subnets", subnet.net, Value::None);

@@ -30,12 +30,17 @@ pub(super) fn base(s: &mut String, family: Family) {
     line!(s, "set {others} {{ type {addr} . {addr} . inet_proto; {kept} }}");
     line!(s, "chain guard {{\nct direction reply accept\nct state related accept");
     line!(s, "{ip} saddr . {ip} daddr @hairpin accept");
-    line!(s, "meta mark set 0 meta mark set {ip} saddr map @senders\n{ip} daddr vmap @guards");
+    line!(s, "{}", check(family, &format!("{ip} daddr")));
     // The late end of a connection that was allowed is nothing to list.
     line!(s, "ct state invalid drop\ncounter name {DENIED}");
     line!(s, "meta l4proto {{ tcp, udp, sctp }} update @{ports} {{ {flow} . th dport counter }} drop");
     // Dropped and not rejected: a task that starts may be faster than the word of it, and TCP tries again.
     line!(s, "update @{others} {{ {flow} counter }}\ndrop\n}}");
+}
+
+/// Rules that accept a packet if its sender may reach the address in the expression `receiver`.
+pub(super) fn check(family: Family, receiver: &str) -> String {
+    format!("meta mark set 0 meta mark set {} saddr map @senders\n{receiver} vmap @guards", words(family).0)
 }
 
 /// Never 0, which is the mark of an address that nobody has.

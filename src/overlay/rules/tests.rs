@@ -73,7 +73,7 @@ fn nft_takes_the_tables_of_every_kind_of_network_and_every_change_of_them() {
         let (net, mut table, mut old) = (net(ingress), Table::default(), Elements::default());
         scripts.push(network::base(&net, uplink, guarded, !ingress));
         for share in &steps {
-            let new = network::elements(&net, share, &table);
+            let new = network::elements(&net, uplink, share, &table);
             scripts.push(table.change(NETWORK_TABLE, &old, &new));
             old = new;
         }

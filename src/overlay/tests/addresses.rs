@@ -51,7 +51,7 @@ async fn a_container_cannot_send_under_anothers_address_of_ipv6() {
     let ear = inside(&victim, || UdpSocket::bind("[::]:9")).expect("bound");
     ear.set_read_timeout(Some(PATIENCE)).expect("set");
     for source in [[10, 0, 1, 7], [10, 0, 1, 99], [10, 0, 1, 1], OUTSIDE, NEAR].map(six) {
-        run_in(&liar, &format!("ip addr replace {source}/128 dev eth0 nodad"));
+        run_in(&liar, &format!("ip addr replace {source}/128 dev eth0 nodad noprefixroute"));
         inside(&liar, || UdpSocket::bind((source, 0))?.send_to(b"x", (six(FAR), 9))).expect("sent");
     }
     assert_eq!(ear.recv_from(&mut [0]).expect("the honest one").1.ip(), six(NEAR));

@@ -76,16 +76,31 @@ async fn one_socket_that_asks_several_nodes_is_answered_by_each() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_whose_address_is_in_a_network_of_the_task_is_answered() {
-    let (lab, _) = published().await;
-    for (client, is_seen) in
-        [([10, 0, 1, 20], true), ([10, 0, 9, 20], false)].map(|(at, seen)| (IpAddr::from(at), seen))
-    {
+async fn a_client_whose_address_is_in_a_network_of_the_task_is_answered_and_does_not_pass_for_a_neighbour() {
+    let (mut lab, _) = published().await;
+    lab.add_subnet(1, "10.0.7.0/24");
+    lab.network(2, false);
+    let host_ports = vec![port(8081, Protocol::Tcp, PublishMode::Host)];
+    let spec = overlay::AttachSpec { host_ports, ..lab.spec(&[(2, [10, 0, 2, 12]), (1, [10, 0, 1, 12])]) };
+    lab::serve(&lab.host(1).fabric().attach(TaskId(2), spec).await.expect("attached").netns, 80, "t2");
+    lab.apply().await;
+    let is_uplink = |seen: IpAddr| matches!(seen, IpAddr::V4(seen) if seen.is_link_local());
+    for subnet in [1, 7, 9, 3] {
+        let client = IpAddr::from([10, 0, subnet, 20]);
         run_in(&lab.outside, &format!("ip address add {client}/32 dev eth0"));
         run_in(&lab.outside, &format!("ip route replace 192.0.2.0/24 dev eth0 src {client}"));
         for host in [1, 2].map(|host| lab.host(host).addr()) {
-            assert_eq!(call(&lab.outside, (host, 8080)).2, if is_seen { client } else { host.into() });
+            let by_tcp = call(&lab.outside, (host, 8080)).2;
+            for seen in [by_tcp, lab::ask_udp(&lab.outside, (host, 8080).into(), b"x").expect("answered").1] {
+                match subnet {
+                    3 => assert_eq!(seen, client),
+                    9 => assert_eq!(seen, host),
+                    _ => assert!(is_uplink(seen), "{client} is seen as {seen}"),
+                }
+            }
         }
+        let seen = call(&lab.outside, (lab.host(1).addr(), 8081)).2;
+        assert!(if matches!(subnet, 1 | 7) { is_uplink(seen) } else { seen == client }, "{client} is seen as {seen}");
     }
 }
 
