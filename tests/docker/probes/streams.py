@@ -37,7 +37,8 @@ def container_events(engine: Engine) -> object:
         engine.call("DELETE", path)
         while "destroy" not in actions:
             actions.append(json.loads(events.readline())["Action"])
-    return sorted(actions)
+    # Docker sometimes emits `pause` and `unpause` twice.
+    return sorted(set(actions))
 
 
 @exclusive

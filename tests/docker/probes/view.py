@@ -38,7 +38,8 @@ DEFAULTS = {
     "exec_identity": "id; umask; pwd; ls /proc/self/fd",
     "capabilities": "grep -E '^(Cap|NoNewPrivs|Seccomp:)' /proc/1/status",
     "exec_capabilities": "grep -E '^(Cap|NoNewPrivs|Seccomp:)' /proc/self/status",
-    "signals": "grep -E '^Sig(Blk|Ign)' /proc/1/status",
+    # Signals 1 to 31. Those that glibc reserves depend on how the daemon was started.
+    "signals": "grep -E '^Sig(Blk|Ign)' /proc/1/status | while read k v; do echo $k $((0x$v & 0x7fffffff)); done",
     "limits": "sed 1d /proc/1/limits | sed -E 's/  +/: /; s/ +/ /g'",
     "descriptors": "for f in /proc/1/fd/*; do echo $f: $(readlink $f | tr -d 0-9) $(stat -L -c '%a %u' $f); done",
     "scheduling": "cat /proc/1/oom_score_adj /proc/1/personality; cut -d ' ' -f 18,19 /proc/1/stat; nproc",
