@@ -104,7 +104,8 @@ impl Maker {
         let own: Vec<String> = task.spec.container.mounts.iter().map(|mount| clean_path(&mount.target)).collect();
         let files = self.engine.files(&record.id);
         let plumbing = FILES.iter().filter(|name| !own.contains(&format!("/etc/{name}")));
-        made.mounts = plumbing.map(|name| file(&files, name)).collect();
+        made.mounts =
+            plumbing.map(|name| Mount { read_only: asked.container.read_only, ..file(&files, name) }).collect();
         let place = spec::Place {
             task,
             volumes: &self.engine.volumes,

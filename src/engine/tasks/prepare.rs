@@ -117,7 +117,7 @@ impl LocalEngine {
             let own: BTreeSet<String> = own.collect();
             for (name, text) in [("hosts", hosts), ("resolv.conf", resolv_conf), ("hostname", hostname + "\n")] {
                 if !own.contains(&format!("/etc/{name}")) {
-                    mounts.push(file(&files, name, &text)?);
+                    mounts.push(Mount { read_only: container.read_only, ..file(&files, name, &text)? });
                 }
             }
             Ok((rootfs, mounts))
