@@ -99,7 +99,8 @@ async fn gather(engine: &dyn Engine, frame: &[u8]) -> Result<TaskLines, String> 
     if !query.follow {
         return Ok(merge::by_time(all.into_iter().map(merge::items).collect(), time).map(Followed::Item).boxed());
     }
-    let merged = merge::followed(all, futures_util::stream::empty().boxed(), time, HOLD_BACK);
+    let bytes = |line: &Result<TaskLine, String>| line.as_ref().map_or(0, |(_, line)| line.data.len());
+    let merged = merge::followed_sized(all, futures_util::stream::empty().boxed(), time, bytes, HOLD_BACK);
     // An older manager would not understand it.
     let told = move |line: &Followed<_>| std::future::ready(request.mark || matches!(line, Followed::Item(_)));
     Ok(merged.filter(told).boxed())

@@ -2,7 +2,7 @@
 
 mod following;
 
-pub use following::{Followed, Source, followed, items};
+pub use following::{Followed, Source, followed, followed_sized, items};
 
 use futures_util::StreamExt;
 use futures_util::future::join_all;

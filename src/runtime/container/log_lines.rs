@@ -47,6 +47,8 @@ pub(super) struct LastLines {
     follow: bool,
     /// For each stream, whether the line last seen was taken.
     taken: [Option<bool>; 2],
+    /// For each stream, the bytes of that line so far.
+    line_bytes: [usize; 2],
     gap_bytes: usize,
 }
 
@@ -54,7 +56,14 @@ impl LastLines {
     pub(super) fn new(options: &LogOptions, count: usize) -> Self {
         // A follower needs the start of a line that has not ended yet.
         let taken = [options.stdout, options.stderr].map(|selected| options.follow.then_some(selected));
-        Self { entries: VecDeque::new(), missing: count, follow: options.follow, taken, gap_bytes: 0 }
+        Self {
+            entries: VecDeque::new(),
+            missing: count,
+            follow: options.follow,
+            taken,
+            line_bytes: [0; 2],
+            gap_bytes: 0,
+        }
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -63,8 +72,12 @@ impl LastLines {
 
     /// `wanted`: a line that ends with this entry passes the filters.
     pub(super) fn push(&mut self, entry: LogLine, stored_bytes: usize, wanted: bool) {
-        let taken = &mut self.taken[usize::from(entry.stream == Output::Stderr)];
-        if !is_continued(&entry) || (taken.is_none() && !self.follow) {
+        let index = usize::from(entry.stream == Output::Stderr);
+        let (taken, line_bytes) = (&mut self.taken[index], &mut self.line_bytes[index]);
+        *line_bytes += entry.bytes.len();
+        // Each piece counts as a line, or the tail of output without newlines would be the whole log.
+        if !is_continued(&entry) || (taken.is_none() && !self.follow) || *line_bytes > LINE_BYTES_MAX {
+            *line_bytes = entry.bytes.len();
             let take = wanted && self.missing > 0;
             self.missing -= usize::from(take);
             *taken = Some(take);
@@ -74,6 +87,25 @@ impl LastLines {
             self.gap_bytes = 0;
         } else {
             self.gap_bytes += stored_bytes;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tail_of_output_without_newlines_is_bounded() {
+        let part = LogLine { stream: Output::Stdout, time_ns: 1, bytes: vec![b'x'; PART_BYTES].into() };
+        let parts = LINE_BYTES_MAX / PART_BYTES;
+        for (follow, count, pieces) in [(false, 1, 1), (false, 2, 2), (true, 0, 1)] {
+            let mut lines = LastLines::new(&LogOptions { follow, ..LogOptions::default() }, count);
+            for _ in 0..4 * parts {
+                lines.push(part.clone(), PART_BYTES, true);
+            }
+            assert!(lines.is_complete());
+            assert_eq!(lines.entries.len(), pieces * parts, "{follow} {count}");
         }
     }
 }

@@ -200,12 +200,13 @@ impl Plan {
 
     /// Gives the standard streams to the user, so that opening `/dev/stdout` works, and sizes the terminal.
     fn own_stdio(&self) {
-        let null = std::fs::metadata("/dev/null").ok().map(|data| std::os::unix::fs::MetadataExt::rdev(&data));
+        // By its number: the container may have replaced its /dev/null, and this one may be the host's.
+        let null = libc::makedev(1, 3);
         for fd in 0..3 {
             // SAFETY: `data` is plain numbers and outlives the call.
             let mut data: libc::stat = unsafe { std::mem::zeroed() };
             // SAFETY: as above; fd is one of the standard streams.
-            if unsafe { libc::fstat(fd, &raw mut data) } != 0 || Some(data.st_rdev) == null {
+            if unsafe { libc::fstat(fd, &raw mut data) } != 0 || data.st_rdev == null {
                 continue;
             }
             // SAFETY: plain numbers. A file system that refuses keeps its owner, which the program then sees.

@@ -39,6 +39,9 @@ pub(super) fn mounts(spec: &ContainerSpec, cgroup: &Cgroup) -> Result<Mounts, Sp
         return Err(SpecError::Dev);
     }
     let (mut list, mut own, mut late) = (default_mounts(spec, cgroup), Vec::new(), Late::default());
+    // Releases without the init layer created mount points with mode 0755 and gave each tmpfs 1777.
+    // Their containers keep that.
+    let is_older = rootfs::lookup(&spec.rootfs, Path::new("/.dockerenv")).is_none();
     for placed in placed(&spec.rootfs, &spec.mounts)? {
         let propagation = match &placed.mount.kind {
             MountKind::Bind { propagation, .. } => Some(*propagation),
@@ -47,7 +50,7 @@ pub(super) fn mounts(spec: &ContainerSpec, cgroup: &Cgroup) -> Result<Mounts, Sp
         let place =
             late.destination(&placed.place, propagation.is_some(), propagation.unwrap_or(Propagation::Rprivate));
         list.retain(|default| !default["destination"].as_str().is_some_and(|at| Path::new(at).starts_with(&place)));
-        own.push(own_mount(&place, &placed)?);
+        own.push(own_mount(&place, &placed, is_older)?);
         if propagation.is_none() && placed.in_rootfs && placed.covered.is_none() {
             // The tmpfs inherits this mode at the next start. libcontainer reports a mount point that cannot be created.
             let _ = rootfs::mount_point(&spec.rootfs, &placed.place, true).and_then(|dir| {
@@ -114,7 +117,7 @@ fn default_mounts(spec: &ContainerSpec, cgroup: &Cgroup) -> Vec<Value> {
     out
 }
 
-fn own_mount(place: &Path, Placed { mount, covered, .. }: &Placed) -> Result<Value, SpecError> {
+fn own_mount(place: &Path, Placed { mount, covered, .. }: &Placed, is_older: bool) -> Result<Value, SpecError> {
     match &mount.kind {
         MountKind::Bind { source, propagation: _ } => {
             if !source.exists() {
@@ -129,6 +132,7 @@ fn own_mount(place: &Path, Placed { mount, covered, .. }: &Placed) -> Result<Val
         MountKind::Tmpfs { size, mode, options } => {
             let mut all: Vec<String> = ["nosuid", "noexec", "nodev"].iter().map(|name| (*name).to_owned()).collect();
             let inherited = covered.as_ref().map(|covered| covered.mode() & 0o7777);
+            let inherited = inherited.filter(|mode| !(is_older && *mode == 0o755));
             all.push(format!("mode={:o}", mode.or(inherited).unwrap_or(TMPFS_MODE)));
             all.extend(size.map(|size| format!("size={size}")));
             all.extend(options.iter().cloned());

@@ -45,6 +45,18 @@ async fn mount_targets_and_the_working_directory_may_be_dangling_symlinks() {
 }
 
 #[tokio::test]
+async fn a_tmpfs_stays_writable_in_a_container_without_the_init_layer() {
+    let host = Host::new().await;
+    let point = host.rootfs.join("scratch");
+    fs::create_dir(&point).and(fs::set_permissions(&point, PermissionsExt::from_mode(0o755))).expect("create");
+    let mut spec = host.shell("stat -c %a /scratch");
+    spec.mounts = vec![tmpfs("/scratch", false)];
+    assert_eq!(host.output("old", &spec).await.1, "1777\n");
+    fs::write(host.rootfs.join(".dockerenv"), "").expect("write");
+    assert_eq!(host.output("new", &spec).await.1, "755\n");
+}
+
+#[tokio::test]
 async fn mounts_in_dev_replace_its_nodes_and_their_sources_stay_untouched() {
     let host = Host::new().await;
     let (dev, file) = (host.dir.path().join("dev"), host.dir.path().join("dev/ptmx"));

@@ -133,13 +133,13 @@ impl DaemonArgs {
     }
 
     pub(super) fn registries(&self) -> Result<RegistrySettings, String> {
-        RegistrySettings::parse(&self.insecure_registries, &self.registry_mirrors).map_err(|error| error.to_string())
+        RegistrySettings::lenient(&self.insecure_registries, &self.registry_mirrors).map_err(|error| error.to_string())
     }
 
     /// Checks every setting that can be checked without changing the host.
     pub(super) fn check(&self) -> Result<(), String> {
         self.addresses()?;
-        self.registries()?;
+        RegistrySettings::parse(&[], &self.registry_mirrors).map_err(|error| error.to_string())?;
         self.engine_labels()?;
         self.add_generic_resources(&mut Resources::default())?;
         Group::find(self.group.as_deref())?;

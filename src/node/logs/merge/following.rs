@@ -12,6 +12,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// Items held back at most: beyond that half of them go on early.
 const HELD_MAX: usize = 1024;
+/// The same limit in bytes, as one item may have 1 MB.
+const HELD_BYTES_MAX: usize = 4 << 20;
 
 /// What comes of a stream that is followed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,14 +52,27 @@ pub fn followed<T: Send + 'static>(
     time: fn(&T) -> Option<i64>,
     hold_back: Duration,
 ) -> Source<T> {
+    followed_sized(first, more, time, |_| 0, hold_back)
+}
+
+/// [`followed`] for items that own memory: `bytes` says how much.
+pub fn followed_sized<T: Send + 'static>(
+    first: Vec<Source<T>>,
+    more: BoxStream<'static, Source<T>>,
+    time: fn(&T) -> Option<i64>,
+    bytes: fn(&T) -> usize,
+    hold_back: Duration,
+) -> Source<T> {
     let awaited = first.into_iter().enumerate().map(|(number, source)| next_of(Place { number, newest: 0 }, source));
     let following = Following {
         awaited: awaited.collect(),
         more: Some(more),
         time,
+        bytes,
         hold_back,
         past: Some(Past { heads: BTreeMap::new(), over: Vec::new() }),
         held: VecDeque::new(),
+        held_bytes: 0,
         ready: VecDeque::new(),
         count: 0,
     };
@@ -85,11 +100,13 @@ struct Following<T> {
     awaited: FuturesUnordered<Next<T>>,
     more: Option<BoxStream<'static, Source<T>>>,
     time: fn(&T) -> Option<i64>,
+    bytes: fn(&T) -> usize,
     hold_back: Duration,
     /// While it lasts.
     past: Option<Past<T>>,
     /// In the order they came.
     held: VecDeque<Held<T>>,
+    held_bytes: usize,
     ready: VecDeque<Followed<T>>,
     /// Of items that were held.
     count: u64,
@@ -150,9 +167,9 @@ impl<T: Send + 'static> Following<T> {
 
     /// Waits for the next thing to do; false when nothing can come any more.
     async fn of_now(&mut self) -> bool {
-        if self.held.len() >= HELD_MAX {
+        if self.held.len() >= HELD_MAX || self.held_bytes >= HELD_BYTES_MAX {
             let mut keys: Vec<_> = self.held.iter().map(|held| held.key).collect();
-            let (_, middle, _) = keys.select_nth_unstable(HELD_MAX / 2);
+            let (_, middle, _) = keys.select_nth_unstable(self.held.len() / 2);
             let middle = *middle;
             self.release(middle);
             return true;
@@ -197,6 +214,7 @@ impl<T: Send + 'static> Following<T> {
             } else {
                 place.newest = (self.time)(&item).unwrap_or(place.newest).max(place.newest);
                 self.count += 1;
+                self.held_bytes += (self.bytes)(&item);
                 self.held.push_back(Held {
                     key: (place.newest, self.count),
                     due: Instant::now() + self.hold_back,
@@ -211,6 +229,7 @@ impl<T: Send + 'static> Following<T> {
     fn release(&mut self, last: (i64, u64)) {
         let (mut released, held): (Vec<_>, Vec<_>) = self.held.drain(..).partition(|held| held.key <= last);
         self.held = held.into();
+        self.held_bytes -= released.iter().map(|held| (self.bytes)(&held.item)).sum::<usize>();
         released.sort_unstable_by_key(|held| held.key);
         self.ready.extend(released.into_iter().map(|held| Followed::Item(held.item)));
     }
@@ -290,6 +309,14 @@ mod tests {
         let sources = vec![past(&[]).chain(first).boxed(), past(&[]).chain(second).boxed()];
         let mut merged = followed(sources, empty().boxed(), time, 100 * WITHIN);
         assert_eq!(names(&mut merged, 2).await, ["present", "flood"]);
+    }
+
+    #[tokio::test]
+    async fn a_few_large_items_are_a_flood() {
+        let ((_a, first), (_b, second)) = (live(&[(1, "large"); 4]), live(&[]));
+        let sources = vec![past(&[]).chain(first).boxed(), past(&[]).chain(second).boxed()];
+        let mut merged = followed_sized(sources, empty().boxed(), time, |_| HELD_BYTES_MAX / 2, 100 * WITHIN);
+        assert_eq!(names(&mut merged, 5).await, ["present", "large", "large", "large", "large"]);
     }
 
     #[tokio::test]

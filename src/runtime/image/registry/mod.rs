@@ -73,7 +73,7 @@ impl Registries {
         let url = |mirror: &String| if mirror.contains("://") { mirror.clone() } else { format!("https://{mirror}") };
         let mirrors: Vec<String> = options.mirrors.iter().map(url).collect();
         Ok(Self {
-            settings: Mutex::new(RegistrySettings::parse(&options.insecure_registries, &mirrors)?),
+            settings: Mutex::new(RegistrySettings::lenient(&options.insecure_registries, &mirrors)?),
             options,
             checks: Mutex::default(),
             clients: Mutex::default(),

@@ -58,6 +58,19 @@ impl RegistrySettings {
         Ok(Self { hosts, networks, mirrors: urls, hub: DOCKER_HUB_HOST.to_owned() })
     }
 
+    /// Skips an invalid insecure registry with a warning: earlier releases took any text, and a daemon must start with
+    /// the flags it had. Errors: [`ImageError::BadSetting`] for a mirror.
+    pub fn lenient(insecure: &[String], mirrors: &[String]) -> Result<Self> {
+        let mut valid = Vec::new();
+        for text in insecure {
+            match Self::parse(std::slice::from_ref(text), &[]) {
+                Ok(_) => valid.push(text.clone()),
+                Err(error) => tracing::warn!(%error, "ignoring an insecure registry"),
+            }
+        }
+        Self::parse(&valid, mirrors)
+    }
+
     /// The insecure hosts, then the insecure subnets.
     pub fn insecure(&self) -> Vec<String> {
         self.hosts.iter().cloned().chain(self.networks.iter().map(ToString::to_string)).collect()

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use node::agent::engine::LogQuery;
 use node::logs::TaskLines;
-use node::logs::merge::{Source, by_time, followed, items};
+use node::logs::merge::{Source, by_time, followed_sized, items};
 use node::manager::{Addresses, StoreFeed, Writer};
 use node::node::MemberStatus;
 use node::transport::Endpoint;
@@ -41,7 +41,8 @@ pub async fn records(
     if !follow {
         return Ok(by_time(first.into_iter().map(items).collect(), time));
     }
-    Ok(items(followed(first, gatherer.later(), time, HOLD_BACK)))
+    let bytes = |record: &Told| record.as_ref().map_or(0, |record| record.line.len());
+    Ok(items(followed_sized(first, gatherer.later(), time, bytes, HOLD_BACK)))
 }
 
 struct Gatherer {

@@ -32,6 +32,13 @@ fn insecure_registries_match_by_name_and_by_subnet() {
 }
 
 #[tokio::test]
+async fn an_invalid_insecure_registry_is_skipped_at_the_start() {
+    let insecure_registries = strings(&["reg.lan/team", "", "reg.lan:5000", "*.lan"]);
+    let (_dir, store) = quick_store(StoreOptions { insecure_registries, ..StoreOptions::default() });
+    assert_eq!(store.registry_settings().insecure(), ["reg.lan:5000", "::1/128", "127.0.0.0/8"]);
+}
+
+#[tokio::test]
 async fn mirrors_are_tried_in_order_below_their_path_and_then_the_hub() {
     let (manifest, blobs) = image().for_registry();
     let served = manifest.clone();
