@@ -258,6 +258,8 @@ fn mount(context: &mut Context<'_>, item: &Node, at: &str) -> Option<Mount> {
             mode: super::accessors::count(options, "mode").and_then(|mode| u32::try_from(mode).ok()).unwrap_or(0),
             options: Vec::new(),
         },
+        // Reported by `unsupported`.
+        "image" => return None,
         kind => {
             context.report.error(
                 item.pos,

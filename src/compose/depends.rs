@@ -11,6 +11,7 @@ use super::report::Report;
 use super::schema::{DEPENDENCY, Kind};
 use super::value::{Entry, Map, Mark, Node, Pos, Value};
 use super::{merge, networks};
+use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::model::{Dependency, DependencyCondition};
 use swarm_core::spec;
 
@@ -144,13 +145,53 @@ fn runs_for_ever(service: &Node) -> bool {
     !is_job && !stays_down
 }
 
-/// Services that wait for each other in a circle never start.
-pub(super) fn refuse_cycles(root: &Node, report: &mut Report) {
+/// Services, each with those that it does not wait for although it names them.
+pub(super) type Dropped = BTreeMap<String, BTreeSet<String>>;
+
+/// Docker ignores `depends_on`, so its stacks can have cycles. Drops the dependencies of a cycle in which none has a
+/// condition, with a warning.
+fn drop_cycles(services: &[Entry], report: &mut Report) -> Dropped {
+    let index: BTreeMap<&str, usize> = services.iter().zip(0..).map(|(entry, at)| (entry.key.as_str(), at)).collect();
+    let plain = |service: &Entry| {
+        let mut named = mapping(service.node.get("depends_on")?.clone());
+        named.as_map_mut()?.0.retain(|entry| entry.node.get("condition").is_none());
+        Some(named)
+    };
+    let named: Vec<Option<Node>> = services.iter().map(plain).collect();
+    let mut dependents = vec![Vec::new(); services.len()];
+    for (at, service) in services.iter().enumerate() {
+        let keys = named[at].iter().flat_map(Node::entries).map(|entry| entry.key.as_str());
+        for other in keys.chain(networks::lender_key(&service.node)).filter_map(|key| index.get(key)) {
+            dependents[*other].push(at);
+        }
+    }
+    let mut dropped = Dropped::new();
+    for (at, service) in services.iter().enumerate() {
+        let Some(named) = &named[at] else { continue };
+        let (mut waits, mut left) = (vec![false; services.len()], vec![at]);
+        while let Some(next) = left.pop() {
+            left.extend(dependents[next].iter().filter(|other| !std::mem::replace(&mut waits[**other], true)));
+        }
+        for entry in named.entries() {
+            if index.get(entry.key.as_str()).is_some_and(|other| waits[*other]) {
+                let message = format!("{} is not waited for, because of a dependency cycle", brief(&entry.key));
+                report.warn(entry.pos, &join(&join("services", &service.key), "depends_on"), message);
+                dropped.entry(service.key.clone()).or_default().insert(entry.key.clone());
+            }
+        }
+    }
+    dropped
+}
+
+/// Services that wait for each other in a cycle never start. A cycle that cannot be dropped is an error.
+pub(super) fn break_cycles(root: &Node, report: &mut Report) -> Dropped {
     let services = root.get("services").map_or(&[][..], Node::entries);
+    let dropped = drop_cycles(services, report);
     let of = |name: &str| -> Vec<String> {
         let Some(service) = root.get("services").and_then(|services| services.get(name)) else { return Vec::new() };
         let node = service.get("depends_on").map(|node| mapping(node.clone()));
         let named = node.iter().flat_map(Node::entries).map(|entry| entry.key.clone());
+        let named = named.filter(|other| dropped.get(name).is_none_or(|dropped| !dropped.contains(other)));
         named.chain(networks::lender_key(service).map(str::to_owned)).collect()
     };
     // Told once, at the first service of the file that is in one.
@@ -161,4 +202,5 @@ pub(super) fn refuse_cycles(root: &Node, report: &mut Report) {
         let message = format!("dependency cycle: {} -> {}", path.join(" -> "), entry.key);
         report.error(pos, &join(&join("services", &entry.key), key), message);
     }
+    dropped
 }

@@ -200,8 +200,7 @@ fn check_mount(normal: &mut Normal<'_>, mut mount: Node, here: &str) -> Option<N
     let wrong = match text("type") {
         "" => Some("type is missing; use volume, bind or tmpfs"),
         "bind" if text("source").is_empty() => Some("source, the path on the host, is missing"),
-        "bind" | "volume" | "tmpfs" | "cluster" | "npipe" => None,
-        "image" => Some("image mounts are not supported; use volume, bind or tmpfs"),
+        "bind" | "volume" | "tmpfs" | "cluster" | "npipe" | "image" => None,
         _ => Some("type must be one of volume, bind, tmpfs"),
     };
     match wrong {
@@ -213,13 +212,19 @@ fn check_mount(normal: &mut Normal<'_>, mut mount: Node, here: &str) -> Option<N
     }
 }
 
-/// Splits at colons, but not after the drive letter of a Windows path (`C:\data:C:\data`).
+/// Splits at colons, but not after the drive letter of a Windows path (`C:\data:C:\data`). With a forward slash the
+/// letter is a drive only if a second path follows (`C:/data:/data`): `v:/data:ro` names a volume.
 fn sections(text: &str) -> Vec<&str> {
     let bytes = text.as_bytes();
     let mut out = Vec::new();
     let mut start = 0;
     for (at, byte) in bytes.iter().enumerate() {
-        let drive = at == start + 1 && bytes[start].is_ascii_alphabetic() && bytes.get(at + 1) == Some(&b'\\');
+        let is_path = || match &bytes[at + 1..] {
+            [b'\\', ..] => true,
+            [b'/', rest @ ..] => start == 0 && rest.windows(2).any(|pair| pair == b":/"),
+            _ => false,
+        };
+        let drive = at == start + 1 && bytes[start].is_ascii_alphabetic() && is_path();
         if *byte == b':' && !drive {
             out.push(&text[start..at]);
             start = at + 1;

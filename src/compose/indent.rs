@@ -1,4 +1,4 @@
-//! Lines inside brackets or quotes that begin at the depth of their key, or left of it:
+//! Lines inside brackets or quotes that begin with a tab, at the depth of their key, or left of it:
 //!
 //! ```yaml
 //! command: [
@@ -64,6 +64,12 @@ fn too_far_left(text: &str, error: &ScanError) -> Option<RangeInclusive<usize>> 
     let line = error.marker().line();
     match error.info() {
         "invalid indentation" | "invalid indentation in flow construct" => Some(line..=line),
+        "tab cannot be used as indentation" => Some(line..=line),
+        // Only inside brackets, that is if the text before the line is incomplete: elsewhere indentation has a meaning.
+        "tabs disallowed within this context (block indentation)" => {
+            let start: usize = text.split_inclusive('\n').take(line.checked_sub(1)?).map(str::len).sum();
+            first_error(&text[..start]).ok()?.map(|_| line..=line)
+        }
         // Told of at the opening quote.
         "invalid indentation in quoted scalar" => {
             let rest = text.split_inclusive('\n').skip(line.checked_sub(1)?).flat_map(str::chars);

@@ -164,7 +164,7 @@ fn canonical(
     let root =
         document(files, &project::with_name(None, files, env), reader, expand, &mut report).map(|(root, _)| root);
     if let Some(root) = &root {
-        depends::refuse_cycles(root, &mut report);
+        depends::break_cycles(root, &mut report);
         for found in unsupported::find(root) {
             report.warn(
                 found.pos,

@@ -5,6 +5,8 @@
 //!
 //! Works on trees in canonical form, so both sides have the same shape.
 
+use super::interpolate::join;
+use super::report::Report;
 use super::schema::{Key, Kind, Merge};
 use super::value::{Map, Mark, Node, Value};
 
@@ -57,6 +59,18 @@ fn changes_owner(base: &Node, over: &Node) -> bool {
     match has(base, "external") {
         true => !has(over, "external") && ["file", "content", "environment", "driver"].iter().any(|key| has(over, key)),
         false => has(over, "external") && !has(base, "x-placement") && !has(base, "x-policy"),
+    }
+}
+
+/// Warns where the file `over` replaces an external volume of `base`: services would start without its data.
+pub(super) fn warn_of_other_volumes(base: &Node, over: &Node, report: &mut Report) {
+    for entry in over.get("volumes").map_or(&[][..], Node::entries) {
+        let Some(old) = base.get("volumes").and_then(|volumes| volumes.get(&entry.key)) else { continue };
+        if old.get("external").is_some() && !apart(old, &entry.node) && changes_owner(old, &entry.node) {
+            let message = "replaces the external volume of an earlier file, as with docker stack; to keep using \
+                           that volume, remove this definition";
+            report.warn(entry.pos, &join("volumes", &entry.key), message);
+        }
     }
 }
 

@@ -6,9 +6,10 @@
 
 use super::budget::{VALUE_BYTES, cost};
 use super::indent;
-use super::report::{Lookalike, NOTES_MAX, Report};
+use super::report::{Lookalike, NOTES_MAX, Report, closest};
 use super::text::lookalike;
 use super::value::{Entry, Map, Mark, Node, Pos, Value};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use saphyr_parser::{Event, Parser, ScalarStyle, Tag};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -119,7 +120,9 @@ fn lookalikes(text: &str, file: usize) -> impl Iterator<Item = (Pos, Lookalike)>
         let (before, after) = text.split_at(at);
         let ends_key = before.ends_with(':') && !before.contains(": ") && !before.contains('=');
         let is_in_key = !before.contains([':', '=']) && after.contains(": ") && !before.trim_start().contains(' ');
-        let is_syntax = before.trim_matches([' ', '-']).is_empty() || ends_key || is_in_key;
+        // An argument or a line of prose may well begin with a curly quote; a name may not.
+        let is_prose = after.starts_with(|c| ('\u{2018}'..='\u{201f}').contains(&c)) && !after.contains(['=', ':']);
+        let is_syntax = (before.trim_matches([' ', '-']).is_empty() && !is_prose) || ends_key || is_in_key;
         Some((
             Pos { file, line, column: before.chars().count() + 1 },
             Lookalike { message, is_quoted: false, is_syntax },
@@ -166,11 +169,11 @@ impl Builder<'_> {
                 self.place(self.anchors[&id].0.clone())
             }
             Event::SequenceStart(anchor, tag) => {
-                let mark = self.check_tag(tag.as_deref(), "seq", pos)?;
+                let mark = self.check_tag(tag.as_deref(), pos)?;
                 self.open(Frame { pos, anchor, mark, kind: FrameKind::List(Vec::new()) })
             }
             Event::MappingStart(anchor, tag) => {
-                let mark = self.check_tag(tag.as_deref(), "map", pos)?;
+                let mark = self.check_tag(tag.as_deref(), pos)?;
                 let kind = FrameKind::Map { entries: Vec::new(), seen: BTreeSet::new(), merges: Vec::new(), key: None };
                 self.open(Frame { pos, anchor, mark, kind })
             }
@@ -301,31 +304,48 @@ impl Builder<'_> {
         Ok(())
     }
 
-    fn check_tag(&mut self, tag: Option<&Tag>, own: &str, pos: Pos) -> Result<Mark, Stopped> {
-        match (tag, mark(tag)) {
-            (Some(tag), Mark::Plain) if !(tag.is_yaml_core_schema() && tag.suffix == own) => {
-                Err(self.stop(pos, format!("the tag {} is not supported; remove it", brief(&tag.to_string()))))
-            }
-            (Some(_) | None, mark) => Ok(mark),
+    fn check_tag(&mut self, tag: Option<&Tag>, pos: Pos) -> Result<Mark, Stopped> {
+        let mark = mark(tag);
+        if let Some(tag) = tag.filter(|tag| mark == Mark::Plain && !tag.is_yaml_core_schema()) {
+            self.ignore_tag(tag, pos)?;
         }
+        Ok(mark)
+    }
+
+    /// Docker ignores tags that it does not know. The warning leaves the tag out: it may be part of an unquoted password.
+    fn ignore_tag(&mut self, tag: &Tag, pos: Pos) -> Result<(), Stopped> {
+        if let Some(meant) = closest(&tag.suffix.to_lowercase(), ["reset", "override"].into_iter()) {
+            let tag = brief(&tag.to_string());
+            return Err(self.stop(pos, format!("the tag {tag} is not supported (did you mean !{meant}?)")));
+        }
+        self.report.warn(pos, "", "an unknown YAML tag is ignored; quote the value if the ! is part of it");
+        Ok(())
     }
 
     fn scalar(&mut self, text: &str, plain: bool, tag: Option<&Tag>, pos: Pos) -> Result<Value, Stopped> {
-        let own = || Value::Text { text: text.to_owned(), expanded: false };
-        match tag {
-            Some(tag) if tag.is_yaml_core_schema() && tag.suffix == "str" => Ok(own()),
-            Some(tag)
-                if tag.is_yaml_core_schema() && ["int", "float", "bool", "null"].contains(&tag.suffix.as_str()) =>
-            {
-                Ok(resolve(text))
-            }
+        let text = match tag {
+            None if plain => return Ok(resolve(text)),
+            Some(tag) if tag.is_yaml_core_schema() => match tag.suffix.as_str() {
+                "int" | "float" | "bool" | "null" => return Ok(resolve(text)),
+                "binary" => {
+                    let bytes = BASE64_STANDARD.decode(text.split_ascii_whitespace().collect::<String>()).ok();
+                    let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
+                    text.ok_or_else(|| self.stop(pos, "a !!binary value must be UTF-8 text in base64"))?
+                }
+                "str" | "timestamp" => text.to_owned(),
+                _ => self.ignore_tag(tag, pos).map(|()| text.to_owned())?,
+            },
             Some(tag) if tag.to_string() != "!" => {
-                Err(self.stop(pos, format!("the tag {} is not supported; remove it", brief(&tag.to_string()))))
+                self.ignore_tag(tag, pos)?;
+                // Docker would deploy `PASSWORD: !abc` with an empty password.
+                if plain && text.is_empty() {
+                    return Err(self.stop(pos, "a value that starts with ! is read as a YAML tag; quote it"));
+                }
+                text.to_owned()
             }
-            Some(_) => Ok(own()),
-            None if plain => Ok(resolve(text)),
-            None => Ok(own()),
-        }
+            Some(_) | None => text.to_owned(),
+        };
+        Ok(Value::Text { text, expanded: false })
     }
 }
 

@@ -10,7 +10,7 @@ use super::budget::cost;
 use super::include::Trail;
 use super::interpolate::{Environment, expand_tree, join};
 use super::marks;
-use super::merge::merge;
+use super::merge::{merge, warn_of_other_volumes};
 use super::normal::normal;
 use super::origin::{Origins, Surroundings};
 use super::parse;
@@ -172,6 +172,7 @@ impl<'a> Reader<'a> {
                 None => Some(root),
                 Some(base) => {
                     same_version(&base, &root, self.report);
+                    warn_of_other_volumes(&base, &root, self.report);
                     Some(merge(schema::TOP, base, root))
                 }
             };

@@ -447,13 +447,13 @@ static MOUNT_BIND: &[Key] = &[
     key("propagation", Choice(&["private", "rprivate", "shared", "rshared", "slave", "rslave"])),
     kept("create_host_path", Bool),
     ignored("selinux", Text, "ignored; SELinux labels are not changed"),
-    refused("recursive", "remove it"),
+    ignored("recursive", Anything, "ignored; mounts below the source are always included").but_fine(&["enabled"]),
 ];
 
 static MOUNT_VOLUME: &[Key] = &[
     key("nocopy", Bool),
     key("subpath", Text),
-    refused("labels", "set labels on the volume under the top-level volumes:"),
+    ignored("labels", Anything, "ignored; set labels on the volume under the top-level volumes:"),
 ];
 
 static MOUNT_TMPFS: &[Key] = &[key("size", Size), key("mode", FileMode)];

@@ -160,8 +160,10 @@ impl Normal<'_> {
 
     pub(super) fn file_mode(&mut self, node: Node, path: &str) -> Option<Node> {
         let mode = match &node.value {
-            Value::Text { text, .. } => {
-                i64::from_str_radix(text.trim_start_matches("0o"), 8).or_else(|_| text.parse()).ok()
+            Value::Text { text, expanded } => {
+                // Docker reads a variable as decimal. Anything else that is not octal is a typing error.
+                let decimal = || text.parse().ok().filter(|_| *expanded && !text.starts_with('0'));
+                i64::from_str_radix(text.trim_start_matches("0o"), 8).ok().or_else(decimal)
             }
             Value::Null | Value::Bool(_) | Value::Int(_) | Value::Float(_) | Value::List(_) | Value::Map(_) => {
                 node.as_int()

@@ -167,7 +167,12 @@ pub(crate) fn build(
     }
     let mut services: Vec<StackService> = declared.iter().map(|entry| service::service(&mut context, entry)).collect();
     networks::link(&mut context, &mut services);
-    depends::refuse_cycles(root, context.report);
+    let dropped = depends::break_cycles(root, context.report);
+    for (entry, service) in declared.iter().zip(&mut services) {
+        let Some(dropped) = dropped.get(&entry.key) else { continue };
+        let dropped: BTreeSet<String> = dropped.iter().map(|key| format!("{name}_{key}")).collect();
+        service.spec.depends_on.retain(|dependency| !dropped.contains(&dependency.service));
+    }
     for found in unsupported::find(root) {
         context.report.error(found.pos, &found.path, format!("not supported: {}", found.instead));
     }

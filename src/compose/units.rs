@@ -5,10 +5,11 @@ pub(crate) use swarm_core::units::{format_duration as duration_text, parse_durat
 
 /// `64m`, `1.5g`, `1024`, `1e3`, `10kb`, `1GiB`: powers of 1024, not negative, rounded down.
 pub(crate) fn bytes(text: &str) -> Option<i64> {
-    parse_size(text).or_else(|| {
-        let number = text.trim_end_matches(char::is_alphabetic);
-        parse_size(&format!("{}{}", number.trim_end().parse::<f64>().ok()?, &text[number.len()..]))
-    })
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let value = number.trim_end().parse::<f64>().ok();
+    let size = parse_size(text).or_else(|| parse_size(&format!("{}{}", value?, &text[number.len()..])))?;
+    // `0.5` lacks its unit; rounded down, it would mean no limit.
+    (size > 0 || value.is_none_or(|value| value == 0.0)).then_some(size)
 }
 
 /// `0.5`, `1/2`, `2`: thousand-millionths of a processor.

@@ -23,6 +23,12 @@ pub(crate) fn find(root: &Node) -> Vec<Unserved> {
         {
             found.push(Unserved { pos: node.pos, path: join(&path, "network_mode"), instead });
         }
+        for (index, mount) in entry.node.get("volumes").map_or(&[][..], Node::items).iter().enumerate() {
+            if mount.get("type").and_then(Node::as_text) == Some("image") {
+                let instead = "a service cannot mount an image; use volume, bind or tmpfs";
+                found.push(Unserved { pos: mount.pos, path: format!("{path}.volumes[{index}]"), instead });
+            }
+        }
         if let Some(node) = entry.node.get("external_links").filter(|node| !node.is_zero()) {
             let instead = "put both services on one network, declared as external, and use networks.*.aliases";
             found.push(Unserved { pos: node.pos, path: join(&path, "external_links"), instead });

@@ -9,8 +9,9 @@ pub(crate) fn split(text: &str) -> Result<Vec<String>, &'static str> {
     split_as(text, false)
 }
 
-/// Splits a command as `docker stack` does. Unlike in [`split`], a backslash escapes any character, also in `"…"`, an
-/// escaped line break stays, and a `#` that begins a word comments out the rest of its line.
+/// Splits a command as `docker stack` does. Unlike in [`split`], a backslash escapes any character, also in `"…"`, and
+/// a `#` that begins a word comments out the rest of its line. An escaped line break still joins two lines: Docker passes
+/// it on as an argument, which breaks commands that work here.
 pub(crate) fn split_like_docker(text: &str) -> Result<Vec<String>, &'static str> {
     split_as(text, true)
 }
@@ -38,7 +39,7 @@ fn split_as(text: &str, docker: bool) -> Result<Vec<String>, &'static str> {
             '"' => double_quoted(&mut chars, word.get_or_insert_default(), docker)?,
             '#' if docker && word.is_none() => _ = chars.find(|c| *c == '\n'),
             '\\' => match chars.next() {
-                Some('\n') if !docker => {}
+                Some('\n') => {}
                 Some(c) => word.get_or_insert_default().push(c),
                 None => return Err("it ends in a backslash"),
             },
@@ -54,8 +55,8 @@ fn double_quoted(chars: &mut std::str::Chars<'_>, word: &mut String, docker: boo
         match chars.next() {
             Some('"') => return Ok(()),
             Some('\\') => match chars.next() {
-                Some(c) if docker => word.push(c),
                 Some('\n') => {}
+                Some(c) if docker => word.push(c),
                 Some(c @ ('$' | '"' | '\\' | '`')) => word.push(c),
                 Some(c) => word.extend(['\\', c]),
                 None => return Err("unterminated \""),

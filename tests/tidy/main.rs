@@ -70,7 +70,7 @@ const IMPORTS: [Imports; 12] = [
         ]),
     },
     Imports { name: "fsutil", ours: &[], never: &[], only: Some(&[]) },
-    Imports { name: "compose", ours: &["core"], never: &[], only: Some(&["thiserror", "saphyr-parser"]) },
+    Imports { name: "compose", ours: &["core"], never: &[], only: Some(&["base64", "thiserror", "saphyr-parser"]) },
     Imports {
         name: "wire",
         ours: &["core"],

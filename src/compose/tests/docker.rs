@@ -15,6 +15,8 @@ fn what_docker_reads_has_the_same_meaning() {
         ("command: 'a \"\\b\" #c'", "command: [a, b]"),
         ("environment: [FROM_CALLER=]", "environment: [FROM_CALLER=called]"),
         ("environment: {A: '${N:-$2a$b}', B: '$(x) $HOME'}", "environment: {A: $$2a$$b, B: (x) /home/me}"),
+        ("environment: !a {A: !b 010, B: !!binary aGk=}", "environment: {A: '010', B: hi}"),
+        ("volumes: [{type: bind, source: /a, target: /b, bind: {recursive: enabled}}]", "volumes: ['/a:/b']"),
         ("restart: always\ndeploy: {mode: global-job}", "deploy: {mode: global-job}"),
     ] {
         assert_eq!(loaded(&[&service(odd)]).stack, loaded(&[&service(plain)]).stack, "{odd}");
@@ -60,4 +62,64 @@ fn errors_name_keys_and_not_api_fields() {
     let explained = places.explain("failed to update service shop_web: EndpointSpec.Ports[0].PublishedPort: in use");
     assert_eq!(explained.unwrap(), "failed to update service shop_web: stack.yml:4:12: services.web.ports: in use");
     assert_eq!(places.explain("stack shop changed during this deploy: it was removed"), None);
+}
+
+#[test]
+fn continuation_lines_may_start_with_a_tab_or_follow_a_backslash() {
+    let with = |lines: &str| service("") + "    " + lines;
+    let plain = loaded(&[&service("command: [a, b]")]).stack;
+    for odd in ["command: [\n\t'a',\n  \tb\n    ]", "command: 'a\n\tb'", "command: |\n      a \\\n      b"] {
+        assert_eq!(loaded(&[&with(odd)]).stack, plain, "{odd}");
+    }
+    assert!(errors(&with("labels:\n\tuser: a"))[0].contains("tabs disallowed"));
+}
+
+#[test]
+fn a_drive_letter_is_told_from_a_volume_with_a_short_name() {
+    let text = canonical(&[&service("volumes: ['C:/a:/b:ro', 'v:/c:ro']")]);
+    let words = text.split_whitespace().collect::<Vec<_>>().join(" ").replace('"', "");
+    assert!(words.contains("bind source: C:/a target: /b") && words.contains("volume source: v target: /c"), "{text}");
+}
+
+#[test]
+fn what_has_no_effect_warns_and_what_would_be_lost_is_an_error() {
+    for (lines, words) in [
+        ("user: !hunter2 a", "tag is ignored"),
+        ("volumes: [{type: bind, source: /a, target: /b, bind: {recursive: disabled}}]", "recursive: ignored"),
+        ("volumes: [{type: volume, target: /b, volume: {labels: {a: b}}}]", "labels: ignored"),
+    ] {
+        let said = warnings(&service(lines));
+        assert!(said[0].contains(words) && !said[0].contains("hunter2"), "{said:?}");
+    }
+    let image = "volumes: [{type: image, source: a, target: /b}]";
+    assert!(canonical(&[&service(image)]).contains("type: image"));
+    for (lines, words) in [
+        (image, "cannot mount an image"),
+        ("user: !hunter2", "quote it"),
+        ("user: !!binary /w==", "UTF-8"),
+        ("mem_limit: '0.5'", "mem_limit"),
+        ("secrets: [{source: s, mode: '0448'}]", "file mode"),
+    ] {
+        let said = errors(&service(lines));
+        assert!(said[0].contains(words) && !said[0].contains("hunter2"), "{said:?}");
+    }
+}
+
+#[test]
+fn only_the_dependencies_of_a_cycle_are_dropped() {
+    let others = "  db: {image: a, depends_on: [web]}\n  cache: {image: a, depends_on: [cache]}\n";
+    let Loaded { stack, warnings, .. } = loaded(&[&(service("depends_on: [db, cache]") + others)]);
+    let left = stack.services.iter().flat_map(|service| &service.spec.depends_on);
+    assert_eq!(left.map(|dependency| dependency.service.as_str()).collect::<Vec<_>>(), ["shop_cache"]);
+    assert_eq!(warnings.len(), 3, "{warnings:?}");
+}
+
+#[test]
+fn replacing_an_external_volume_in_a_later_file_warns() {
+    let file = |keys: &str| service("volumes: ['data:/data']") + &format!("volumes: {{data: {{{keys}}}}}");
+    let (external, own) = (file("external: true, name: prod"), file("driver: local"));
+    let replaced = loaded(&[&external, &own]);
+    assert_eq!(replaced.stack, loaded(&[&own]).stack);
+    assert!(replaced.warnings[0].to_string().contains("volumes.data: replaces the external volume"));
+    assert!(loaded(&[&own, &external]).warnings.is_empty());
 }

@@ -102,7 +102,8 @@ fn what_docker_drops_and_a_service_needs_is_printed_with_a_warning_and_not_deplo
 
 #[test]
 fn services_that_wait_for_each_other_are_not_printed_either() {
-    let text = format!("{}  db: {{image: db, depends_on: [web]}}\n", service("depends_on: [db]"));
+    let web = service("depends_on: {db: {condition: service_healthy}}");
+    let text = web + "  db: {image: db, depends_on: {web: {condition: service_healthy}}}\n";
     let said = config(&sources(&[&text]), &environment(), &memory()).expect_err("a circle");
     assert!(said[0].to_string().ends_with("dependency cycle: web -> db -> web"), "{said:?}");
 }
@@ -123,7 +124,7 @@ fn what_a_dependency_cannot_do_is_said() {
     }
     let said = errors(&with("{db: {condition: healthy}}", ""));
     assert!(said[0].contains("services.web.depends_on.db.condition: must be one of service_started,"), "{said:?}");
-    let said = errors(&with("[db]", ", depends_on: [web]"));
+    let said = errors(&with(completed, ", depends_on: {web: {condition: service_healthy}}"));
     assert_eq!(said.len(), 1, "{said:?}");
     assert!(said[0].ends_with("depends_on: dependency cycle: web -> db -> web"), "{said:?}");
 }

@@ -8,7 +8,8 @@ const HEAD: &str = "\
 <!-- Generated from src/compose/schema.rs: REGENERATE=1 cargo test -p compose reference -->
 
 Every key that `swarm stack deploy` and `swarm stack config` know. See [Deploying stacks](stacks.md) for merging,
-variables and examples. An unknown key is an error, unless its name starts with `x-`: those are skipped.
+variables and examples. An unknown key is an error, unless its name starts with `x-`. Those are ignored, with a
+warning if they resemble one of the extensions below or are at the wrong level.
 ";
 
 /// Paths are relative to a service, unless they start with `<volume>` or `<network>`.

@@ -51,6 +51,8 @@ fn pasted_characters_are_named_with_their_line() {
         let found = errors(&service(lines));
         assert!(found.iter().any(|error| error.starts_with("stack.yml:5:") && error.contains(cause)), "{found:?}");
     }
+    assert!(errors(&service("environment:\n  - \u{201c}A=b\u{201d}"))[0].contains("curly quote"));
+    assert!(warnings(&service("command:\n  - \u{201e}hallo\u{201c}"))[0].contains("curly quote"));
     assert!(warnings(&service("user: \u{201c}a\u{201d}"))[0].starts_with("stack.yml:4:11: a curly quote"));
     assert_eq!(warnings(&service("user: 'a\u{a0}b' # c\u{a0}d\nlabels:\n  a: |\n    x\n    \u{a0}y")), [""; 0]);
     let dotenv = [SourceFile { name: ".env".to_owned(), text: "A=1\n\u{200b}B=2".to_owned() }];

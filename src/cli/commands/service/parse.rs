@@ -285,6 +285,11 @@ pub fn host(text: &str) -> Result<String> {
 
 /// Variables of a file: `KEY=VALUE` lines; a line `KEY` takes the value of this process, if there is one.
 pub fn env_file(path: &Path) -> Result<Vec<String>> {
+    Ok(pair_lines(path)?.iter().flat_map(|line| variable(line)).collect())
+}
+
+/// The `KEY=VALUE` and `KEY` lines of a file of variables or labels.
+pub fn pair_lines(path: &Path) -> Result<Vec<String>> {
     let bytes = std::fs::read(path).map_err(|error| CliError::file("read", path, &error))?;
     let text =
         compose::decode(&bytes).map_err(|why| CliError::usage(format!("cannot read {}: {why}", path.display())))?;
@@ -300,9 +305,11 @@ pub fn env_file(path: &Path) -> Result<Vec<String>> {
             eprintln!("warning: {message}");
         }
         if key.is_empty() || key.contains(char::is_whitespace) {
-            return Err(CliError::usage(format!("{}: \"{line}\" is not KEY=VALUE", path.display())));
+            // The line is not shown: its value may be a secret.
+            let why = "expected KEY=VALUE, with no whitespace in the key";
+            return Err(CliError::usage(format!("{}:{number}: {why}", path.display())));
         }
-        out.extend(variable(line));
+        out.push(line.to_owned());
     }
     Ok(out)
 }
@@ -392,6 +399,16 @@ mod tests {
         ] {
             assert!(mount(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn files_of_pairs_are_decoded_and_errors_hide_values() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, "\u{feff}# c\ra=1\rb\r").expect("written");
+        assert_eq!(pair_lines(file.path()).unwrap_or_default(), ["a=1", "b"]);
+        std::fs::write(&file, "a=1\nb =hunter2\n").expect("written");
+        let error = pair_lines(file.path()).expect_err("a space in a key").to_string();
+        assert!(error.contains(":2: ") && !error.contains("hunter2"), "{error}");
     }
 
     #[test]

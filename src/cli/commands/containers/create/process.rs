@@ -123,9 +123,7 @@ impl ProgramOptions {
     fn labels(&self) -> Result<Value> {
         let mut words = Vec::new();
         for file in &self.label_file {
-            let text = std::fs::read_to_string(file).map_err(|error| CliError::file("read", file, &error))?;
-            let lines = text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#'));
-            words.extend(lines.map(str::to_owned));
+            words.extend(parse::pair_lines(file)?);
         }
         words.extend(self.labels.iter().cloned());
         if let Some(wrong) = words.iter().find(|word| {
