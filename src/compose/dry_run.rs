@@ -12,7 +12,7 @@ use super::value::{Entry, Node, Pos, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use swarm_core::control::{Refusal, create_config, create_network, create_secret, create_service, predefined_networks};
-use swarm_core::model::{ConfigSpec, NetworkDriver, NetworkSpec, SecretSpec};
+use swarm_core::model::{ConfigSpec, InterfaceConfig, NetworkDriver, NetworkSpec, SecretSpec};
 use swarm_core::store::{Change, Object, Store, Txn, View};
 use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, ServiceId, WallTime};
 
@@ -157,6 +157,19 @@ impl Rehearsal<'_, '_> {
                 places.get(&service.spec.name).cloned().unwrap_or((self.context.root.pos, "services".to_owned()));
             match service.resolve(&Names(self.store.view())) {
                 Ok(mut spec) => {
+                    let key = place.1.strip_prefix("services.").unwrap_or_default();
+                    if let Some(entry) = self.context.root.get("services").and_then(|all| all.as_map()?.entry(key)) {
+                        let mut warnings = swarm_core::spec::ignored_in_service(&spec);
+                        for (at, to) in spec.task.networks.iter().enumerate() {
+                            let interface = InterfaceConfig::of_options(&to.driver_options);
+                            warnings
+                                .extend(interface.warnings().map(|text| format!("TaskTemplate.Networks[{at}].{text}")));
+                        }
+                        for warning in warnings {
+                            let (pos, path, message) = locate("services", entry, &warning);
+                            self.context.report.warn(pos, &path, message);
+                        }
+                    }
                     let id = ServiceId(self.id());
                     let view = self.store.view();
                     let alone = swarm_core::spec::service(&spec);

@@ -9,6 +9,7 @@ use super::parse::brief;
 use super::stack::{Attachment, StackService};
 use super::value::{Entry, Node};
 use std::net::{Ipv4Addr, Ipv6Addr};
+use swarm_core::model::{IFNAME_OPTION, MAC_OPTION};
 
 /// Networks that every node has for itself: nobody is found there by a name.
 const OF_NODES: [&str; 3] = ["host", "none", "bridge"];
@@ -96,7 +97,11 @@ fn attachment(context: &mut Context<'_>, key: &str, node: Option<&Node>, service
     let address = parsed::<Ipv4Addr>(context, address, &join(at, "ipv4_address"), "an IPv4 address");
     let address6 = node.and_then(|node| node.get("ipv6_address"));
     let address6 = parsed::<Ipv6Addr>(context, address6, &join(at, "ipv6_address"), "an IPv6 address");
-    let driver_options = pairs(node.and_then(|node| node.get("driver_opts")));
+    let mut driver_options = pairs(node.and_then(|node| node.get("driver_opts")));
+    for (key, option) in [("interface_name", IFNAME_OPTION), ("mac_address", MAC_OPTION)] {
+        let value = node.and_then(|node| node.get(key)?.as_text()).filter(|value| !value.is_empty());
+        driver_options.extend(value.map(|value| (option.to_owned(), value.to_owned())));
+    }
     Attachment {
         network,
         aliases,

@@ -204,7 +204,7 @@ pub(crate) static SERVICE: &[Key] = &[
     key("labels", Pairs { nulls: false }),
     key("links", Texts),
     merged("logging", Object(LOGGING), Merge::Logging),
-    ignored("mac_address", Text, "ignored; MAC addresses are assigned by the network"),
+    ignored("mac_address", Text, "ignored; set mac_address under one of the service's networks"),
     key("mem_limit", Bytes),
     key("mem_reservation", Bytes),
     key("network_mode", Text),
@@ -404,13 +404,13 @@ static PREFERENCE: &[Key] = &[key("spread", Text)];
 pub(crate) static ATTACHMENT: &[Key] = &[
     merged("aliases", Texts, Merge::Replace),
     key("driver_opts", Options),
+    key("interface_name", Text),
     key("ipv4_address", Text),
     key("ipv6_address", Text),
+    key("mac_address", Text),
     refused("x-policy", "set it on the service, or on the network's top-level definition"),
     refused("gw_priority", "remove it"),
-    refused("interface_name", "remove it"),
     refused("link_local_ips", "remove it"),
-    refused("mac_address", "remove it"),
     refused("priority", "remove it"),
 ];
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use swarm_core::fabric::{FabricNetwork, Offloads};
-use swarm_core::model::{DnsConfig, Family, PortConfig, Subnet, TaskAttachment};
+use swarm_core::model::{DnsConfig, Family, InterfaceConfig, PortConfig, Subnet, TaskAttachment};
 use swarm_core::{NetworkId, NodeId, Sensitive};
 
 pub use swarm_core::fabric::PORT_DEFAULT;
@@ -64,6 +64,9 @@ pub struct AttachSpec {
     /// What it is found by on its networks beside what the node's state says: for containers that no manager knows of.
     #[serde(default)]
     pub names: BTreeMap<NetworkId, Vec<String>>,
+    /// The settings of those interfaces that have any.
+    #[serde(default)]
+    pub interfaces: BTreeMap<NetworkId, InterfaceConfig>,
 }
 
 /// What a task gets.

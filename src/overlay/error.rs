@@ -119,6 +119,9 @@ pub enum FabricError {
     /// An extra host that is to lead to the node, for a task that has no way there.
     #[error("extra host {0} maps to host-gateway, but all of the task's networks are internal")]
     NoHostGateway(String),
+    /// Two networks of a container would have the same interface name.
+    #[error("the container already has an interface {0}: use another interface name")]
+    InterfaceNameTaken(String),
     /// All link addresses of this host are taken.
     #[error("no free address left in {0} for this node's uplinks")]
     NoLinkAddress(String),

@@ -6,15 +6,18 @@ use crate::files::save_json;
 use crate::names::Names;
 use crate::plan::entrances;
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::IpAddr;
 use std::path::Path;
 use swarm_core::NetworkId;
-use swarm_core::model::{Family, HOST_GATEWAY};
+use swarm_core::model::{Family, HOST_GATEWAY, InterfaceConfig, mac_address};
 
 /// Characters of an attachment's id.
 const ID_CHARACTERS_MAX: usize = 64;
+/// The first number of links that have a name of their own. As with Docker, they leave `eth0` to the others.
+const NAMED_LINKS_FROM: usize = 1000;
 
 /// One attachment, as kept in a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,9 +39,19 @@ pub(crate) struct Leg {
     pub addrs: Vec<IpAddr>,
     /// The families whose way out leads through it.
     pub default: Vec<Family>,
+    pub interface: InterfaceConfig,
 }
 
 impl Leg {
+    /// The interface's name in the container.
+    pub fn name(&self) -> String {
+        self.interface.name().map_or_else(|| format!("eth{}", self.number), str::to_owned)
+    }
+
+    pub fn mac(&self) -> Option<[u8; 6]> {
+        self.interface.mac().or(self.addrs.first().copied().map(mac_address))
+    }
+
     /// Whether both are the same place on the same network.
     pub fn is(&self, other: &Self) -> bool {
         (self.net.id, &self.addrs) == (other.net.id, &other.addrs)
@@ -58,7 +71,7 @@ impl Record {
     /// Checks what came from outside.
     ///
     /// # Errors
-    /// `BadId`, `UnknownNetwork`, `Unpublishable`, `NoWayOut`, `NoHostGateway`.
+    /// `BadId`, `UnknownNetwork`, `Unpublishable`, `NoWayOut`, `NoHostGateway`, `InterfaceNameTaken`.
     pub fn new(id: &str, spec: AttachSpec) -> Result<Self> {
         let fits = (1..=ID_CHARACTERS_MAX).contains(&id.len())
             && id.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b));
@@ -78,7 +91,7 @@ impl Record {
         if let Some(names) = to_host.filter(|_| !has_way(Family::V4)) {
             return Err(FabricError::NoHostGateway(names.trim().into()));
         }
-        Ok(record)
+        record.numbered(&[])
     }
 
     /// The same container with another spec: what stays keeps its link, and what comes gets the lowest free number.
@@ -86,23 +99,34 @@ impl Record {
     /// # Errors
     /// As [`Self::new`].
     pub fn changed(&self, spec: AttachSpec) -> Result<Self> {
-        let mut new = Self::new(&self.id, spec)?;
-        let old = self.legs()?;
+        Self::new(&self.id, spec)?.numbered(&self.legs()?)
+    }
+
+    /// Numbers the links. Those among `old` keep their numbers.
+    fn numbered(mut self, old: &[Leg]) -> Result<Self> {
         let kept = |leg: &Leg| old.iter().find(|old| old.is(leg)).map(|old| old.number);
-        let legs = new.legs()?;
-        let mut used: BTreeSet<usize> = legs.iter().filter_map(kept).collect();
-        for leg in &legs {
-            let number = kept(leg).or_else(|| (0..).find(|number| !used.contains(number))).unwrap_or_default();
-            used.insert(number);
-            new.links.push(number);
+        let legs = self.legs()?;
+        let asked = |leg: &Leg| leg.interface.name()?.strip_prefix("eth")?.parse::<usize>().ok();
+        let mut used: BTreeSet<usize> = legs.iter().flat_map(|leg| [kept(leg), asked(leg)]).flatten().collect();
+        self.links.clear();
+        let mut names = BTreeSet::new();
+        for mut leg in legs {
+            let first = if leg.interface.name().is_some() { NAMED_LINKS_FROM } else { 0 };
+            leg.number = kept(&leg).or_else(|| (first..).find(|number| !used.contains(number))).unwrap_or_default();
+            used.insert(leg.number);
+            self.links.push(leg.number);
+            if !names.insert(leg.name()) {
+                return Err(FabricError::InterfaceNameTaken(leg.name()));
+            }
         }
-        Ok(new)
+        Ok(self)
     }
 
     /// The links, in order. The way out is through the network of published ports if the task is on
     /// it (so that whatever a task sends to a client of a published port leaves by the link it came
-    /// in, UDP servers without a bound address included), else through the first network that is
-    /// not internal; for the same reason not through a macvlan if it has ports of the host.
+    /// in, UDP servers without a bound address included), else through the first network of the
+    /// highest gateway priority that is not internal; for the same reason not through a macvlan if it
+    /// has ports of the host.
     pub fn legs(&self) -> Result<Vec<Leg>> {
         let mut legs = Vec::new();
         for (place, attachment) in self.spec.attachments.iter().enumerate() {
@@ -112,12 +136,15 @@ impl Record {
             };
             let (net, number) =
                 (Net::new(attachment.network, network), self.links.get(place).copied().unwrap_or(place));
-            legs.push(Leg { net, number, addrs: attachment.addrs().collect(), default: Vec::new() });
+            let interface = self.spec.interfaces.get(&attachment.network).cloned().unwrap_or_default();
+            legs.push(Leg { net, number, addrs: attachment.addrs().collect(), default: Vec::new(), interface });
         }
         for family in Family::BOTH {
             let ways = legs.iter_mut().filter(|leg| leg.net.has_way_out() && leg.addr(family).is_some());
             let has_ports = !self.spec.host_ports.is_empty();
-            if let Some(way) = ways.min_by_key(|leg| (!leg.net.ingress, has_ports && leg.net.parent.is_some())) {
+            if let Some(way) = ways.min_by_key(|leg| {
+                (!leg.net.ingress, has_ports && leg.net.parent.is_some(), Reverse(leg.interface.gateway_priority))
+            }) {
                 way.default.push(family);
             }
         }
@@ -210,6 +237,23 @@ mod tests {
         assert_eq!(numbers(&record), [1]);
         let record = record.changed(spec(&[(2, false, false), (3, false, false), (4, true, false)])).expect("valid");
         assert_eq!(numbers(&record), [1, 0, 2]);
+    }
+
+    #[test]
+    fn interface_names_never_collide_and_the_highest_priority_has_the_default_route() {
+        let named = |count: usize, id: u128, name: &str| {
+            let options = [(swarm_core::model::IFNAME_OPTION.to_owned(), name.to_owned())].into();
+            let interface = InterfaceConfig { gateway_priority: 1, ..InterfaceConfig::of_options(&options) };
+            let networks = [(1, false, false), (2, false, false), (3, false, false)];
+            AttachSpec { interfaces: [(NetworkId(id), interface)].into(), ..spec(&networks[..count]) }
+        };
+        let legs = |spec| Record::new("t", spec).expect("valid").legs().expect("valid");
+        let names = |spec| legs(spec).iter().map(Leg::name).collect::<Vec<_>>();
+        assert_eq!(names(named(3, 1, "lan")), ["lan", "eth0", "eth1"]);
+        assert_eq!(names(named(3, 3, "eth0")), ["eth1", "eth2", "eth0"]);
+        assert_eq!(legs(named(3, 2, "lan")).iter().position(|leg| !leg.default.is_empty()), Some(1));
+        let running = Record::new("t", spec(&[(1, false, false)])).expect("valid");
+        assert!(matches!(running.changed(named(2, 2, "eth0")), Err(FabricError::InterfaceNameTaken(_))));
     }
 
     #[test]

@@ -83,6 +83,8 @@ pub struct ContainerRecord {
 pub struct HostSettings {
     /// `default`, `host`, `none`.
     pub network_mode: String,
+    /// Legacy links: `/NAME:/OWN_NAME/ALIAS`.
+    pub links: Vec<String>,
     /// Bytes of one file of the log, and how many files.
     pub log_bytes_max: u64,
     pub log_files_max: u32,
@@ -193,6 +195,7 @@ pub struct ContainerNetwork {
     pub aliases: Vec<String>,
     /// On a network with both families: its address of IPv6, and the subnet of that.
     pub addr6: Option<(IpAddr, Subnet)>,
+    pub interface: model::InterfaceConfig,
 }
 
 impl ContainerNetwork {

@@ -188,7 +188,7 @@ fn containers_on(network: &Network, containers: &[ContainerRecord]) -> Value {
         });
         let written = json!({
             "Name": container.name, "EndpointID": write_endpoint_id(&container.id, place),
-            "MacAddress": write_mac(place.addr), "IPv4Address": v4, "IPv6Address": v6,
+            "MacAddress": write_mac(place), "IPv4Address": v4, "IPv6Address": v6,
         });
         Some((container.id.clone(), written))
     });

@@ -5,12 +5,18 @@ use super::object::Object;
 use crate::backend::ContainerNetwork;
 use crate::server::error::ApiError;
 use std::net::IpAddr;
-use swarm_core::model::{Family, NetworkWish, mac_address};
+use swarm_core::model::{Family, InterfaceConfig, NetworkWish, mac_address, parse_mac};
 
 type Read<T> = Result<T, ApiError>;
 
-/// The network of the mode first, then the others by name. Clients name the mode's once more.
-pub(super) fn read_networks(networking: Option<Object>, mode: &str) -> Read<Vec<NetworkWish>> {
+/// The network of the mode first, then the others by name. Clients name the mode's once more. `mac` is the
+/// container-wide `MacAddress` of older clients, which belongs to the first.
+pub(super) fn read_networks(
+    networking: Option<Object>,
+    mode: &str,
+    mac: String,
+    warnings: &mut Vec<String>,
+) -> Read<Vec<NetworkWish>> {
     let is_alone = matches!(mode, "host" | "none") || mode.starts_with("container:");
     let plain = |name: &str| if name == "default" { "bridge".to_owned() } else { name.to_owned() };
     let mut wishes = vec![NetworkWish { network: plain(mode), ..NetworkWish::default() }];
@@ -33,7 +39,27 @@ pub(super) fn read_networks(networking: Option<Object>, mode: &str) -> Read<Vec<
     if is_alone && wishes.len() > 1 {
         return Err(ApiError::bad(format!("network {mode} cannot be combined with other networks")));
     }
-    Ok(if is_alone { Vec::new() } else { wishes })
+    let first = &mut wishes[0].interface;
+    if first.mac_address.is_empty() {
+        first.mac_address = mac;
+    } else if !mac.is_empty() && parse_mac(&mac) != first.mac() {
+        return Err(ApiError::bad(
+            "the container-wide MAC address must match the endpoint-specific MAC address for the main network, or be left \
+             empty",
+        ));
+    }
+    let checked = InterfaceConfig::check_all(wishes.iter().map(|wish| &wish.interface));
+    checked.map_err(|(_, error)| ApiError::bad(error.to_string()))?;
+    if is_alone {
+        if wishes[0].interface != InterfaceConfig::default() {
+            warnings.push(format!("MAC address and endpoint options are discarded when using {mode} network mode"));
+        }
+        return Ok(Vec::new());
+    }
+    for NetworkWish { network, interface, .. } in &wishes {
+        warnings.extend(interface.warnings().map(|warning| format!("network {network}: {warning}")));
+    }
+    Ok(wishes)
 }
 
 /// What is only told of a container's place, and comes back from clients that make it anew.
@@ -42,17 +68,19 @@ const TOLD: [&str; 7] =
 
 /// API `EndpointSettings`: what a container asks of a network.
 pub fn read_endpoint(network: String, mut endpoint: Object) -> Read<NetworkWish> {
-    let told = endpoint
-        .string("IPAddress")?
-        .parse()
-        .or(endpoint.string("GlobalIPv6Address")?.parse())
-        .map(write_mac)
-        .unwrap_or_default();
-    let mac = endpoint.string("MacAddress")?;
-    if !mac.is_empty() && mac != told {
-        let path = endpoint.path("MacAddress");
-        return Err(ApiError::bad(format!("{path} is not supported: it is derived from the IP address; remove it")));
+    let old: Option<IpAddr> =
+        endpoint.string("IPAddress")?.parse().or(endpoint.string("GlobalIPv6Address")?.parse()).ok();
+    let mut interface = InterfaceConfig {
+        mac_address: endpoint.string("MacAddress")?,
+        driver_options: endpoint.map("DriverOpts")?,
+        links: endpoint.strings("Links")?,
+        gateway_priority: endpoint.i64("GwPriority")?,
+    };
+    // Clients that recreate a container send back the address that was derived for the old one.
+    if old.is_some_and(|old| parse_mac(&interface.mac_address) == Some(mac_address(old))) {
+        interface.mac_address.clear();
     }
+    interface.check().map_err(|error| ApiError::bad(error.to_string()))?;
     TOLD.into_iter().try_for_each(|name| endpoint.take(name).map(drop))?;
     let aliases = endpoint.strings("Aliases")?;
     let [address, address6] = read_asked(&mut endpoint)?;
@@ -60,7 +88,7 @@ pub fn read_endpoint(network: String, mut endpoint: Object) -> Read<NetworkWish>
     if network == "bridge" && !aliases.is_empty() {
         return Err(ApiError::bad("network-scoped aliases are only supported for user-defined networks"));
     }
-    Ok(NetworkWish { network, aliases, address, address6 })
+    Ok(NetworkWish { network, aliases, address, address6, interface })
 }
 
 fn address_field(family: Family) -> &'static str {
@@ -90,9 +118,10 @@ pub fn write_asked(asked: impl Iterator<Item = IpAddr>) -> Option<Fields> {
     (!fields.is_empty()).then_some(fields)
 }
 
-/// API `MacAddress` of the link that has `addr`; empty where there is none.
-pub fn write_mac(addr: IpAddr) -> String {
-    if addr.is_unspecified() { String::new() } else { mac_address(addr).map(|byte| format!("{byte:02x}")).join(":") }
+/// API `MacAddress`: the one that was asked for, or that of the IP address; empty where there is neither.
+pub fn write_mac(place: &ContainerNetwork) -> String {
+    let derived = (!place.addr.is_unspecified()).then(|| mac_address(place.addr));
+    place.interface.mac().or(derived).map(|mac| mac.map(|byte| format!("{byte:02x}")).join(":")).unwrap_or_default()
 }
 
 /// API `EndpointID`: of one container on one network, while it has an address there.

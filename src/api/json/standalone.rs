@@ -17,7 +17,7 @@ use super::fields::says_nothing;
 use super::object::Object;
 use crate::server::error::ApiError;
 use access::{check_access, read_access, read_cgroup_parent, read_device_requests, read_log, read_security};
-use joined::{check_shared_network, read_other, read_volumes_from};
+use joined::{check_shared_network, read_links, read_other, read_volumes_from};
 use mounts::{read_bind, read_tmpfs, volume};
 use ports::read_ports;
 use serde_json::Value;
@@ -44,6 +44,7 @@ pub fn read_standalone(mut config: Object) -> Read<(StandaloneSpec, Vec<String>)
     };
     spec.declared = names(&mut config, "Volumes")?;
     let no_network = config.bool("NetworkDisabled")?;
+    let mac = config.string("MacAddress")?;
     config.word("Runtime", &RUNTIMES)?; // Where some clients put it.
     // Docker's clients for Windows send it, and it says nothing elsewhere.
     config.take("ArgsEscaped")?;
@@ -57,7 +58,8 @@ pub fn read_standalone(mut config: Object) -> Read<(StandaloneSpec, Vec<String>)
     if no_network {
         spec.network_mode = "none".to_owned();
     }
-    spec.networks = read_networks(networking, &spec.network_mode)?;
+    spec.networks = read_networks(networking, &spec.network_mode, mac, &mut warnings)?;
+    spec.links = read_links(&mut host, &spec, &mut warnings)?;
     host.finish()?;
     check_shared_network(&spec)?;
     let publishes = !(spec.ports.is_empty() && spec.port_ranges.is_empty());
@@ -84,11 +86,16 @@ fn read_program(config: &mut Object) -> Read<ContainerSpec> {
         tty: config.bool("Tty")?,
         open_stdin: config.bool("OpenStdin")?,
         stop_signal: config.string("StopSignal")?,
-        stop_grace_period: config.opt_u64("StopTimeout")?.map(std::time::Duration::from_secs),
+        stop_grace_period: config
+            .opt_i64("StopTimeout")?
+            .map(|s| std::time::Duration::from_secs(u64::try_from(s).unwrap_or(NO_STOP_TIMEOUT_S))),
         health_check: read_health(config)?,
         ..ContainerSpec::default()
     })
 }
+
+/// What a negative `StopTimeout`, which means never to kill, is stored as: 68 years.
+pub const NO_STOP_TIMEOUT_S: u64 = i32::MAX as u64;
 
 /// Words for the one there is.
 const RUNTIMES: [(&str, ()); 4] = [("", ()), ("swarm", ()), ("runc", ()), ("io.containerd.runc.v2", ())];
@@ -172,7 +179,7 @@ fn read_host(host: &mut Object, spec: &mut StandaloneSpec, warnings: &mut Vec<St
     spec.volumes_from = read_volumes_from(host)?;
     spec.cgroup_parent = read_cgroup_parent(host)?;
     let container = &mut spec.container;
-    read_security(host, container, &mut spec.writable_cgroups)?;
+    read_security(host, container, &mut spec.writable_cgroups, warnings)?;
     container.host = read_access(host)?;
     container.cap_add = host.strings("CapAdd")?;
     container.cap_drop = host.strings("CapDrop")?;

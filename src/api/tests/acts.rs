@@ -340,6 +340,7 @@ fn full() -> ContainerRecord {
             gateway: Some([10, 0, 0, 1].into()),
             aliases: vec!["www".into()],
             addr6: None,
+            interface: Default::default(),
         }],
         ..running()
     };

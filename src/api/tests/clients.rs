@@ -109,6 +109,7 @@ async fn a_worker_tells_of_the_networks_it_has_and_knows_no_others() {
         gateway,
         aliases: Vec::new(),
         addr6: None,
+        interface: Default::default(),
     };
     let container = ContainerRecord {
         id: "ab".repeat(32),
@@ -188,6 +189,7 @@ async fn a_network_is_used_while_a_container_without_a_service_is_on_it() {
             gateway: None,
             aliases: Vec::new(),
             addr6: None,
+            interface: Default::default(),
         }],
         ..ContainerRecord::default()
     };
@@ -232,7 +234,7 @@ async fn disk_usage_is_told_in_the_form_of_the_version_and_of_the_kinds_asked_fo
     let filled = world.get("/v1.53/system/df").await.json();
     assert_eq!(
         filled["ImageUsage"],
-        json!({ "ActiveCount": 1, "TotalCount": 1, "Reclaimable": 100, "TotalSize": 1000 })
+        json!({ "ActiveCount": 1, "TotalCount": 1, "Reclaimable": 50, "TotalSize": 1000 })
     );
     assert_eq!(filled["ContainerUsage"]["TotalSize"], 10);
     let listed = world.get("/v1.51/system/df").await.json();

@@ -103,6 +103,7 @@ async fn furnish(world: &World) -> String {
         gateway: Some([10, 0, 1, 1].into()),
         aliases: Vec::new(),
         addr6: None,
+        interface: Default::default(),
     };
     let (state, networks) = (ContainerState::Running, vec![network]);
     let container = ContainerRecord {

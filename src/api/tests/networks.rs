@@ -31,6 +31,7 @@ async fn with_container(world: &World) -> String {
         gateway: None,
         aliases: Vec::new(),
         addr6: None,
+        interface: Default::default(),
     };
     let container = ContainerRecord {
         id: "ab".repeat(32),

@@ -33,7 +33,8 @@ async fn the_fields_that_docker_sends_with_their_defaults_ask_for_nothing() {
     expected.networks = vec![NetworkWish { network: "bridge".into(), ..NetworkWish::default() }];
     expected.container.image = "busybox".into();
     (expected.container.command, expected.container.args) = (vec![String::new()], vec!["httpd".into()]);
-    assert_eq!(spec, expected);
+    assert!(spec.as_given.values().all(|value| *value == json!([])), "{:?}", spec.as_given);
+    assert_eq!(StandaloneSpec { as_given: Default::default(), ..spec }, expected);
 }
 
 #[tokio::test]
@@ -131,7 +132,7 @@ async fn limits_in_the_kernel_s_terms_are_taken_and_shown() {
     assert!(answer.json()["Warnings"][0].as_str().unwrap().ends_with("Weight discarded."), "{}", answer.text());
     let shown = world.get("/containers/box/json").await.json()["HostConfig"].clone();
     let fields = ["CpuQuota", "CpuPeriod", "BlkioWeight", "BlkioDeviceWriteBps", "BlkioDeviceReadBps"];
-    assert_eq!(fields.map(|field| shown[field].clone()), [json!(25_000), json!(50_000), json!(0), rate, Value::Null]);
+    assert_eq!(fields.map(|field| shown[field].clone()), [json!(25_000), json!(50_000), json!(0), rate, json!([])]);
 }
 
 #[tokio::test]
@@ -222,6 +223,36 @@ async fn networks_are_asked_for_by_name_with_aliases_and_an_address() {
 }
 
 #[tokio::test]
+async fn endpoint_settings_and_links_are_checked_and_what_has_no_effect_draws_a_warning() {
+    let body = |mode: &str, mac: &str, links: Value, endpoint: Value| {
+        let (host, endpoints) = (json!({ "NetworkMode": mode, "Links": links }), json!({ mode: endpoint }));
+        json!({ "Image": "a", "MacAddress": mac, "HostConfig": host, "NetworkingConfig": { "EndpointsConfig": endpoints } })
+    };
+    let (mac, none, db) = ("02:aa:00:00:00:01", Value::Null, json!(["db:sql"]));
+    let endpoint = json!({ "Links": db, "GwPriority": 3 });
+    let spec = made(&World::outside(), body("shop", mac, db.clone(), endpoint)).await;
+    let interface = &spec.networks[0].interface;
+    assert_eq!((interface.mac_address.as_str(), interface.gateway_priority), (mac, 3));
+    assert_eq!((json!(interface.links), spec.links.len()), (db.clone(), 0));
+    let derived = swarm_core::model::mac_address([10, 0, 0, 9].into()).map(|byte| format!("{byte:02x}")).join(":");
+    let inspected = json!({ "IPAddress": "10.0.0.9", "MacAddress": derived });
+    let spec = made(&World::outside(), body("shop", "", none.clone(), inspected)).await;
+    assert_eq!(spec.networks[0].interface.mac(), None);
+    for (body, status, words) in [
+        (body("shop", "", none.clone(), json!({ "DriverOpts": { "a": "b" } })), 201, "DriverOpts.a: ignored"),
+        (body("shop", "", db.clone(), json!({})), 201, "HostConfig.Links is ignored"),
+        (body("none", mac, none.clone(), json!({})), 201, "discarded when using none"),
+        (body("shop", "odd", none.clone(), json!({})), 400, "invalid MAC address odd"),
+        (body("shop", mac, none, json!({ "MacAddress": "02:aa:00:00:00:02" })), 400, "must match"),
+        (body("host", "", db.clone(), json!({})), 400, "host type networking can't be used with links"),
+        (body("bridge", "", db, json!({})), 400, "could not get container for db"),
+    ] {
+        let answer = World::outside().post("/containers/create", body).await;
+        assert!(answer.status == status && answer.text().contains(words), "{words}: {}", answer.text());
+    }
+}
+
+#[tokio::test]
 async fn what_is_not_honoured_is_refused_by_name() {
     let world = World::outside();
     for (field, value, words) in [
@@ -241,7 +272,7 @@ async fn what_is_not_honoured_is_refused_by_name() {
         ("MemorySwap", json!(500), "Minimum memoryswap limit should be larger than memory limit"),
         ("SecurityOpt", json!(["seccomp={}"]), "HostConfig.SecurityOpt: invalid seccomp profile: missing field"),
         ("SecurityOpt", json!(["apparmor=a\nb"]), "HostConfig.SecurityOpt: invalid AppArmor profile name"),
-        ("SecurityOpt", json!(["label=type:x"]), "HostConfig.SecurityOpt: label=type:x is not supported"),
+        ("SecurityOpt", json!(["odd=type:x"]), "HostConfig.SecurityOpt: odd=type:x is not supported"),
         ("LogConfig", json!({"Type": "syslog"}), "HostConfig.LogConfig.Type: log driver \"syslog\" is not supported"),
         ("LogConfig", json!({"Config": {"tagged": "x"}}), "HostConfig.LogConfig.Config.tagged: is not supported"),
         ("LogConfig", json!({"Config": {"max-size": "x"}}), "HostConfig.LogConfig.Config.max-size: must be a size"),
@@ -344,4 +375,15 @@ async fn inspect_keeps_null_and_empty_lists_apart_and_adds_no_log_options() {
     assert_eq!((&shown["Dns"], &shown["CapAdd"], &shown["Ulimits"]), (&json!([]), &json!(null), &json!(null)));
     assert_eq!(shown["LogConfig"], json!({ "Type": "json-file", "Config": { "max-size": "1.5m" } }));
     assert_eq!(shown["Annotations"], json!({ "a": "b" }));
+}
+
+#[tokio::test]
+async fn rarer_options_of_docker_run_are_accepted() {
+    let host = json!({ "Tmpfs": { "/run": "noatime,suid,size=50%" }, "SecurityOpt": ["label=type:container_t"] });
+    let body = json!({ "Image": "app:1", "StopTimeout": -1, "HostConfig": host });
+    let (spec, warnings) = crate::json::read_standalone(crate::json::Object::root(body).unwrap()).unwrap();
+    let options = ["noatime", "suid", "size=50%"].map(str::to_owned).to_vec();
+    assert_eq!(spec.container.mounts[0].source, MountSource::Tmpfs { size_bytes: 0, mode: 0, options });
+    assert!(spec.container.stop_grace() > Duration::from_secs(1 << 30));
+    assert_eq!(warnings, ["security option label=type:container_t is ignored: SELinux labels are not applied"]);
 }

@@ -240,9 +240,12 @@ fn what_the_cluster_would_refuse_is_refused_with_a_place() {
     let said = warnings("services: {a: {image: a, networks: [n]}}\nnetworks: {n: {driver_opts: {mtu: 1400}}}\n");
     assert!(said[0].starts_with("stack.yml:2:35: networks.n.driver_opts.mtu: ignored; "), "{said:?}");
     assert!(with("{enable_ipv4: false}")[0].starts_with("stack.yml:2:29: networks.n.enable_ipv4: "));
-    let said = errors(&service("networks: {default: {driver_opts: {mtu: 1400}}}"));
-    let place = "stack.yml:4:15: services.web.networks: driver_opts.mtu: is not supported";
-    assert_eq!(said, [place]);
+    let said = warnings(&service("networks: {default: {driver_opts: {mtu: 1400}}}"));
+    assert!(said[0].starts_with("stack.yml:4:15: services.web.networks: driver_opts.mtu: ignored; "), "{said:?}");
+    for (key, what) in [("mac_address", "MAC address"), ("interface_name", "interface name")] {
+        let said = errors(&service(&format!("networks: {{default: {{{key}: a/b}}}}")));
+        assert!(said[0].starts_with(&format!("stack.yml:4:15: services.web.networks: invalid {what} ")), "{said:?}");
+    }
 }
 
 #[test]

@@ -61,7 +61,10 @@ const RESTRICTED: &[(&str, &str)] = &[
     ("logging.driver", "Only `json-file`, `local` and `none`."),
     ("volumes[].type", "Only `volume`, `bind` and `tmpfs`."),
     ("depends_on.<name>.restart", "`true` is ignored with a warning."),
-    ("networks.<name>.driver_opts", "Rejected unless empty."),
+    (
+        "networks.<name>.driver_opts",
+        "[Three options](networks.md#interface-settings) have an effect; others yield a warning.",
+    ),
     ("gpus[].options", "Rejected unless empty."),
     ("deploy.resources.reservations.devices[].options", "Rejected unless empty."),
     ("<network>.driver", "Only `overlay` and `macvlan`. `bridge` creates an overlay network, with a warning."),

@@ -41,7 +41,7 @@ fn world() -> World {
 }
 
 fn wish(network: &str) -> Vec<NetworkWish> {
-    vec![NetworkWish { network: network.to_owned(), aliases: vec!["alias".to_owned()], address: None, address6: None }]
+    vec![NetworkWish { network: network.to_owned(), aliases: vec!["alias".to_owned()], ..NetworkWish::default() }]
 }
 
 fn attach(world: &mut World, id: u128, node: NodeId, name: &str) -> TaskAttachment {

@@ -119,7 +119,7 @@ fn check_owner(view: &View, id: TaskId, node: NodeId) -> Result<(), Refusal> {
 /// The network that a container without a service wishes to be on.
 fn container_target(
     view: &View,
-    NetworkWish { network: text, aliases, address, address6 }: &NetworkWish,
+    NetworkWish { network: text, aliases, address, address6, interface: _ }: &NetworkWish,
 ) -> Result<NetworkTarget, Refusal> {
     let by_id = || text.parse().ok().and_then(|id| view.network(id));
     let network = view.network_by_name(text).or_else(by_id).filter(|network| !network.removing);

@@ -144,3 +144,32 @@ fn what_is_asked_of_a_network_and_cannot_be_had_is_named() {
     assert!(with(&|spec| spec.driver = NetworkDriver::Macvlan).starts_with("Options.parent: "));
     assert!(with(&|spec| spec.ipv6_only = true).starts_with("EnableIPv4: "));
 }
+
+#[test]
+fn endpoint_driver_options_are_checked_and_need_feature_level_2() {
+    let with = |network, key: &str, value: &str| {
+        let mut spec = on(&[network]);
+        spec.task.networks[0].driver_options.insert(key.to_owned(), value.to_owned());
+        spec
+    };
+    let mut world = world();
+    let said = refusal(&world, with(BACK, IFNAME_OPTION, "a/b"));
+    assert!(said.starts_with("TaskTemplate.Networks[0].DriverOpts: invalid interface name"), "{said}");
+    assert_eq!(refusal(&world, with(BACK, "unknown", "1")), "");
+    assert!(refusal(&world, with(HOST, IFNAME_OPTION, "lan")).contains("no interface of its own on network host"));
+    let lan = NetworkSpec {
+        name: "lan".to_owned(),
+        driver: NetworkDriver::Macvlan,
+        driver_options: [(PARENT_OPTION.to_owned(), "eth0".to_owned())].into(),
+        ipam: vec![IpamSubnet::of("192.0.2.0/24".parse().unwrap())],
+        ..NetworkSpec::default()
+    };
+    world.commit(create_network(&world.view(), lan, NetworkId(51), NOW).unwrap()).unwrap();
+    for (network, replicas, is_refused) in [(BACK, 2, false), (NetworkId(51), 1, false), (NetworkId(51), 2, true)] {
+        let mode = ServiceMode::Replicated { replicas };
+        let said = refusal(&world, ServiceSpec { mode, ..with(network, MAC_OPTION, "02:00:00:00:00:01") });
+        assert_eq!(!said.is_empty(), is_refused, "{said}");
+    }
+    world.cluster();
+    assert!(refusal(&world, with(BACK, IFNAME_OPTION, "lan")).contains("needs cluster feature level 2"));
+}

@@ -1,6 +1,6 @@
 //! A container of one node that belongs to no service (`docker run`).
 
-use super::{ContainerSpec, LogDriver, PortConfig, ResourceRequirements};
+use super::{ContainerSpec, InterfaceConfig, LogDriver, PortConfig, ResourceRequirements};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -50,6 +50,7 @@ pub struct NetworkWish {
     pub address: Option<IpAddr>,
     /// The same of IPv6.
     pub address6: Option<IpAddr>,
+    pub interface: InterfaceConfig,
 }
 
 /// A port that leads to a container from one of several of the host, whichever is free at its start.
@@ -130,6 +131,10 @@ pub struct StandaloneSpec {
     pub log_driver: Option<LogDriver>,
     pub device_requests: Vec<DeviceRequest>,
     pub kernel_limits: KernelLimits,
+    /// API `CgroupParent` as it was given: see [`crate::standalone::cgroup`].
+    pub cgroup_parent: String,
+    /// The security option `writable-cgroups`. `None`: writable if the container is privileged.
+    pub writable_cgroups: Option<bool>,
     /// API `NetworkMode`: `default`, `bridge`, `host`, `none`, `container:ID`, or the network that it was made on.
     pub network_mode: String,
     /// Containers whose PID and IPC namespaces it is in, by id; empty: those that `container.host` says.
@@ -137,6 +142,8 @@ pub struct StandaloneSpec {
     pub ipc_of: String,
     /// Containers whose volumes it has, too: `ID[:ro]`.
     pub volumes_from: Vec<String>,
+    /// Legacy links on the network `bridge`: `ID:ALIAS`. See [`crate::standalone::links`].
+    pub links: Vec<String>,
     /// In the order of its links: none on `host`, `none` and the network of another container, and when it was taken off all.
     pub networks: Vec<NetworkWish>,
     /// Ports of the host that lead to it; a `published_port` of 0 asks for a free one at each start.

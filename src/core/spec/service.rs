@@ -50,10 +50,10 @@ pub fn service(spec: &ServiceSpec) -> Result<(), Refusal> {
 }
 
 fn networks(spec: &ServiceSpec) -> Result<(), Refusal> {
-    let option =
-        spec.task.networks.iter().enumerate().find_map(|(at, to)| Some((at, to.driver_options.keys().next()?)));
-    if let Some((at, key)) = option {
-        return invalid(format!("TaskTemplate.Networks[{at}].DriverOpts.{key}: is not supported"));
+    let interfaces =
+        Vec::from_iter(spec.task.networks.iter().map(|to| InterfaceConfig::of_options(&to.driver_options)));
+    if let Err((at, error)) = InterfaceConfig::check_all(&interfaces) {
+        return invalid(format!("TaskTemplate.Networks[{at}].DriverOpts: {error}"));
     }
     own_address(spec)
 }
@@ -114,17 +114,12 @@ fn restart(policy: &RestartPolicy) -> Result<(), Refusal> {
     ))
 }
 
-/// API `MaxFailureRatio`: "between 0 and 1"; the enumeration of `RollbackConfig.FailureAction` has no rollback.
+/// API `MaxFailureRatio`: "between 0 and 1".
 fn update_config(place: &str, config: &UpdateConfig) -> Result<(), Refusal> {
     if !(0.0..=1.0).contains(&config.max_failure_ratio) {
         return invalid(format!(
             "{place}.MaxFailureRatio: update-maxfailureratio cannot be less than 0 or bigger than 1"
         ));
-    }
-    if place == "RollbackConfig" && config.failure_action == FailureAction::Rollback {
-        return invalid(
-            "RollbackConfig.FailureAction: a rollback cannot be rolled back, use \"pause\" or \"continue\"",
-        );
     }
     Ok(())
 }
@@ -169,30 +164,9 @@ fn cpu_and_memory(place: &str, nano_cpus: i64, memory_bytes: i64) -> Result<(), 
     Ok(())
 }
 
-/// A preference that stacks have and that decides nothing: each node is its own group, and tasks go to the emptiest node
-/// anyway. swarmkit takes and ignores it.
-const SPREAD_NODES: &str = "node.id";
-
 fn placement(spec: &ServiceSpec) -> Result<(), Refusal> {
-    let placement = &spec.task.placement;
-    if let Err(wrong) = Constraint::parse_all(&placement.constraints) {
-        return invalid(format!("TaskTemplate.Placement.Constraints: {wrong}"));
+    match Constraint::parse_all(&spec.task.placement.constraints) {
+        Ok(_) => Ok(()),
+        Err(wrong) => invalid(format!("TaskTemplate.Placement.Constraints: {wrong}")),
     }
-    for spread in &placement.spread {
-        let label = spread.strip_prefix("node.labels.").or_else(|| spread.strip_prefix("engine.labels."));
-        if spread != SPREAD_NODES && label.is_none_or(str::is_empty) {
-            return invalid(format!(
-                "TaskTemplate.Placement.Preferences: cannot spread over \"{spread}\", only over node.labels.<key>, \
-                 engine.labels.<key> or node.id"
-            ));
-        }
-    }
-    // As swarmkit's `controlapi`: the API's text names no mode.
-    let global = matches!(spec.mode, ServiceMode::Global | ServiceMode::GlobalJob);
-    if global && placement.max_replicas_per_node > 0 {
-        return invalid(
-            "TaskTemplate.Placement.MaxReplicas: replicas-max-per-node can only be used with replicated or replicated-job mode",
-        );
-    }
-    Ok(())
 }

@@ -4,7 +4,9 @@
 //! went; nothing else changes the phase. The rules of restarting are those of Docker's engine: first after 100 ms, then
 //! twice as long each time up to a minute, and anew after a run of ten seconds.
 
+pub mod cgroup;
 pub mod devices;
+pub mod links;
 pub mod networks;
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@
 mod bridge;
 mod builder;
 mod cluster;
+mod links;
 mod names;
 mod networks;
 pub(crate) mod ports;

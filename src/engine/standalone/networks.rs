@@ -38,7 +38,7 @@ pub(super) enum Rewire {
     Connect(NetworkWish),
     /// By name or id.
     Disconnect(String),
-    /// It has another name.
+    /// It has another name, or a container that it links to has another address.
     Rename,
 }
 

@@ -10,7 +10,9 @@ impl Maker {
     /// Puts it where `record` says, and returns where that is. On an error it is where it was.
     pub async fn rewire(&self, record: &Record) -> Result<Vec<NetworkNote>, Refused> {
         let spec = self.engine.containers.spec(&record.id).map_err(|error| failed(&error))?;
-        let place = self.place(record).await?;
+        let mut place = self.place(record).await?;
+        // A linked container that has stopped gets its line back when it starts.
+        place.linked = self.linked(record).await.into_iter().flatten().collect();
         let notes = Notes::of(&spec);
         // They lead to it again when there is a way.
         let ports = if place.has_way_out() { notes.ports } else { Vec::new() };

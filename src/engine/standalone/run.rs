@@ -20,7 +20,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::NetworkId;
 use swarm_core::fabric::FabricNetwork;
-use swarm_core::model::{PortConfig, PortRange, TaskAttachment};
+use swarm_core::model::{InterfaceConfig, PortConfig, PortRange, TaskAttachment};
+use swarm_core::standalone::links::Linked;
 use swarm_core::standalone::networks::names;
 use tokio::task::JoinHandle;
 
@@ -48,9 +49,28 @@ pub(super) struct Place {
     pub fabric: Fabric,
     pub attachments: Vec<TaskAttachment>,
     pub networks: BTreeMap<NetworkId, FabricNetwork>,
+    interfaces: BTreeMap<NetworkId, InterfaceConfig>,
+    /// The containers of its legacy links.
+    pub linked: Vec<Linked>,
 }
 
 impl Place {
+    fn new(
+        record: &Record,
+        fabric: Fabric,
+        attachments: Vec<TaskAttachment>,
+        networks: BTreeMap<NetworkId, FabricNetwork>,
+    ) -> Self {
+        let set = record.spec.networks.iter().filter(|wish| wish.interface != InterfaceConfig::default());
+        let interfaces = set.filter_map(|wish| {
+            let ids = || attachments.iter().map(|place| place.network);
+            let named = ids().find(|id| networks.get(id).is_some_and(|network| network.name == wish.network));
+            let id = named.or_else(|| ids().find(|id| id.to_string().starts_with(&wish.network)))?;
+            Some((id, wish.interface.clone()))
+        });
+        Self { interfaces: interfaces.collect(), fabric, attachments, networks, linked: Vec::new() }
+    }
+
     /// What the overlay is told of a container there.
     pub fn spec(&self, record: &Record, hostname: &str, host_ports: Vec<PortConfig>) -> AttachSpec {
         let (container, id) = (&record.spec.container, &record.id);
@@ -67,8 +87,9 @@ impl Place {
             domainname: container.domainname.clone(),
             host_ports,
             dns: container.dns.clone(),
-            extra_hosts: container.hosts.clone(),
+            extra_hosts: container.hosts.iter().cloned().chain(self.linked.iter().flat_map(Linked::hosts)).collect(),
             names: names.collect(),
+            interfaces: self.interfaces.clone(),
         }
     }
 
@@ -79,7 +100,7 @@ impl Place {
 
     /// As the container's notes show them.
     pub fn notes(&self) -> Vec<NetworkNote> {
-        self.attachments.iter().filter_map(|place| NetworkNote::of(place, &self.networks)).collect()
+        self.attachments.iter().filter_map(|place| NetworkNote::of(place, &self.networks, &self.interfaces)).collect()
     }
 }
 
@@ -148,7 +169,9 @@ impl Maker {
         } else if let Some(other) = record.spec.network_of() {
             self.join_network(other, spec).await?
         } else {
-            let place = self.place(record).await?;
+            let mut place = self.place(record).await?;
+            place.linked = self.linked(record).await.into_iter().collect::<Result<_, _>>()?;
+            super::links::set_variables(&record.name, &place.linked, &mut notes, spec);
             notes.networks = place.notes();
             notes.on_local_networks = !record.places.is_empty();
             let (attached, ports) = self.join(record, place, &spec.hostname, &notes.exposed).await?;
@@ -174,13 +197,13 @@ impl Maker {
             let known = self.networks.borrow().clone();
             let networks =
                 known.values().filter_map(|one| Some((one.id, FabricNetwork::of(&one.spec, one.allocation.as_ref()?))));
-            return Ok(Place { fabric, attachments: record.places.clone(), networks: networks.collect() });
+            return Ok(Place::new(record, fabric, record.places.clone(), networks.collect()));
         }
         let places = self.places.take(record).await?;
         let fabric = self.engine.net.fabric().map_err(|error| Refused::NotNow(error.0))?;
         let networks = places.iter().map(|(place, network)| (place.network, network.clone())).collect();
         let attachments = places.into_iter().map(|(place, _)| place).collect();
-        Ok(Place { fabric, attachments, networks })
+        Ok(Place::new(record, fabric, attachments, networks))
     }
 
     /// Wires it where it is to be; and the ports of the host that lead to it.

@@ -81,7 +81,7 @@ impl Maker {
     }
 
     /// `None` when it does not run.
-    async fn first_process(&self, id: &str) -> Result<Option<i32>, Refused> {
+    pub async fn first_process(&self, id: &str) -> Result<Option<i32>, Refused> {
         use runtime::container::Error;
         match self.engine.containers.status(id).await {
             Ok(Status::Running { pid, .. } | Status::Paused { pid, .. }) => Ok(Some(pid)),

@@ -345,14 +345,15 @@ impl Keeper {
         }
     }
 
-    /// Whether a container whose namespaces it joins is about to run, as after a restart of the host. Nobody who asks for
-    /// its start is kept waiting for that.
+    /// Whether a container whose namespaces it joins, or that it links to, is about to run, as after a restart of the
+    /// host. Nobody who asks for its start is kept waiting for that.
     fn waits_for_another(&self, id: &str) -> bool {
         let Some(entry) = self.entries.get(id).filter(|entry| entry.starting.is_empty()) else { return false };
         let spec = &entry.record.spec;
         let joined = [spec.network_of().unwrap_or_default(), &spec.pid_of, &spec.ipc_of];
         let is_coming = |other: &Entry| matches!(other.life.phase(), Phase::Starting | Phase::Waiting(_));
-        joined.iter().filter_map(|other| self.entries.get(*other)).any(is_coming)
+        let linked = entry.record.links().map(|(id, _)| id);
+        joined.into_iter().chain(linked).filter_map(|other| self.entries.get(other)).any(is_coming)
     }
 
     async fn done(&mut self, done: Done) {
@@ -438,6 +439,7 @@ impl Keeper {
                     let following = self.follow(&entry.record);
                     self.entries.entry(id.to_owned()).and_modify(|entry| entry.following = Some(following));
                 }
+                self.refresh_links_to(id).await;
                 asked.into_iter().for_each(|client| drop(client.send(Ok(()))));
             }
             Err(NotStarted { refused, code }) => {

@@ -1,9 +1,10 @@
-//! The volume and network events that accompany a container's creation, start and exit, with Docker's attributes and in
-//! its order.
+//! The events that accompany a container's creation, start, health checks and exit, with Docker's attributes and in its
+//! order.
 
-use super::{Events, LocalEngine, Notes};
+use super::{Check, Events, LocalEngine, Notes, probe};
 use runtime::spec::ContainerSpec;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 impl Events {
     pub(crate) fn tell_volume(&self, action: &str, name: &str, more: &[(&str, &str)]) {
@@ -46,6 +47,22 @@ impl Events {
 }
 
 impl LocalEngine {
+    /// Runs a health check, which Docker reports as an exec.
+    pub(super) async fn announced_check(&self, id: &str, test: &[String], limit: Duration) -> Check {
+        let shell = || self.containers.spec(id).map(|spec| Notes::of(&spec).shell).unwrap_or_default();
+        let (Ok(command), Some(mut attributes)) = (probe::words(test, shell), self.attributes(id)) else {
+            return probe::check(&self.containers, id, test, limit).await;
+        };
+        attributes.insert("execID".to_owned(), hex::encode(rand::random::<[u8; 32]>()));
+        for action in ["exec_create", "exec_start"] {
+            self.events.tell("container", &format!("{action}: {}", command.join(" ")), id, attributes.clone());
+        }
+        let check = probe::check(&self.containers, id, test, limit).await;
+        attributes.insert("exitCode".to_owned(), check.exit_code.to_string());
+        self.events.tell("container", "exec_die", id, attributes);
+        check
+    }
+
     /// The volumes that creating a container with these notes will create.
     pub(crate) async fn missing_volumes(&self, notes: &Notes) -> Vec<String> {
         let mut missing = Vec::new();
@@ -71,7 +88,16 @@ mod tests {
     fn volumes_are_mounted_before_networks_connect_and_unmounted_after_they_disconnect() {
         let addr = [10, 0, 0, 2].into();
         let (id, name, aliases) = (swarm_core::NetworkId(7), "back".to_owned(), Vec::new());
-        let network = NetworkNote { id, name, addr, prefix_len: 24, gateway: addr, aliases, addr6: None };
+        let network = NetworkNote {
+            id,
+            name,
+            addr,
+            prefix_len: 24,
+            gateway: addr,
+            aliases,
+            addr6: None,
+            interface: Default::default(),
+        };
         let notes =
             Notes { volumes: [("/data".into(), "db".into())].into(), networks: vec![network], ..Notes::default() };
         let (mut spec, events) = (ContainerSpec::default(), Events::default());

@@ -7,13 +7,13 @@ use overlay::AttachSpec;
 use runtime::image::Image;
 use runtime::spec::ContainerSpec;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use swarm_core::NetworkId;
 use swarm_core::fabric::FabricNetwork;
 use swarm_core::model::{
-    DnsConfig, HealthConfig, Hook, MountSource, PortConfig, Subnet, Task, TaskAttachment, clean_path,
+    DnsConfig, HealthConfig, Hook, InterfaceConfig, MountSource, PortConfig, Subnet, Task, TaskAttachment, clean_path,
 };
 
 /// Name of the annotation.
@@ -55,6 +55,8 @@ pub struct Notes {
     pub extra_hosts: Vec<String>,
     pub post_start: Vec<Hook>,
     pub pre_stop: Vec<Hook>,
+    /// Names of the environment variables that legacy links added at the last start.
+    pub link_variables: BTreeSet<String>,
 }
 
 /// A container's place on a network.
@@ -71,10 +73,16 @@ pub struct NetworkNote {
     /// On a network with both families: its address of IPv6, and the subnet of that.
     #[serde(default)]
     pub addr6: Option<(IpAddr, Subnet)>,
+    #[serde(default)]
+    pub interface: InterfaceConfig,
 }
 
 impl NetworkNote {
-    pub(crate) fn of(place: &TaskAttachment, networks: &BTreeMap<NetworkId, FabricNetwork>) -> Option<Self> {
+    pub(crate) fn of(
+        place: &TaskAttachment,
+        networks: &BTreeMap<NetworkId, FabricNetwork>,
+        interfaces: &BTreeMap<NetworkId, InterfaceConfig>,
+    ) -> Option<Self> {
         let network = networks.get(&place.network)?;
         let subnet = network.subnet_of(place.addr)?;
         Some(Self {
@@ -85,6 +93,7 @@ impl NetworkNote {
             gateway: subnet.gateway,
             aliases: place.aliases.clone(),
             addr6: place.addr6.and_then(|addr| Some((addr, network.subnet_of(addr)?))),
+            interface: interfaces.get(&place.network).cloned().unwrap_or_default(),
         })
     }
 }
@@ -92,7 +101,10 @@ impl NetworkNote {
 impl Notes {
     /// Of a container that is being made.
     pub(crate) fn new(task: &Task, image: &Image, attached: &AttachSpec) -> Self {
-        let networks = attached.attachments.iter().filter_map(|place| NetworkNote::of(place, &attached.networks));
+        let networks = attached
+            .attachments
+            .iter()
+            .filter_map(|place| NetworkNote::of(place, &attached.networks, &attached.interfaces));
         let named = task.spec.container.mounts.iter().filter_map(|mount| match &mount.source {
             MountSource::Volume { name, .. } => {
                 let path = clean_path(&mount.target);
@@ -125,7 +137,15 @@ impl Notes {
             extra_hosts: task.spec.container.hosts.clone(),
             post_start: task.spec.container.post_start.clone(),
             pre_stop: task.spec.container.pre_stop.clone(),
+            link_variables: BTreeSet::new(),
         }
+    }
+
+    /// The environment of `spec` without the variables of legacy links.
+    pub(crate) fn configured_env(&self, spec: &ContainerSpec) -> Vec<String> {
+        let is_of_link =
+            |entry: &str| entry.split_once('=').is_some_and(|(name, _)| self.link_variables.contains(name));
+        spec.process.env.iter().filter(|entry| !is_of_link(entry)).cloned().collect()
     }
 
     /// Those kept with a container; none for one that is not ours.

@@ -243,6 +243,7 @@ impl Answering {
                 aliases: one.aliases,
                 address,
                 address6,
+                ..NetworkWish::default()
             })
         });
         let Ok(wanted) = wanted.collect::<Result<Vec<_>, _>>() else {

@@ -23,6 +23,9 @@ use swarm_core::{NodeId, TaskId, WallTime};
 /// Nodes asked at the same time; each answer may be large.
 const AT_ONCE: usize = 64;
 
+/// The value of the `node` filter that stands for the node that is asked.
+pub const SELF: &str = "self";
+
 /// What of the filters the manager looks at itself: only it knows the nodes by name.
 pub struct ClusterList {
     own: NodeId,
@@ -68,7 +71,7 @@ impl ClusterList {
             return true;
         }
         let (id, name) = (node.to_string(), self.view.node_name(node));
-        self.nodes.iter().any(|wanted| *wanted == id || *wanted == name)
+        self.nodes.iter().any(|wanted| *wanted == id || *wanted == name || (wanted == SELF && node == self.own))
     }
 
     /// The rows of this host with those of the others, the newest first. The filters as they are asked for, and what
@@ -228,6 +231,9 @@ fn record(view: &View, node: NodeId, task: &Task) -> ContainerRecord {
             gateway: None,
             addr6: attachment.addr6.and_then(|addr| Some((addr, network.subnet_of(addr)?))),
             aliases: attachment.aliases.clone(),
+            interface: (task.spec.networks.iter().find(|to| to.target == network.id))
+                .map(|to| swarm_core::model::InterfaceConfig::of_options(&to.driver_options))
+                .unwrap_or_default(),
         })
     });
     ContainerRecord {

@@ -1,6 +1,6 @@
 //! `GET /containers/{id}/json`: all of one container.
 
-use super::{find, is_active, state_word, write_mount, write_networks};
+use super::{find, is_active, state_word, write_mounts, write_networks};
 use crate::Server;
 use crate::backend::{ContainerMount, ContainerRecord, ContainerState, HealthRun, HostSettings};
 use crate::json::{Fields, rfc3339_ns, strings, write_endpoint_id, write_health, write_mac, write_ulimit};
@@ -72,22 +72,29 @@ fn write_config(container: &ContainerRecord) -> Value {
         .set("Tty", container.tty)
         .set("OpenStdin", container.open_stdin)
         .set("StdinOnce", own.is_some_and(|own| own.stdin_once))
-        .set("Env", container.env.iter().filter(|entry| !is_added(entry)).cloned().collect::<Vec<_>>())
+        .set("Env", or_null(&container.env.iter().filter(|entry| !is_added(entry)).cloned().collect::<Vec<_>>()))
         .set("Cmd", or_null(command))
         .opt("Healthcheck", container.health_check.as_ref().map(write_health))
         .set("Image", container.image.as_str())
         .set("Volumes", if volumes.is_empty() { Value::Null } else { set_of(volumes.into_iter()) })
         .set("WorkingDir", container.working_dir.as_str())
         .set("Entrypoint", or_null(entrypoint))
+        .filled(
+            "MacAddress",
+            own.and_then(|own| own.networks.first()).map_or("", |first| first.interface.mac_address.as_str()),
+        )
         .set("OnBuild", Value::Null)
         .set("Labels", strings(&container.labels))
         .filled("StopSignal", container.stop_signal.as_str())
-        .opt("StopTimeout", container.stop_grace_s)
+        .opt(
+            "StopTimeout",
+            container.stop_grace_s.map(|s| if s.unsigned_abs() == crate::json::NO_STOP_TIMEOUT_S { -1 } else { s }),
+        )
         .into()
 }
 
 /// API `HostConfig`: what is told by it that was not asked for is what Docker tells of a container it was not asked for.
-fn write_host_config(container: &ContainerRecord) -> Value {
+fn write_host_config(container: &ContainerRecord, default_cgroupns: &str) -> Value {
     let host = &container.host;
     let own = container.own.as_deref();
     let restart = own.map(|own| own.restart).unwrap_or_default();
@@ -102,7 +109,7 @@ fn write_host_config(container: &ContainerRecord) -> Value {
         .set("Binds", binds.clone().map_or(Value::Null, Value::from))
         .set("ContainerIDFile", "")
         .set("LogConfig", write_log(container))
-        .set("NetworkMode", if host.network_mode.is_empty() { "default" } else { host.network_mode.as_str() })
+        .set("NetworkMode", super::network_mode(container))
         .set("PortBindings", write_asked_ports(container))
         .set("RestartPolicy", json!({ "Name": restart.when.as_str(), "MaximumRetryCount": restart.retries_max }))
         .set("AutoRemove", own.is_some_and(|own| own.auto_remove))
@@ -112,7 +119,7 @@ fn write_host_config(container: &ContainerRecord) -> Value {
         .filled("Annotations", given("Annotations", Value::Null))
         .set("CapAdd", host.cap_add.clone())
         .set("CapDrop", host.cap_drop.clone())
-        .set("CgroupnsMode", if host.cgroup_mode.is_empty() { "private" } else { host.cgroup_mode.as_str() })
+        .set("CgroupnsMode", if host.cgroup_mode.is_empty() { default_cgroupns } else { host.cgroup_mode.as_str() })
         .set("Dns", host.dns.nameservers.iter().map(ToString::to_string).collect::<Vec<_>>())
         .set("DnsOptions", host.dns.options.clone())
         .set("DnsSearch", host.dns.search.clone())
@@ -120,7 +127,7 @@ fn write_host_config(container: &ContainerRecord) -> Value {
         .set("GroupAdd", host.groups.clone())
         .set("IpcMode", host.ipc_mode.as_str())
         .set("Cgroup", "")
-        .set("Links", Value::Null)
+        .set("Links", Some(&host.links).filter(|links| !links.is_empty()))
         .set("OomScoreAdj", host.oom_score_adj)
         .set("PidMode", host.pid_mode.as_str())
         .set("Privileged", host.privileged)
@@ -175,6 +182,11 @@ fn write_resources(fields: Fields, host: &HostSettings, own: Option<&StandaloneS
             "CgroupPermissions": device.permissions,
         })
     });
+    // By default a container may swap as much as its memory limit.
+    let memory_swap = match host.memory_swap_bytes {
+        0 => i64::try_from(host.memory_bytes.saturating_mul(2)).unwrap_or(i64::MAX),
+        bytes => bytes,
+    };
     let kernel = own.map(|own| own.kernel_limits.clone()).unwrap_or_default();
     let fields = RateOf::FIELDS.into_iter().fold(fields, |fields, (name, of)| {
         let rates = kernel.block_rates.iter().filter(|rate| rate.of == of);
@@ -198,7 +210,7 @@ fn write_resources(fields: Fields, host: &HostSettings, own: Option<&StandaloneS
         .set("DeviceCgroupRules", Some(&host.device_rules).filter(|rules| !rules.is_empty()))
         .set("DeviceRequests", write_device_requests(own))
         .set("MemoryReservation", host.memory_reservation_bytes)
-        .set("MemorySwap", host.memory_swap_bytes)
+        .set("MemorySwap", memory_swap)
         .set("MemorySwappiness", host.swappiness)
         .set("OomKillDisable", false)
         .set("PidsLimit", if host.pids_limit > 0 { Value::from(host.pids_limit) } else { Value::Null })
@@ -316,7 +328,7 @@ fn write_network_settings(container: &ContainerRecord, version: ApiVersion) -> V
         .set("IPAddress", bridge.map(|network| network.addr.to_string()).unwrap_or_default())
         .set("IPPrefixLen", bridge.map_or(0, |network| network.prefix_len))
         .set("IPv6Gateway", "")
-        .set("MacAddress", bridge.map(|network| write_mac(network.addr)).unwrap_or_default())
+        .set("MacAddress", bridge.map(write_mac).unwrap_or_default())
         .into()
 }
 
@@ -337,6 +349,7 @@ pub async fn inspect(call: Call, server: &Server, id: &str) -> Outcome {
         true => Some(call.ports.local.sizes(&container.id).await?),
         false => None,
     };
+    let default_cgroupns = if call.ports.local.info().await?.cgroup_version == 1 { "host" } else { "private" };
     let (path, args) = container.command.split_first().map_or(("", &[][..]), |(path, args)| (path.as_str(), args));
     let answer = Fields::new()
         .set("Id", container.id.as_str())
@@ -357,11 +370,11 @@ pub async fn inspect(call: Call, server: &Server, id: &str) -> Outcome {
         .set("ProcessLabel", "")
         .set("AppArmorProfile", container.host.apparmor_profile.as_str())
         .set("ExecIDs", if execs.is_empty() { Value::Null } else { Value::from(execs) })
-        .set("HostConfig", write_host_config(&container))
+        .set("HostConfig", write_host_config(&container, default_cgroupns))
         .set("GraphDriver", write_graph_driver(&container))
         .opt("SizeRw", sizes.map(|sizes| sizes.written_bytes))
         .opt("SizeRootFs", sizes.map(|sizes| sizes.root_bytes))
-        .set("Mounts", container.mounts.iter().map(write_mount).collect::<Vec<_>>())
+        .set("Mounts", write_mounts(&container))
         .set("Config", write_config(&container))
         .set("NetworkSettings", write_network_settings(&container, call.version));
     ok(answer)

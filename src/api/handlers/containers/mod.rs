@@ -24,7 +24,7 @@ use crate::server::request::Call;
 use axum::http::StatusCode;
 use serde_json::{Map, Value, json};
 use std::net::Ipv4Addr;
-use swarm_core::model::Family;
+use swarm_core::model::{Family, clean_path};
 use swarm_core::standalone::networks::known_as;
 
 fn state_word(state: ContainerState) -> &'static str {
@@ -37,14 +37,32 @@ fn state_word(state: ContainerState) -> &'static str {
     }
 }
 
-fn write_mount(mount: &ContainerMount) -> Value {
+/// API `NetworkMode`. Docker shows the default as `bridge`, also for a task.
+fn network_mode(container: &ContainerRecord) -> &str {
+    match container.host.network_mode.as_str() {
+        "" | "default" => "bridge",
+        mode => mode,
+    }
+}
+
+/// API `Mounts`. `Mode` holds the options of a mount that was given as `-v`.
+fn write_mounts(container: &ContainerRecord) -> Vec<Value> {
+    let binds = container.own.as_ref().map_or(&[][..], |own| &own.binds);
+    let mode = |mount: &ContainerMount| {
+        let given = binds.iter().filter_map(|bind| bind.split_once(':')?.1.split_once(':'));
+        given.into_iter().find(|(target, _)| clean_path(target) == mount.destination).map_or("", |(_, mode)| mode)
+    };
+    container.mounts.iter().map(|mount| write_mount(mount, mode(mount))).collect()
+}
+
+fn write_mount(mount: &ContainerMount, mode: &str) -> Value {
     Fields::new()
         .set("Type", mount.kind)
         .filled("Name", mount.name.as_str())
         .set("Source", mount.source.as_str())
         .set("Destination", mount.destination.as_str())
         .filled("Driver", if mount.kind == "volume" { "local" } else { "" })
-        .set("Mode", "")
+        .set("Mode", mode)
         .set("RW", !mount.read_only)
         .set("Propagation", mount.propagation)
         .into()
@@ -64,13 +82,14 @@ fn write_network(container: &ContainerRecord, network: &ContainerNetwork) -> Val
         }
         None => Some([Some(network.addr), network.addr6.map(|(addr, _)| addr)]),
     };
+    let interface = &network.interface;
     json!({
         "IPAMConfig": write_asked(asked.into_iter().flatten().flatten()),
-        "Links": null,
-        "Aliases": network.aliases,
-        "MacAddress": write_mac(network.addr),
-        "DriverOpts": null,
-        "GwPriority": 0,
+        "Links": Some(&interface.links).filter(|links| !links.is_empty()),
+        "Aliases": Some(&network.aliases).filter(|aliases| !aliases.is_empty()),
+        "MacAddress": write_mac(network),
+        "DriverOpts": Some(&interface.driver_options).filter(|options| !options.is_empty()),
+        "GwPriority": interface.gateway_priority,
         "NetworkID": network.id,
         "EndpointID": write_endpoint_id(&container.id, network),
         "Gateway": v4.2,
@@ -79,7 +98,7 @@ fn write_network(container: &ContainerRecord, network: &ContainerNetwork) -> Val
         "IPv6Gateway": v6.2,
         "GlobalIPv6Address": v6.0,
         "GlobalIPv6PrefixLen": v6.1,
-        "DNSNames": names,
+        "DNSNames": Some(names).filter(|_| !matches!(network.name.as_str(), "bridge" | "host" | "none")),
     })
 }
 
@@ -92,7 +111,16 @@ fn write_networks(container: &ContainerRecord) -> Value {
     if written.is_empty() && matches!(mode, "host" | "none") {
         let (addr, prefix_len) = (Ipv4Addr::UNSPECIFIED.into(), 0);
         let (name, id) = (mode.to_owned(), String::new());
-        let place = ContainerNetwork { name, id, addr, prefix_len, gateway: None, aliases: Vec::new(), addr6: None };
+        let place = ContainerNetwork {
+            name,
+            id,
+            addr,
+            prefix_len,
+            gateway: None,
+            aliases: Vec::new(),
+            addr6: None,
+            interface: Default::default(),
+        };
         let mut settings = write_network(container, &place);
         (settings["IPAMConfig"], settings["IPAddress"]) = (Value::Null, Value::from(""));
         written.insert(place.name, settings);

@@ -44,7 +44,28 @@ async fn name_others(call: &Call, spec: &mut StandaloneSpec) -> Result<(), ApiEr
             None => id(other).await?,
         };
     }
+    for link in &mut spec.links {
+        let (name, alias) = link.split_once(':').unwrap_or_default();
+        *link = format!("{}:{alias}", link_target(call, name).await?);
+    }
     Ok(())
+}
+
+/// The id of the container that owns the network namespace of `name`.
+async fn link_target(call: &Call, name: &str) -> Result<String, ApiError> {
+    let mut name = name.to_owned();
+    // A container joins only one that is older, so this ends.
+    loop {
+        let unknown = |error: ApiError| ApiError::bad(format!("could not get container for {name}: {}", error.message));
+        let other = find(call, &name).await.map_err(unknown)?;
+        match other.own.as_ref().and_then(|own| own.network_of()) {
+            Some(owner) => name = owner.to_owned(),
+            None if other.host.network_mode == "host" => {
+                return Err(ApiError::bad(format!("cannot link to {name}: it is on the host network")));
+            }
+            None => return Ok(other.id),
+        }
+    }
 }
 
 /// As docker does with shares of disks whose scheduler knows none.
@@ -128,7 +149,10 @@ pub async fn update(mut call: Call, id: &str) -> Outcome {
     let old = own(&container, "update")?;
     let mut body: Object = call.object().await?;
     let mut limits = read_limits(&mut body, &old.limits())?;
-    let named = body.peek("RestartPolicy").and_then(|policy| policy.get("Name")?.as_str()).unwrap_or_default() != "";
+    let named = match body.clone().object("RestartPolicy")? {
+        Some(mut policy) => !policy.string("Name")?.is_empty(),
+        None => false,
+    };
     let restart = read_restart(&mut body)?;
     body.finish()?;
     if named && old.auto_remove {

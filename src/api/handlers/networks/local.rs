@@ -136,6 +136,10 @@ pub async fn connect(mut call: Call, network: &str) -> Outcome {
     body.finish()?;
     let wish = read_endpoint(name_of(&call, network).await?, endpoint)?;
     let container = container(&call, &text).await?;
+    // The response has no body to carry them.
+    for warning in wish.interface.warnings() {
+        tracing::warn!(container = container.id, network = wish.network, warning, "ignored an endpoint driver option");
+    }
     call.ports.local.connect(&container.id, wish).await?;
     empty(StatusCode::OK)
 }

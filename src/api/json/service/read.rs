@@ -58,6 +58,10 @@ pub fn read_service_spec(mut object: Object, view: &View) -> Read<ServiceReading
     object.finish()?;
     warnings.extend(swarm_core::volume::start_first_warning(&spec));
     warnings.extend(swarm_core::spec::ignored_in_service(&spec));
+    for (at, to) in spec.task.networks.iter().enumerate() {
+        let interface = InterfaceConfig::of_options(&to.driver_options);
+        warnings.extend(interface.warnings().map(|warning| format!("TaskTemplate.Networks[{at}].{warning}")));
+    }
     Ok(ServiceReading { spec, warnings, extended })
 }
 

@@ -3,7 +3,7 @@
 use super::Read;
 use crate::json::object::Object;
 use crate::server::error::ApiError;
-use swarm_core::model::StandaloneSpec;
+use swarm_core::model::{StandaloneSpec, parse_link};
 
 /// The container of `container:NAME`, which is taken away then; empty for another mode.
 pub(super) fn read_other(host: &mut Object, field: &str) -> Read<String> {
@@ -28,6 +28,33 @@ pub(super) fn read_volumes_from(host: &mut Object) -> Read<Vec<String>> {
         }
     };
     host.strings("VolumesFrom")?.into_iter().map(read).collect()
+}
+
+/// Legacy links as `NAME:ALIAS`. On a user-defined network only the links of the endpoint count, as with Docker.
+pub(super) fn read_links(host: &mut Object, spec: &StandaloneSpec, warnings: &mut Vec<String>) -> Read<Vec<String>> {
+    let read = |text: &String| match parse_link(text) {
+        Ok((name, alias)) => Ok(format!("{name}:{alias}")),
+        Err(error) => Err(ApiError::bad(error.to_string())),
+    };
+    let links: Vec<String> = host.strings("Links")?.iter().map(read).collect::<Read<_>>()?;
+    let conflict = |what: &str| {
+        let message =
+            format!("conflicting options: {what} can't be used with links. This would result in undefined behavior");
+        Err(ApiError::bad(message))
+    };
+    match spec.network_mode.as_str() {
+        _ if links.is_empty() => Ok(links),
+        "default" | "bridge" => Ok(links),
+        "host" => conflict("host type networking"),
+        _ if spec.network_of().is_some() => conflict("container type network"),
+        mode => {
+            if spec.networks.iter().all(|wish| wish.interface.links.is_empty()) {
+                warnings
+                    .push(format!("HostConfig.Links is ignored on network {mode}: it applies to the network bridge"));
+            }
+            Ok(Vec::new())
+        }
+    }
 }
 
 /// What belongs to a network is said where the network is. In docker's words.

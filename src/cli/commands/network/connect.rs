@@ -13,7 +13,7 @@ pub struct ConnectArgs {
     #[arg(long = "alias", value_name = "NAME", value_delimiter = ',')]
     aliases: Vec<String>,
     /// Driver option, KEY=VALUE (repeatable)
-    #[arg(long = "driver-opt", value_name = "OPTION", value_delimiter = ',')]
+    #[arg(long = "driver-opt", value_name = "OPTION")]
     options: Vec<String>,
     /// Gateway priority: the network with the highest value provides the default route
     #[arg(long, value_name = "NUMBER", allow_hyphen_values = true)]
@@ -57,7 +57,13 @@ pub async fn connect(client: &Client, args: ConnectArgs) -> Result<()> {
     set_some(&mut endpoint, "/IPAMConfig/IPv4Address", args.ip.map(|ip| ip.to_string()));
     set_some(&mut endpoint, "/IPAMConfig/IPv6Address", args.ip6.map(|ip| ip.to_string()));
     set_some(&mut endpoint, "/IPAMConfig/LinkLocalIPs", words(&addresses));
-    for option in &args.options {
+    // As with Docker's CLI, commas separate options except within quotes.
+    let options =
+        args.options.iter().flat_map(|text| match text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+            Some(quoted) => vec![quoted],
+            None => text.split(',').collect(),
+        });
+    for option in options {
         let pair =
             option.split_once('=').ok_or_else(|| CliError::flag(format!("--driver-opt: {option} is not KEY=VALUE")));
         let (key, value) = pair?;

@@ -29,6 +29,7 @@ pub(super) fn networks(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result
                 "Swarm.Policy: cannot be enforced on network {name}, which is not an overlay network"
             ));
         }
+        driver_options(view, spec, network, at)?;
         match network.spec.driver {
             NetworkDriver::Overlay | NetworkDriver::Macvlan => {
                 for address in attachment.asked() {
@@ -52,6 +53,30 @@ pub(super) fn networks(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result
         return invalid(format!(
             "Swarm.Policy: set it on {}, whose network namespace this service shares",
             spec.task.network_of
+        ));
+    }
+    Ok(())
+}
+
+fn driver_options(view: &View, spec: &ServiceSpec, network: &Network, at: usize) -> Result<(), Refusal> {
+    let options = &spec.task.networks[at].driver_options;
+    if options.is_empty() {
+        return Ok(());
+    }
+    let (place, name) = (format!("TaskTemplate.Networks[{at}].DriverOpts"), &network.spec.name);
+    // Managers of level 1 reject them.
+    crate::feature::require(view, "an endpoint driver option or MAC address")?;
+    if !network.spec.driver.is_of_cluster() {
+        return invalid(format!("{place}: a task has no interface of its own on network {name}: remove them"));
+    }
+    let is_single = matches!(spec.mode, ServiceMode::Replicated { replicas: 0 | 1 })
+        && spec.autoscale.is_none()
+        && crate::spec::start_first(spec).is_none();
+    // An overlay is routed, so there equal MAC addresses never meet.
+    if network.spec.driver == NetworkDriver::Macvlan && options.contains_key(MAC_OPTION) && !is_single {
+        return invalid(format!(
+            "{place}: two tasks would have the same MAC address on the macvlan network {name}: use one replica and \
+             the update order stop-first"
         ));
     }
     Ok(())

@@ -81,12 +81,13 @@ fn ran_with(spec: &ContainerSpec) -> ImageConfig {
     let notes = Notes::of(spec);
     let (entrypoint, command) = spec.process.args.split_at(notes.entrypoint_words.min(spec.process.args.len()));
     let hostname = format!("HOSTNAME={}", spec.hostname);
-    let env = spec.process.env.iter().filter(|entry| **entry != hostname && !entry.starts_with(TASK_RESOURCES));
+    let env =
+        notes.configured_env(spec).into_iter().filter(|entry| *entry != hostname && !entry.starts_with(TASK_RESOURCES));
     let labels = spec.labels.iter().filter(|(name, _)| !name.starts_with(TASK_LABELS));
     ImageConfig {
         entrypoint: entrypoint.to_vec(),
         cmd: command.to_vec(),
-        env: env.cloned().collect(),
+        env: env.collect(),
         working_dir: spec.process.cwd.clone(),
         user: spec.process.user.clone(),
         exposed_ports: notes.exposed,

@@ -43,6 +43,11 @@ pub async fn record(engine: &LocalEngine, standalone: &Standalone, id: String) -
     add_status(&mut record, status);
     if let Some(own) = own {
         add_own(&mut record, &own);
+        let links = own.record.spec.links.iter().filter_map(|link| {
+            let (id, alias) = link.split_once(':')?;
+            Some(format!("/{}:/{}/{alias}", standalone.get(id)?.record.name, own.record.name))
+        });
+        record.host.links = links.collect();
         if own.phase != Phase::Running {
             record.networks = own.record.spec.networks.iter().map(|wish| wished(wish, standalone)).collect();
         }
@@ -65,6 +70,7 @@ fn wished(wish: &NetworkWish, standalone: &Standalone) -> ContainerNetwork {
         gateway: None,
         aliases: wish.aliases.clone(),
         addr6: None,
+        interface: wish.interface.clone(),
     }
 }
 
@@ -121,8 +127,9 @@ fn described(id: String, spec: ContainerSpec) -> ContainerRecord {
         gateway: Some(network.gateway),
         addr6: network.addr6,
         aliases: network.aliases.clone(),
+        interface: network.interface.clone(),
     });
-    let host = host(&spec, &notes);
+    let (host, env) = (host(&spec, &notes), notes.configured_env(&spec));
     ContainerRecord {
         name: name_of(&spec),
         networks: networks.collect(),
@@ -130,7 +137,7 @@ fn described(id: String, spec: ContainerSpec) -> ContainerRecord {
         image_id: notes.image_id,
         task: task_of(&id, &spec),
         command: spec.process.args,
-        env: spec.process.env,
+        env,
         working_dir: spec.process.cwd,
         user: spec.process.user,
         hostname: spec.hostname,
@@ -181,6 +188,7 @@ fn host(spec: &ContainerSpec, notes: &Notes) -> HostSettings {
     let limit = |limit: &Ulimit| model::Ulimit { name: limit.name.clone(), soft: limit.soft, hard: limit.hard };
     HostSettings {
         network_mode: network_mode.to_owned(),
+        links: Vec::new(),
         log_bytes_max: spec.log.max_size,
         log_files_max: spec.log.max_files,
         log_off: spec.log.off,

@@ -10,7 +10,7 @@ use node::error::chain;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use swarm_core::NetworkId;
-use swarm_core::model::{Network, NetworkSpec, NetworkWish, TaskAttachment};
+use swarm_core::model::{InterfaceConfig, Network, NetworkSpec, NetworkWish, TaskAttachment};
 use swarm_core::standalone::Phase;
 use swarm_core::standalone::networks::{BRIDGE, Networks, Taken, create, find, place};
 
@@ -189,6 +189,20 @@ impl Keeper {
         }
     }
 
+    /// Writes the address of a container that has started into `/etc/hosts` of those that link to it.
+    pub(super) async fn refresh_links_to(&mut self, id: &str) {
+        let mut parents = Vec::new();
+        for (parent, entry) in &mut self.entries {
+            if !entry.record.places.is_empty() && entry.record.links().any(|(linked, _)| linked == id) {
+                entry.rewiring.push_back((Rewire::Rename, None));
+                parents.push(parent.clone());
+            }
+        }
+        for parent in parents {
+            self.rewire(&parent).await;
+        }
+    }
+
     /// The container as it is to be.
     fn changed(&self, mut record: Record, change: &Rewire, runs: bool) -> Result<Record, Refused> {
         let (networks, id) = (self.networks(), record.id.clone());
@@ -217,6 +231,8 @@ impl Keeper {
             }
             Rewire::Rename => {}
         }
+        let checked = InterfaceConfig::check_all(wishes.iter().map(|wish| &wish.interface));
+        checked.map_err(|(_, error)| Refused::Invalid(error.to_string()))?;
         let places = self.find_places(&record)?;
         if runs {
             record.places = places;
