@@ -186,6 +186,8 @@ fn a_container_is_started_again_as_its_policy_says_and_tells_of_its_health() {
     wait_until("its life is told in docker's order", SOON, || {
         docker(&events).lines().eq(["create", "attach", "start", "die", "destroy"])
     });
+    let checks = ["events", "--since", "10m", "--until", "0s", "--filter", "container=ill", "--format", "{{.Action}}"];
+    wait_until("health checks are reported as execs", SOON, || docker(&checks).contains("exec_die"));
     let id = docker(&["create", "--rm", "--name", "mounts", "-v", "/data", "app:1", "true"]);
     let volume = docker(&["inspect", "-f", "{{range .Mounts}}{{.Name}}{{end}}", "mounts"]);
     docker(&["start", "mounts"]);

@@ -7,6 +7,7 @@
 #![allow(clippy::unwrap_used)] // nothing but tests
 
 mod document;
+pub mod extensions;
 mod stubs;
 mod validate;
 
@@ -39,6 +40,7 @@ const OURS: &[&str] = &[
     ".Scaled",
     ".Swarm",
     ".Swarm.DataPath",
+    ".Swarm.Version",
     ".Waiting",
 ];
 
@@ -94,36 +96,23 @@ const EXCUSED: &[(&str, &str)] = &[
     ("/configs/{id}", ".Spec.Data: "),
     // What it has none of is null here, and clients know that.
     ("/containers/json", ".Links: null, where there must be array"),
+    ("/volumes", ".Labels: null, where there must be object"),
+    ("/volumes", ".Options: null, where there must be object"),
+    ("/volumes/create", ".Labels: null, where there must be object"),
+    ("/volumes/create", ".Options: null, where there must be object"),
+    ("/volumes/{name}", ".Labels: null, where there must be object"),
+    ("/volumes/{name}", ".Options: null, where there must be object"),
+    ("/system/df", ".Labels: null, where there must be object"),
+    ("/system/df", ".Options: null, where there must be object"),
+    ("/containers/json", ".Aliases: null, where there must be array"),
+    ("/containers/json", ".DNSNames: null, where there must be array"),
+    ("/system/df", ".Aliases: null, where there must be array"),
+    ("/system/df", ".DNSNames: null, where there must be array"),
+    ("/images/{name}/history", ".Tags: null, where there must be array"),
     ("/containers/{id}/json", ": null, where there must be"),
     ("/containers/{id}/stats", ".io_service_bytes_recursive: null, where there must be array"),
     // Not ended yet.
     ("/exec/{id}/json", ".ExitCode: null"),
-];
-
-/// What may be asked of us beyond the API: path patterns, `*` is a segment.
-const OUR_PATHS: [&str; 22] = [
-    "/tokens",
-    "/tokens/create",
-    "/tokens/*",
-    "/tokens/*/certificate",
-    "/stacks/*",
-    "/stacks/*/deploy",
-    "/stacks/*/rollback",
-    "/networks/ping",
-    "/networks/trace",
-    "/networks/*/denied",
-    "/rehearsal",
-    "/services/*/history",
-    "/services/*/promote",
-    "/swarm/doctor",
-    "/swarm/rebalance",
-    "/swarm/status",
-    "/cluster-volumes",
-    "/cluster-volumes/*",
-    "/cluster-volumes/*/move",
-    "/cluster-volumes/*/release",
-    "/volumes/*/archive",
-    "/volume-data",
 ];
 
 /// What an error may always say, whatever a definition lists.
@@ -142,12 +131,15 @@ pub fn faults(method: &str, target: &str, answer: Answer<'_>) -> Vec<String> {
     if answer.status >= 400 {
         return error_faults(method, answer);
     }
-    let is_ours = target.contains("dryRun=") || OUR_PATHS.iter().any(|pattern| is_like(pattern, path));
-    match of_version(version) {
-        _ if is_ours => Vec::new(),
-        Some(document) => success_faults(&document, version, method, path, answer),
-        None => stubs::faults(method, path, answer),
+    let (mut faults, is_ours) = extensions::faults(method, path, target, answer);
+    // Only managers send requests to /volume-data, so it has no published definition.
+    if !is_ours && path != "/volume-data" {
+        faults.extend(match of_version(version) {
+            Some(document) => success_faults(&document, version, method, path, answer),
+            None => stubs::faults(method, path, answer),
+        });
     }
+    faults
 }
 
 /// `/v1.44/services` as its minor version and path; without a version the newest that is published is meant.
@@ -158,11 +150,6 @@ fn split(path: &str) -> (u16, &str) {
         Some((version.parse().ok()?, &path["/v1.".len() + version.len()..]))
     };
     versioned().unwrap_or((newest, path))
-}
-
-fn is_like(pattern: &str, path: &str) -> bool {
-    let (pattern, path): (Vec<_>, Vec<_>) = (pattern.split('/').collect(), path.split('/').collect());
-    pattern.len() == path.len() && pattern.iter().zip(&path).all(|(one, other)| *one == "*" || one == other)
 }
 
 /// API `ErrorResponse`, of every version.

@@ -144,7 +144,7 @@ pub async fn history(call: Call, name: &str) -> Outcome {
             "Id": if newest { image.id.as_str() } else { "<missing>" },
             "Created": created_ns.flatten().unwrap_or_default() / 1_000_000_000,
             "CreatedBy": step["created_by"].as_str().unwrap_or_default(),
-            "Tags": if newest { json!(image.repo_tags) } else { json!([]) },
+            "Tags": if newest { json!(image.repo_tags) } else { Value::Null },
             "Size": size.copied().unwrap_or_default(),
             "Comment": step["comment"].as_str().unwrap_or_default(),
         })

@@ -156,11 +156,14 @@ pub async fn inspect(call: Call, name: &str) -> Outcome {
     let with_defaults = call.query.strict_flag("insertDefaults")?;
     let view = call.view().await?;
     let mut service = lookup::service(&view, name)?.clone();
-    if with_defaults && !service.spec.mode.is_job() {
+    if with_defaults {
         // Of a stored spec all other defaults are filled in.
         let spec = Arc::make_mut(&mut Arc::make_mut(&mut service).spec);
-        spec.update.get_or_insert_default();
-        spec.rollback.get_or_insert_default();
+        spec.task.container.stop_grace_period = Some(spec.task.container.stop_grace());
+        if !spec.mode.is_job() {
+            spec.update.get_or_insert_default();
+            spec.rollback.get_or_insert_default();
+        }
     }
     ok(call.write(Answer::Service, write_service(&service, &view, call.ports.cluster.now(), Fields::new())))
 }

@@ -29,9 +29,9 @@ pub fn write_volume(volume: &VolumeRecord) -> Fields {
         .set("Driver", volume.driver.as_str())
         .set("Mountpoint", volume.mountpoint.as_str())
         .set("CreatedAt", rfc3339_ns(volume.created_s.saturating_mul(1_000_000_000)))
-        .set("Labels", strings(&volume.labels))
+        .set("Labels", (!volume.labels.is_empty()).then(|| strings(&volume.labels)))
         .set("Scope", "local")
-        .set("Options", strings(&volume.options))
+        .set("Options", (!volume.options.is_empty()).then(|| strings(&volume.options)))
 }
 
 pub async fn list(call: Call) -> Outcome {

@@ -34,6 +34,6 @@ pub use service::{
     ServiceReading, keep_extension, read_service_spec, update_state, write_service, write_service_spec,
     write_spec_contents,
 };
-pub use standalone::{LISTS as HOST_CONFIG_LISTS, read_limits, read_restart, read_standalone};
+pub use standalone::{LISTS as HOST_CONFIG_LISTS, NO_STOP_TIMEOUT_S, read_limits, read_restart, read_standalone};
 pub use task::{Shared, desired_word, write_port, write_task};
 pub use time::{ZERO_TIME, parse_moment_ns, parse_timestamp_ns, rfc3339_ms, rfc3339_ns};

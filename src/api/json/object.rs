@@ -231,10 +231,10 @@ impl Object {
         }
     }
 
-    /// Takes a field whose text is one of `words`; the first stands for absent and empty.
+    /// Takes a field whose text is one of `words` in any letter case; the first stands for absent and empty.
     pub fn word<T: Copy>(&mut self, name: &str, words: &[(&str, T)]) -> Read<T> {
         let text = self.string(name)?;
-        let found = words.iter().find(|(word, _)| *word == text).map(|(_, value)| *value);
+        let found = words.iter().find(|(word, _)| word.eq_ignore_ascii_case(&text)).map(|(_, value)| *value);
         match (found, words.first()) {
             (Some(value), _) => Ok(value),
             (None, Some((_, first))) if text.is_empty() => Ok(*first),

@@ -255,14 +255,6 @@ fn what_is_wrong_in_a_spec_is_named() {
     assert!(refused(wrong).starts_with("TaskTemplate.Placement.Constraints: constraint \"node.rolemanager\""));
 
     let mut wrong = spec("web");
-    wrong.task.placement.spread = vec!["node.id".to_owned(), "node.hostname".to_owned()];
-    assert_eq!(
-        refused(wrong),
-        "TaskTemplate.Placement.Preferences: cannot spread over \"node.hostname\", only over node.labels.<key>, \
-         engine.labels.<key> or node.id"
-    );
-
-    let mut wrong = spec("web");
     let mount = Mount {
         target: "/data".to_owned(),
         source: MountSource::Tmpfs { size_bytes: 0, mode: 0, options: Vec::new() },
@@ -342,6 +334,11 @@ fn what_the_first_release_rejected_is_stored_only_at_feature_level_2() {
         check(what, &|view| fits::service(view, &spec, ServiceId(9)));
     };
     service("\"any\"", 0, |spec| spec.mode = ServiceMode::GlobalJob);
+    service("Preferences", 1, |spec| spec.task.placement.spread = vec!["node.id".into(), "node.hostname".into()]);
+    service("MaxReplicas", 1, |spec| (spec.mode, spec.task.placement.max_replicas_per_node) = (ServiceMode::Global, 1));
+    service("RollbackConfig.FailureAction", 1, |spec| {
+        spec.rollback = Some(UpdateConfig { failure_action: FailureAction::Rollback, ..UpdateConfig::default() });
+    });
     service("RollbackConfig", 1, |spec| {
         (spec.mode, spec.task.restart.condition) = (ServiceMode::GlobalJob, RestartCondition::None);
         spec.rollback = Some(UpdateConfig::default());

@@ -9,8 +9,30 @@ const BRIDGE_NAME_OPTION: &str = "com.docker.network.bridge.name";
 
 /// One warning for each such setting of a service. Docker Swarm ignores the same ones.
 pub fn ignored_in_service(spec: &ServiceSpec) -> Vec<String> {
-    let rollback = spec.rollback.as_ref().filter(|_| spec.mode.is_job());
-    rollback.map(|_| "RollbackConfig: ignored; jobs have no rolling updates".to_owned()).into_iter().collect()
+    let mut warnings = Vec::new();
+    match &spec.rollback {
+        Some(_) if spec.mode.is_job() => warnings.push("RollbackConfig: ignored; jobs have no rolling updates".into()),
+        Some(rollback) if rollback.failure_action == FailureAction::Rollback => {
+            warnings
+                .push("RollbackConfig.FailureAction: a rollback cannot be rolled back, so it pauses instead".into());
+        }
+        Some(_) | None => {}
+    }
+    let placement = &spec.task.placement;
+    for spread in &placement.spread {
+        let label = spread.strip_prefix("node.labels.").or_else(|| spread.strip_prefix("engine.labels."));
+        // Tasks are spread over nodes in any case.
+        if spread != "node.id" && label.is_none_or(str::is_empty) {
+            warnings.push(format!(
+                "TaskTemplate.Placement.Preferences: \"{spread}\" is ignored; tasks can be spread over \
+                 node.labels.<key> or engine.labels.<key>"
+            ));
+        }
+    }
+    if spec.mode.is_global() && placement.max_replicas_per_node > 0 {
+        warnings.push("TaskTemplate.Placement.MaxReplicas: ignored; a global service has one task per node".into());
+    }
+    warnings
 }
 
 /// Whether Docker's bridge driver would act on the option. It ignores all others.

@@ -28,9 +28,9 @@ const PROGRESS_AHEAD: usize = 256;
 pub fn failure(error: ImageError) -> Failure {
     let words = error.one_line();
     match error {
-        ImageError::NotFound { .. } | ImageError::NotInRegistry { .. } | ImageError::PlatformMissing { .. } => {
-            Failure::NotFound(words)
-        }
+        // Clients match on Docker's wording.
+        ImageError::NotFound { name } => Failure::NotFound(format!("No such image: {name}")),
+        ImageError::NotInRegistry { .. } | ImageError::PlatformMissing { .. } => Failure::NotFound(words),
         ImageError::InUse { .. } | ImageError::SeveralNames { .. } => Failure::Conflict(words),
         ImageError::BadReference { .. } | ImageError::BadChange { .. } | ImageError::NotFetched { .. } => {
             Failure::Invalid(words)
@@ -318,7 +318,7 @@ impl Images for BoundLocal {
                 let load = move || images.load_for(reader, platform.as_ref()).map_err(failure);
                 let loaded = on_own_thread("image-load", load).await?;
                 for image in loaded {
-                    events.tell("image", "load", image.image.id.as_str(), BTreeMap::new());
+                    events.tell("image", "load", image.image.id.as_str(), named(image.image.id.as_str()));
                     let names = match image.names.is_empty() {
                         true => vec![format!("Loaded image ID: {}\n", image.image.id.as_str())],
                         false => image.names.iter().map(|name| format!("Loaded image: {name}\n")).collect(),
@@ -338,8 +338,8 @@ impl Images for BoundLocal {
             let (platforms, images) = (platforms.map_err(failure)?, self.engine.images.clone());
             let asked = names.clone();
             let archive = blocking(move || images.save(&names, &platforms).map_err(failure)).await?;
-            for name in &asked {
-                self.engine.events.tell("image", "save", name, named(name));
+            for (name, image) in asked.iter().filter_map(|name| Some((name, self.engine.images.inspect(name).ok()?))) {
+                self.engine.events.tell("image", "save", image.id.as_str(), named(name));
             }
             Ok(archive)
         })
@@ -387,11 +387,12 @@ impl Images for BoundLocal {
 
     fn remove_image<'a>(&'a self, name: &'a str, force: bool) -> Answer<'a, Vec<ImageRemoval>> {
         Box::pin(async move {
+            let id = self.engine.images.inspect(name).ok().map(|image| image.id.as_str().to_owned());
             let (images, name) = (self.engine.images.clone(), name.to_owned());
             let removed: Vec<ImageRemoval> =
                 blocking(move || Ok(images.remove(&name, force).map_err(failure)?.into_iter().map(removal).collect()))
                     .await?;
-            self.tell_removed(&removed);
+            self.tell_removed(&removed, id.as_deref());
             Ok(removed)
         })
     }
@@ -402,7 +403,7 @@ impl Images for BoundLocal {
             let pruned = blocking(move || images.prune(all, |image| ids.contains(image.id.as_str())).map_err(failure));
             let pruned = pruned.await?;
             let removed: Vec<ImageRemoval> = pruned.removed.into_iter().map(removal).collect();
-            self.tell_removed(&removed);
+            self.tell_removed(&removed, None);
             let reclaimed = [("reclaimed".to_owned(), pruned.reclaimed.to_string())];
             self.engine.events.tell("image", "prune", "", reclaimed.into());
             Ok((removed, pruned.reclaimed))
@@ -419,11 +420,20 @@ impl Images for BoundLocal {
 }
 
 impl BoundLocal {
-    fn tell_removed(&self, removed: &[ImageRemoval]) {
-        for removal in removed {
+    /// The actor is the image's ID: `known`, or else that of the next image deleted.
+    fn tell_removed(&self, removed: &[ImageRemoval], known: Option<&str>) {
+        for (at, removal) in removed.iter().enumerate() {
             match removal {
-                ImageRemoval::Untagged(name) => self.engine.events.tell("image", "untag", name, named(name)),
-                ImageRemoval::Deleted(id) => self.engine.events.tell("image", "delete", id, BTreeMap::new()),
+                // A digest goes with the last tag, and has no event of its own.
+                ImageRemoval::Untagged(name) if at > 0 && name.contains('@') => {}
+                ImageRemoval::Untagged(name) => {
+                    let deleted = removed[at..].iter().find_map(|later| match later {
+                        ImageRemoval::Deleted(id) => Some(id.as_str()),
+                        ImageRemoval::Untagged(_) => None,
+                    });
+                    self.engine.events.tell("image", "untag", known.or(deleted).unwrap_or(name), named(name));
+                }
+                ImageRemoval::Deleted(id) => self.engine.events.tell("image", "delete", id, named(id)),
             }
         }
     }

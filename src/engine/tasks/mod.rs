@@ -41,7 +41,6 @@ use runtime::image::ImageStore;
 use runtime::shim::{Exit, Output};
 use runtime::spec::ContainerSpec;
 use runtime::volumes::Volumes;
-use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -71,12 +70,7 @@ pub struct LocalEngine {
 
 /// The container of a task: 64 hexadecimal digits.
 pub fn container_id(task: TaskId) -> String {
-    let mut id = hex::encode(Sha256::digest(format!("swarm task {task}")));
-    // The first twelve are its hostname, and resolvers take a name without a letter for an address.
-    if id.bytes().take(12).all(|digit| digit.is_ascii_digit()) {
-        id.replace_range(..1, "a");
-    }
-    id
+    task.container_id()
 }
 
 /// The task of a container. A label alone is the user's to set: a container of no task may have been given those of
@@ -259,9 +253,9 @@ impl Engine for LocalEngine {
     }
 
     fn check_health(&self, task: TaskId, test: Vec<String>, limit: Duration) -> BoxFuture<'static, Probed> {
-        let (containers, events) = (self.containers.clone(), self.events.clone());
+        let (engine, events) = (self.clone(), self.events.clone());
         Box::pin(async move {
-            let check = probe::check(&containers, &container_id(task), &test, limit).await;
+            let check = engine.announced_check(&container_id(task), &test, limit).await;
             let words = match check.output.trim() {
                 "" => format!("exited with {}", check.exit_code),
                 output => output.to_owned(),

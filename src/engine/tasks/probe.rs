@@ -83,7 +83,7 @@ fn own_addresses() -> Vec<IpAddr> {
 }
 
 /// What a check runs. `CMD` takes its words as they are, `CMD-SHELL` hands them to the shell.
-fn words(test: &[String], shell: impl Fn() -> Vec<String>) -> Result<Vec<String>, EngineError> {
+pub(super) fn words(test: &[String], shell: impl Fn() -> Vec<String>) -> Result<Vec<String>, EngineError> {
     match test.split_first() {
         Some((kind, words)) if kind == "CMD" => Ok(words.to_vec()),
         Some((kind, words)) if kind == "CMD-SHELL" => {

@@ -1,8 +1,8 @@
 //! `GET /containers/json`: which containers, and one line of each.
 
-use super::cluster_list::ClusterList;
+use super::cluster_list::{ClusterList, SELF};
 use super::filter::{FILTERS, Wanted};
-use super::{is_active, state_word, write_mount, write_networks};
+use super::{is_active, state_word, write_mounts, write_networks};
 use crate::backend::{ContainerRecord, ContainerState};
 use crate::json::{Fields, strings};
 use crate::server::compat;
@@ -23,8 +23,9 @@ pub async fn list(call: Call) -> Outcome {
     };
     let mut filters = Filters::read(&call.query, &FILTERS)?;
     let gather = ClusterList::new(&call, &mut filters).await?;
-    if gather.is_none() && !filters.values("node").is_empty() {
-        return Err(ApiError::bad("invalid filter 'node': only managers list the containers of other nodes"));
+    if gather.is_none() && filters.take("node").iter().any(|node| node != SELF) {
+        let remedy = "only managers list the containers of other nodes; use node=self for this one";
+        return Err(ApiError::bad(format!("invalid filter 'node': {remedy}")));
     }
     let asked = filters.clone();
     let mut wanted = Wanted::read(&call, filters, limit).await?;
@@ -138,7 +139,7 @@ fn write_ports(container: &ContainerRecord) -> Vec<Value> {
 
 /// API `ContainerSummary`.
 pub fn write_summary(container: &ContainerRecord, now_ns: i64) -> Value {
-    let mode = if container.host.network_mode.is_empty() { "default" } else { container.host.network_mode.as_str() };
+    let mode = super::network_mode(container);
     let health = (is_active(container) && container.health != Health::None)
         .then(|| json!({ "Status": container.health.as_str(), "FailingStreak": container.health_failures }));
     Fields::new()
@@ -154,7 +155,7 @@ pub fn write_summary(container: &ContainerRecord, now_ns: i64) -> Value {
         .set("Status", status_text(container, now_ns))
         .set("HostConfig", json!({ "NetworkMode": mode }))
         .set("NetworkSettings", json!({ "Networks": write_networks(container) }))
-        .set("Mounts", container.mounts.iter().map(write_mount).collect::<Vec<_>>())
+        .set("Mounts", write_mounts(container))
         .opt("Health", health)
         .into()
 }

@@ -11,12 +11,13 @@ use swarm_core::standalone::{cgroup, devices};
 /// Characters of a security option that a refusal repeats: it may be a whole profile.
 const OPTION_CHARACTERS_MAX: usize = 60;
 
-/// `no-new-privileges`, and the seccomp and AppArmor profiles. No SELinux label is ever applied, so labelling may be
-/// disabled but not configured.
+/// `no-new-privileges`, and the seccomp and AppArmor profiles. No SELinux label is ever applied, so configuring one
+/// draws a warning.
 pub(super) fn read_security(
     host: &mut Object,
     container: &mut ContainerSpec,
     writable_cgroups: &mut Option<bool>,
+    warnings: &mut Vec<String>,
 ) -> Read<()> {
     let place = host.path("SecurityOpt");
     for option in host.strings("SecurityOpt")? {
@@ -34,6 +35,10 @@ pub(super) fn read_security(
             }
             Some(("apparmor", name)) if !name.is_empty() => name.clone_into(&mut container.apparmor_profile),
             Some(("label", "disable")) => {}
+            Some(("label", _)) => {
+                let shown: String = option.chars().take(OPTION_CHARACTERS_MAX).collect();
+                warnings.push(format!("security option {shown} is ignored: SELinux labels are not applied"));
+            }
             _ => {
                 let shown: String = option.chars().take(OPTION_CHARACTERS_MAX).collect();
                 return Err(ApiError::bad(format!("{place}: {shown} is not supported")));
