@@ -1,7 +1,11 @@
 //! What a task asks of a node, parsed once per task.
 
+use super::nodes::NodeInfo;
+use crate::NodeId;
 use crate::constraint::{Constraint, architecture};
-use crate::model::{Node, Placement, Platform, PortConfig, Resources, Task};
+use crate::model::{Node, Placement, Platform, PortConfig, Resources, Task, TaskOrigin, TaskState};
+use crate::store::View;
+use std::collections::BTreeMap;
 
 /// A label a service is to be spread over.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +38,8 @@ pub struct Demand<'a> {
     pub(super) spread: Vec<SpreadKey>,
     /// Nodes that are fuller come first.
     pub(super) packs: bool,
+    /// Per node, the tasks of the service that will stop once their replacements are up.
+    replaced: BTreeMap<NodeId, u32>,
 }
 
 impl<'a> Demand<'a> {
@@ -45,7 +51,32 @@ impl<'a> Demand<'a> {
         let spread = placement.spread.iter().filter_map(|text| SpreadKey::parse(text)).collect();
         let reserved = &task.spec.resources.reservations;
         let packs = binpack && (reserved.nano_cpus > 0 || reserved.memory_bytes > 0);
-        Ok(Self { task, constraints, spread, packs })
+        Ok(Self { task, constraints, spread, packs, replaced: BTreeMap::new() })
+    }
+
+    /// Ranks nodes without the tasks that are being replaced start-first. Counting them would send each replacement away
+    /// from the node that it is about to leave empty.
+    pub(super) fn discounting_replaced(mut self, view: &View) -> Self {
+        if !is_replacement(self.task) || self.task.node.is_some() {
+            return self;
+        }
+        let wanted = || view.tasks_of_service(self.task.service).filter(|task| task.is_wanted() && task.slot > 0);
+        let mut newest: BTreeMap<u64, u64> = BTreeMap::new();
+        for task in wanted().filter(|task| is_replacement(task)) {
+            let index = newest.entry(task.slot).or_default();
+            *index = task.meta.created.index.max(*index);
+        }
+        let old = wanted().filter(|task| newest.get(&task.slot).is_some_and(|index| task.meta.created.index < *index));
+        let held = old.filter(|task| task.occupies_node() && task.status.state >= TaskState::Assigned);
+        for node in held.filter_map(|task| task.node) {
+            *self.replaced.entry(node).or_default() += 1;
+        }
+        self
+    }
+
+    /// The tasks of the service that stay on the node.
+    pub(super) fn replicas_on(&self, info: &NodeInfo) -> u32 {
+        info.of_service(self.task.service).saturating_sub(self.replaced.get(&info.id()).copied().unwrap_or(0))
     }
 
     pub(super) fn reservations(&self) -> &'a Resources {
@@ -59,6 +90,11 @@ impl<'a> Demand<'a> {
     pub(super) fn platforms(&self) -> &'a [Platform] {
         &self.task.spec.placement.platforms
     }
+}
+
+/// Whether the task may have been started beside the one whose slot it takes.
+pub(super) fn is_replacement(task: &Task) -> bool {
+    matches!(task.origin, TaskOrigin::Update | TaskOrigin::Move) && task.desired == TaskState::Running
 }
 
 /// The node's values of the labels that a service placed so is spread over.

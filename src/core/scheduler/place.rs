@@ -1,7 +1,7 @@
 //! Placing waiting tasks, one after the other, in their turn.
 
 use super::board::Board;
-use super::demand::Demand;
+use super::demand::{Demand, is_replacement};
 use super::filter;
 use super::nodes::NodeInfo;
 use super::preempt::{Eviction, Room};
@@ -48,7 +48,7 @@ pub fn place(
         if changes.len() < limit && (!claims.is_empty() || first.preferred_node.is_some()) {
             let change = match narrowed(view, nodes, &homes, first, &claims) {
                 Ok((task, context)) => {
-                    let run = Run::of(nodes, stuck, &task, binpack, now);
+                    let run = Run::of(view, nodes, stuck, &task, binpack, now);
                     Run { context, ..run }.place(nodes, stuck, &task, room.as_mut())
                 }
                 Err(reason) => explained(first, reason, now),
@@ -59,7 +59,7 @@ pub fn place(
             changes.extend(change);
             continue;
         }
-        let mut run = Run::of(nodes, stuck, first, binpack, now);
+        let mut run = Run::of(view, nodes, stuck, first, binpack, now);
         let mut next = Some(first);
         while let Some(task) = next {
             if changes.len() >= limit {
@@ -67,7 +67,9 @@ pub fn place(
                 break 'all;
             }
             changes.extend(run.place(nodes, stuck, task, room.as_mut()));
-            next = waiting.next_if(|other| other.preferred_node.is_none() && is_alike(first, other));
+            let ranks_alike =
+                |other: &Task| other.preferred_node.is_none() && is_replacement(other) == is_replacement(first);
+            next = waiting.next_if(|other| ranks_alike(other) && is_alike(first, other));
         }
     }
     if is_whole {
@@ -134,12 +136,20 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    fn of(nodes: &mut NodeTable, stuck: &mut Stuck, first: &'a Task, binpack: bool, now: WallTime) -> Self {
+    fn of(
+        view: &View,
+        nodes: &mut NodeTable,
+        stuck: &mut Stuck,
+        first: &'a Task,
+        binpack: bool,
+        now: WallTime,
+    ) -> Self {
         // Of a task that is bound the only node there is for it is asked.
         let is_bound = first.node.is_some();
         let demand = Demand::of(first, binpack);
         let known = demand.as_ref().ok().filter(|_| !is_bound);
         let reason = known.and_then(|demand| stuck.reason(nodes, first, demand));
+        let demand = demand.map(|demand| if reason.is_none() { demand.discounting_replaced(view) } else { demand });
         let avoided = match is_bound || reason.is_some() {
             true => BTreeSet::new(),
             false => nodes.avoided(first.service, now),

@@ -14,10 +14,28 @@ const SERVICES: u128 = 3;
 
 #[derive(Clone, Debug)]
 enum Op {
-    Node { id: u128, cpus: i64, zone: u8, rack: u8, state: NodeState, availability: Availability },
-    Leave { id: u128 },
-    Task { service: u128, on: Option<u128>, ended: Option<(TaskState, i64)>, bound: bool, stopping: bool },
-    Forget { nth: usize },
+    Node {
+        id: u128,
+        cpus: i64,
+        zone: u8,
+        rack: u8,
+        state: NodeState,
+        availability: Availability,
+    },
+    Leave {
+        id: u128,
+    },
+    Task {
+        service: u128,
+        on: Option<u128>,
+        ended: Option<(TaskState, i64)>,
+        bound: bool,
+        stopping: bool,
+        replaces: Option<u64>,
+    },
+    Forget {
+        nth: usize,
+    },
 }
 
 /// How the tasks of a service are placed.
@@ -42,8 +60,8 @@ fn op() -> impl Strategy<Value = Op> {
             |(id, cpus, zone, rack, state, availability)| Op::Node { id, cpus, zone, rack, state, availability }
         ),
         1 => (1u128..8).prop_map(|id| Op::Leave { id }),
-        8 => (1..=SERVICES, proptest::option::of(1u128..8), ended, rarely(), rarely())
-            .prop_map(|(service, on, ended, bound, stopping)| Op::Task { service, on, ended, bound, stopping }),
+        8 => (1..=SERVICES, proptest::option::of(1u128..8), ended, rarely(), rarely(), proptest::option::of(1u64..4))
+            .prop_map(|(service, on, ended, bound, stopping, replaces)| Op::Task { service, on, ended, bound, stopping, replaces }),
         1 => (0usize..50).prop_map(|nth| Op::Forget { nth }),
     ]
 }
@@ -71,10 +89,13 @@ fn apply(table: &mut Table, wants: &[Wants], op: Op) {
             table.put(new.into(), is_new);
         }
         Op::Leave { id } => table.change(Change::Delete(ObjectRef::Node(NodeId(id)))),
-        Op::Task { service, on, ended, bound, stopping } => {
+        Op::Task { service, on, ended, bound, stopping, replaces } => {
             let wants = &wants[usize::try_from(service).unwrap() - 1];
             table.task(service, on, |spec, task| {
                 want(spec, task, wants);
+                if let Some(slot) = replaces {
+                    (task.slot, task.origin) = (slot, TaskOrigin::Update);
+                }
                 if let (Some((state, before)), Some(_)) = (ended, on) {
                     task.status.state = state;
                     task.ended = Some(WallTime(NOW.0 - before));

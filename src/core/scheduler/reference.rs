@@ -30,7 +30,8 @@ pub fn place_all(view: &View, now: WallTime) -> Vec<(TaskId, Result<NodeId, Stri
 
 /// The best node for `task`, or why there is none.
 pub fn place_one(view: &View, board: &Board, task: &Task, now: WallTime) -> Result<NodeId, String> {
-    let demand = Demand::of(task, view.cluster().is_some_and(|cluster| cluster.spec.binpack))?;
+    let demand =
+        Demand::of(task, view.cluster().is_some_and(|cluster| cluster.spec.binpack))?.discounting_replaced(view);
     let candidates = board.nodes.all().filter(|info| task.node.is_none_or(|bound| bound == info.id()));
     let fitting = candidates.filter(|info| filter::accepts(&demand, info));
     let best = fitting.min_by_key(|info| rank(view, board, &demand, info, now));
@@ -39,11 +40,10 @@ pub fn place_one(view: &View, board: &Board, task: &Task, now: WallTime) -> Resu
 
 /// Order of preference, smallest first: few recent failures, an even spread over the wanted labels, the score.
 fn rank(view: &View, board: &Board, demand: &Demand, info: &NodeInfo, now: WallTime) -> (bool, Vec<u32>, Score) {
-    let service = demand.task.service;
     let branch = |depth: usize| -> u32 {
         let keys = &demand.spread[..depth];
         let alike = |other: &&NodeInfo| keys.iter().all(|key| key.value(&other.node) == key.value(&info.node));
-        board.nodes.all().filter(alike).map(|other| other.of_service(service)).sum()
+        board.nodes.all().filter(alike).map(|other| demand.replicas_on(other)).sum()
     };
     let failures: u32 = view.tasks_of_node(info.id()).map(|task| weight(task, demand, now)).sum();
     let branches = (1..=demand.spread.len()).map(branch).collect();

@@ -55,7 +55,7 @@ pub(super) struct Score {
 
 impl Score {
     pub fn of(info: &NodeInfo, demand: &Demand) -> Self {
-        let of_service = if demand.packs { 0 } else { info.of_service(demand.task.service) };
+        let of_service = if demand.packs { 0 } else { demand.replicas_on(info) };
         Self { of_service, load: Load::of(info, demand.packs) }
     }
 

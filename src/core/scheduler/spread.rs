@@ -116,7 +116,7 @@ impl Tree {
             let path = path(&demand.spread, info);
             for depth in 0..=path.len() {
                 if let Some(at) = tree.by_path.get(&path[..depth]) {
-                    tree.branches[*at].tasks += info.of_service(service);
+                    tree.branches[*at].tasks += demand.replicas_on(info);
                 }
             }
         }
@@ -166,8 +166,7 @@ impl Tree {
         for load in table.shelf(self.shelf).after(&branch.path, branch.cursor) {
             branch.cursor = Some(load);
             let Some(info) = table.get(load.node) else { continue };
-            let is_unused =
-                (demand.packs || info.of_service(demand.task.service) == 0) && !self.avoided.contains(&load.node);
+            let is_unused = (demand.packs || demand.replicas_on(info) == 0) && !self.avoided.contains(&load.node);
             if is_unused && filter::accepts(demand, info) {
                 branch.unused = Some(load);
                 break;
@@ -182,7 +181,7 @@ impl Tree {
 
     fn take_in_used(&mut self, table: &NodeTable, demand: &Demand) {
         self.has_used = true;
-        for info in table.of_service(demand.task.service) {
+        for info in table.of_service(demand.task.service).filter(|info| demand.replicas_on(info) > 0) {
             let leaf = self.by_path.get(&path(&demand.spread, info)).copied();
             if let Some(leaf) = leaf.filter(|_| !self.avoided.contains(&info.id())) {
                 self.offer(demand, leaf, info);

@@ -283,3 +283,37 @@ fn a_drained_node_is_left_also_where_an_update_was_overtaken_by_one_that_waits()
     assert_eq!(old(&world), None, "its successor is up elsewhere");
     assert!(world.running(id).iter().any(|task| task.slot == 2), "and serves");
 }
+
+#[test]
+fn a_start_first_update_keeps_an_even_spread() {
+    for (replicas, parallelism, most_per_node) in [(3, 1, 0), (3, 2, 0), (3, 0, 0), (6, 1, 0), (6, 4, 0), (3, 1, 2)] {
+        let mut world = World::new(3);
+        let limit = |spec: &mut ServiceSpec| spec.task.placement.max_replicas_per_node = most_per_node;
+        let web = up(&mut world, replicas, start_first(parallelism), limit);
+        let even = world.spread(web);
+        for image in ["web:2", "web:3"] {
+            world.update(web, |spec| spec.task.container.image = image.into());
+            world.settle();
+            assert!(world.running(web).iter().all(|task| task.spec.container.image == image));
+            assert_eq!(world.spread(web), even, "{replicas} replicas, {parallelism} at a time");
+        }
+    }
+}
+
+#[test]
+fn a_start_first_update_evens_out_nodes_and_keeps_zones_even() {
+    for (spread, expected) in [(None, [2, 2, 2]), (Some("node.labels.zone"), [1, 2, 3])] {
+        let mut world = World::new(3);
+        for (id, zone) in [(1, "a"), (2, "b"), (3, "b")] {
+            world.edit_node(id, |node| drop(node.spec.labels.insert("zone".into(), zone.into())));
+        }
+        drain(&mut world, 3);
+        let web = up(&mut world, 6, start_first(1), |spec| spec.task.placement.spread.extend(spread.map(String::from)));
+        world.edit_node(3, |node| node.spec.availability = Availability::Active);
+        world.update(web, |spec| spec.task.container.image = "web:2".into());
+        world.settle();
+        let mut counts: Vec<usize> = world.spread(web).into_values().collect();
+        counts.sort_unstable();
+        assert_eq!(counts, expected, "spread by {spread:?}");
+    }
+}
