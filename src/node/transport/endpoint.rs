@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quinn::Runtime as _;
 use swarm_core::trust::{CaDigest, KnownManagers};
 use swarm_core::{ClusterId, NodeId};
 use tokio::sync::{Semaphore, watch};
@@ -19,6 +20,7 @@ use super::conversation::{Conversation, JOIN};
 use super::dial::{Established, Expect, dial};
 use super::error::{Refusal, TransportError};
 use super::pool::{Pool, SWEEP_PERIOD};
+use super::socket::ClosableSocket;
 use super::stream::Stream;
 use crate::trust::{NodeIdentity, PeerIdentity};
 
@@ -38,6 +40,7 @@ struct Current {
 
 struct Inner {
     quic: quinn::Endpoint,
+    socket: Arc<ClosableSocket>,
     pool: Pool,
     registry: Arc<Registry>,
     current: watch::Sender<Current>,
@@ -77,13 +80,15 @@ impl Endpoint {
         let server = identity.as_ref().map(server_config).transpose()?;
         let config = endpoint_config(identity.as_ref())?;
         let runtime = Arc::new(quinn::TokioRuntime);
-        let quic = quinn::Endpoint::new(config, server, socket, runtime).map_err(bind)?;
+        let socket = ClosableSocket::new(runtime.wrap_udp_socket(socket).map_err(bind)?);
+        let quic = quinn::Endpoint::new_with_abstract_socket(config, server, socket.clone(), runtime).map_err(bind)?;
         let (own_cluster, own_cluster_seen) = watch::channel(identity.as_ref().map(|identity| identity.peer().cluster));
         let (standing, standing_seen) = watch::channel(Standing::default());
         let (current, _) = watch::channel(Current { number: 0, identity: identity.map(Arc::new) });
         let registry = Arc::new(Registry::default());
         let inner = Arc::new(Inner {
             quic,
+            socket,
             pool: Pool::default(),
             registry: Arc::clone(&registry),
             current,
@@ -248,13 +253,14 @@ impl Endpoint {
         reply.unwrap_or(Err(TransportError::Deadline { address, waited: within }))
     }
 
-    /// Closes all connections and the socket.
+    /// Closes all connections and frees the port, even if clones of this handle remain.
     pub async fn close(&self) {
         self.inner.closing.cancel();
         self.inner.quic.close(Refusal::ShuttingDown.code(), b"");
         if timeout(CLOSE_TIMEOUT, self.inner.quic.wait_idle()).await.is_err() {
             debug!("peers did not acknowledge the closing of their connections");
         }
+        self.inner.socket.close();
     }
 
     async fn open_by(

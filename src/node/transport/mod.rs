@@ -19,6 +19,7 @@ mod dial;
 mod endpoint;
 mod error;
 mod pool;
+mod socket;
 mod stream;
 
 pub use accept::{BoxFuture, Handler, Peer, ServeGuard};

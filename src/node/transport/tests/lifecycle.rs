@@ -252,3 +252,17 @@ async fn stalled_streams_of_api_clients_block_no_other_stream() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn closing_frees_the_port_although_a_handle_and_a_stream_remain() {
+    let cluster = TestCluster::new(1);
+    let (server, address) = bind(cluster.manager(10));
+    let _echo = serve_echo(&server, &CONTROL);
+    let (client, own) = bind(cluster.worker(11));
+    let (_, _stream) = client.open(address, Expect::Manager, &CONTROL, WITHIN).await.unwrap();
+    assert!(std::net::UdpSocket::bind(own).is_err());
+    client.close().await;
+    let again = Endpoint::bind(own, Some(cluster.worker(12))).unwrap();
+    assert_eq!(again.call(address, Expect::Manager, &CONTROL, "hi", WITHIN).await.unwrap(), echo_of(12, "hi"));
+    assert!(client.call(address, Expect::Manager, &CONTROL, "hi", WITHIN).await.is_err());
+}

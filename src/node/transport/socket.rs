@@ -1,0 +1,86 @@
+//! A UDP socket for quinn that can be closed while it is still referenced.
+//!
+//! quinn closes its socket when the last endpoint handle and connection are gone. A connection to an unreachable peer can
+//! linger for a long time, and so can a task that holds a handle. The port must be free as soon as the node has left its
+//! cluster, or it cannot join another.
+
+use std::io::{self, IoSliceMut};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::{Arc, PoisonError, RwLock};
+use std::task::{Context, Poll, ready};
+
+use quinn::udp::{RecvMeta, Transmit};
+use quinn::{AsyncUdpSocket, UdpPoller};
+
+/// After [`Self::close`] it discards what is sent and receives nothing.
+#[derive(Debug)]
+pub(super) struct ClosableSocket(RwLock<Option<Arc<dyn AsyncUdpSocket>>>);
+
+impl ClosableSocket {
+    pub fn new(socket: Arc<dyn AsyncUdpSocket>) -> Arc<Self> {
+        Arc::new(Self(RwLock::new(Some(socket))))
+    }
+
+    pub fn close(&self) {
+        self.0.write().unwrap_or_else(PoisonError::into_inner).take();
+    }
+
+    fn if_open<T>(&self, call: impl FnOnce(&Arc<dyn AsyncUdpSocket>) -> T) -> Option<T> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).as_ref().map(call)
+    }
+}
+
+impl AsyncUdpSocket for ClosableSocket {
+    fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
+        Box::pin(Poller { socket: self, waiting: None })
+    }
+
+    fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        self.if_open(|socket| socket.try_send(transmit)).unwrap_or(Ok(()))
+    }
+
+    fn poll_recv(
+        &self,
+        cx: &mut Context<'_>,
+        buffers: &mut [IoSliceMut<'_>],
+        meta: &mut [RecvMeta],
+    ) -> Poll<io::Result<usize>> {
+        self.if_open(|socket| socket.poll_recv(cx, buffers, meta)).unwrap_or(Poll::Pending)
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.if_open(|socket| socket.local_addr()).unwrap_or_else(|| Err(io::ErrorKind::NotConnected.into()))
+    }
+
+    fn max_transmit_segments(&self) -> usize {
+        self.if_open(|socket| socket.max_transmit_segments()).unwrap_or(1)
+    }
+
+    fn max_receive_segments(&self) -> usize {
+        self.if_open(|socket| socket.max_receive_segments()).unwrap_or(1)
+    }
+
+    fn may_fragment(&self) -> bool {
+        self.if_open(|socket| socket.may_fragment()).unwrap_or(true)
+    }
+}
+
+#[derive(Debug)]
+struct Poller {
+    socket: Arc<ClosableSocket>,
+    /// The real socket's poller keeps that socket open, so it exists only while the send buffer is full.
+    waiting: Option<Pin<Box<dyn UdpPoller>>>,
+}
+
+impl UdpPoller for Poller {
+    fn poll_writable(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.waiting.is_none() {
+            self.waiting = self.socket.if_open(|socket| Arc::clone(socket).create_io_poller());
+        }
+        let Some(waiting) = &mut self.waiting else { return Poll::Ready(Ok(())) };
+        let writable = ready!(waiting.as_mut().poll_writable(cx));
+        self.waiting = None;
+        Poll::Ready(writable)
+    }
+}
