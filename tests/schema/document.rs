@@ -44,6 +44,13 @@ pub fn of_version(minor: u16) -> Option<Arc<Document>> {
     Some(document)
 }
 
+/// `docs/openapi.yaml`: what swarm adds to the Engine API.
+pub fn extensions() -> &'static Document {
+    static READ: OnceLock<Document> = OnceLock::new();
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/openapi.yaml");
+    READ.get_or_init(|| Document::new(0, std::fs::read_to_string(path).unwrap()))
+}
+
 pub struct Document {
     pub minor: u16,
     text: String,
@@ -73,6 +80,11 @@ impl Document {
     pub fn definition(&self, name: &str) -> Arc<Value> {
         let place = self.definitions.get(name).unwrap_or_else(|| panic!("v1.{} lacks {name}", self.minor));
         self.entry(name, place)
+    }
+
+    /// Every path with its operations.
+    pub fn paths(&self) -> impl Iterator<Item = (&str, Arc<Value>)> {
+        self.paths.iter().map(|(pattern, place)| (pattern.as_str(), self.entry(pattern, place)))
     }
 
     /// The operations of a path as it was asked for.

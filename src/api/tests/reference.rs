@@ -1,45 +1,9 @@
-//! Generates `docs/api.md` from the route table, and fails when the page is stale.
+//! Generates `docs/api.md` from the route table and `docs/openapi.yaml`, and checks that the three agree.
 
 use crate::ApiVersion;
 use crate::server::auth::{Access, Level};
 use crate::server::routes::{Proxy, ROUTES, Route};
-
-/// The routes that Docker's Engine API does not have. A route that is missing here is listed as Docker's.
-const EXTENSIONS: &[(&str, &str)] = &[
-    ("GET swarm/status", "Reports [cluster health](status.md). Works without quorum."),
-    ("POST swarm/doctor", "[Checks this host](doctor.md#api) and its ports to other nodes."),
-    ("GET swarm/rebalance", "Lists the task moves that a [rebalance](scheduling.md#rebalancing) would make."),
-    ("POST swarm/rebalance", "Runs one round of rebalancing and returns its moves."),
-    ("POST swarm/backup", "Returns an unencrypted [backup](backup.md) of the cluster state; the client encrypts it."),
-    ("POST swarm/restore", "Restores a cluster from an unencrypted backup, on a node that is not in a swarm."),
-    ("GET tokens", "Lists [access tokens](remote-access.md)."),
-    ("POST tokens/create", "Creates an access token (`Name`, `ReadOnly`, `Stacks`, `ExpiresAfter`) and returns it."),
-    ("DELETE tokens/*", "Revokes an access token."),
-    ("POST tokens/*/certificate", "Signs a TLS client certificate for a token, from a PKCS#10 `Request`."),
-    ("GET services/*/history", "Lists the versions that a service can [roll back to](updates.md#rolling-back)."),
-    ("POST services/*/promote", "Continues an update that is waiting at its [canaries](updates.md#canaries)."),
-    ("POST rehearsal", "[Dry run](updates.md#dry-runs) of changes to several services, networks, secrets and configs."),
-    ("GET stacks/*", "Returns a [stack](stacks.md) and its revisions."),
-    ("POST stacks/*/deploy", "Deploys a whole stack and records a revision."),
-    ("POST stacks/*/rollback", "Rolls a stack back to the previous revision, or to `?to=REVISION`."),
-    ("DELETE stacks/*", "Deletes a stack's history. Its services and other objects stay."),
-    (
-        "POST networks/ping",
-        "[Tests connectivity](networks.md#diagnosing-connections) between two services or tasks: `?from=&to=&port=`.",
-    ),
-    ("POST networks/trace", "Tests the paths to `?service=`, including its published ports."),
-    ("GET networks/*/denied", "Lists the connections that [policies](networks.md#policies) have denied."),
-    (
-        "GET cluster-volumes",
-        "Lists [which node holds each volume](moving-volumes.md#api). `?copies=1` queries every node.",
-    ),
-    ("GET cluster-volumes/*", "Returns a volume's node and the progress of its move."),
-    ("GET volumes/*/archive", "Exports a volume as a tar archive."),
-    ("PUT volumes/*/archive", "Imports a tar archive as a volume."),
-    ("POST cluster-volumes/*/move", "Starts moving a volume to `?node=`, or to a suitable node."),
-    ("DELETE cluster-volumes/*/move", "Cancels a volume move."),
-    ("POST cluster-volumes/*/release", "Unpins a volume from its node, so that its tasks can start elsewhere."),
-];
+use schema::extensions;
 
 const ACCESS: &str = "\
 ## Access rules
@@ -65,13 +29,22 @@ fn rule(access: Access) -> &'static str {
     }
 }
 
-fn name(route: &Route) -> String {
-    format!("`{} /{}`", route.method, route.pattern.replace("**", "{name}").replace('*', "{id}"))
+fn path(route: &Route) -> String {
+    format!("/{}", route.pattern.replace("**", "{name}").replace('*', "{id}"))
 }
 
-fn extension(route: &Route) -> Option<&'static str> {
-    let key = format!("{} {}", route.method, route.pattern);
-    EXTENSIONS.iter().find(|(own, _)| *own == key).map(|(_, text)| *text)
+fn name(route: &Route) -> String {
+    format!("`{} {}`", route.method, path(route))
+}
+
+fn public() -> impl Iterator<Item = &'static Route> {
+    ROUTES.iter().filter(|route| route.method != "ANY" && route.proxy != Proxy::Internal)
+}
+
+/// The summary of a route that Docker's Engine API does not have.
+fn extension(route: &Route) -> Option<String> {
+    let operation = extensions::operation(route.method, &path(route))?;
+    (operation["x-docker"] != true).then(|| operation["summary"].as_str().expect("it has a summary").to_owned())
 }
 
 fn list(routes: &[&Route]) -> String {
@@ -98,9 +71,7 @@ fn docker_rows(routes: &[&Route]) -> String {
 }
 
 fn page() -> String {
-    let public = ROUTES.iter().filter(|route| route.method != "ANY" && route.proxy != Proxy::Internal);
-    let (ours, docker): (Vec<_>, Vec<_>) = public.partition(|route| extension(route).is_some());
-    assert_eq!(ours.len(), EXTENSIONS.len(), "EXTENSIONS names a route that is not in the table");
+    let (ours, docker): (Vec<_>, Vec<_>) = public().partition(|route| extension(route).is_some());
     let (unsupported, docker): (Vec<_>, Vec<_>) =
         docker.into_iter().partition(|route| route.handler_source.starts_with("unsupported::"));
     let row =
@@ -123,17 +94,19 @@ These routes are not in Docker's API.
 | Route | Access | Purpose |
 |---|---|---|
 {}
-Docker's routes have these additions:
+Docker's routes have additions too. Settings that Docker lacks are in an object named `Swarm` in the service, network and
+cluster specs; a service update without that object keeps them. `?dryRun=1` on a change to a service or stack reports what
+would happen and changes nothing.
 
-- Settings that Docker lacks are in an object named `Swarm` in the service, network and cluster specs. A service update
-  without that object keeps them.
-- `?dryRun=1` on a service's create, update, promote and delete, or a stack's deploy and rollback, reports what would
-  happen and changes nothing.
-- `?rollback=previous&to=REVISION` on a service update rolls back to a version from its history.
+[openapi.yaml](openapi.yaml) describes all extensions, with their parameters and JSON.
+
+## Version
+Clients check the engine version, so `/version` and `/info` report the Docker Engine release that swarm is tested against.
+swarm's own version is the component `swarm` in `/version`, `Swarm.Version` in `/info`, and each node's `EngineVersion`.
 
 ## Docker's routes
 A manager forwards a request for a task's container, or for an exec in it, to the node that runs it. It merges the
-results of all nodes for {}.
+results of all nodes for {}. The [node socket](containers.md#per-node-tools) does neither.
 There are no plugins: the list is empty, and a named plugin is not found.
 
 | Resource | Access | Routes |
@@ -157,4 +130,19 @@ fn the_api_reference_is_up_to_date() {
     }
     let stored = std::fs::read_to_string(path).unwrap_or_default();
     assert!(stored == page, "docs/api.md is stale: run this test with REGENERATE=1");
+}
+
+#[test]
+fn the_openapi_description_matches_the_route_table() {
+    for described in extensions::operations() {
+        let route = public().find(|route| name(route) == format!("`{described}`"));
+        let route = route.unwrap_or_else(|| panic!("docs/openapi.yaml has {described}, which is no route"));
+        let operation = extensions::operation(route.method, &path(route)).unwrap();
+        assert_eq!(operation["x-access"], rule(route.access), "{described}");
+    }
+    for route in public().filter(|route| !route.handler_source.starts_with("unsupported::")) {
+        if let Some(is_dockers) = extensions::is_dockers(route.method, &path(route)) {
+            assert_eq!(extension(route).is_none(), is_dockers, "{} in docs/openapi.yaml", name(route));
+        }
+    }
 }

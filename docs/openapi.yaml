@@ -1,0 +1,987 @@
+swagger: "2.0"
+info:
+  title: swarm extensions to the Docker Engine API
+  version: "1.55"
+  description: |
+    The routes that swarm adds to the Docker Engine API, and the fields and parameters that it adds to Docker's routes.
+    An operation marked `x-docker` is Docker's: only the additions are described here.
+
+    `x-access` is the operation's access rule, explained in api.md. Durations are nanoseconds. A client must ignore
+    response fields that it does not know.
+basePath: /v1.55
+schemes: [http, https]
+consumes: [application/json]
+produces: [application/json]
+securityDefinitions:
+  token:
+    type: apiKey
+    in: header
+    name: Authorization
+    description: "`Bearer TOKEN`. Not needed on the Unix socket or with a client certificate."
+security: [{}, {token: []}]
+
+parameters:
+  id: {name: id, in: path, required: true, type: string, description: Name or ID}
+  dryRun:
+    name: dryRun
+    in: query
+    type: string
+    enum: ["1", objects]
+    description: Changes nothing and returns 200 with a `DryRun`. With `objects`, tasks are not simulated.
+  to: {name: to, in: query, type: integer, description: The revision to roll back to. The default is the previous one.}
+  node: {name: node, in: query, type: string, description: Name or ID of a node}
+
+responses:
+  error:
+    description: The request failed.
+    schema: {$ref: "#/definitions/Error"}
+
+paths:
+  /swarm/status:
+    get:
+      operationId: SwarmStatus
+      summary: Reports [cluster health](status.md). Works without quorum.
+      x-access: cluster read
+      responses:
+        "200": {description: The cluster's health, schema: {$ref: "#/definitions/Status"}}
+        default: {$ref: "#/responses/error"}
+  /swarm/doctor:
+    post:
+      operationId: SwarmDoctor
+      summary: "[Checks this host](doctor.md#api) and its ports to other nodes."
+      x-access: full
+      parameters:
+        - {name: quick, in: query, type: boolean, description: Only the checks that init and join run}
+        - {name: peer, in: query, type: array, items: {type: string}, collectionFormat: multi, maxItems: 64, description: "HOST[:PORT] to test"}
+        - {name: pool, in: query, type: array, items: {type: string}, collectionFormat: multi, description: Address pools of a new cluster}
+      responses:
+        "200": {description: The results, schema: {$ref: "#/definitions/DoctorReport"}}
+        default: {$ref: "#/responses/error"}
+  /swarm/rebalance:
+    get:
+      operationId: RebalancePlan
+      summary: Lists the task moves that a [rebalance](scheduling.md#rebalancing) would make.
+      x-access: cluster read
+      responses:
+        "200": {description: The moves, schema: {type: array, items: {$ref: "#/definitions/TaskMove"}}}
+        default: {$ref: "#/responses/error"}
+    post:
+      operationId: Rebalance
+      summary: Runs one round of rebalancing and returns its moves.
+      x-access: cluster write
+      responses:
+        "200": {description: The moves, schema: {type: array, items: {$ref: "#/definitions/TaskMove"}}}
+        default: {$ref: "#/responses/error"}
+  /swarm/backup:
+    post:
+      operationId: SwarmBackup
+      summary: Returns an unencrypted [backup](backup.md) of the cluster state; the client encrypts it.
+      x-access: full
+      produces: [application/octet-stream]
+      responses:
+        "200": {description: "The backup, including all secrets", schema: {type: string, format: binary}}
+        default: {$ref: "#/responses/error"}
+  /swarm/restore:
+    post:
+      operationId: SwarmRestore
+      summary: Restores a cluster from an unencrypted backup, on a node that is not in a swarm.
+      x-access: full
+      consumes: [application/octet-stream]
+      parameters:
+        - {name: backup, in: body, required: true, schema: {type: string, format: binary}, description: At most 1 GiB}
+        - {name: listenAddr, in: query, type: string}
+        - {name: advertiseAddr, in: query, type: string}
+        - {name: dataPathAddr, in: query, type: string}
+        - {name: availability, in: query, type: string, enum: [active, pause, drain]}
+        - {name: discardNewer, in: query, type: boolean, description: Stop containers that are newer than the backup}
+      responses:
+        "200": {description: What was restored, schema: {$ref: "#/definitions/RestoreReport"}}
+        default: {$ref: "#/responses/error"}
+
+  /tokens:
+    get:
+      operationId: TokenList
+      summary: Lists [access tokens](remote-access.md).
+      x-access: full
+      responses:
+        "200": {description: The tokens, schema: {type: array, items: {$ref: "#/definitions/Token"}}}
+        default: {$ref: "#/responses/error"}
+  /tokens/create:
+    post:
+      operationId: TokenCreate
+      summary: Creates an access token and returns it.
+      x-access: full
+      parameters:
+        - name: body
+          in: body
+          required: true
+          schema:
+            type: object
+            required: [Name]
+            properties:
+              Name: {type: string}
+              ReadOnly: {type: boolean}
+              Stacks: {type: array, items: {type: string}}
+              ExpiresAfter: {type: integer, format: int64, description: 0 for never}
+      responses:
+        "201":
+          description: The token. It cannot be read again.
+          schema: {type: object, required: [ID, Token], properties: {ID: {type: string}, Token: {type: string}}}
+        default: {$ref: "#/responses/error"}
+  /tokens/{id}:
+    delete:
+      operationId: TokenDelete
+      summary: Revokes an access token.
+      x-access: full
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "204": {description: Revoked}
+        default: {$ref: "#/responses/error"}
+  /tokens/{id}/certificate:
+    post:
+      operationId: TokenCertificate
+      summary: Signs a TLS client certificate for a token.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - name: body
+          in: body
+          required: true
+          schema:
+            type: object
+            required: [Request]
+            properties:
+              Request: {type: string, format: byte, description: A PKCS#10 request in DER format}
+      responses:
+        "201":
+          description: The certificate and the cluster's CA, in PEM format
+          schema:
+            type: object
+            required: [Certificate, Authority, ExpiresAt]
+            properties:
+              Certificate: {type: string}
+              Authority: {type: string}
+              ExpiresAt: {type: string, format: date-time}
+        default: {$ref: "#/responses/error"}
+
+  /services/{id}/history:
+    get:
+      operationId: ServiceHistory
+      summary: Lists the versions that a service can [roll back to](updates.md#rolling-back).
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: Newest first, schema: {type: array, items: {$ref: "#/definitions/ServiceRevision"}}}
+        default: {$ref: "#/responses/error"}
+  /services/{id}/promote:
+    post:
+      operationId: ServicePromote
+      summary: Continues an update that is waiting at its [canaries](updates.md#canaries).
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
+      responses:
+        "200": {description: Promoted}
+        default: {$ref: "#/responses/error"}
+  /rehearsal:
+    post:
+      operationId: DryRun
+      summary: "[Dry run](updates.md#dry-runs) of changes to several services, networks, secrets and configs."
+      x-access: stack write
+      parameters:
+        - name: body
+          in: body
+          required: true
+          schema:
+            allOf:
+              - {$ref: "#/definitions/Specs"}
+              - {type: object, properties: {RemoveServices: {type: array, items: {type: string}}}}
+      responses:
+        "200": {description: What would happen, schema: {$ref: "#/definitions/DryRun"}}
+        default: {$ref: "#/responses/error"}
+
+  /stacks/{id}:
+    get:
+      operationId: StackInspect
+      summary: Returns a [stack](stacks.md) and its revisions.
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The stack, schema: {$ref: "#/definitions/Stack"}}
+        default: {$ref: "#/responses/error"}
+    delete:
+      operationId: StackDelete
+      summary: Deletes a stack's history. Its services and other objects stay.
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "204": {description: Deleted}
+        default: {$ref: "#/responses/error"}
+  /stacks/{id}/deploy:
+    post:
+      operationId: StackDeploy
+      summary: Deploys a whole stack and records a revision.
+      description: A replicated service without `Replicas` keeps the count that it has.
+      x-access: stack write
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {$ref: "#/parameters/dryRun"}
+        - name: body
+          in: body
+          required: true
+          description: At most 72 MiB
+          schema:
+            allOf:
+              - {$ref: "#/definitions/Specs"}
+              - {$ref: "#/definitions/StackWrite"}
+              - type: object
+                properties:
+                  Prune: {type: boolean, description: Remove the stack's services that are not listed}
+                  RegistryAuth:
+                    type: object
+                    description: A value of `X-Registry-Auth` for each service name
+                    additionalProperties: {type: string}
+      responses:
+        "200": {description: What was done, schema: {$ref: "#/definitions/Deployed"}}
+        default: {$ref: "#/responses/error"}
+  /stacks/{id}/rollback:
+    post:
+      operationId: StackRollback
+      summary: Rolls a stack back to the previous revision, or to `?to=REVISION`.
+      x-access: stack write
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {$ref: "#/parameters/to"}
+        - {$ref: "#/parameters/dryRun"}
+        - {name: body, in: body, schema: {$ref: "#/definitions/StackWrite"}}
+      responses:
+        "200": {description: What was done, schema: {$ref: "#/definitions/Deployed"}}
+        default: {$ref: "#/responses/error"}
+
+  /networks/ping:
+    post:
+      operationId: NetworkPing
+      summary: "[Tests connectivity](networks.md#diagnosing-connections) between two services or tasks."
+      x-access: cluster write
+      parameters:
+        - {name: from, in: query, required: true, type: string}
+        - {name: to, in: query, required: true, type: string}
+        - {name: port, in: query, type: string, description: Such as 80 or 53/udp}
+      responses:
+        "200": {description: The steps, schema: {type: array, items: {$ref: "#/definitions/TraceStep"}}}
+        default: {$ref: "#/responses/error"}
+  /networks/trace:
+    post:
+      operationId: NetworkTrace
+      summary: Tests the paths to a service, including its published ports.
+      x-access: cluster write
+      parameters: [{name: service, in: query, required: true, type: string}]
+      responses:
+        "200": {description: The steps, schema: {type: array, items: {$ref: "#/definitions/TraceStep"}}}
+        default: {$ref: "#/responses/error"}
+  /networks/{id}/denied:
+    get:
+      operationId: NetworkDenied
+      summary: Lists the connections that [policies](networks.md#policies) have denied.
+      x-access: cluster read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: "The latest 4,096 flows", schema: {$ref: "#/definitions/Denied"}}
+        default: {$ref: "#/responses/error"}
+
+  /cluster-volumes:
+    get:
+      operationId: ClusterVolumeList
+      summary: Lists [which node holds each volume](moving-volumes.md#api). `?copies=1` queries every node.
+      x-access: cluster read
+      parameters:
+        - {name: copies, in: query, type: boolean}
+        - {name: filters, in: query, type: string, description: "Docker's JSON filters, with the key name"}
+      responses:
+        "200":
+          description: The volumes
+          schema:
+            type: object
+            required: [Volumes, Warnings]
+            properties:
+              Volumes: {type: array, items: {$ref: "#/definitions/ClusterVolume"}}
+              Warnings: {type: array, items: {type: string}}
+        default: {$ref: "#/responses/error"}
+  /cluster-volumes/{id}:
+    get:
+      operationId: ClusterVolumeInspect
+      summary: Returns a volume's node and the progress of its move.
+      x-access: cluster read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The volume, schema: {$ref: "#/definitions/ClusterVolume"}}
+        default: {$ref: "#/responses/error"}
+  /cluster-volumes/{id}/move:
+    post:
+      operationId: ClusterVolumeMove
+      summary: Starts moving a volume to `?node=`, or to a suitable node.
+      x-access: full
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/node"}]
+      responses:
+        "200":
+          description: The target, and the volumes that move together
+          schema:
+            type: object
+            required: [NodeID, Node, Volumes]
+            properties:
+              NodeID: {type: string}
+              Node: {type: string}
+              Volumes:
+                type: array
+                items: {type: object, properties: {Name: {type: string}, Size: {type: integer, format: int64}}}
+        default: {$ref: "#/responses/error"}
+    delete:
+      operationId: ClusterVolumeMoveCancel
+      summary: Cancels a volume move.
+      x-access: full
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "204": {description: Cancelled}
+        default: {$ref: "#/responses/error"}
+  /cluster-volumes/{id}/release:
+    post:
+      operationId: ClusterVolumeRelease
+      summary: Unpins a volume from its node, so that its tasks can start elsewhere.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: node, in: query, type: string, description: Fails unless the node with this ID holds the volume}
+      responses:
+        "204": {description: Released}
+        default: {$ref: "#/responses/error"}
+  /volumes/{id}/archive:
+    get:
+      operationId: VolumeExport
+      summary: Exports a volume as a tar archive.
+      x-access: full
+      produces: [application/x-tar]
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/node"}]
+      responses:
+        "200":
+          description: The archive
+          schema: {type: string, format: binary}
+          headers:
+            Swarm-Volume-In-Use: {type: boolean, description: A container may write to the volume during the export.}
+        default: {$ref: "#/responses/error"}
+    put:
+      operationId: VolumeImport
+      summary: Imports a tar archive as a volume.
+      x-access: full
+      consumes: [application/x-tar]
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {$ref: "#/parameters/node"}
+        - {name: archive, in: body, required: true, schema: {type: string, format: binary}}
+      responses:
+        "204": {description: Imported}
+        default: {$ref: "#/responses/error"}
+
+  /info:
+    get:
+      operationId: SystemInfo
+      x-docker: true
+      x-access: stack read
+      responses:
+        "200": {description: The host, schema: {$ref: "#/definitions/Info"}}
+  /swarm:
+    get:
+      operationId: SwarmInspect
+      x-docker: true
+      x-access: cluster read
+      responses:
+        "200":
+          description: The cluster
+          schema: {type: object, additionalProperties: true, properties: {Spec: {$ref: "#/definitions/SwarmSpec"}}}
+  /swarm/update:
+    post:
+      operationId: SwarmUpdate
+      x-docker: true
+      x-access: full
+      parameters: [{name: body, in: body, required: true, schema: {$ref: "#/definitions/SwarmSpec"}}]
+      responses:
+        "200": {description: Updated}
+  /nodes/{id}:
+    get:
+      operationId: NodeInspect
+      x-docker: true
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The node, schema: {$ref: "#/definitions/Node"}}
+  /services/create:
+    post:
+      operationId: ServiceCreate
+      x-docker: true
+      x-access: stack write
+      parameters:
+        - {$ref: "#/parameters/dryRun"}
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/ServiceSpec"}}
+      responses:
+        "200": {description: A dry run, schema: {$ref: "#/definitions/DryRun"}}
+        "201": {description: Created}
+  /services/{id}:
+    get:
+      operationId: ServiceInspect
+      x-docker: true
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The service, schema: {$ref: "#/definitions/Service"}}
+    delete:
+      operationId: ServiceDelete
+      x-docker: true
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
+      responses:
+        "200": {description: Removed}
+  /services/{id}/update:
+    post:
+      operationId: ServiceUpdate
+      x-docker: true
+      x-access: stack write
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {$ref: "#/parameters/dryRun"}
+        - {$ref: "#/parameters/to"}
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/ServiceSpec"}}
+      responses:
+        "200": {description: Updated}
+  /tasks/{id}:
+    get:
+      operationId: TaskInspect
+      x-docker: true
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The task, schema: {$ref: "#/definitions/Task"}}
+  /networks/create:
+    post:
+      operationId: NetworkCreate
+      x-docker: true
+      x-access: stack write
+      parameters: [{name: body, in: body, required: true, schema: {$ref: "#/definitions/Network"}}]
+      responses:
+        "201": {description: Created}
+  /networks/{id}:
+    get:
+      operationId: NetworkInspect
+      x-docker: true
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The network, schema: {$ref: "#/definitions/Network"}}
+  /secrets/{id}:
+    get:
+      operationId: SecretInspect
+      x-docker: true
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The secret, schema: {$ref: "#/definitions/Content"}}
+  /configs/{id}:
+    get:
+      operationId: ConfigInspect
+      x-docker: true
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The config, schema: {$ref: "#/definitions/Content"}}
+  /containers/json:
+    get:
+      operationId: ContainerList
+      x-docker: true
+      x-access: stack read
+      parameters:
+        - {name: filters, in: query, type: string, description: "Also takes node: a node's name or ID, or self"}
+      responses:
+        "200": {description: "On a manager, also the task containers of other nodes, with the label com.docker.swarm.node.name"}
+
+definitions:
+  Error:
+    type: object
+    required: [message]
+    properties:
+      message: {type: string}
+  Status:
+    type: object
+    required: [Healthy, Managers, Nodes, Services, Store, Problems]
+    properties:
+      Healthy: {type: boolean}
+      Managers:
+        type: object
+        properties:
+          Quorum: {type: boolean}
+          Leader: {type: string, description: Empty without a quorum}
+          Total: {type: integer}
+          Reachable: {type: integer}
+          Needed: {type: integer}
+          MayFail: {type: integer}
+      Nodes: {type: object, properties: {Total: {type: integer}, Ready: {type: integer}}}
+      Services: {type: object, properties: {Total: {type: integer}, Complete: {type: integer}}}
+      Store: {type: object, properties: {Bytes: {type: integer, format: int64}, QuotaBytes: {type: integer, format: int64}}}
+      Problems:
+        type: array
+        items:
+          type: object
+          properties:
+            Kind: {type: string, enum: [quorum, manager, node, service, certificate, store]}
+            Name: {type: string}
+            Message: {type: string}
+  DoctorReport:
+    type: object
+    required: [Healthy, Checks]
+    properties:
+      Healthy: {type: boolean}
+      Checks:
+        type: array
+        items:
+          type: object
+          properties:
+            Name: {type: string}
+            Status: {type: string, enum: [ok, skipped, warning, failed]}
+            Message: {type: string}
+            Remedy: {type: string}
+  TaskMove:
+    type: object
+    properties:
+      Task: {type: string, description: SERVICE.SLOT}
+      TaskID: {type: string}
+      From: {type: string, description: A node's name}
+      To: {type: string, description: A node's name}
+      Why: {type: string}
+  RestoreReport:
+    type: object
+    properties:
+      NodeID: {type: string}
+      Survivors: {type: array, items: {type: string}, description: Nodes that rejoined}
+      Unreachable: {type: array, items: {type: string}}
+      Unknown: {type: array, items: {type: string}}
+      AdoptedTasks: {type: integer}
+      DiscardedTasks: {type: integer}
+  Token:
+    type: object
+    required: [ID, Name, ReadOnly, Stacks, CreatedAt]
+    properties:
+      ID: {type: string}
+      Name: {type: string}
+      ReadOnly: {type: boolean}
+      Stacks: {type: array, items: {type: string}, description: Empty for the whole cluster}
+      CreatedAt: {type: string, format: date-time}
+      ExpiresAt: {type: string, format: date-time}
+  ServiceRevision:
+    type: object
+    required: [Revision, WrittenAt, Spec]
+    properties:
+      Revision: {type: integer}
+      WrittenAt: {type: string, format: date-time}
+      Current: {type: boolean}
+      Spec: {$ref: "#/definitions/ServiceSpec"}
+      Contents: {type: array, items: {$ref: "#/definitions/ContentUse"}}
+  ContentUse:
+    type: object
+    description: The version of a secret or config that a service uses
+    properties:
+      Secret: {type: string}
+      Config: {type: string}
+      Version: {type: integer}
+      Newest: {type: integer, description: Set if there is a newer version}
+      Held: {type: integer, description: A version that was rolled back and is not rolled out again}
+  Specs:
+    type: object
+    description: The bodies of Docker's create routes. An object that exists is updated.
+    properties:
+      Services: {type: array, items: {$ref: "#/definitions/ServiceSpec"}}
+      Networks: {type: array, items: {$ref: "#/definitions/Network"}}
+      Secrets: {type: array, items: {type: object}}
+      Configs: {type: array, items: {type: object}}
+  StackWrite:
+    type: object
+    properties:
+      Author: {type: string}
+      Version: {type: integer, description: Fails unless this is the stack's Version.Index}
+  Deployed:
+    type: object
+    required: [Revision, Objects]
+    properties:
+      Revision: {type: integer}
+      Restores: {type: integer, description: The revision that a rollback went back to}
+      Objects:
+        type: array
+        items:
+          type: object
+          properties:
+            Action: {type: string, enum: [create, update, keep, remove]}
+            Kind: {type: string}
+            ID: {type: string}
+            Name: {type: string}
+      Warnings: {type: array, items: {type: string}}
+  Stack:
+    type: object
+    required: [ID, Version, Name, Revisions]
+    properties:
+      ID: {type: string}
+      Version: {type: object, properties: {Index: {type: integer}}}
+      CreatedAt: {type: string, format: date-time}
+      UpdatedAt: {type: string, format: date-time}
+      Name: {type: string}
+      Revisions: {type: array, items: {$ref: "#/definitions/StackRevision"}, description: Newest first}
+  StackRevision:
+    type: object
+    properties:
+      Revision: {type: integer}
+      WrittenAt: {type: string, format: date-time}
+      Author: {type: string}
+      Found: {type: boolean, description: "The state before a deploy, when other commands had changed the stack"}
+      Restores: {type: integer}
+      Services: {type: array, items: {$ref: "#/definitions/ServiceSpec"}}
+      Networks:
+        type: array
+        items:
+          type: object
+          properties:
+            Name: {type: string}
+            External: {type: boolean}
+            Swarm: {type: object, properties: {Policy: {$ref: "#/definitions/Policy"}}}
+      Secrets: {type: array, items: {$ref: "#/definitions/StackContent"}}
+      Configs: {type: array, items: {$ref: "#/definitions/StackContent"}}
+  StackContent:
+    type: object
+    properties:
+      Name: {type: string}
+      ContentVersion: {type: integer}
+  DryRun:
+    type: object
+    required: [Objects]
+    properties:
+      Objects:
+        type: array
+        items:
+          type: object
+          properties:
+            Action: {type: string, enum: [create, update, remove]}
+            Kind: {type: string}
+            ID: {type: string}
+            Name: {type: string}
+            Before: {type: object, x-nullable: true, description: The spec. Contents of secrets and configs are left out.}
+            After: {type: object, x-nullable: true}
+            ContentChanged: {type: boolean}
+      Tasks:
+        type: array
+        items:
+          type: object
+          properties:
+            Step: {type: integer}
+            After: {type: integer, format: int64, description: Simulated time since the change}
+            Service: {type: string}
+            Slot: {type: integer}
+            PlaceNode: {type: string, description: "For a global service, instead of Slot"}
+            PlaceHostname: {type: string}
+            Action: {type: string, enum: [start, stop, replace, move, wait]}
+            Order: {type: string, enum: [start-first, stop-first]}
+            Reason: {type: string, description: Why the task waits}
+            From: {type: string}
+            FromHostname: {type: string}
+            To: {type: string}
+            ToHostname: {type: string}
+      Services:
+        type: array
+        items:
+          type: object
+          properties:
+            ID: {type: string}
+            Name: {type: string}
+            Up: {type: integer}
+            Wanted: {type: integer}
+            Job: {type: boolean}
+            Message: {type: string}
+      Whole: {type: boolean, description: The simulation ran to its end.}
+  TraceStep:
+    type: object
+    required: [Step, Result, Message]
+    properties:
+      Step: {type: string}
+      Result: {type: string, enum: [ok, failed, note]}
+      Message: {type: string}
+  Denied:
+    type: object
+    required: [Packets, Flows, Warnings]
+    properties:
+      Packets: {type: integer, format: int64}
+      Flows:
+        type: array
+        items:
+          type: object
+          properties:
+            Node: {type: string}
+            From: {type: string}
+            FromName: {type: string, x-nullable: true}
+            To: {type: string}
+            ToName: {type: string, x-nullable: true}
+            Port: {type: string}
+            Packets: {type: integer, format: int64}
+            SecondsAgo: {type: integer}
+      Warnings: {type: array, items: {type: string}}
+  ClusterVolume:
+    type: object
+    description: A volume that no node is recorded to hold has only Name and Copies.
+    required: [Name]
+    properties:
+      Name: {type: string}
+      NodeID: {type: string}
+      Node: {type: string}
+      Tasks: {type: array, items: {type: string}}
+      Error: {type: string, description: Why the last move failed}
+      Move:
+        type: object
+        x-nullable: true
+        properties:
+          NodeID: {type: string}
+          Node: {type: string}
+          Phase: {type: string, enum: [copy, cutover]}
+          CopiedBytes: {type: integer, format: int64, description: -1 if the target is unreachable}
+      Copies:
+        type: array
+        items:
+          type: object
+          properties:
+            NodeID: {type: string}
+            Node: {type: string}
+            State: {type: string, enum: [current, old copy, separate copy, not placed, missing, unreachable]}
+            Size: {type: integer, format: int64, description: -1 if unknown}
+            Users: {type: array, items: {type: string}}
+
+  Info:
+    type: object
+    additionalProperties: true
+    properties:
+      Swarm:
+        type: object
+        additionalProperties: true
+        properties:
+          Version: {type: string, description: swarm's version. ServerVersion is the Docker Engine release that it follows.}
+          DataPath:
+            type: object
+            properties:
+              Shards: {type: integer}
+              Peers: {type: integer}
+              Troubles: {type: array, items: {type: string}}
+              Offloads: {type: object, additionalProperties: {type: boolean}}
+              Sessions: {$ref: "#/definitions/Counters"}
+              Drops: {$ref: "#/definitions/Counters"}
+  Counters:
+    type: object
+    additionalProperties: {type: integer, format: int64}
+  SwarmSpec:
+    type: object
+    additionalProperties: true
+    properties:
+      Swarm:
+        type: object
+        properties:
+          SpecHistoryLimit: {type: integer}
+          Placement: {type: string, enum: [spread, binpack]}
+          DataPathCipher: {type: string, enum: [chacha20-poly1305, aes-256-gcm]}
+          Preemption: {type: boolean}
+          RebalanceMovesPerMinute: {type: integer}
+          ReplaceAfter: {type: integer, format: int64, description: -1 for never}
+          RestartGrace: {type: integer, format: int64}
+  Node:
+    type: object
+    additionalProperties: true
+    properties:
+      Swarm:
+        type: object
+        properties:
+          TasksLeft: {type: integer, description: Tasks that a drained node still runs}
+          Conditions: {type: array, items: {type: object, properties: {Type: {type: string}, Message: {type: string}}}}
+  Network:
+    type: object
+    additionalProperties: true
+    properties:
+      PendingReason: {type: string, readOnly: true, description: Why the network has no subnet yet}
+      Swarm:
+        type: object
+        properties:
+          Policy: {$ref: "#/definitions/Policy"}
+          DataPath:
+            type: object
+            readOnly: true
+            description: With `?verbose=true`
+            properties:
+              Troubles: {type: array, items: {type: string}}
+              MTU: {type: integer}
+              RxPackets: {type: integer, format: int64}
+              TxPackets: {type: integer, format: int64}
+              Drops: {$ref: "#/definitions/Counters"}
+              Peers: {type: array, items: {$ref: "#/definitions/Peer"}}
+  Peer:
+    type: object
+    properties:
+      NodeID: {type: string}
+      Name: {type: string}
+      Endpoint: {type: string}
+      Session: {type: string, enum: [none, chacha20-poly1305, aes-256-gcm]}
+      SinceHandshake: {type: integer, format: int64}
+      Lanes: {type: integer, description: Tunnels to the peer}
+      PathMTU: {type: integer}
+      RxBytes: {type: integer, format: int64}
+      TxBytes: {type: integer, format: int64}
+      Drops: {$ref: "#/definitions/Counters"}
+  Policy:
+    type: object
+    properties:
+      Allow:
+        type: array
+        items:
+          type: object
+          properties:
+            From: {type: array, items: {type: string}}
+            To: {type: array, items: {type: string}}
+            Ports: {type: array, items: {type: string}}
+  Content:
+    type: object
+    additionalProperties: true
+    properties:
+      ContentVersion: {type: integer, description: Increases when the data is updated}
+  Task:
+    type: object
+    additionalProperties: true
+    properties:
+      Status:
+        type: object
+        additionalProperties: true
+        properties:
+          ContainerStatus:
+            type: object
+            additionalProperties: true
+            properties:
+              OOMKilled: {type: boolean}
+              Ready: {type: boolean, description: The result of the readiness probe}
+  Service:
+    type: object
+    additionalProperties: true
+    properties:
+      Spec: {$ref: "#/definitions/ServiceSpec"}
+      Waiting: {type: string, description: Why its tasks do not start}
+      Contents: {type: array, items: {$ref: "#/definitions/ContentUse"}}
+      Scaled:
+        type: object
+        description: The autoscaler's last decision
+        properties: {Replicas: {type: integer}, At: {type: string, format: date-time}, Reason: {type: string}}
+      Endpoint: {type: object, additionalProperties: true, properties: {PendingReason: {type: string}}}
+      UpdateStatus: {type: object, additionalProperties: true, properties: {Canary: {$ref: "#/definitions/CanaryStatus"}}}
+  CanaryStatus:
+    type: object
+    properties:
+      Tasks: {type: integer}
+      Since: {type: string, format: date-time}
+  ServiceSpec:
+    type: object
+    additionalProperties: true
+    properties:
+      Swarm: {$ref: "#/definitions/ServiceExtensions"}
+      TaskTemplate:
+        type: object
+        additionalProperties: true
+        properties:
+          ContainerSpec:
+            type: object
+            additionalProperties: true
+            properties: {Privileged: {type: boolean}, ShmSize: {type: integer, format: int64}}
+          Networks:
+            type: array
+            items:
+              type: object
+              additionalProperties: true
+              properties:
+                IPAMConfig: {type: object, properties: {IPv4Address: {type: string}, IPv6Address: {type: string}}}
+      EndpointSpec:
+        type: object
+        additionalProperties: true
+        properties:
+          Ports:
+            type: array
+            items:
+              type: object
+              additionalProperties: true
+              properties: {HostIP: {type: string}, ProxyProtocol: {type: boolean}}
+  ServiceExtensions:
+    type: object
+    description: An update without this object keeps all extensions except the canary. An update with it replaces them.
+    properties:
+      Priority: {type: integer}
+      ReplaceAfter: {type: integer, format: int64, description: -1 for never}
+      AtMostOne: {type: integer, format: int64, description: The length of the lease}
+      NetworkOf: {type: string, description: The service whose network namespace the tasks share}
+      RestartBackoffMax: {type: integer, format: int64}
+      Readiness: {$ref: "#/definitions/Probe"}
+      Liveness: {$ref: "#/definitions/Probe"}
+      Canary: {type: object, properties: {Tasks: {type: integer}, PromoteAfter: {type: integer, format: int64}}}
+      DependsOn:
+        type: array
+        items:
+          type: object
+          properties:
+            Service: {type: string}
+            Condition: {type: string, enum: [service_started, service_healthy, service_completed_successfully]}
+            Optional: {type: boolean}
+      Balance: {type: string, enum: [round-robin, source-hash, least-connections]}
+      Policy: {$ref: "#/definitions/Policy"}
+      Autoscale:
+        type: object
+        properties:
+          Min: {type: integer}
+          Max: {type: integer}
+          CPUPercent: {type: integer}
+          MemoryPercent: {type: integer}
+          RequestsPerSecond: {type: integer}
+          Window: {type: integer, format: int64}
+          ScaleDownDelay: {type: integer, format: int64}
+      Domainname: {type: string}
+      PullPolicy: {type: string, enum: [missing, always, never]}
+      PostStart: {type: array, items: {$ref: "#/definitions/Hook"}}
+      PreStop: {type: array, items: {$ref: "#/definitions/Hook"}}
+      Host:
+        type: object
+        description: The names and meanings are those of Docker's HostConfig.
+        properties:
+          Devices:
+            type: array
+            items:
+              type: object
+              properties: {PathOnHost: {type: string}, PathInContainer: {type: string}, CgroupPermissions: {type: string}}
+          DeviceCgroupRules: {type: array, items: {type: string}}
+          PidMode: {type: string, enum: [private, host]}
+          IpcMode: {type: string, enum: [private, shareable, none, host]}
+          UTSMode: {type: string, enum: [private, host]}
+          CgroupnsMode: {type: string, enum: [private, host]}
+          Unmasked: {type: boolean, description: No masked or read-only paths in /proc and /sys}
+          AppArmorProfile: {type: string}
+          CpuShares: {type: integer}
+          CpusetCpus: {type: string}
+          CpusetMems: {type: string}
+  Probe:
+    type: object
+    description: Has exactly one of HTTP, TCP and Exec.
+    properties:
+      HTTP: {type: object, properties: {Port: {type: integer}, Path: {type: string}, Host: {type: string}}}
+      TCP: {type: object, properties: {Port: {type: integer}}}
+      Exec: {type: object, properties: {Command: {type: array, items: {type: string}}}}
+      Interval: {type: integer, format: int64}
+      Timeout: {type: integer, format: int64}
+      Failures: {type: integer}
+      Successes: {type: integer}
+      StartPeriod: {type: integer, format: int64}
+  Hook:
+    type: object
+    required: [Command]
+    properties:
+      Command: {type: array, items: {type: string}}
+      User: {type: string}
+      Privileged: {type: boolean}
+      WorkingDir: {type: string}
+      Env: {type: array, items: {type: string}}
