@@ -36,3 +36,36 @@ fn a_container_that_mounts_docker_s_socket_talks_to_the_api_also_after_a_restart
     assert_eq!(listed.lines().count(), 2, "{listed}");
     assert!(!std::path::Path::new("/var/run/docker.sock").is_dir());
 }
+
+#[test]
+fn a_per_node_tool_on_a_manager_sees_only_its_own_node() {
+    prereq::require!("docker");
+    let cluster = Cluster::up("nodesock", 2);
+    cluster.load_app(1);
+    let stack = format!(
+        "services:\n  agent:\n    image: app:1\n    command: [sleep, '100000']\n    stop_grace_period: 1s\n    deploy: {{mode: global}}\n    volumes:\n      - /run/swarm/node.sock:/var/run/docker.sock\n      - {}:/bin/docker:ro\n",
+        tool("docker").display()
+    );
+    cluster.deploy(1, "mon", &stack);
+    cluster.wait_running(1, "mon_agent", 2, SOON);
+    let own = cluster.docker(1, &["ps", "--filter", "node=self", "--format", "{{.Names}}"]);
+    let own = own.trim();
+    let table = cluster.swarm(1, &["ps"]);
+    let last_two = |line: &str| line.split_whitespace().rev().take(2).map(str::to_owned).collect::<Vec<_>>();
+    let rows: Vec<_> = table.lines().map(last_two).collect();
+    assert_eq!(rows.len(), 3, "{table}");
+    assert_eq!(rows[0], ["NAMES", "NODE"]);
+    let hostname = cluster.docker(1, &["info", "--format", "{{.Name}}"]);
+    assert!(rows.contains(&vec![own.to_owned(), hostname.trim().to_owned()]), "{own} in {table}");
+    let other = rows[1..].iter().map(|row| row[0].as_str()).find(|name| *name != own).expect("a task elsewhere");
+    assert_eq!(cluster.docker(2, &["ps", "--filter", "node=self", "--format", "{{.Names}}"]).trim(), other);
+
+    let inside = |arguments: &[&str]| cluster.docker(1, &[&["exec", own, "docker"], arguments].concat());
+    assert_eq!(inside(&["ps", "--format", "{{.Names}}"]).trim(), own);
+    let until = std::time::UNIX_EPOCH.elapsed().expect("the clock is after 1970").as_secs_f64().to_string();
+    let starts =
+        ["events", "--since=1", "--until", &until, "-f", "event=start", "--format", "{{.Actor.Attributes.name}}"];
+    assert_eq!(inside(&starts).trim(), own);
+    assert_eq!(inside(&["service", "ls", "--format", "{{.Name}}"]).trim(), "mon_agent");
+    assert!(!cluster.try_docker(1, &["exec", own, "docker", "container", "inspect", other]).status.success());
+}

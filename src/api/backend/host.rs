@@ -35,10 +35,14 @@ pub struct HostInfo {
     pub block_weights: bool,
     /// The kernel has no memory controller, so memory limits have no effect.
     pub lacks_memory_controller: bool,
+    /// The host does not forward IPv4 packets.
+    pub forwarding_is_off: bool,
     /// Security options as dockerd words them: `name=seccomp,profile=builtin`.
     pub security_options: Vec<String>,
     pub labels: BTreeMap<String, String>,
+    /// Hosts, and subnets in CIDR notation.
     pub insecure_registries: Vec<String>,
+    pub registry_mirrors: Vec<String>,
     pub warnings: Vec<String>,
 }
 
@@ -59,6 +63,8 @@ pub struct LocalEvent {
 pub struct DiskUsage {
     /// All layers, each counted once.
     pub layers_bytes: i64,
+    /// The part of them that belongs to images with containers.
+    pub used_layers_bytes: i64,
     /// By volume name.
     pub volumes_bytes: BTreeMap<String, i64>,
 }

@@ -87,16 +87,13 @@ pub async fn answer(call: Call) -> Outcome {
     ok(fields)
 }
 
-/// What would come free when all unused images were removed: all layers but those that used images have alone (as Docker).
+/// What would come free when all unused images were removed: the layers that no image in use has.
 fn images(images: &[ImageRecord], contents: &Contents, usage: &DiskUsage) -> Part {
     let objects: Vec<Value> = images.iter().map(|image| contents.summary(image).into()).collect();
-    let own = |image: &Value| Some(image["Size"].as_i64()? - image["SharedSize"].as_i64().filter(|bytes| *bytes >= 0)?);
-    let used = images.iter().zip(&objects).filter(|(image, _)| image.containers > 0);
-    let held: i64 = used.clone().filter_map(|(_, written)| own(written)).sum();
     Part {
-        active: used.count(),
+        active: images.iter().filter(|image| image.containers > 0).count(),
         bytes: usage.layers_bytes,
-        reclaimable: usage.layers_bytes.saturating_sub(held).max(0),
+        reclaimable: usage.layers_bytes.saturating_sub(usage.used_layers_bytes).max(0),
         objects,
     }
 }

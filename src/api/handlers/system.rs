@@ -14,6 +14,10 @@ use swarm_core::model::NodeRole;
 /// How long `/info` waits for the cluster: it is what people ask when something is wrong.
 const INFO_READ_MAX: Duration = Duration::from_secs(2);
 
+/// The Docker Engine release that swarm is tested against. Clients such as Testcontainers refuse low engine versions, and
+/// some accept nothing but three numbers. swarm's own version is the component `swarm` and `Swarm.Version`.
+const ENGINE_VERSION: &str = "28.5.2";
+
 /// Nothing is built here, so there is no build cache; `docker system prune` asks all the same.
 pub async fn prune_build_cache() -> Outcome {
     ok(json!({ "CachesDeleted": [], "SpaceReclaimed": 0 }))
@@ -60,11 +64,11 @@ pub async fn version(call: Call) -> Outcome {
         .set("KernelVersion", info.kernel_version.as_str())
         .set("MinAPIVersion", oldest.as_str())
         .set("Os", "linux");
-    let engine = Fields::new().set("Name", "Engine").set("Version", info.version.as_str()).set("Details", details);
+    let engine = Fields::new().set("Name", "Engine").set("Version", ENGINE_VERSION).set("Details", details);
     let answer = Fields::new()
         .set("Platform", json!({ "Name": "swarm" }))
-        .set("Components", json!([Value::from(engine)]))
-        .set("Version", info.version.as_str())
+        .set("Components", json!([Value::from(engine), { "Name": "swarm", "Version": info.version }]))
+        .set("Version", ENGINE_VERSION)
         .set("ApiVersion", newest)
         .set("MinAPIVersion", oldest)
         .set("GitCommit", info.revision.as_str())
@@ -78,7 +82,12 @@ pub async fn version(call: Call) -> Outcome {
 }
 
 pub async fn info(call: Call) -> Outcome {
-    let host = call.ports.local.info().await?;
+    let mut host = call.ports.local.info().await?;
+    // A cluster update has no field for warnings.
+    if let Some(cluster) = call.ports.cluster.known().and_then(|view| view.cluster().cloned()) {
+        let ignored = swarm_core::spec::ignored_in_cluster(&cluster.spec);
+        host.warnings.extend(ignored.iter().map(|warning| format!("WARNING: {warning}")));
+    }
     let images = call.ports.local.images().await?.len();
     let containers = call.containers().await?;
     let count = |state| containers.iter().filter(|container| container.state == state).count();
@@ -92,7 +101,10 @@ pub async fn info(call: Call) -> Outcome {
         .set("ContainersStopped", stopped)
         .set("Images", images)
         .set("SystemTime", now)
-        .set("Swarm", swarm.opt("DataPath", data_path?.as_ref().map(write_data_path)));
+        .set(
+            "Swarm",
+            swarm.set("Version", host.version.as_str()).opt("DataPath", data_path?.as_ref().map(write_data_path)),
+        );
     ok(call.write(Answer::Info, answer))
 }
 
@@ -107,12 +119,12 @@ fn write_host(host: &HostInfo) -> Fields {
     Fields::new()
         .set("ID", host.daemon_id.as_str())
         .set("Name", host.hostname.as_str())
-        .set("ServerVersion", host.version.as_str())
+        .set("ServerVersion", ENGINE_VERSION)
         .set("Driver", host.storage_driver.as_str())
         .set("DriverStatus", json!([]))
         .set("Plugins", plugins)
         .set("RegistryConfig", with_registries(registry, host))
-        .set("LoggingDriver", "local")
+        .set("LoggingDriver", "json-file")
         .set("CgroupDriver", host.cgroup_driver.as_str())
         .set("CgroupVersion", host.cgroup_version.to_string())
         .set("KernelVersion", host.kernel_version.as_str())
@@ -133,7 +145,7 @@ fn write_host(host: &HostInfo) -> Fields {
         .set("CPUShares", true)
         .set("CPUSet", true)
         .set("PidsLimit", true)
-        .set("IPv4Forwarding", true)
+        .set("IPv4Forwarding", !host.forwarding_is_off)
         .set("OomKillDisable", false)
         .set("Debug", false)
         .set("ExperimentalBuild", false)
@@ -155,9 +167,14 @@ fn write_host(host: &HostInfo) -> Fields {
 }
 
 fn with_registries(mut registry: Value, host: &HostInfo) -> Value {
-    for name in &host.insecure_registries {
+    let (subnets, hosts): (Vec<_>, Vec<_>) = host.insecure_registries.iter().partition(|name| name.contains('/'));
+    registry["InsecureRegistryCIDRs"] = json!(subnets);
+    registry["Mirrors"] = json!(host.registry_mirrors);
+    for name in hosts {
         registry["IndexConfigs"][name] = json!({ "Name": name, "Mirrors": [], "Secure": false, "Official": false });
     }
+    registry["IndexConfigs"]["docker.io"] =
+        json!({ "Name": "docker.io", "Mirrors": host.registry_mirrors, "Secure": true, "Official": true });
     registry
 }
 

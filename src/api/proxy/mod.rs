@@ -54,6 +54,8 @@ const OF_A_CONNECTION: [HeaderName; 4] =
 pub enum Origin {
     /// At a socket of this daemon.
     Client,
+    /// On the node socket: containers of other nodes are not looked for.
+    NodeTool,
     /// Carried here by a manager, for what this node has: it is answered here or not at all.
     Manager,
 }

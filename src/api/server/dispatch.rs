@@ -50,7 +50,10 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>) -> O
     let whole = &server.ports;
     let access = routes::access(method, &path);
     let (entry, origin) = match caller {
-        Some(caller) => (auth::enter(server, caller, &parts.headers, access, method, &path).await?, Origin::Client),
+        Some(caller) => {
+            let origin = if *caller == Caller::NodeTool { Origin::NodeTool } else { Origin::Client };
+            (auth::enter(server, caller, &parts.headers, access, method, &path).await?, origin)
+        }
         None => (auth::Entry { server: server.clone(), scope: Scope::default() }, Origin::Manager),
     };
     let server = &entry.server;
@@ -78,7 +81,7 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>) -> O
     let elsewhere = match route.proxy {
         Proxy::Container => proxy::locate(&call, &name).await?,
         Proxy::Exec => proxy::locate_exec(&call, &name),
-        Proxy::Internal if origin == Origin::Client => return Err(ApiError::page_not_found()),
+        Proxy::Internal if origin != Origin::Manager => return Err(ApiError::page_not_found()),
         Proxy::Never | Proxy::FanOut | Proxy::Internal => None,
     };
     match elsewhere {

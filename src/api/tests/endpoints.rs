@@ -77,6 +77,18 @@ async fn info_and_version_are_of_the_published_types() {
 }
 
 #[tokio::test]
+async fn the_engine_version_is_docker_s_and_ours_is_a_component() {
+    let world = World::outside();
+    let (version, info) = (world.get("/version").await.json(), world.get("/info").await.json());
+    for reported in [&version["Version"], &version["Components"][0]["Version"], &info["ServerVersion"]] {
+        assert_eq!(reported, "28.5.2");
+    }
+    let ours = crate::backend::Host::info(&*world.local).await.unwrap().version;
+    assert_eq!(version["Components"][1], json!({ "Name": "swarm", "Version": ours }));
+    assert_eq!(info["Swarm"]["Version"], ours);
+}
+
+#[tokio::test]
 async fn info_is_told_also_when_the_managers_have_no_majority() {
     let world = World::manager();
     world.cluster.cut_off();
@@ -189,9 +201,6 @@ async fn settings_left_out_of_an_update_stay() {
         )
         .await;
     assert_eq!(refused.message(), "CAConfig.ExternalCAs is not supported");
-    let other = json!({ "Raft": { "SnapshotInterval": 10_000, "LogEntriesForSlowFollowers": 100 } });
-    let refused = world.post(&format!("/swarm/update?version={version}"), other).await;
-    assert_eq!(refused.message(), "Raft.LogEntriesForSlowFollowers: 100 is not supported, the value is fixed at 500");
 }
 
 #[tokio::test]

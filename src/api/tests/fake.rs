@@ -487,7 +487,7 @@ impl Host for FakeLocal {
     /// Each volume holds seven bytes.
     fn disk_usage(&self) -> Answer<'_, DiskUsage> {
         let volumes = self.volumes.lock().unwrap().iter().map(|volume| (volume.name.clone(), 7)).collect();
-        Box::pin(async { Ok(DiskUsage { layers_bytes: 1000, volumes_bytes: volumes }) })
+        Box::pin(async { Ok(DiskUsage { layers_bytes: 1000, used_layers_bytes: 950, volumes_bytes: volumes }) })
     }
 
     fn events(&self) -> BoxStream<'static, LocalEvent> {

@@ -117,6 +117,7 @@ impl Page {
         }
         self.pair(1, "Images", &int(info, "/Images").to_string());
         self.pair(1, "Server Version", text(info, "/ServerVersion"));
+        self.some(2, "swarm", text(info, "/Swarm/Version"));
         self.pair(1, "Storage Driver", text(info, "/Driver"));
         for status in list(info, "/DriverStatus") {
             self.pair(2, text(status, "/0"), text(status, "/1"));

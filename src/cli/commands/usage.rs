@@ -97,6 +97,8 @@ fn kinds(usage: &Value) -> Vec<Value> {
     let unique =
         |image: &&Value| int(image, "/Containers") != 0 && int(image, "/SharedSize") != -1 && int(image, "/Size") != -1;
     let held: i64 = images.iter().filter(unique).map(|image| int(image, "/Size") - int(image, "/SharedSize")).sum();
+    // That estimate counts shared layers of images in use as free, so it is only for daemons that report no total.
+    let free_layers = usage.pointer("/ImageUsage/Reclaimable").and_then(Value::as_i64).unwrap_or(layers - held);
     let runs = |container: &&Value| matches!(text(container, "/State"), "running" | "paused" | "restarting");
     let written = |containers: &[&Value]| containers.iter().map(|container| int(container, "/SizeRw")).sum::<i64>();
     let all: Vec<&Value> = containers.iter().collect();
@@ -109,7 +111,7 @@ fn kinds(usage: &Value) -> Vec<Value> {
     let used_images = images.iter().filter(|image| int(image, "/Containers") > 0).count();
     let used_volumes = volumes.iter().filter(|volume| int(volume, "/UsageData/RefCount") > 0).count();
     vec![
-        row("Images", images.len(), used_images, layers, part(layers - held, layers)),
+        row("Images", images.len(), used_images, layers, part(free_layers, layers)),
         row("Containers", all.len(), all.len() - ended.len(), written(&all), part(written(&ended), written(&all))),
         row("Local Volumes", volumes.len(), used_volumes, held_by_volumes, part(free_volumes, held_by_volumes)),
         row("Build Cache", 0, 0, 0, human_size(0, 4)),
@@ -186,5 +188,12 @@ mod tests {
         let new = json!({ "ImageUsage": images, "ContainerUsage": part(json!([])), "VolumeUsage": part(json!([])) });
         assert_eq!(kinds(&side_by_side(new)), kinds(&side_by_side(old.clone())));
         assert_eq!(kinds(&old)[0]["Reclaimable"], "10B (62%)");
+    }
+
+    #[test]
+    fn layers_that_images_in_use_share_are_not_reclaimable() {
+        let image = json!({ "Size": 10, "SharedSize": 8, "Containers": 1 });
+        let usage = json!({ "ImageUsage": { "TotalSize": 12, "Reclaimable": 0, "Items": [image.clone(), image] } });
+        assert_eq!(kinds(&side_by_side(usage))[0]["Reclaimable"], "0B (0%)");
     }
 }

@@ -21,6 +21,12 @@ pub fn is_docker_socket(path: &str) -> bool {
     matches!(clean_path(path).as_str(), "/var/run/docker.sock" | "/run/docker.sock")
 }
 
+/// Whether a mount source names the API socket that shows only its own node's containers. The name is the same on every
+/// node, wherever the daemon's run directory is, so that a stack file can use it.
+pub fn is_node_socket(path: &str) -> bool {
+    matches!(clean_path(path).as_str(), "/run/swarm/node.sock" | "/var/run/swarm/node.sock")
+}
+
 /// The shortest absolute path that names the same place without looking at the disk: `.`, `..` and needless slashes
 /// resolved. What two paths are compared by.
 pub fn clean_path(path: &str) -> String {

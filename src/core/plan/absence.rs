@@ -59,7 +59,7 @@ fn replace_after(view: &View, service: &Service, task: &Task) -> Option<ReplaceA
 /// A writable mount whose files may also be visible on other nodes.
 fn is_shared_storage(mount: &Mount) -> bool {
     let may_be_shared = match &mount.source {
-        MountSource::Bind { path, .. } => !is_docker_socket(path),
+        MountSource::Bind { path, .. } => !is_docker_socket(path) && !crate::model::is_node_socket(path),
         MountSource::Volume { driver_options, .. } => driver_options.get("type").is_some_and(|kind| kind != "tmpfs"),
         MountSource::Tmpfs { .. } => false,
     };

@@ -30,8 +30,13 @@ impl BoundLocal {
 
 impl Host for BoundLocal {
     fn info(&self) -> Answer<'_, HostInfo> {
-        let insecure_registries = self.engine.images.insecure_registries();
-        Box::pin(async { Ok(HostInfo { insecure_registries, ..(*self.info).clone() }) })
+        let settings = self.engine.images.registry_settings();
+        let (insecure_registries, registry_mirrors) = (settings.insecure(), settings.mirrors());
+        let forwarding_is_off =
+            std::fs::read("/proc/sys/net/ipv4/ip_forward").is_ok_and(|value| value.starts_with(b"0"));
+        Box::pin(async move {
+            Ok(HostInfo { insecure_registries, registry_mirrors, forwarding_is_off, ..(*self.info).clone() })
+        })
     }
 
     fn disk_usage(&self) -> Answer<'_, DiskUsage> {
@@ -40,11 +45,14 @@ impl Host for BoundLocal {
             let images = self.engine.images.clone();
             blocking(move || {
                 let layers_bytes = images.layer_bytes().map_err(failure)?;
+                let prepared = images.list_prepared().map_err(failure)?;
+                let used_layers_bytes = images.layer_bytes_of(prepared.iter().map(|rootfs| &rootfs.image_id));
                 // What is mounted is elsewhere: on a server, or counted there.
                 let own = volumes.into_iter().filter(|volume| volume.options.is_empty());
                 let volumes_bytes = own.map(|volume| (volume.name, usage::bytes(&volume.mountpoint)));
                 Ok(DiskUsage {
                     layers_bytes: i64::try_from(layers_bytes).unwrap_or(i64::MAX),
+                    used_layers_bytes: i64::try_from(used_layers_bytes).unwrap_or(i64::MAX),
                     volumes_bytes: volumes_bytes.collect(),
                 })
             })

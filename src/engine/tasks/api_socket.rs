@@ -10,7 +10,7 @@ use runtime::spec::{ContainerSpec, MountKind};
 use std::io;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use swarm_core::model::is_docker_socket;
+use swarm_core::model::{is_docker_socket, is_node_socket};
 
 /// The socket for containers; clones are the same.
 #[derive(Clone, Debug)]
@@ -19,12 +19,24 @@ pub struct OwnApi {
     pub socket: Renewed,
     /// Where it listens for others.
     pub served: Vec<PathBuf>,
+    /// The socket for containers on which a manager shows only its own node's containers.
+    pub node_socket: Renewed,
+    /// The same for programs on the host.
+    pub node_served: PathBuf,
 }
 
 impl OwnApi {
     /// What is mounted instead of this path of the host, when it means the API.
     pub fn instead_of(&self, source: &Path) -> io::Result<Option<MountKind>> {
+        if source == self.node_served || source.to_str().is_some_and(is_node_socket) {
+            return self.node_socket.mount().map(Some);
+        }
         self.is_meant(source).then(|| self.socket.mount()).transpose()
+    }
+
+    /// Both sockets for containers.
+    pub fn sockets(&self) -> [&Renewed; 2] {
+        [&self.socket, &self.node_socket]
     }
 
     fn is_meant(&self, source: &Path) -> bool {
@@ -46,8 +58,9 @@ impl OwnApi {
     /// A container that is started again gets the socket of now.
     pub fn renew(&self, spec: &mut ContainerSpec) -> io::Result<()> {
         for mount in &mut spec.mounts {
-            if mount.kind.source().is_some_and(|source| self.socket.is_from_here(&source)) {
-                mount.kind = self.socket.mount()?;
+            let source = mount.kind.source().unwrap_or_default();
+            if let Some(socket) = self.sockets().into_iter().find(|socket| socket.is_from_here(&source)) {
+                mount.kind = socket.mount()?;
             }
         }
         Ok(())
@@ -67,7 +80,8 @@ mod tests {
         let link = dir.path().join("docker.sock");
         std::os::unix::fs::symlink(&own, &link).expect("a link");
         let socket = Renewed::open(dir.path().join("api")).expect("a place");
-        let api = OwnApi { socket, served: vec![own.clone(), dir.path().join("later.sock")] };
+        let (node_socket, node_served) = (socket.clone(), dir.path().join("node.sock"));
+        let api = OwnApi { socket, served: vec![own.clone(), dir.path().join("later.sock")], node_socket, node_served };
         assert!(api.is_meant(&own) && api.is_meant(&link) && api.is_meant(&dir.path().join("later.sock")));
         assert!(!api.is_meant(&other) && !api.is_meant(dir.path()) && !api.is_meant(Path::new("/no/docker.sock")));
         let there_is_docker =

@@ -4,7 +4,7 @@ use super::catalog::ImageRecord;
 use super::digest::Digest;
 use super::manifest::{self, Document, MANIFEST_BYTES_MAX};
 use super::store::ImageStore;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// More of an image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,6 +44,16 @@ impl ImageStore {
         records.iter().map(|record| (record.id.clone(), content(record))).collect()
     }
 
+    /// Bytes of the layers of these images, each layer counted once. Blocks.
+    pub fn layer_bytes_of<'a>(&self, images: impl Iterator<Item = &'a Digest>) -> u64 {
+        let layers: HashSet<Digest> = {
+            let state = self.inner.state();
+            let records = images.filter_map(|id| state.catalog.images.get(id));
+            records.flat_map(|record| record.chain_ids.iter().cloned()).collect()
+        };
+        layers.iter().filter_map(|layer| self.inner.layers.get(layer)).map(|meta| meta.size).sum()
+    }
+
     fn manifest(&self, digest: &Digest) -> Option<ImageManifest> {
         let bytes = self.inner.blobs.read(digest, MANIFEST_BYTES_MAX).ok()?;
         let Ok(Document::Image(parsed)) = Document::parse(&bytes, digest.short()) else { return None };
@@ -72,6 +82,8 @@ mod tests {
         store.load(&alone.docker_save(&["alone:1"])[..]).expect("loads");
         let contents = store.contents();
         assert_eq!([&one, &two, &alone].map(|image| contents[&image.id()].shared), [5, 5, 0]);
+        assert_eq!(store.layer_bytes_of([one.id()].iter()), 5 + 1);
+        assert_eq!(store.layer_bytes_of([one.id(), two.id(), one.id()].iter()), 5 + 1 + 3);
         let manifest = contents[&one.id()].manifest.as_ref().expect("it came with one");
         assert!(manifest.content > manifest.size + one.config.len() as u64, "{manifest:?}");
         assert_eq!(contents[&two.id()].manifest, None);

@@ -49,9 +49,11 @@ pub fn info(args: &DaemonArgs, description: &NodeDescription, labels: BTreeMap<S
         cgroup_version: if unified { 2 } else { 1 },
         block_weights: block_weights(unified),
         lacks_memory_controller,
+        forwarding_is_off: false,
         security_options: apparmor.into_iter().chain(["name=seccomp,profile=builtin"]).map(str::to_owned).collect(),
         labels,
         insecure_registries: args.insecure_registries.clone(),
+        registry_mirrors: args.registry_mirrors.clone(),
         warnings: lacks_memory_controller.then(|| warning.to_owned()).into_iter().collect(),
     }
 }

@@ -129,9 +129,13 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
     let own_api = own_api(&args, &addresses)?;
     // Before containers are started that have it; who comes early waits until the API is served.
     let inner_door = listener::listen(own_api.socket.path(), group)?;
+    let node_listeners =
+        [listener::listen(own_api.node_socket.path(), group)?, listener::listen(&own_api.node_served, group)?];
     let (engine, description) = start_engine(&args, labels.clone(), own_api).await?;
-    if let Err(error) = engine.own_api.socket.replace(|path| is_mounted(&engine, path)) {
-        tracing::warn!(%error, "containers that mount the API socket cannot use it until they are restarted");
+    for socket in engine.own_api.sockets() {
+        if let Err(error) = socket.replace(|path| is_mounted(&engine, path)) {
+            tracing::warn!(%error, "containers that mount the API socket cannot use it until they are restarted");
+        }
     }
     let (carrier, carried) = node::carry::carrier(api::ApiVersion::MAX.to_string());
     let options = NodeOptions {
@@ -165,6 +169,9 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
     };
     let mut doors = open_doors(&addresses, sockets, group, &settings).await?;
     doors.add_socket(inner_door);
+    for listener in node_listeners {
+        doors.add_socket_for(listener, api::Caller::NodeTool);
+    }
     tracing::info!(at = args.hosts.join(", "), version = crate::VERSION, "API is listening");
     tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_volume_mover(ports.clone())));
     let api = tokio::spawn(api::serve(doors, connections(carried), ports, stop.clone()));
@@ -199,19 +206,31 @@ fn close_doors(addresses: Vec<Address>, engine: &LocalEngine) {
             Address::Tcp(_) | Address::Inherited => {}
         }
     }
-    if let Err(error) = engine.own_api.socket.close(|path| is_mounted(engine, path)) {
-        tracing::debug!(%error, "failed to remove the directory of the API socket for containers");
+    drop(std::fs::remove_file(&engine.own_api.node_served));
+    for socket in engine.own_api.sockets() {
+        if let Err(error) = socket.close(|path| is_mounted(engine, path)) {
+            tracing::debug!(%error, "failed to remove the directory of the API socket for containers");
+        }
     }
 }
 
 fn own_api(args: &DaemonArgs, addresses: &[Address]) -> Result<OwnApi, String> {
-    let socket = Renewed::open(args.run_dir.join("api"));
-    let socket = socket.map_err(|error| line("cannot create the API socket for containers", &error))?;
+    let open = |name: &str| {
+        let socket = Renewed::open(args.run_dir.join(name));
+        socket.map_err(|error| line("cannot create the API socket for containers", &error))
+    };
+    let (socket, node_socket) = (open("api")?, open("node-api")?);
     let paths = addresses.iter().filter_map(|address| match address {
         Address::Unix(path) => Some(path.clone()),
         Address::Tcp(_) | Address::Inherited => None,
     });
-    Ok(OwnApi { socket, served: paths.collect() })
+    let served: Vec<_> = paths.collect();
+    // An address given with -H keeps its meaning.
+    let mut node_served = args.run_dir.join("node.sock");
+    if served.contains(&node_served) {
+        node_served.set_file_name("node-only.sock");
+    }
+    Ok(OwnApi { socket, served, node_socket, node_served })
 }
 
 /// Whether any container has been given this file of the host; what cannot be known counts as that.
@@ -266,7 +285,12 @@ async fn start_engine(
 ) -> Result<(LocalEngine, NodeDescription), String> {
     let instance = instance(&args.data_dir);
     let data = &args.data_dir;
-    let store = StoreOptions { insecure_registries: args.insecure_registries.clone(), ..StoreOptions::default() };
+    let store = StoreOptions {
+        insecure_registries: args.insecure_registries.clone(),
+        mirrors: args.registry_mirrors.clone(),
+        certs_dirs: runtime::image::CERTS_DIRS.map(Into::into).into(),
+        ..StoreOptions::default()
+    };
     let images = data.join("images");
     let images = tokio::task::spawn_blocking(move || ImageStore::open(&images, store))
         .await

@@ -102,7 +102,7 @@ async fn unmount_data(data_dir: &Path) -> Result<(), String> {
 /// Removes only what a daemon creates there, since `--run-dir` may name a shared directory.
 fn remove_run_dir(run_dir: &Path) -> Result<(), String> {
     let run_dir = run_dir.canonicalize().map_err(|error| line("cannot find the run directory", &error))?;
-    for name in ["api", "bridge", "containers", "network", "secrets", "tasks"] {
+    for name in ["api", "bridge", "containers", "network", "node-api", "secrets", "tasks"] {
         let dir = run_dir.join(name);
         unmount_tree(&dir)?;
         match std::fs::remove_dir_all(&dir) {
@@ -112,7 +112,7 @@ fn remove_run_dir(run_dir: &Path) -> Result<(), String> {
             Ok(()) | Err(_) => {}
         }
     }
-    for name in ["daemon.log", "directories.json", "swarm.sock", "run.lock"] {
+    for name in ["daemon.log", "directories.json", "node.sock", "swarm.sock", "run.lock"] {
         let _ = std::fs::remove_file(run_dir.join(name));
     }
     let _ = std::fs::remove_dir(run_dir);

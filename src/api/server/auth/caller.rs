@@ -7,6 +7,8 @@ use swarm_core::trust::Credential;
 pub enum Caller {
     /// May do everything: could open the socket of this host, or has a certificate by the operator's own authority.
     Administrator,
+    /// An administrator on the node socket, where a manager lists only its own containers and their events.
+    NodeTool,
     /// Has shown this. What it is good for is asked with each request.
     Bearer(Credential),
 }
@@ -14,7 +16,7 @@ pub enum Caller {
 impl Caller {
     pub(super) fn credential(&self) -> Option<&Credential> {
         match self {
-            Self::Administrator => None,
+            Self::Administrator | Self::NodeTool => None,
             Self::Bearer(credential) => Some(credential),
         }
     }

@@ -18,6 +18,8 @@ use time::OffsetDateTime;
 const COMMAND_WIDTH: usize = 20;
 /// Characters of the name of a mount.
 const MOUNT_WIDTH: usize = 15;
+/// The label that a manager adds to task containers.
+const NODE_NAME: &str = "/Labels/com.docker.swarm.node.name";
 
 pub const CONTAINERS: Table = Table {
     headers: &[
@@ -36,6 +38,7 @@ pub const CONTAINERS: Table = Table {
         ("LocalVolumes", "LOCAL VOLUMES"),
         ("Size", "SIZE"),
         ("Platform", "PLATFORM"),
+        ("Node", "NODE"),
     ],
     template: "{{.ID}}\t{{.Image}}\t{{.Command}}\t{{.RunningFor}}\t{{.Status}}\t{{.Ports}}\t{{.Names}}",
     quiet: "ID",
@@ -46,6 +49,17 @@ pub const CONTAINERS: Table = Table {
 
 const WITH_SIZES: Table = Table {
     template: "{{.ID}}\t{{.Image}}\t{{.Command}}\t{{.RunningFor}}\t{{.Status}}\t{{.Ports}}\t{{.Names}}\t{{.Size}}",
+    ..CONTAINERS
+};
+
+// NODE comes before NAMES, because scripts take the name from the last column.
+const WITH_NODES: Table = Table {
+    template: "{{.ID}}\t{{.Image}}\t{{.Command}}\t{{.RunningFor}}\t{{.Status}}\t{{.Ports}}\t{{.Node}}\t{{.Names}}",
+    ..CONTAINERS
+};
+
+const WITH_NODES_AND_SIZES: Table = Table {
+    template: "{{.ID}}\t{{.Image}}\t{{.Command}}\t{{.RunningFor}}\t{{.Status}}\t{{.Ports}}\t{{.Node}}\t{{.Names}}\t{{.Size}}",
     ..CONTAINERS
 };
 
@@ -97,7 +111,12 @@ pub async fn ps(context: &Context, args: PsArgs) -> Result<()> {
     let containers = client.list("/containers/json", &query).await?;
     let now = OffsetDateTime::now_utc();
     let rows: Vec<Value> = containers.iter().map(|container| row(container, args.no_trunc, now)).collect();
-    let table = if args.size { &WITH_SIZES } else { &CONTAINERS };
+    let table = match (containers.iter().any(|container| !text(container, NODE_NAME).is_empty()), args.size) {
+        (false, false) => &CONTAINERS,
+        (false, true) => &WITH_SIZES,
+        (true, false) => &WITH_NODES,
+        (true, true) => &WITH_NODES_AND_SIZES,
+    };
     table.print(&rows, &output)
 }
 
@@ -133,6 +152,7 @@ pub fn row(container: &Value, whole: bool, now: OffsetDateTime) -> Value {
         "Mounts": mounts.join(","),
         "LocalVolumes": volumes.to_string(),
         "Size": size(container),
+        "Node": text(container, NODE_NAME),
         "Platform": container.pointer("/ImageManifestDescriptor/platform"),
     })
 }

@@ -321,6 +321,10 @@ fn assert_says_something(refusal: &Refusal) {
     let words = refusal.to_string();
     assert!(words.len() < 8000 && !words.contains("Some("), "{words:?}");
     match refusal {
+        // The remedy is not in the spec.
+        Refusal::NotNow(_) if words.contains("needs cluster feature level") => {
+            assert!(words.ends_with("upgrade or remove these nodes: host1, host2"), "{words:?}");
+        }
         Refusal::Invalid(_) | Refusal::NotNow(_) | Refusal::NotFound(_) | Refusal::Unsupported(_) => {
             let path = FIELDS.iter().any(|field| words.starts_with(field));
             let rest = words.split_once(": ").map_or("", |(_, rest)| rest);

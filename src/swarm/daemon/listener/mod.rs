@@ -55,12 +55,16 @@ impl Doors {
         Self { arriving, arrived, open: JoinSet::new() }
     }
 
-    pub fn add_socket(&mut self, mut listener: UnixListener) {
+    pub fn add_socket(&mut self, listener: UnixListener) {
+        self.add_socket_for(listener, Caller::Administrator);
+    }
+
+    pub fn add_socket_for(&mut self, mut listener: UnixListener, caller: Caller) {
         let arriving = self.arriving.clone();
         self.open.spawn(async move {
             loop {
                 let (stream, _) = Listener::accept(&mut listener).await;
-                let client = (Connection::Socket(Careful::new(stream)), Caller::Administrator);
+                let client = (Connection::Socket(Careful::new(stream)), caller.clone());
                 if arriving.send(client).await.is_err() {
                     return;
                 }
