@@ -157,15 +157,19 @@ impl Zones {
         if question == Question::Other && name.contains('.') {
             return Answer::Forward;
         }
-        let qualified = |network: &NetworkId| {
+        let qualified = |network: &NetworkId, own_only: bool| {
             let (rest, suffix) =
                 name.split_at_checked(name.len().checked_sub(self.network_names.get(network)?.len())?)?;
             let rest = rest.strip_suffix('.').filter(|_| suffix.eq_ignore_ascii_case(&self.network_names[network]))?;
-            self.find(asker, &[*network], rest)
+            self.find(asker, &[*network], rest, own_only)
         };
-        let Some(found) =
-            self.find(asker, &asker.networks, &name).or_else(|| asker.networks.iter().find_map(qualified))
-        else {
+        let look_up = |own_only: bool| {
+            let plain = self.find(asker, &asker.networks, &name, own_only);
+            plain.or_else(|| asker.networks.iter().find_map(|network| qualified(network, own_only)))
+        };
+        // The asker's stack comes first in every form, or another stack's host named `1.db` would hide that slot.
+        let own = name.contains('.').then(|| look_up(true)).flatten();
+        let Some(found) = own.or_else(|| look_up(false)) else {
             return Answer::Forward;
         };
         let are_vips = found.iter().all(|(rank, _)| *rank == Rank::Vip);
@@ -191,7 +195,7 @@ impl Zones {
     }
 
     /// `name` on one of `networks`: as a link's alias, as it is, or as `SLOT.SERVICE`.
-    fn find(&self, asker: &Asker, networks: &[NetworkId], name: &str) -> Option<Found> {
+    fn find(&self, asker: &Asker, networks: &[NetworkId], name: &str, own_only: bool) -> Option<Found> {
         let whole = |meanings: Vec<Meaning<'_>>| {
             let found = meanings.iter().map(|one| (one.entry.rank, one.entry.addresses.clone()));
             (!meanings.is_empty()).then(|| found.collect())
@@ -204,9 +208,14 @@ impl Zones {
         // On its network an alias hides the name, even while its target is not running.
         let mut networks = networks.to_vec();
         networks.retain(|network| links().all(|link| link.network != *network));
-        whole(self.meanings(asker, &networks, name, |_| true)).or_else(|| {
+        let meanings = |name: &str, counts: fn(&Entry) -> bool| {
+            let mut all = self.meanings(asker, &networks, name, counts);
+            all.retain(|one| !own_only || self.stack_of(asker).is_some_and(|own| self.stack(one.owner) == Some(own)));
+            all
+        };
+        whole(meanings(name, |_| true)).or_else(|| {
             let (slot, service) = name.split_once('.')?;
-            let services = self.meanings(asker, &networks, service, |entry| entry.is_service);
+            let services = meanings(service, |entry| entry.is_service);
             let found: Found = services.iter().filter_map(|service| self.slot(asker, service, slot)).collect();
             (!found.is_empty()).then_some(found)
         })
@@ -227,8 +236,7 @@ impl Zones {
             all.extend(entries.map(|(owner, entry)| Meaning { network, owner: *owner, entry }));
         }
         if all.len() > 1 {
-            let owners = asker.addresses.iter().filter_map(|own| self.addresses.get(own)).flat_map(BTreeMap::keys);
-            let stack = owners.filter_map(|owner| self.stack(*owner)).next();
+            let stack = self.stack_of(asker);
             let order = |one: &Meaning<'_>| {
                 let is_foreign = stack.is_none() || self.stack(one.owner) != stack;
                 (is_foreign, one.entry.rank.max(Rank::Named), networks.iter().position(|id| *id == one.network))
@@ -237,6 +245,11 @@ impl Zones {
             all.retain(|one| Some(order(one)) == first);
         }
         all
+    }
+
+    fn stack_of(&self, asker: &Asker) -> Option<&str> {
+        let mut owners = asker.addresses.iter().filter_map(|own| self.addresses.get(own)).flat_map(BTreeMap::keys);
+        owners.find_map(|owner| self.stack(*owner))
     }
 
     fn stack(&self, owner: Owner) -> Option<&str> {

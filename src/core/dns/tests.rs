@@ -275,6 +275,8 @@ fn a_stack_finds_its_own_service_on_a_shared_network() {
     }
     assert!(seen(&state, blog, "2.web").is_empty(), "a slot that it lacks is not another stack's");
     assert_eq!(seen(&state, blog, "kv").len(), 3, "names that it lacks are");
+    state.services[&ServiceId(3)].aliases = [(FRONT, vec!["web".to_owned(), "1.web".to_owned()])].into();
+    assert_eq!(seen(&state, shop, "1.web"), ["10.0.1.5"], "another stack's alias does not hide a slot");
 
     let own = &mut state.services[&ServiceId(1)];
     own.aliases = [(BACK, vec!["web".to_owned()])].into();

@@ -84,7 +84,7 @@ pub enum Seccomp {
 /// When a node asks the registry for an image (compose `pull_policy`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PullPolicy {
-    /// When it does not have it.
+    /// When it does not have it, or the registry says that the tag has moved.
     #[default]
     Missing,
     /// For every task, even if it has one of that name.

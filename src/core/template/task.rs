@@ -76,7 +76,7 @@ pub fn fill_hostname(task: &Task, node: Option<&NodeDescription>) -> Option<Stri
         return None;
     }
     if !is_template(text) {
-        return Some(text.clone());
+        return Some(text.clone()).filter(|name| name.len() <= HOSTNAME_BYTES_MAX);
     }
     let node = node?;
     let mut plain = text.replace("{{.Service.Name}}", &task.service_name);

@@ -317,3 +317,17 @@ fn a_start_first_update_evens_out_nodes_and_keeps_zones_even() {
         assert_eq!(counts, expected, "spread by {spread:?}");
     }
 }
+
+#[test]
+fn a_limit_per_node_does_not_block_the_start_first_update_of_a_global_service() {
+    let mut world = World::upgraded(2);
+    let mut spec = global("agent", "agent:1");
+    spec.update = Some(start_first(1));
+    spec.task.placement.max_replicas_per_node = 1;
+    let agent = world.create(spec);
+    world.settle();
+    world.update(agent, |spec| spec.task.container.image = "agent:2".into());
+    world.settle();
+    let running = world.running(agent);
+    assert_eq!(running.iter().map(|task| task.spec.container.image.as_str()).collect::<Vec<_>>(), ["agent:2"; 2]);
+}

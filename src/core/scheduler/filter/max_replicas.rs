@@ -3,8 +3,9 @@
 use crate::scheduler::demand::Demand;
 use crate::scheduler::nodes::NodeInfo;
 
+/// 0 is none. It does not apply to a global service, whose start-first update it would block.
 fn limit(demand: &Demand) -> u64 {
-    demand.task.spec.placement.max_replicas_per_node
+    if demand.task.slot == 0 { 0 } else { demand.task.spec.placement.max_replicas_per_node }
 }
 
 pub fn accepts(demand: &Demand, node: &NodeInfo) -> bool {
