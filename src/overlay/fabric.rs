@@ -294,7 +294,7 @@ async fn run(
             Ok(Some(Request::Change(id, spec, answer))) => {
                 drop(answer.send((manager.change(&id, *spec).await, manager.awaits_firewall(&id))));
             }
-            Ok(Some(Request::Detach(id, answer))) => drop(answer.send(manager.detach(&id).await)),
+            Ok(Some(Request::Detach(id, answer))) => drop(answer.send(manager.detach_and_free_ports(&id).await)),
             Ok(Some(Request::Look(look))) => look(&manager),
             Ok(Some(Request::Teardown(answer))) => drop(answer.send(manager.teardown().await)),
         }

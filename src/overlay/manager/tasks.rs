@@ -130,6 +130,16 @@ impl Manager {
         self.forget_record(id)
     }
 
+    /// [`Self::detach`], and the container's host ports are free on return: a restart asks for them at once.
+    pub async fn detach_and_free_ports(&mut self, id: &str) -> Result<()> {
+        let has_ports = self.attachments.get(id).is_some_and(|attached| !attached.record.spec.host_ports.is_empty());
+        let detached = self.detach(id).await;
+        if has_ports {
+            self.settle().await;
+        }
+        detached
+    }
+
     /// The second half of attaching and detaching, once for all that came together: rules that name
     /// the tasks, ports of the host, networks that are no longer needed, connections of tasks gone.
     pub async fn settle(&mut self) {

@@ -313,6 +313,8 @@ async fn a_steady_udp_sender_reaches_the_next_task_at_a_host_port() {
         lab::serve(&task.netns, 80, &format!("t{n}"));
         lab::wait("the task", || (ask()? == format!("t{n}")).then_some(()));
         lab.host(1).fabric().detach(TaskId(n.into())).await.expect("detached");
+        let bound = lab::inside(&lab.host(1).netns, || std::net::UdpSocket::bind("0.0.0.0:8080").map(drop));
+        bound.expect("the port is free as soon as detach returns");
         lab::wait("its end", || ask().is_none().then_some(()));
         // It goes on while nobody is there.
         (0..3).for_each(|_| assert_eq!(ask(), None));

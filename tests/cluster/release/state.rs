@@ -1,5 +1,7 @@
 //! What the API shows of a host's stored state, and whether a later version still shows all of it.
 
+use std::path::Path;
+
 use serde_json::{Map, Value};
 
 use crate::harness::{Cluster, Probe as _};
@@ -58,8 +60,22 @@ fn differences(path: &str, before: &Value, after: &Value) -> Vec<String> {
             let pairs = old.iter().zip(new).enumerate();
             pairs.flat_map(|(index, (old, new))| differences(&format!("{path}[{index}]"), old, new)).collect()
         }
-        _ if before == after => Vec::new(),
+        _ if before == after || is_corrected(path, before, after) => Vec::new(),
         _ => vec![format!("{path}: was {before}, is {after}")],
+    }
+}
+
+/// Whether a container's default is now shown as Docker shows it. The release filled in values that nobody had sent.
+fn is_corrected(path: &str, before: &Value, after: &Value) -> bool {
+    let Some((_, field)) = path.split_once("/json.HostConfig.") else { return false };
+    match (field, before.as_str()) {
+        ("CgroupnsMode", Some("private")) => {
+            after == "host" && !Path::new("/sys/fs/cgroup/cgroup.controllers").exists()
+        }
+        ("NetworkMode", Some("default")) => after == "bridge",
+        ("LogConfig.Config.max-file", Some("3")) | ("LogConfig.Config.max-size", Some("10485760")) => after.is_null(),
+        (_, Some("0.0.0.0")) => field.ends_with(".HostIp") && after == "",
+        _ => before.as_array().is_some_and(Vec::is_empty) && after.is_null(),
     }
 }
 
