@@ -181,7 +181,8 @@ fn seen(state: &FabricState, from: &[(NetworkId, &str)], name: &str) -> Vec<Stri
     }
 }
 
-const STRANGER: &[(NetworkId, &str)] = &[(FRONT, "10.0.1.200"), (BACK, "10.0.2.200")];
+/// The addresses of a container that belongs to no stack.
+const STANDALONE: &[(NetworkId, &str)] = &[(FRONT, "10.0.1.200"), (BACK, "10.0.2.200")];
 
 #[test]
 fn every_name_may_end_with_its_network() {
@@ -200,9 +201,9 @@ fn every_name_may_end_with_its_network() {
         ("back", &[]),
         ("éback", &[]),
     ] {
-        assert_eq!(seen(&state, STRANGER, name), expected, "{name}");
+        assert_eq!(seen(&state, STANDALONE, name), expected, "{name}");
     }
-    assert!(seen(&state, &STRANGER[..1], "shop_web.back").is_empty(), "it is not on that network");
+    assert!(seen(&state, &STANDALONE[..1], "shop_web.back").is_empty(), "it is not on that network");
 }
 
 #[test]
@@ -210,10 +211,10 @@ fn a_task_answers_to_its_hostname_short_id_and_slot_before_it_is_ready() {
     let mut state = state();
     state.endpoints[&TaskId(2)].hostname = "Node2.example.com".into();
     for name in ["node2.example.com", &TaskId(2).container_id()[..12], "2.web", "2.shop_web"] {
-        assert_eq!(seen(&state, STRANGER, name), ["10.0.1.6"], "{name}");
+        assert_eq!(seen(&state, STANDALONE, name), ["10.0.1.6"], "{name}");
     }
     for name in ["3.web", "2.tasks.web", "2.node2.example.com", "2"] {
-        assert!(seen(&state, STRANGER, name).is_empty(), "{name}");
+        assert!(seen(&state, STANDALONE, name).is_empty(), "{name}");
     }
 }
 
@@ -224,8 +225,8 @@ fn a_hostname_does_not_add_tasks_to_the_name_of_a_service() {
     state.endpoints[&TaskId(2)].hostname = "kv".into();
     state.endpoints[&TaskId(7)].hostname = "kv".into();
     state.endpoints[&TaskId(7)].receives = false;
-    assert_eq!(seen(&state, STRANGER, "web"), ["10.0.1.2"]);
-    assert_eq!(seen(&state, STRANGER, "kv"), ["10.0.1.8", "10.0.1.9"]);
+    assert_eq!(seen(&state, STANDALONE, "web"), ["10.0.1.2"]);
+    assert_eq!(seen(&state, STANDALONE, "kv"), ["10.0.1.8", "10.0.1.9"]);
 }
 
 #[test]
@@ -249,8 +250,8 @@ fn in_an_update_the_names_of_a_slot_pass_from_the_old_task_to_the_new() {
         state
             .endpoints
             .insert(TaskId(3), FabricEndpoint { hostname, ..task(1, "shop_web.1.ghi", is_ready, &[(FRONT, new)]) });
-        assert_eq!(seen(&state, STRANGER, "1.web"), expected);
-        assert_eq!(seen(&state, STRANGER, "web-1"), expected);
+        assert_eq!(seen(&state, STANDALONE, "1.web"), expected);
+        assert_eq!(seen(&state, STANDALONE, "web-1"), expected);
         for own in [old, new] {
             assert_eq!(seen(&state, &[(FRONT, own)], "1.web"), [own], "each finds itself");
         }
@@ -271,7 +272,7 @@ fn a_stack_finds_its_own_service_on_a_shared_network() {
     {
         assert_eq!(seen(&state, shop, name), [of_shop]);
         assert_eq!(seen(&state, blog, name), [of_blog]);
-        assert_eq!(seen(&state, STRANGER, name), [of_shop, of_blog]);
+        assert_eq!(seen(&state, STANDALONE, name), [of_shop, of_blog]);
     }
     assert!(seen(&state, blog, "2.web").is_empty(), "a slot that it lacks is not another stack's");
     assert_eq!(seen(&state, blog, "kv").len(), 3, "names that it lacks are");

@@ -10,7 +10,7 @@ use swarm_core::standalone::networks::BRIDGE;
 
 impl Record {
     /// The id and the alias of each legacy link.
-    pub(super) fn links(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub(crate) fn links(&self) -> impl Iterator<Item = (&str, &str)> {
         self.spec.links.iter().filter_map(|link| link.split_once(':'))
     }
 }

@@ -43,8 +43,7 @@ pub async fn record(engine: &LocalEngine, standalone: &Standalone, id: String) -
     add_status(&mut record, status);
     if let Some(own) = own {
         add_own(&mut record, &own);
-        let links = own.record.spec.links.iter().filter_map(|link| {
-            let (id, alias) = link.split_once(':')?;
+        let links = own.record.links().filter_map(|(id, alias)| {
             Some(format!("/{}:/{}/{alias}", standalone.get(id)?.record.name, own.record.name))
         });
         record.host.links = links.collect();
