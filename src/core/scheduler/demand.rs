@@ -1,6 +1,7 @@
 //! What a task asks of a node, parsed once per task.
 
 use super::nodes::NodeInfo;
+use super::table::holder;
 use crate::NodeId;
 use crate::constraint::{Constraint, architecture};
 use crate::model::{Node, Placement, Platform, PortConfig, Resources, Task, TaskOrigin, TaskState};
@@ -67,8 +68,7 @@ impl<'a> Demand<'a> {
             *index = task.meta.created.index.max(*index);
         }
         let old = wanted().filter(|task| newest.get(&task.slot).is_some_and(|index| task.meta.created.index < *index));
-        let held = old.filter(|task| task.occupies_node() && task.status.state >= TaskState::Assigned);
-        for node in held.filter_map(|task| task.node) {
+        for node in old.filter_map(|task| holder(task)) {
             *self.replaced.entry(node).or_default() += 1;
         }
         self

@@ -61,7 +61,7 @@ impl Default for NodeTable {
 
 /// The node that `task` holds something of. Tasks bound to a node that wait to be confirmed by the
 /// scheduler hold nothing yet.
-fn holder(task: &Task) -> Option<NodeId> {
+pub(super) fn holder(task: &Task) -> Option<NodeId> {
     task.node.filter(|_| task.occupies_node() && task.status.state >= TaskState::Assigned)
 }
 
