@@ -15,8 +15,9 @@ const FILE_LINES_MAX: usize = 1000;
 const FILE_LINES_TARGET: usize = 500;
 
 /// The crates of the workspace, by the name of their folder in `src/`.
-const CRATES: [&str; 12] =
-    ["core", "compose", "fsutil", "wire", "overlay", "runtime", "node", "api", "engine", "cli", "sim", "swarm"];
+const CRATES: [&str; 13] = [
+    "core", "compose", "fsutil", "wire", "overlay", "proxy", "runtime", "node", "api", "engine", "cli", "sim", "swarm",
+];
 
 fn read_sources() -> Vec<Source> {
     sources(&root()).expect("the source tree is readable")
@@ -41,7 +42,7 @@ struct Imports {
 }
 
 /// The import table of the design.
-const IMPORTS: [Imports; 12] = [
+const IMPORTS: [Imports; 13] = [
     Imports {
         name: "core",
         ours: &[],
@@ -67,6 +68,8 @@ const IMPORTS: [Imports; 12] = [
             "base64",
             "hex",
             "time",
+            "croner",
+            "jiff",
         ]),
     },
     Imports { name: "fsutil", ours: &[], never: &[], only: Some(&[]) },
@@ -83,6 +86,7 @@ const IMPORTS: [Imports; 12] = [
         never: &["bollard", "bollard-stubs", "axum", "quinn", "redb"],
         only: None,
     },
+    Imports { name: "proxy", ours: &[], never: &["axum", "quinn", "redb"], only: None },
     Imports {
         name: "runtime",
         ours: &["core", "fsutil"],
@@ -103,7 +107,7 @@ const IMPORTS: [Imports; 12] = [
     },
     Imports {
         name: "engine",
-        ours: &["core", "wire", "overlay", "runtime", "node", "api"],
+        ours: &["core", "wire", "overlay", "proxy", "runtime", "node", "api"],
         never: &["axum", "clap", "raft", "redb", "quinn", "libcontainer"],
         only: None,
     },
@@ -117,7 +121,7 @@ const IMPORTS: [Imports; 12] = [
     Imports { name: "sim", ours: &["core"], never: &["tokio"], only: Some(&["bytes", "rand", "serde_json"]) },
     Imports {
         name: "swarm",
-        ours: &["core", "fsutil", "overlay", "runtime", "node", "api", "engine", "cli"],
+        ours: &["core", "fsutil", "overlay", "proxy", "runtime", "node", "api", "engine", "cli"],
         never: &["raft", "redb", "quinn", "prost", "libcontainer"],
         only: None,
     },

@@ -1,0 +1,1 @@
+//! Building images on the client and deploying them without a registry.

@@ -1,0 +1,1 @@
+//! Cluster images: uploads, copies and garbage collection.

@@ -1,0 +1,1 @@
+//! Autoscaling by requests, down to zero.

@@ -1,0 +1,1 @@
+//! The example in compose/shop, from a checkout to HTTPS.
