@@ -30,7 +30,8 @@ impl Process {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         // The name is in parentheses and may hold anything: fields are counted from its end.
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-        if matches!(fields.first(), Some(&"Z" | &"X")) {
+        // The main thread is a zombie while other threads are still exiting, and the last of them closes the sockets.
+        if matches!(fields.first(), Some(&"Z" | &"X")) && matches!(fields.get(17), Some(&"0" | &"1")) {
             return None;
         }
         Some(Self { pid, start_ticks: fields.get(19)?.parse().ok()? })

@@ -399,3 +399,22 @@ fn a_cluster_owns_its_namespaces_and_no_others() {
     assert!(!a.owns_namespace("swarm-a-b-1") && !a.owns_namespace("swarm-a-") && !a.owns_namespace("swarm-ab-1"));
     assert!(!a.owns_namespace("swarm-a-1-sw"));
 }
+
+#[test]
+fn a_process_is_alive_until_its_last_thread_has_exited() {
+    prereq::require!("python3");
+    let script = "import ctypes, sys, threading
+threading.Thread(target=sys.stdin.read).start()
+ctypes.CDLL(None).pthread_exit(0)";
+    let mut command = std::process::Command::new("python3");
+    let mut child = command.args(["-c", script]).stdin(std::process::Stdio::piped()).spawn().expect("python3 runs");
+    let pid = child.id().cast_signed();
+    let until = std::time::Instant::now() + Duration::from_secs(60);
+    while !std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("not reaped yet").contains(") Z ") {
+        assert!(std::time::Instant::now() < until, "the main thread does not exit");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    let process = Process::of(pid).expect("one thread still runs");
+    assert!(process.end(Duration::from_secs(60)));
+    assert!(child.try_wait().expect("it is our child").is_some());
+}

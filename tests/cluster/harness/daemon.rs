@@ -47,12 +47,7 @@ impl Cluster {
             let children = children.split_whitespace().filter_map(|pid| pid.parse().ok());
             for pid in std::iter::once(shim).chain(children) {
                 let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
-                // Nobody may have collected it.
-                let dead =
-                    |stat: String| stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z'));
-                wait_until("it is dead", SOON, || {
-                    std::fs::read_to_string(format!("/proc/{pid}/stat")).map_or(true, dead)
-                });
+                wait_until("it is dead", SOON, || start_time(pid.cast_unsigned()).is_none());
             }
         }
         let mounts = std::fs::read_to_string("/proc/self/mountinfo").expect("proc is mounted");
@@ -71,7 +66,8 @@ impl Cluster {
 pub fn start_time(pid: u32) -> Option<String> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    if *fields.first()? == "Z" {
+    // The main thread is a zombie while other threads are still exiting, and the last of them closes the sockets.
+    if matches!(*fields.first()?, "Z" | "X") && matches!(*fields.get(17)?, "0" | "1") {
         return None;
     }
     fields.get(19).map(|s| (*s).to_owned())
