@@ -28,6 +28,8 @@ parameters:
     type: string
     enum: ["1", objects]
     description: Changes nothing and returns 200 with a `DryRun`. With `objects`, tasks are not simulated.
+  imageName: {name: name, in: query, required: true, type: string, description: "`REPOSITORY[:TAG]`"}
+  imageStack: {name: stack, in: query, type: string, description: The stack that owns the image}
   to: {name: to, in: query, type: integer, description: The revision to roll back to. The default is the previous one.}
   node: {name: node, in: query, type: string, description: Name or ID of a node}
 
@@ -182,6 +184,17 @@ paths:
       responses:
         "200": {description: Promoted}
         default: {$ref: "#/responses/error"}
+  /services/{id}/run:
+    post:
+      operationId: ServiceRun
+      summary: "[Runs a job](jobs.md#running-a-job-now) now."
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
+      responses:
+        "200":
+          description: Started. The status is 409 if an active run is in the way.
+          schema: {type: object, properties: {Iteration: {type: integer}}}
+        default: {$ref: "#/responses/error"}
   /rehearsal:
     post:
       operationId: DryRun
@@ -257,6 +270,37 @@ paths:
         "200": {description: What was done, schema: {$ref: "#/definitions/Deployed"}}
         default: {$ref: "#/responses/error"}
 
+  /routes:
+    get:
+      operationId: RouteList
+      summary: Lists the [HTTP routes](routes.md#listing-routes) with their backends, certificates and errors.
+      x-access: stack read
+      parameters:
+        - {name: filters, in: query, type: string, description: "Docker's JSON filters, with the keys host, service, stack and tls"}
+      responses:
+        "200": {description: "The routes, by host and path", schema: {$ref: "#/definitions/RouteList"}}
+        default: {$ref: "#/responses/error"}
+  /routes/ca:
+    get:
+      operationId: RouteCA
+      summary: Returns the root certificate of the [CA for private names](certificates.md#private-names).
+      x-access: stack read
+      responses:
+        "200":
+          description: The root in PEM
+          schema: {type: object, required: [Certificate], properties: {Certificate: {type: string}}}
+        default: {$ref: "#/responses/error"}
+  /routes/{id}/renew:
+    post:
+      operationId: RouteRenew
+      summary: "[Requests the certificate](certificates.md#errors-and-retries) of a host name now."
+      x-access: cluster write
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: force, in: query, type: boolean, description: Also replace a certificate that is not due}
+      responses:
+        "204": {description: Requested}
+        default: {$ref: "#/responses/error"}
   /networks/ping:
     post:
       operationId: NetworkPing
@@ -288,6 +332,132 @@ paths:
         "200": {description: "The latest 4,096 flows", schema: {$ref: "#/definitions/Denied"}}
         default: {$ref: "#/responses/error"}
 
+  /cluster-images:
+    get:
+      operationId: ClusterImageList
+      summary: Lists the versions of [cluster images](images.md), or of the one `?name=`.
+      x-access: stack read
+      parameters: [{name: name, in: query, type: string}]
+      responses:
+        "200": {description: The versions, schema: {type: array, items: {$ref: "#/definitions/ClusterImage"}}}
+        default: {$ref: "#/responses/error"}
+  /cluster-images/missing:
+    post:
+      operationId: ClusterImageMissing
+      summary: Tells which layers an upload to this manager must contain.
+      x-access: stack write
+      parameters:
+        - {$ref: "#/parameters/imageName"}
+        - {$ref: "#/parameters/imageStack"}
+        - name: body
+          in: body
+          required: true
+          schema:
+            type: object
+            required: [Layers]
+            properties:
+              Layers: {type: array, items: {type: string}, description: Diff IDs}
+      responses:
+        "200":
+          description: The diff IDs to send
+          schema:
+            type: object
+            required: [Missing]
+            properties:
+              Missing: {type: array, items: {type: string}}
+        default: {$ref: "#/responses/error"}
+  /cluster-images/upload:
+    post:
+      operationId: ClusterImageUpload
+      summary: Adds a version from an archive and copies it to a second node. The name does not move.
+      description: >-
+        The body is a `docker save` archive, which may be compressed, with one image per platform. It may leave out the
+        files of layers that are not missing. The status is 409 if it leaves out one that is.
+      x-access: stack write
+      consumes: [application/x-tar]
+      parameters: [{$ref: "#/parameters/imageName"}, {$ref: "#/parameters/imageStack"}]
+      responses:
+        "200": {description: The version, schema: {$ref: "#/definitions/ClusterImage"}}
+        default: {$ref: "#/responses/error"}
+  /cluster-images/import:
+    post:
+      operationId: ClusterImageImport
+      summary: Adds a version from the tar of a root file system. The name does not move.
+      x-access: stack write
+      consumes: [application/x-tar]
+      parameters:
+        - {$ref: "#/parameters/imageName"}
+        - {$ref: "#/parameters/imageStack"}
+        - {name: fromSrc, in: query, type: string, description: "A URL to download instead of the body; not for stack tokens"}
+        - {name: changes, in: query, type: array, items: {type: string}, collectionFormat: multi}
+        - {name: message, in: query, type: string}
+        - {name: platform, in: query, type: string}
+      responses:
+        "200": {description: The version, schema: {$ref: "#/definitions/ClusterImage"}}
+        default: {$ref: "#/responses/error"}
+  /cluster-images/push:
+    post:
+      operationId: ClusterImagePush
+      summary: Adds a version from this manager's image of that name. The name does not move.
+      x-access: cluster write
+      parameters: [{$ref: "#/parameters/imageName"}, {$ref: "#/parameters/imageStack"}]
+      responses:
+        "200": {description: The version, schema: {$ref: "#/definitions/ClusterImage"}}
+        default: {$ref: "#/responses/error"}
+  /cluster-images/publish:
+    post:
+      operationId: ClusterImagePublish
+      summary: Points a name at its version `?digest=`.
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/imageName"}, {name: digest, in: query, required: true, type: string}]
+      responses:
+        "204": {description: The name stands for the version}
+        default: {$ref: "#/responses/error"}
+  /cluster-images/prune:
+    post:
+      operationId: ClusterImagePrune
+      summary: Removes unused earlier versions and [collects garbage](images.md#garbage-collection) on all nodes.
+      x-access: cluster write
+      parameters: [{name: dryRun, in: query, type: boolean}]
+      responses:
+        "200":
+          description: What was removed, or would be
+          schema:
+            type: object
+            required: [Versions, Images, SpaceReclaimed, Warnings]
+            properties:
+              Versions: {type: array, items: {type: string}}
+              Images:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    Node: {type: string}
+                    ID: {type: string}
+                    Names: {type: array, items: {type: string}}
+                    Size: {type: integer}
+              SpaceReclaimed: {type: integer, description: Bytes; an upper bound in a dry run}
+              Warnings: {type: array, items: {type: string}}
+        default: {$ref: "#/responses/error"}
+  /cluster-images/{name}:
+    delete:
+      operationId: ClusterImageDelete
+      summary: Removes a name with its unused versions, or one version if the name has a digest.
+      x-access: stack write
+      parameters:
+        - {name: name, in: path, required: true, type: string}
+        - {name: force, in: query, type: boolean, description: Remove the name although a service uses it}
+      responses:
+        "200":
+          description: What was removed
+          schema:
+            type: array
+            items:
+              type: object
+              properties:
+                Untagged: {type: string}
+                Deleted: {type: string}
+        default: {$ref: "#/responses/error"}
   /cluster-volumes:
     get:
       operationId: ClusterVolumeList
@@ -699,6 +869,62 @@ definitions:
             Job: {type: boolean}
             Message: {type: string}
       Whole: {type: boolean, description: The simulation ran to its end.}
+  Route:
+    type: object
+    required: [Host]
+    properties:
+      Host: {type: string}
+      Path: {type: string, default: /}
+      Port: {type: integer, description: "The default is the service's only TCP port"}
+      Protocol: {type: string, enum: [http, h2c], default: http}
+      TLS: {type: string, enum: [acme, internal, "off", secret], description: "The default is acme, or secret if one is named"}
+      CertificateSecret: {type: string, description: The name of a secret}
+      KeySecret: {type: string, description: The default is CertificateSecret}
+  RouteList:
+    type: object
+    required: [Routes, Proxies]
+    properties:
+      Routes:
+        type: array
+        items:
+          type: object
+          required: [Host, Path, Port, Protocol, TLS, ServiceID, Service, Backends]
+          properties:
+            Host: {type: string}
+            Path: {type: string}
+            Port: {type: integer}
+            Protocol: {type: string, enum: [http, h2c]}
+            TLS: {type: string, enum: [acme, internal, "off", secret]}
+            CertificateSecret: {type: string}
+            KeySecret: {type: string}
+            ServiceID: {type: string}
+            Service: {type: string}
+            Stack: {type: string}
+            ScalesToZero: {type: boolean}
+            Backends:
+              type: array
+              description: The tasks that are ready
+              items:
+                type: object
+                properties: {TaskID: {type: string}, NodeID: {type: string}, Address: {type: string}, Weight: {type: integer}}
+            Certificate:
+              type: object
+              required: [Source, State]
+              properties:
+                Source: {type: string, enum: [acme, internal, secret]}
+                State: {type: string, enum: [pending, valid, expired, failed]}
+                Issuer: {type: string}
+                ExpiresAt: {type: string}
+                Error: {type: string}
+                NextAttemptAt: {type: string}
+      Proxies:
+        type: object
+        required: [Nodes, Errors]
+        properties:
+          Nodes: {type: integer, description: The number of nodes that are not down}
+          Errors:
+            type: array
+            items: {type: object, properties: {NodeID: {type: string}, Node: {type: string}, Message: {type: string}}}
   TraceStep:
     type: object
     required: [Step, Result, Message]
@@ -725,6 +951,29 @@ definitions:
             Packets: {type: integer, format: int64}
             SecondsAgo: {type: integer}
       Warnings: {type: array, items: {type: string}}
+  ClusterImage:
+    type: object
+    description: One version of a cluster image. A service is pinned to it as `Name@Digest`.
+    required: [Name, Digest, Current, UploadedAt, Stacks, Copies, Images]
+    properties:
+      Name: {type: string}
+      Digest: {type: string}
+      Current: {type: boolean, description: The name stands for this version}
+      UploadedAt: {type: string}
+      Stacks: {type: array, items: {type: string}, description: Its owners; empty if it is shared}
+      Copies: {type: integer, description: Ready nodes that hold it; the lowest count among its platforms}
+      Images:
+        type: array
+        items:
+          type: object
+          properties:
+            Platform: {type: string}
+            ID: {type: string}
+            Size: {type: integer}
+            Nodes: {type: array, items: {type: string}}
+      Services: {type: array, items: {type: string}, description: In lists only}
+      InUse: {type: boolean, description: "A service, task or kept revision names it; in lists only"}
+      Warnings: {type: array, items: {type: string}, description: After an upload only}
   ClusterVolume:
     type: object
     description: A volume that no node is recorded to hold has only Name and Copies.
@@ -789,6 +1038,15 @@ definitions:
           RebalanceMovesPerMinute: {type: integer}
           ReplaceAfter: {type: integer, format: int64, description: -1 for never}
           RestartGrace: {type: integer, format: int64}
+          ACME:
+            type: object
+            description: Where routes get certificates. An absent field keeps its value, and an empty one is reset.
+            properties:
+              Directory: {type: string, description: "An https URL; the default is Let's Encrypt"}
+              Email: {type: string}
+              CA: {type: string, description: Further roots for the directory's TLS in PEM}
+              EABKeyID: {type: string}
+              EABKey: {type: string, description: In base64url. Never returned.}
   Node:
     type: object
     additionalProperties: true
@@ -868,12 +1126,30 @@ definitions:
       Spec: {$ref: "#/definitions/ServiceSpec"}
       Waiting: {type: string, description: Why its tasks do not start}
       Contents: {type: array, items: {$ref: "#/definitions/ContentUse"}}
+      ScheduleStatus:
+        type: object
+        description: Of a job with a schedule
+        properties:
+          NextRun: {type: string, format: date-time, description: Absent while the job is scaled to 0}
+          Active: {type: array, items: {$ref: "#/definitions/JobRun"}, description: Oldest first}
+          Ended: {type: array, items: {$ref: "#/definitions/JobRun"}, description: "The last 10, newest first"}
+          Skipped: {type: integer, description: Due times at which no run started}
+          LastSkipped: {type: object, properties: {DueAt: {type: string, format: date-time}, Reason: {type: string}}}
       Scaled:
         type: object
         description: The autoscaler's last decision
         properties: {Replicas: {type: integer}, At: {type: string, format: date-time}, Reason: {type: string}}
       Endpoint: {type: object, additionalProperties: true, properties: {PendingReason: {type: string}}}
       UpdateStatus: {type: object, additionalProperties: true, properties: {Canary: {$ref: "#/definitions/CanaryStatus"}}}
+  JobRun:
+    type: object
+    properties:
+      Iteration: {type: integer, description: The JobIteration of its tasks}
+      State: {type: string, enum: [running, succeeded, failed, replaced]}
+      DueAt: {type: string, format: date-time, description: Absent if a user started it}
+      StartedAt: {type: string, format: date-time}
+      EndedAt: {type: string, format: date-time}
+      Error: {type: string}
   CanaryStatus:
     type: object
     properties:
@@ -920,7 +1196,7 @@ definitions:
       RestartBackoffMax: {type: integer, format: int64}
       Readiness: {$ref: "#/definitions/Probe"}
       Liveness: {$ref: "#/definitions/Probe"}
-      Canary: {type: object, properties: {Tasks: {type: integer}, PromoteAfter: {type: integer, format: int64}}}
+      Canary: {type: object, properties: {Tasks: {type: integer}, PromoteAfter: {type: integer, format: int64}, Weight: {type: integer}}}
       DependsOn:
         type: array
         items:
@@ -929,6 +1205,7 @@ definitions:
             Service: {type: string}
             Condition: {type: string, enum: [service_started, service_healthy, service_completed_successfully]}
             Optional: {type: boolean}
+      Routes: {type: array, items: {$ref: "#/definitions/Route"}}
       Balance: {type: string, enum: [round-robin, source-hash, least-connections]}
       Policy: {$ref: "#/definitions/Policy"}
       Autoscale:
@@ -941,6 +1218,14 @@ definitions:
           RequestsPerSecond: {type: integer}
           Window: {type: integer, format: int64}
           ScaleDownDelay: {type: integer, format: int64}
+          Idle: {type: integer, format: int64, description: "With Min 0, the time without requests before all tasks stop"}
+      Schedule:
+        type: object
+        properties:
+          Cron: {type: string}
+          Timezone: {type: string}
+          Overlap: {type: string, enum: [forbid, allow, replace]}
+          CatchUp: {type: integer, format: int64, description: "How late a run may start; no limit if absent"}
       Domainname: {type: string}
       PullPolicy: {type: string, enum: [missing, always, never]}
       PostStart: {type: array, items: {$ref: "#/definitions/Hook"}}

@@ -50,7 +50,7 @@ take_out() {
         work=$(mktemp -d); mkdir -p "$tools"
         for package in "$@"; do
             (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download "$package" 2>/dev/null) || continue
-            dpkg-deb --fsys-tarfile "$work"/*.deb | tar -xO "./usr/bin/$command" > "$tools/$command.part" 2>/dev/null || { rm -f "$work"/*.deb; continue; }
+            dpkg-deb --fsys-tarfile "$work"/*.deb | tar -xO --wildcards "./usr/*bin/$command" > "$tools/$command.part" 2>/dev/null || { rm -f "$work"/*.deb; continue; }
             chmod 755 "$tools/$command.part"; mv "$tools/$command.part" "$tools/$command"
             break
         done
@@ -88,7 +88,7 @@ take_conda() {
 # installed, so that no service is started. Only its libraries are installed.
 take_postgres() {
     local tools=$top/target/tools server package work
-    [ -x "$tools/postgres" ] && return
+    [ -x "$tools/postgres" ] && [ -x "$(dirname "$(readlink -f "$tools/postgres")")/pg_dump" ] && return
     mkdir -p "$tools"
     for server in /usr/lib/postgresql/*/bin/postgres; do
         [ ! -x "$server" ] || { ln -sf "$server" "$tools/postgres"; return; }
@@ -99,7 +99,8 @@ take_postgres() {
     # LLVM is for just-in-time compilation, which the tests do not use.
     apt_install $(apt-cache depends "$package" | awk '$1 == "Depends:" && $2 ~ /^lib/ && $2 !~ /llvm/ { print $2 }') || return
     work=$(mktemp -d)
-    (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download "$package") && dpkg-deb -x "$work"/*.deb "$tools/postgresql" \
+    (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download "$package" "postgresql-client-${package#*-}") \
+        && find "$work" -name '*.deb' -exec dpkg-deb -x {} "$tools/postgresql" ';' \
         && ln -sf "postgresql/usr/lib/postgresql/${package#*-}/bin/postgres" "$tools/postgres"
     rm -rf "$work"
     [ -x "$tools/postgres" ]
@@ -125,10 +126,11 @@ is_docker_28() { [[ $("$1" --version 2>/dev/null) = "Docker version 28."* ]]; }
 # Docker 28 for `make test-docker`, linked into target/tools/docker-28/bin, unless the machine has that version.
 # Debian's stable releases are older, so it is unpacked from testing or unstable, with package lists of its own.
 # Nothing is installed and no service is started. runc and tini come from this release, to match its libraries.
+# buildx comes along, as target/tools/docker-buildx.
 take_docker_28() {
     local into=$top/target/tools/docker-28 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
     local PATH=$into/bin:$PATH:/usr/sbin work site suite version package program wanted=() apt
-    is_docker_28 dockerd && is_docker_28 docker && return
+    is_docker_28 dockerd && is_docker_28 docker && { [ ! -d "$into" ] || [ -x "$top/target/tools/docker-buildx" ]; } && return
     say "fetching Docker 28 (not its service) into target/tools/docker-28"
     as_root apt-get -qq update >&2
     site=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sed -n 1p)
@@ -139,13 +141,14 @@ take_docker_28() {
         -o "Dir::Cache=$work/cache" -o Acquire::Languages=none -o APT::Sandbox::User=root)
     apt-get "${apt[@]}" update >&2
     version=$(apt-cache "${apt[@]}" madison docker.io | awk '$3 ~ /^28\./ && !found++ { print $3 }')
-    is_docker_28 docker || wanted=("docker-cli=$version")
-    if [ -n "$version" ] && (cd "$work" && apt-get "${apt[@]}" download "docker.io=$version" containerd "${wanted[@]}" \
+    [ ! -e "$into/bin/docker" ] && is_docker_28 docker || wanted=("docker-cli=$version")
+    if [ -n "$version" ] && (cd "$work" && apt-get "${apt[@]}" download "docker.io=$version" containerd docker-buildx "${wanted[@]}" \
         && apt-get -qq -o APT::Sandbox::User=root download runc tini); then
         rm -rf "$into"; mkdir -p "$into/bin"
         for package in "$work"/*.deb; do dpkg-deb -x "$package" "$into"; done
         for program in "$into"/usr/{bin,sbin}/*; do ln -sfr "$program" "$into/bin/${program##*/}"; done
         ln -sf tini-static "$into/bin/docker-init"
+        ln -sfr "$into/usr/libexec/docker/cli-plugins/docker-buildx" "$top/target/tools/docker-buildx"
     fi
     rm -rf "$work"
     hash -r
@@ -177,6 +180,13 @@ wheel.extractall(sys.argv[2], [name for name in wheel.namelist() if name.startsw
     [ -d "$into/ansible_collections/community/docker" ]
 }
 
+# What the Dockerfile of compose/shop installs, in target/tools/wheels, so that its test builds without a network.
+take_wheels() {
+    local into=$top/target/tools/wheels pins=$top/compose/shop/web/requirements.txt
+    cmp -s "$pins" "$into/pins" && return
+    python3 -m pip download --quiet --disable-pip-version-check --dest "$into" --requirement "$pins" >&2 && cp "$pins" "$into/pins"
+}
+
 top=$(cd "$(dirname "$0")/.." && pwd)
 command -v cargo >/dev/null || die "no cargo in PATH; install Rust first: https://rustup.rs"
 [ $# -gt 0 ] || die "usage: scripts/setup.sh PART..."
@@ -188,7 +198,9 @@ for part in "$@"; do
         build) packages cc=gcc ;;
         demo) packages cc=gcc nft=nftables busybox=busybox-static redis-check-rdb=redis-tools ;;
         test) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static redis-check-rdb=redis-tools \
-                ethtool=ethtool sysctl=procps python3=python3 pip3=python3-pip runc=runc curl=curl musl-gcc=musl-tools
+                ethtool=ethtool sysctl=procps python3=python3 pip3=python3-pip runc=runc curl=curl musl-gcc=musl-tools buildah=buildah
+            packages pebble=pebble nsenter=util-linux wrk=wrk /usr/lib/python3/dist-packages/pip=python3-pip
+            take_wheels || say "cannot download the Python packages of compose/shop: its test will be skipped"
             take_docker_py
             take_clients || say "cannot install Testcontainers and Ansible: their tests will be skipped"
             # The command line as a client, a registry to pull from. The former is in docker.io in older releases.
@@ -205,6 +217,11 @@ for part in "$@"; do
         bench) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
             take_peer ;;
+        bench-proxy) packages cc=gcc nft=nftables ip=iproute2 python3=python3 wrk=wrk openssl=openssl curl=curl
+            take_out nginx nginx
+            for package in traefik=3 caddy=2; do
+                take_conda "${package%=*}" $package || die "cannot get ${package%=*} without micromamba; put it into PATH"
+            done ;;
         # A newer wireguard-go than the distribution's is much faster: put it into target/tools to measure beside that.
         bench-network) packages cc=gcc nft=nftables ip=iproute2 sysctl=procps iperf3=iperf3 ping=iputils-ping wg=wireguard-tools
             take_out wireguard-go wireguard-go
@@ -231,6 +248,6 @@ for part in "$@"; do
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build test test-docker check demo bench bench-network fuzz vm vm-systemd vm-arm64 cross dist check-dist publish lint-scripts lint-python wan" ;;
+        *) die "unknown part '$part'; known: build test test-docker check demo bench bench-network bench-proxy fuzz vm vm-systemd vm-arm64 cross dist check-dist publish lint-scripts lint-python wan" ;;
     esac
 done

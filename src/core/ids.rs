@@ -124,8 +124,12 @@ id!(/// A config.
     ConfigId);
 id!(/// A stack.
     StackId);
+id!(/// The name of a cluster image.
+    ImageNameId);
 id!(/// A local named volume.
     VolumeId);
+id!(/// The certificate of a route's host name.
+    CertificateId);
 id!(/// An access token of the API.
     AccessId);
 

@@ -9,17 +9,20 @@ pub mod access;
 pub mod allocator;
 pub mod audit;
 pub mod autoscale;
+pub mod certificate;
 pub mod consensus;
 pub mod constraint;
 pub mod control;
 pub mod dependency;
 pub mod dispatch;
+pub mod distribution;
 pub mod dns;
 pub mod error;
 pub mod fabric;
 pub mod feature;
 pub mod health;
 pub mod ids;
+pub mod image;
 pub mod leader;
 pub mod lease;
 pub mod membership;
@@ -28,6 +31,8 @@ pub mod plan;
 pub mod platform;
 pub mod rehearsal;
 pub mod restore;
+pub mod route;
+pub mod schedule;
 pub mod scheduler;
 pub mod seccomp;
 pub mod sensitive;
@@ -41,6 +46,9 @@ pub mod units;
 pub mod volume;
 pub mod worker;
 
-pub use ids::{AccessId, ClusterId, ConfigId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId, VolumeId};
+pub use ids::{
+    AccessId, CertificateId, ClusterId, ConfigId, ImageNameId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId,
+    VolumeId,
+};
 pub use sensitive::Sensitive;
 pub use time::{Mono, Stamp, WallTime};

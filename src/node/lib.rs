@@ -7,6 +7,7 @@
 pub mod agent;
 pub mod backup;
 pub mod carry;
+pub mod certificates;
 pub mod clock;
 pub mod disk;
 pub mod error;
@@ -20,6 +21,7 @@ pub mod node;
 pub mod ports;
 pub mod raft;
 pub mod storage;
+pub mod tracker;
 pub mod transport;
 pub mod trust;
 

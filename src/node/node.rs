@@ -3,6 +3,7 @@
 use crate::agent::engine::{Engine, Fabric};
 use crate::backup::{Backup, RestoreReport};
 use crate::carry::Carrier;
+use crate::certificates::Received;
 use crate::clock::Clock;
 use crate::disk::{DataDir, DirLock, DiskError};
 use crate::manager::{Issuer, StoreFeed, Writer};
@@ -29,6 +30,8 @@ pub struct NodeOptions {
     pub clock: Clock,
     /// Takes what managers carry to this node's API.
     pub carrier: Carrier,
+    /// Receives the certificates of routes.
+    pub certificates: Received,
 }
 
 impl NodeOptions {
@@ -172,6 +175,7 @@ enum Request {
 pub struct Node {
     requests: mpsc::Sender<Request>,
     status: watch::Receiver<NodeStatus>,
+    certificates: Received,
 }
 
 impl Node {
@@ -183,11 +187,12 @@ impl Node {
     ) -> Result<(Self, NodeDone), NodeError> {
         let (requests, asked) = mpsc::channel(REQUESTS);
         let (status, status_seen) = watch::channel(NodeStatus::default());
+        let certificates = options.certificates.clone();
         let mut owner = Owner { options, dir, member: None, damage: None, duplicate: None, status };
         owner.resume().await?;
         owner.publish();
         let done = tokio::spawn(owner.run(asked, stop, lock));
-        Ok((Self { requests, status: status_seen }, NodeDone(done)))
+        Ok((Self { requests, status: status_seen, certificates }, NodeDone(done)))
     }
 
     /// This node's place now.
@@ -198,6 +203,11 @@ impl Node {
     /// Changes of it.
     pub fn watch(&self) -> watch::Receiver<NodeStatus> {
         self.status.clone()
+    }
+
+    /// The certificates and challenges that this node's proxy is to serve.
+    pub fn certificates(&self) -> Received {
+        self.certificates.clone()
     }
 
     /// Makes a new cluster with this node as its manager.
@@ -350,6 +360,9 @@ impl Owner {
 
     fn publish(&self) {
         let member = self.member.as_ref().map(Member::status);
+        if member.is_none() {
+            self.options.certificates.clear();
+        }
         let duplicate = self.duplicate.map(|duplicate| duplicate.to_string());
         let error =
             self.member.as_ref().map(Member::trouble).or(duplicate).or_else(|| self.damage.clone()).unwrap_or_default();

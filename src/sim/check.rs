@@ -30,6 +30,8 @@ pub const ONE_WRITER: &str = "a volume is used on one host, and by one task of a
 pub const STARTS_ONCE: &str = "a task's container starts once, on the task's node, and when it is to run";
 pub const ONE_BY_ONE: &str = "a slot comes to have two tasks only where one starts before the other stops";
 pub const JOB_ONCE: &str = "what a job has completed is not run again";
+pub const RUNS_ONCE: &str = "a due time starts at most one run";
+pub const RUNS_KEPT: &str = "a due time that has passed has started a run, or is recorded as skipped";
 pub const FITS: &str = "a task is given to a node that may have it";
 pub const NEED_TO_KNOW: &str = "secrets and configs go only to nodes that need them";
 pub const CONTENTS_THERE: &str = "a task that is made ready has its secrets and configs";
@@ -77,6 +79,7 @@ pub struct Checks {
     pub on_nodes: OnNodes,
     pub volumes: Volumes,
     pub attempts: Attempts,
+    pub started: crate::runs::Started,
     pub hosts: BTreeMap<NodeId, HostId>,
     /// When tasks were made for a slot, lately.
     made: BTreeMap<Slot, VecDeque<u64>>,
@@ -176,6 +179,7 @@ impl Checks {
                         self.placed(before, new);
                     }
                 }
+                Event::Updated { old: Object::Service(old), new: Object::Service(new) } => self.runs_changed(old, new),
                 Event::Created(Object::Task(new)) => {
                     if entry.source != Source::Decision {
                         self.fail(ONE_OWNER, format!("task {} is made by {:?}", new.id, entry.source));
@@ -462,7 +466,10 @@ fn summary(object: &Object) -> String {
         Object::Secret(o) => format!("secret:{}@{version}", o.spec.name),
         Object::Config(o) => format!("config:{}@{version}", o.spec.name),
         Object::Stack(o) => format!("stack:{}@{version}", o.name),
+        Object::Certificate(o) => format!("certificate:{}@{version}", o.host),
+        Object::Issuers(_) => format!("issuers@{version}"),
         Object::Attachment(o) => format!("container:{}@{version}", o.name),
+        Object::Image(o) => format!("image:{}@{version}", o.name),
         Object::Volume(o) => {
             let moving = o.moving.as_ref().map_or_else(String::new, |to| format!(" {:?} to {:.8}", to.phase, to.to));
             let released = if o.is_released() { " released" } else { "" };

@@ -58,6 +58,9 @@ fn content_of(object: &Object) -> Option<(ContentId, u64, Written)> {
         | Object::Network(_)
         | Object::Stack(_)
         | Object::Attachment(_)
+        | Object::Certificate(_)
+        | Object::Issuers(_)
+        | Object::Image(_)
         | Object::Volume(_) => None,
     }
 }

@@ -153,6 +153,9 @@ fn object_hash(object: &Object) -> u64 {
         Object::Config(o) => (7, serde_json::to_vec(&**o)),
         Object::Stack(o) => (8, serde_json::to_vec(&**o)),
         Object::Attachment(o) => (9, serde_json::to_vec(&**o)),
+        Object::Image(o) => (20, serde_json::to_vec(&**o)),
+        Object::Certificate(o) => (20, serde_json::to_vec(&**o)),
+        Object::Issuers(o) => (21, serde_json::to_vec(&**o)),
         Object::Volume(o) => (10, serde_json::to_vec(&**o)),
     };
     let mut fnv = Fnv::default();

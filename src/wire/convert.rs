@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::model::{Party, PortSpan};
 use swarm_core::{
-    AccessId, ClusterId, ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, StackId, TaskId, VolumeId,
-    WallTime,
+    AccessId, CertificateId, ClusterId, ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, StackId, TaskId,
+    VolumeId, WallTime,
 };
 
 /// A message that is not what this version of the binary expects.
@@ -120,7 +120,9 @@ macro_rules! ids {
         }
     )*};
 }
-ids!(AccessId, ClusterId, NodeId, ServiceId, TaskId, NetworkId, SecretId, ConfigId, StackId, VolumeId);
+ids!(AccessId, CertificateId, ClusterId, NodeId, ServiceId, TaskId, NetworkId, SecretId, ConfigId, StackId, VolumeId);
+
+ids!(swarm_core::ImageNameId);
 
 macro_rules! text {
     ($($kind:ty => $what:literal),*) => {$(
@@ -166,6 +168,7 @@ impl ListItem for [u8; 32] {}
 impl ListItem for Vec<u8> {}
 impl<T: ListItem> ListItem for Arc<T> {}
 impl ListItem for NodeId {}
+impl ListItem for ServiceId {}
 impl ListItem for TaskId {}
 impl ListItem for WallTime {}
 impl ListItem for IpAddr {}

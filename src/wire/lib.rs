@@ -16,15 +16,19 @@ pub mod pb {
     pub mod dispatch { include!("generated/swarm.dispatch.rs"); }
     pub mod logs { include!("generated/swarm.logs.rs"); }
     pub mod backup { include!("generated/swarm.backup.rs"); }
+    pub mod images { include!("generated/swarm.images.rs"); }
     pub mod engine { include!("generated/swarm.engine.rs"); }
 }
 
 mod backup;
+mod certificate;
 mod convert;
 mod dispatch;
 mod fabric;
+mod images;
 mod log;
 mod objects;
+mod route;
 mod snapshot;
 mod txn;
 

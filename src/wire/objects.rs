@@ -12,7 +12,7 @@ message!(ClusterSpec => pb::ClusterSpec {
     name, labels, task_history_limit, snapshot_interval, log_entries_for_slow_followers, heartbeat_period,
     node_cert_expiry, autolock, address_pools, subnet_size, data_path_port, aes_gcm, binpack, preemption,
     rebalance_moves_per_minute, spec_history_limit, force_rotate, replace_after, restart_grace, keep_old_snapshots,
-    election_tick, heartbeat_tick
+    election_tick, heartbeat_tick; ; acme
 });
 message!(ClusterCa => pb::ClusterCa { certificate_der, sealed_key });
 enumeration!(CaStep => pb::CaStep { Learn, Renew });
@@ -210,21 +210,21 @@ message!(TaskSpec => pb::TaskSpec {
 enumeration!(FailureAction => pb::FailureAction { Pause, Continue, Rollback });
 enumeration!(UpdateOrder => pb::UpdateOrder { StopFirst, StartFirst });
 message!(UpdateConfig => pb::UpdateConfig {
-    parallelism, delay, failure_action, monitor, max_failure_ratio, order, canary, canary_promote_after
+    parallelism, delay, failure_action, monitor, max_failure_ratio, order, canary, canary_promote_after, canary_weight
 });
 enumeration!(EndpointMode => pb::EndpointMode { Vip, Dnsrr });
 enumeration!(Protocol => pb::Protocol { Tcp, Udp, Sctp });
 enumeration!(PublishMode => pb::PublishMode { Ingress, Host });
 message!(PortConfig => pb::PortConfig { name, protocol, target_port, published_port, mode, host_ip, proxy_protocol });
 enumeration!(Balance => pb::Balance { RoundRobin, SourceHash, LeastConnections });
-message!(EndpointSpec => pb::EndpointSpec { mode, ports, policy; ; balance });
+message!(EndpointSpec => pb::EndpointSpec { mode, ports, policy, routes; ; balance });
 enumeration!(DependencyCondition => pb::DependencyCondition { Started, Healthy, Completed });
 message!(Dependency => pb::Dependency { service, condition, optional });
 message!(Autoscale => pb::Autoscale {
-    min, max, cpu_percent, memory_percent, requests_per_second, window, scale_down_delay
+    min, max, cpu_percent, memory_percent, requests_per_second, window, scale_down_delay, idle
 });
 message!(ServiceSpec => pb::ServiceSpec {
-    name, labels, update, rollback, depends_on, autoscale; task, mode, endpoint
+    name, labels, update, rollback, depends_on, autoscale, schedule; task, mode, endpoint
 });
 message!(VirtualIp => pb::VirtualIp { network, addr, addr6 });
 message!(Endpoint => pb::Endpoint { ports, vips, pending_reason; spec });
@@ -237,7 +237,13 @@ message!(UpdateStatus => pb::UpdateStatus {
 });
 message!(JobStatus => pb::JobStatus { iteration, last_execution });
 message!(SpecRecord => pb::SpecRecord { spec_version, revision; spec, written });
-message!(Scaled => pb::Scaled { replicas, at, reason });
+message!(Scaled => pb::Scaled { replicas, at, reason, node });
+enumeration!(Overlap => pb::Overlap { Forbid, Allow, Replace });
+message!(Schedule => pb::Schedule { cron, timezone, overlap, catch_up });
+enumeration!(RunState => pb::RunState { Running, Succeeded, Failed, Replaced });
+message!(Run => pb::Run { iteration, due, started, ended, state, error });
+message!(SkippedRun => pb::SkippedRun { due, reason });
+message!(Runs => pb::Runs { basis, cursor, active, ended, skipped, last_skipped });
 impl Wire for ContentVersion {
     type Pb = pb::ContentVersion;
     fn to_wire(&self) -> pb::ContentVersion {
@@ -259,8 +265,8 @@ impl Wire for ContentVersion {
 impl ListItem for ContentVersion {}
 message!(Service => pb::Service {
     id, previous_spec, spec_version, previous_spec_version, update_status, job, history, scaled, removing,
-    revision, held;
-    meta, spec, spec_written, endpoint
+    revision, token_images, held;
+    meta, spec, spec_written, endpoint; runs
 });
 
 message!(StackNetwork => pb::StackNetwork { id, name, own });
@@ -277,7 +283,7 @@ enumeration!(TaskState => pb::TaskState {
 enumeration!(Health => pb::Health { None, Starting, Healthy, Unhealthy });
 message!(ContainerStatus => pb::ContainerStatus { container_id, pid, exit_code, oom_killed, health, ready });
 message!(TaskStatus => pb::TaskStatus { state, timestamp, message, err, container, host_ports, pulled });
-message!(ImagePull => pb::ImagePull { request, image, policy, auth });
+message!(ImagePull => pb::ImagePull { request, image, policy, auth, restricted });
 message!(PullResult => pb::PullResult { request, error });
 message!(TaskAttachment => pb::TaskAttachment { network, addr, addr6, aliases });
 enumeration!(TaskOrigin => pb::TaskOrigin { Scale, Restart, Update, Move });
@@ -285,11 +291,14 @@ message!(RestartHistory => pb::RestartHistory { attempts, total, in_a_row });
 message!(Task => pb::Task {
     id, service, slot, node, spec_version, service_name, service_labels, desired, attachments, host_ports,
     start_after, job_iteration, origin, up_since, ended, ended_index, assigned_resources, preempted_by, on_host_network,
-    network_of, revivable, pull, preferred_node; meta, spec, status, restarts
+    network_of, revivable, pull, restricted_image, preferred_node, wake_port; meta, spec, status, restarts
 });
 message!(Attachment => pb::Attachment { id, node, name, networks, addresses, pending_reason; meta });
 
 enumeration!(MovePhase => pb::MovePhase { Copy, Cutover });
+message!(PlatformImage => pb::PlatformImage { variant, id, size, layers, holders; platform });
+message!(ImageVersion => pb::ImageVersion { digest, uploaded, published, restricted, platforms });
+message!(Image => pb::Image { id, name, stacks, current, versions; meta });
 message!(VolumeMove => pb::VolumeMove { to, phase, started });
 message!(Volume => pb::Volume { id, name, node, owner, stale, forks, moving, error, released; meta });
 

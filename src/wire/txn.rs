@@ -20,7 +20,10 @@ impl Wire for Object {
             Object::Config(o) => Kind::Config(o.to_wire()),
             Object::Stack(o) => Kind::Stack(o.to_wire()),
             Object::Attachment(o) => Kind::Attachment(o.to_wire()),
+            Object::Image(o) => Kind::Image(o.to_wire()),
             Object::Volume(o) => Kind::Volume(o.to_wire()),
+            Object::Certificate(o) => Kind::Certificate(o.to_wire()),
+            Object::Issuers(o) => Kind::Issuers(o.to_wire()),
         };
         pb::Object { object: Some(object) }
     }
@@ -36,7 +39,10 @@ impl Wire for Object {
             Kind::Config(o) => Object::Config(Wire::from_wire(o)?),
             Kind::Stack(o) => Object::Stack(Wire::from_wire(o)?),
             Kind::Attachment(o) => Object::Attachment(Wire::from_wire(o)?),
+            Kind::Image(o) => Object::Image(Wire::from_wire(o)?),
             Kind::Volume(o) => Object::Volume(Wire::from_wire(o)?),
+            Kind::Certificate(o) => Object::Certificate(Wire::from_wire(o)?),
+            Kind::Issuers(o) => Object::Issuers(Wire::from_wire(o)?),
         })
     }
 }
@@ -56,7 +62,10 @@ impl Wire for ObjectRef {
             ObjectRef::Config(id) => (Kind::Config, id.to_wire()),
             ObjectRef::Stack(id) => (Kind::Stack, id.to_wire()),
             ObjectRef::Attachment(id) => (Kind::Attachment, id.to_wire()),
+            ObjectRef::Image(id) => (Kind::Image, id.to_wire()),
             ObjectRef::Volume(id) => (Kind::Volume, id.to_wire()),
+            ObjectRef::Certificate(id) => (Kind::Certificate, id.to_wire()),
+            ObjectRef::Issuers => (Kind::Issuers, Vec::new()),
         };
         pb::ObjectRef { kind: kind as i32, id }
     }
@@ -73,7 +82,10 @@ impl Wire for ObjectRef {
             Ok(Kind::Config) => ObjectRef::Config(Wire::from_wire(pb.id)?),
             Ok(Kind::Stack) => ObjectRef::Stack(Wire::from_wire(pb.id)?),
             Ok(Kind::Attachment) => ObjectRef::Attachment(Wire::from_wire(pb.id)?),
+            Ok(Kind::Image) => ObjectRef::Image(Wire::from_wire(pb.id)?),
             Ok(Kind::Volume) => ObjectRef::Volume(Wire::from_wire(pb.id)?),
+            Ok(Kind::Certificate) => ObjectRef::Certificate(Wire::from_wire(pb.id)?),
+            Ok(Kind::Issuers) => ObjectRef::Issuers,
             Ok(Kind::Unspecified) | Err(_) => return Err(unknown),
         })
     }
@@ -189,6 +201,11 @@ impl Wire for Change {
                 spec_written: *spec_written,
                 scaled: Some(scaled.to_wire()),
             }),
+            Change::ServiceRuns { service, job, runs } => Kind::ServiceRuns(pb::ServiceRunsChange {
+                service: service.to_wire(),
+                job: Some(job.to_wire()),
+                runs: Some(runs.to_wire()),
+            }),
             Change::ServiceContents { service, spec_version } => Kind::ServiceContents(pb::ServiceContentsChange {
                 service: service.to_wire(),
                 spec_version: *spec_version,
@@ -281,6 +298,11 @@ impl Wire for Change {
                 service: Wire::from_wire(c.service)?,
                 spec_written: c.spec_written,
                 scaled: required(c.scaled, "ServiceScaledChange.scaled")?,
+            },
+            Kind::ServiceRuns(c) => Change::ServiceRuns {
+                service: Wire::from_wire(c.service)?,
+                job: required(c.job, "ServiceRunsChange.job")?,
+                runs: Box::new(required(c.runs, "ServiceRunsChange.runs")?),
             },
             Kind::ServiceContents(c) => {
                 Change::ServiceContents { service: Wire::from_wire(c.service)?, spec_version: c.spec_version }

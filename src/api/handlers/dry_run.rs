@@ -178,6 +178,9 @@ fn words(object: &store::Object) -> (&'static str, String, String) {
         store::Object::Secret(o) => ("secret", o.id.to_string(), o.spec.name.clone()),
         store::Object::Config(o) => ("config", o.id.to_string(), o.spec.name.clone()),
         store::Object::Stack(o) => ("stack", o.id.to_string(), o.name.clone()),
+        store::Object::Image(o) => ("image", o.id.to_string(), o.name.clone()),
+        store::Object::Certificate(o) => ("certificate", o.id.to_string(), o.host.clone()),
+        store::Object::Issuers(_) => ("issuers", String::new(), String::new()),
         store::Object::Volume(o) => ("volume", o.id.to_string(), o.name.clone()),
         store::Object::Attachment(o) => ("container", o.id.to_string(), o.name.clone()),
     }
@@ -196,6 +199,9 @@ fn spec(object: &store::Object) -> Value {
         | store::Object::Task(_)
         | store::Object::Stack(_)
         | store::Object::Attachment(_)
+        | store::Object::Certificate(_)
+        | store::Object::Issuers(_)
+        | store::Object::Image(_)
         | store::Object::Volume(_) => Value::Null,
     }
 }
@@ -211,6 +217,9 @@ fn data(object: &store::Object) -> &[u8] {
         | store::Object::Network(_)
         | store::Object::Stack(_)
         | store::Object::Attachment(_)
+        | store::Object::Certificate(_)
+        | store::Object::Issuers(_)
+        | store::Object::Image(_)
         | store::Object::Volume(_) => &[],
     }
 }

@@ -1,6 +1,8 @@
 //! The request handlers, one module per resource.
 
 pub mod backup;
+pub mod certificates;
+pub mod cluster_images;
 pub mod configs;
 pub mod containers;
 pub mod disk_usage;
@@ -14,6 +16,7 @@ pub mod nodes;
 pub mod plugins;
 pub mod rebalance;
 pub mod registry;
+pub mod routes;
 pub mod secrets;
 pub mod service_history;
 pub mod services;

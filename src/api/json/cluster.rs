@@ -1,5 +1,6 @@
 //! The swarm's settings, both ways.
 
+use super::acme::{merge_acme, write_acme};
 use super::container::nanos;
 use super::data_path::cipher_name;
 use super::fields::{Fields, strings};
@@ -11,6 +12,7 @@ use crate::server::error::ApiError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
+use std::sync::Arc;
 use swarm_core::model::{Cluster, ClusterSpec, NodeDescription, TASK_HISTORY_LIMIT_MAX};
 use swarm_core::trust::{CaDigest, authorities, lasting_authority};
 
@@ -97,6 +99,9 @@ fn merge_extension(mut object: Object, spec: &mut ClusterSpec) -> Result<(), Api
     spec.aes_gcm = object.word("DataPathCipher", &ciphers)?;
     spec.replace_after = read_replace_after(&mut object)?.or(spec.replace_after);
     spec.restart_grace = object.duration("RestartGrace")?.or(spec.restart_grace);
+    if let Some(acme) = object.object("ACME")? {
+        merge_acme(acme, Arc::make_mut(&mut spec.acme))?;
+    }
     if let Some(preemption) = object.opt_bool("Preemption")? {
         spec.preemption = preemption;
     }
@@ -157,6 +162,7 @@ fn write_extension(spec: &ClusterSpec) -> Value {
         .set("RebalanceMovesPerMinute", spec.rebalance_moves_per_minute)
         .opt("ReplaceAfter", spec.replace_after.map(write_replace_after))
         .opt("RestartGrace", spec.restart_grace.map(nanos))
+        .opt("ACME", write_acme(&spec.acme))
         .into()
 }
 

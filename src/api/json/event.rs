@@ -76,7 +76,14 @@ pub fn describe(event: &Event, wall: WallTime) -> Option<Record> {
         Object::Network(o) => ("network", o.id.to_string(), named(&o.spec.name), &o.spec.labels),
         Object::Secret(o) => ("secret", o.id.to_string(), named(&o.spec.name), &o.spec.labels),
         Object::Config(o) => ("config", o.id.to_string(), named(&o.spec.name), &o.spec.labels),
-        Object::Cluster(_) | Object::Task(_) | Object::Stack(_) | Object::Attachment(_) | Object::Volume(_) => {
+        Object::Cluster(_)
+        | Object::Task(_)
+        | Object::Stack(_)
+        | Object::Attachment(_)
+        | Object::Certificate(_)
+        | Object::Issuers(_)
+        | Object::Image(_)
+        | Object::Volume(_) => {
             return None;
         }
     };
@@ -106,6 +113,9 @@ fn is_removing(object: &Object) -> bool {
         | Object::Config(_)
         | Object::Stack(_)
         | Object::Attachment(_)
+        | Object::Certificate(_)
+        | Object::Issuers(_)
+        | Object::Image(_)
         | Object::Volume(_) => false,
     }
 }

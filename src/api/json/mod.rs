@@ -3,6 +3,7 @@
 //! Reading refuses, by its path, whatever would be dropped; writing never shows a secret. Both
 //! directions are checked against the published types and against each other in tests.
 
+mod acme;
 mod cluster;
 mod container;
 mod content;
@@ -15,6 +16,7 @@ mod node;
 mod object;
 mod policy;
 mod replace_after;
+mod route;
 mod service;
 mod standalone;
 mod task;
@@ -30,6 +32,7 @@ pub use network::{read_network_spec, scope_name, write_network, write_subnet};
 pub use node::{parse_availability, read_node_spec, role_name, state_name, write_node};
 pub use object::Object;
 pub use policy::write_policy;
+pub use route::write_route;
 pub use service::{
     ServiceReading, keep_extension, read_service_spec, update_state, write_service, write_service_spec,
     write_spec_contents,

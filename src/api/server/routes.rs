@@ -8,9 +8,9 @@ use super::auth::Level::{Cluster, Stacks};
 use super::request::{Call, Outcome};
 use crate::Server;
 use crate::handlers::{
-    backup, configs, containers, disk_usage, doctor, dry_run, events, exec, images, networks, nodes, plugins,
-    rebalance, registry, secrets, service_history, services, stacks, status, swarm, system, tasks, tokens, unsupported,
-    volumes,
+    backup, certificates, cluster_images, configs, containers, disk_usage, doctor, dry_run, events, exec, images,
+    networks, nodes, plugins, rebalance, registry, routes, secrets, service_history, services, stacks, status, swarm,
+    system, tasks, tokens, unsupported, volumes,
 };
 use futures_util::future::BoxFuture;
 
@@ -79,6 +79,8 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "swarm/unlockkey"           Full,           Never     => swarm::unlock_key(call);
     POST   "swarm/unlock"              Full,           Never     => swarm::unlock(call);
     GET    "swarm/status"              Read(Cluster),  Never     => status::show(call);
+    GET    "routes/ca"                 Read(Stacks),   Never     => certificates::ca(call);
+    POST   "routes/*/renew"            Write(Cluster), Never     => certificates::renew(call, name);
     POST   "swarm/doctor"              Full,           Never     => doctor::run(call);
     GET    "swarm/rebalance"           Read(Cluster),  Never     => rebalance::show(call);
     POST   "swarm/rebalance"           Write(Cluster), Never     => rebalance::carry_out(call);
@@ -102,6 +104,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "services/*/history"        Read(Stacks),   Never     => service_history::history(call, name);
     POST   "services/*/update"         Write(Stacks),  Never     => services::update(call, name);
     POST   "services/*/promote"        Write(Stacks),  Never     => service_history::promote(call, name);
+    POST   "services/*/run"            Write(Stacks),  Never     => services::run(call, name);
     DELETE "services/*"                Write(Stacks),  Never     => services::remove(call, name);
 
     POST   "rehearsal"                 Write(Stacks),  Never     => dry_run::several(call);
@@ -109,6 +112,8 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "stacks/*/deploy"           Write(Stacks),  Never     => stacks::deploy(call, name);
     POST   "stacks/*/rollback"         Write(Stacks),  Never     => stacks::rollback(call, name);
     DELETE "stacks/*"                  Write(Stacks),  Never     => stacks::forget(call, name);
+
+    GET    "routes"                    Read(Stacks),   Never     => routes::list(call);
 
     GET    "tasks"                     Read(Stacks),   Never     => tasks::list(call);
     GET    "tasks/*"                   Read(Stacks),   Never     => tasks::inspect(call, name);
@@ -215,6 +220,16 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "cluster-volumes/*/move"    Full,           Never     => volumes::cluster::start_move(call, name);
     DELETE "cluster-volumes/*/move"    Full,           Never     => volumes::cluster::cancel_move(call, name);
     POST   "cluster-volumes/*/release" Full,           Never     => volumes::cluster::release(call, name);
+
+    GET    "cluster-images"            Read(Stacks),   Never     => cluster_images::list(call);
+    POST   "cluster-images/missing"    Write(Stacks),  Never     => cluster_images::upload::missing(call);
+    POST   "cluster-images/upload"     Write(Stacks),  Never     => cluster_images::upload::upload(call);
+    POST   "cluster-images/import"     Write(Stacks),  Never     => cluster_images::upload::import(call);
+    POST   "cluster-images/push"       Write(Cluster), Never     => cluster_images::upload::push(call);
+    POST   "cluster-images/publish"    Write(Stacks),  Never     => cluster_images::publish(call);
+    POST   "cluster-images/prune"      Write(Cluster), Never     => cluster_images::remove::prune(call);
+    DELETE "cluster-images/**"         Write(Stacks),  Never     => cluster_images::remove::remove(call, name);
+    POST   "image-data/*"              Full,           Internal  => cluster_images::peer::serve(call, name);
 
     GET    "volume-data"               Full,           Internal  => volumes::peer::inventory(call);
     PUT    "volume-data"               Full,           Internal  => volumes::peer::expect(call);

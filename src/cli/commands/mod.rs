@@ -1,7 +1,9 @@
 //! One file per group of commands: arguments, requests, output.
 
 pub mod backup;
+pub mod build;
 mod ca;
+pub mod certificates;
 pub mod cluster;
 pub mod common;
 pub mod containers;
@@ -21,6 +23,7 @@ pub mod node;
 pub mod policy;
 mod prune;
 pub mod rebalance;
+pub mod route;
 pub mod service;
 pub mod settings;
 pub mod stack;

@@ -1,5 +1,6 @@
 //! `swarm update`: the settings of the cluster.
 
+use super::certificates::AcmeArgs;
 use crate::Context;
 use crate::error::{CliError, Result};
 use crate::json::{int, set, set_some};
@@ -39,6 +40,8 @@ pub struct ClusterSettings {
     /// Number of finished tasks to keep per slot
     #[arg(long, value_name = "N")]
     task_history_limit: Option<i64>,
+    #[command(flatten)]
+    acme: AcmeArgs,
 }
 
 impl ClusterSettings {
@@ -55,7 +58,7 @@ impl ClusterSettings {
             ("/Orchestration/TaskHistoryRetentionLimit", self.task_history_limit.map(Value::from)),
         ];
         let mut changed = false;
-        for (path, value) in fields {
+        for (path, value) in fields.into_iter().chain(self.acme.fields()?) {
             changed |= value.is_some();
             set_some(spec, path, value);
         }

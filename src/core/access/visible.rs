@@ -1,6 +1,7 @@
 //! What a scope sees of the cluster.
 
 use super::Scope;
+use crate::SecretId;
 use crate::model::{Service, Task, stack_of};
 use crate::store::{Object, ObjectRef, Store, View};
 
@@ -22,9 +23,15 @@ pub(super) fn is_own(scope: &Scope, object: &Object) -> bool {
         Object::Network(network) => scope.has(stack_of(&network.spec.labels)),
         Object::Secret(secret) => scope.has(stack_of(&secret.spec.labels)),
         Object::Config(config) => scope.has(stack_of(&config.spec.labels)),
+        Object::Image(image) => !image.stacks.is_empty() && image.stacks.iter().all(|stack| scope.has(Some(stack))),
         Object::Stack(stack) => scope.has(Some(&stack.name)),
         // Containers that people run are of no stack.
-        Object::Cluster(_) | Object::Node(_) | Object::Attachment(_) | Object::Volume(_) => false,
+        Object::Cluster(_)
+        | Object::Node(_)
+        | Object::Attachment(_)
+        | Object::Certificate(_)
+        | Object::Issuers(_)
+        | Object::Volume(_) => false,
     }
 }
 
@@ -32,6 +39,14 @@ pub(super) fn is_own(scope: &Scope, object: &Object) -> bool {
 pub(super) fn may_use(view: &View, scope: &Scope, object: ObjectRef) -> bool {
     let given = || view.users(object).any(|service| scope.has(stack_of_service(service)));
     view.object(object).is_some_and(|found| is_own(scope, &found)) || given()
+}
+
+/// Whether the scope's containers may read a secret. A key that an administrator gave to a route is only for the proxy.
+pub(super) fn may_mount(view: &View, scope: &Scope, secret: SecretId) -> bool {
+    let object = ObjectRef::Secret(secret);
+    let mounts = |service: &Service| service.spec.task.container.secrets.iter().any(|used| used.id == secret);
+    view.object(object).is_some_and(|found| is_own(scope, &found))
+        || view.users(object).any(|service| scope.has(stack_of_service(service)) && mounts(service))
 }
 
 /// The view with what the scope has to do with, and nothing else. Cluster and nodes stay: tasks are told with the names
@@ -45,6 +60,12 @@ pub fn visible(view: &View, scope: &Scope) -> View {
     let seen = |object: &Object| match object {
         Object::Cluster(_) | Object::Node(_) => true,
         Object::Service(_) | Object::Task(_) | Object::Stack(_) | Object::Attachment(_) => is_own(scope, object),
+        Object::Image(image) => crate::image::is_usable(scope, image),
+        // The API shows only their status.
+        Object::Issuers(_) => true,
+        Object::Certificate(certificate) => {
+            view.routes_of_host(&certificate.host).any(|(service, _)| scope.has(stack_of_service(service)))
+        }
         Object::Volume(volume) => view.tasks_of_volume(volume.id).any(|task| scope.has(stack_of_task(task))),
         Object::Network(_) | Object::Secret(_) | Object::Config(_) => may_use(view, scope, object.object_ref()),
     };

@@ -1,8 +1,8 @@
 //! What a scope may write.
 
-use super::visible::{is_own, may_use};
+use super::visible::{is_own, may_mount, may_use};
 use super::{Denied, Scope, powers};
-use crate::model::{LABEL_NAMESPACE, Labels, ServiceSpec, TaskSpec, stack_of};
+use crate::model::{Image, LABEL_NAMESPACE, Labels, ServiceSpec, TaskSpec, stack_of};
 use crate::store::{Change, Object, ObjectRef, Store, Txn, View};
 
 /// Whether the caller may have this written. `view` is the whole state, not the part that the scope sees.
@@ -42,6 +42,8 @@ fn check_change(view: &View, scope: &Scope, change: &Change) -> Result<(), Denie
             own(view, scope, ObjectRef::Config(*config))?;
             stays(scope, "config", &spec.name, &spec.labels)
         }
+        // A job is run now.
+        Change::ServiceRuns { service, .. } => own(view, scope, ObjectRef::Service(*service)),
         // A canary is promoted.
         Change::ServiceUpdateStatus { service, .. } => own(view, scope, ObjectRef::Service(*service)),
         Change::TaskStatus { .. }
@@ -78,6 +80,9 @@ fn name(object: &Object) -> String {
         Object::Config(config) => format!("config {}", config.spec.name),
         Object::Stack(stack) => format!("stack {}", stack.name),
         Object::Attachment(attachment) => format!("container {}", attachment.name),
+        Object::Image(image) => format!("cluster image {}", image.name),
+        Object::Certificate(certificate) => format!("renewing the certificate of {}", certificate.host),
+        Object::Issuers(_) => "the cluster's ACME account".to_owned(),
         Object::Volume(volume) => format!("volume {}", volume.name),
     }
 }
@@ -103,6 +108,9 @@ fn unlabelled(scope: &Scope, what: &str) -> Denied {
 
 /// An object as it would be.
 fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
+    if let Object::Image(image) = object {
+        return image_of_its_own(view, scope, image);
+    }
     if !is_own(scope, object) {
         return Err(unlabelled(scope, &name(object)));
     }
@@ -113,7 +121,8 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
             let secrets = task.container.secrets.iter().map(|secret| ObjectRef::Secret(secret.id));
             let configs = task.container.configs.iter().map(|config| ObjectRef::Config(config.id));
             let networks = task.networks.iter().map(|network| ObjectRef::Network(network.target));
-            for used in secrets.chain(configs).chain(networks) {
+            let certificates = service.spec.endpoint.route_secrets().map(|secret| ObjectRef::Secret(secret.id));
+            for used in secrets.chain(certificates).chain(configs).chain(networks) {
                 if !may_use(view, scope, used) {
                     let what = view
                         .object(used)
@@ -121,18 +130,44 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
                     return Err(scope.outside(&what));
                 }
             }
+            if let Some(secret) = task.container.secrets.iter().find(|secret| !may_mount(view, scope, secret.id)) {
+                return Err(scope.outside(&format!("the content of secret {}", secret.name)));
+            }
             let before = view.service(service.id).map(|service| &service.spec.task);
+            crate::image::check_access(view, scope, service)?;
             named_as_its_own(view, scope, &service.spec, before)?;
             powers::check(view, scope, task, before)
         }
         Object::Network(network) if network.spec.ingress || network.spec.driver.is_exposed() => {
             Err(scope.outside("an ingress, host or macvlan network"))
         }
-        Object::Network(_) | Object::Secret(_) | Object::Config(_) | Object::Stack(_) => Ok(()),
-        Object::Cluster(_) | Object::Node(_) | Object::Task(_) | Object::Attachment(_) | Object::Volume(_) => {
-            Err(scope.outside(&name(object)))
-        }
+        Object::Image(_) | Object::Network(_) | Object::Secret(_) | Object::Config(_) | Object::Stack(_) => Ok(()),
+        Object::Cluster(_)
+        | Object::Node(_)
+        | Object::Task(_)
+        | Object::Attachment(_)
+        | Object::Certificate(_)
+        | Object::Issuers(_)
+        | Object::Volume(_) => Err(scope.outside(&name(object))),
     }
+}
+
+/// The name must not be one that another stack has uploaded or runs.
+fn image_of_its_own(view: &View, scope: &Scope, image: &std::sync::Arc<Image>) -> Result<(), Denied> {
+    let object = Object::Image(image.clone());
+    if !is_own(scope, &object) {
+        return Err(scope.outside(&name(&object)));
+    }
+    own(view, scope, object.object_ref())?;
+    let mut others = view.services().filter(|service| !scope.has(stack_of(&service.spec.labels)));
+    // Another stack that later takes the name for a registry's does not lock its owner out.
+    let is_new = view.image(image.id).is_none();
+    let is_pinned = |task: &TaskSpec| crate::image::pinned(view, &task.container.image).is_some();
+    if others.any(|service| crate::image::has_name(service, &image.name) && (is_new || is_pinned(&service.spec.task))) {
+        let stacks = scope.stacks_in_words();
+        return Err(Denied(format!("a service outside {stacks} uses the image name {}: choose another", image.name)));
+    }
+    Ok(())
 }
 
 /// Policies go by names: a service that comes among other stacks must not pass for one of theirs.

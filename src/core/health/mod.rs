@@ -75,7 +75,7 @@ impl Kind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     pub kind: Kind,
-    /// Of the node or service; `cluster` for the cluster as a whole.
+    /// Of the node, service or host name; `cluster` for the cluster as a whole.
     pub name: String,
     pub message: String,
 }
@@ -124,11 +124,19 @@ pub fn assess(view: &View, confirmed: bool, measured: &Measurements, now: WallTi
         };
         problem.into_iter().for_each(|message| report(Kind::Service, service.spec.name.clone(), message));
     }
+    for job in view.services().filter(|service| !service.removing) {
+        if let Some(message) = crate::schedule::problem(job) {
+            report(Kind::Service, job.spec.name.clone(), message);
+        }
+    }
     for certificate in &measured.certificates {
         let name = certificate.node.map_or_else(cluster, |node| view.node_name(node));
         if let Some(message) = expiry(certificate, now) {
             report(Kind::Certificate, name, message);
         }
+    }
+    for (host, message) in crate::certificate::problems(view, now) {
+        report(Kind::Certificate, host, message);
     }
     if measured.store_bytes * 100 > measured.quota_bytes * STORE_PERCENT {
         let (used, quota) = (measured.store_bytes >> 20, measured.quota_bytes >> 20);
@@ -210,12 +218,15 @@ fn expiry(certificate: &Certificate, now: WallTime) -> Option<String> {
         None => (CA_NOTICE, "the CA certificate", "run \"swarm ca --rotate\""),
     };
     let left = not_after.since(now);
-    let when = match left.as_secs() / 3600 {
+    (left < notice).then(|| format!("{what} {}; {remedy}", expires_in(left)))
+}
+
+pub(crate) fn expires_in(left: Duration) -> String {
+    match left.as_secs() / 3600 {
         _ if left.is_zero() => "has expired".to_owned(),
         hours @ ..48 => format!("expires in less than {} h", hours + 1),
         hours => format!("expires in {} days", hours / 24),
-    };
-    (left < notice).then(|| format!("{what} {when}; {remedy}"))
+    }
 }
 
 #[cfg(test)]

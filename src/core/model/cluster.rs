@@ -1,9 +1,10 @@
 //! The cluster: its settings, its certificate authority, its tokens and keys. One object.
 
-use super::{AccessToken, Labels, Meta, ReplaceAfter};
+use super::{AccessToken, AcmeSettings, Labels, Meta, ReplaceAfter};
 use crate::{ClusterId, Sensitive, WallTime};
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// `ClusterSpec::task_history_limit`. All tasks are held in the memory of every manager and travel in one snapshot: a
@@ -61,6 +62,9 @@ pub struct ClusterSpec {
     /// Extension: see [`ClusterSpec::restart_grace`].
     #[serde(default)]
     pub restart_grace: Option<Duration>,
+    /// Extension: where routes get their certificates.
+    #[serde(default)]
+    pub acme: Arc<AcmeSettings>,
 }
 
 /// Default of [`ClusterSpec::restart_grace`]: enough for a package upgrade, or for an operator to unlock a manager.
@@ -98,6 +102,7 @@ impl Default for ClusterSpec {
             spec_history_limit: 10,
             replace_after: None,
             restart_grace: None,
+            acme: Arc::default(),
         }
     }
 }

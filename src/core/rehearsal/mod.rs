@@ -144,6 +144,7 @@ impl Rehearsal {
     /// Other services whose tasks it concerns are touched from then on.
     fn play(&mut self, touched: &mut BTreeSet<ServiceId>, diary: &mut Diary) -> bool {
         let mut ledger = Ledger::at(&self.view(), touched.clone());
+        ledger.ignores_schedules = true;
         let mut idle = 0;
         for _ in 0..TURNS_MAX {
             let (events, wake_at) = self.lead(&mut ledger);
@@ -158,6 +159,9 @@ impl Rehearsal {
                 | Object::Config(_)
                 | Object::Stack(_)
                 | Object::Attachment(_)
+                | Object::Certificate(_)
+                | Object::Issuers(_)
+                | Object::Image(_)
                 | Object::Volume(_) => None,
             }));
             diary.note(self.now, &self.view(), &events);
@@ -212,7 +216,13 @@ fn objects(before: &View, after: &View, events: &[Event]) -> Vec<Event> {
         // What a stack was is bookkeeping of what is told anyway.
         if matches!(
             reference,
-            ObjectRef::Task(_) | ObjectRef::Stack(_) | ObjectRef::Attachment(_) | ObjectRef::Volume(_)
+            ObjectRef::Task(_)
+                | ObjectRef::Stack(_)
+                | ObjectRef::Attachment(_)
+                | ObjectRef::Certificate(_)
+                | ObjectRef::Issuers
+                | ObjectRef::Image(_)
+                | ObjectRef::Volume(_)
         ) || !seen.insert(reference)
         {
             continue;
@@ -240,6 +250,9 @@ fn is_going(object: &Object) -> bool {
         | Object::Config(_)
         | Object::Stack(_)
         | Object::Attachment(_)
+        | Object::Certificate(_)
+        | Object::Issuers(_)
+        | Object::Image(_)
         | Object::Volume(_) => false,
     }
 }
@@ -297,6 +310,9 @@ fn rests(view: &View, touched: &BTreeSet<ServiceId>) -> bool {
 
 /// Up or, of a job, completed, and wanted.
 fn counts(service: &Service, view: &View) -> (u64, u64) {
+    if service.spec.schedule.is_some() {
+        return (0, 0);
+    }
     let tasks = view.tasks_of_service(service.id);
     let Some(job) = service.job else {
         let (mut up, mut count) = (0, 0);

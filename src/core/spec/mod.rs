@@ -5,6 +5,7 @@
 //! to the same answer, so a rule counts from the number in [`RULES`] on that came with it, and is kept as it is.
 //! Fields are named by their path in the API, with the remedy. Knows no other object.
 
+mod acme;
 mod autoscale;
 mod cluster;
 mod container;
@@ -25,6 +26,7 @@ mod once;
 mod policy;
 mod probes;
 mod references;
+mod routes;
 mod security;
 mod service;
 mod stack;
@@ -36,12 +38,14 @@ pub use content::{config, secret};
 pub use dependencies::cycle;
 pub use host::host_access;
 pub use ignored::{ignored_in_cluster, ignored_in_network, ignored_in_service};
+pub(crate) use image::is_reference;
 pub use local_volumes::{LocalVolume, is_opted_out, local_volumes, placed_sources, volume_ids};
 pub use log::{log_driver, unheeded_log_options};
 pub use mounts::{is_tmpfs_option, mounts};
 pub use network::{IPV6_MTU_MIN, PREDEFINED_NETWORKS, local_network, network, unheeded_bridge_name};
 pub use node::node;
 pub use once::outlasts_heartbeats;
+pub use routes::{BadRoute, route_list};
 pub use security::security_profiles;
 pub use service::service;
 pub use stack::stack_name;

@@ -157,6 +157,13 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             let Some(found) = view.service(*service).filter(fails) else { return Ok(()) };
             if let Some(previous) = &found.previous_spec {
                 check_task_references(view, &previous.task)?;
+                // Another service may have taken a host name since. An error here would fail the leader's whole step.
+                if let Err(refusal) = super::fits::routes(view, previous, *service) {
+                    let message =
+                        format!("{}; cannot roll back: {refusal}", message.replacen("rolled back", "paused", 1));
+                    edit_service(view, stamp, *service, events, |service| pause(service, stamp, message));
+                    return Ok(());
+                }
             }
             let limit = view.spec_history_limit();
             let now = view.clone();
@@ -168,6 +175,14 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
                 let asked = service.spec.autoscale.is_some() && !service.removing;
                 if asked && service.spec_written.index == *spec_written {
                     service.scaled = Some(scaled.clone());
+                }
+            });
+            Ok(())
+        }
+        Change::ServiceRuns { service, job, runs } => {
+            edit_service(view, stamp, *service, events, |service| {
+                if service.spec.schedule.is_some() {
+                    (service.job, service.runs) = (Some(*job), (**runs).clone());
                 }
             });
             Ok(())
@@ -245,6 +260,12 @@ fn stamp_update(status: &mut UpdateStatus, old: Option<&UpdateStatus>, stamp: St
     status.started_index = same.map_or(stamp.index, |old| old.started_index);
 }
 
+fn pause(service: &mut Service, stamp: Stamp, message: String) {
+    let begun = UpdateStatus { started_index: stamp.index, ..UpdateStatus::begun(service.spec_version, stamp.wall) };
+    let status = service.update_status.take().filter(|status| status.spec_version == service.spec_version);
+    service.update_status = Some(UpdateStatus { state: UpdateState::Paused, message, ..status.unwrap_or(begun) });
+}
+
 fn roll_back(view: &View, service: &mut Service, stamp: Stamp, history_limit: u32, message: &str) {
     let Some(previous) = service.previous_spec.take() else { return };
     let left = Arc::clone(&service.spec);
@@ -271,7 +292,7 @@ fn take_contents(view: &View, service: &mut Service, stamp: Stamp) {
     }
     // Canaries are of the update they were given with.
     if let Some(update) = &mut spec.update {
-        (update.canary, update.canary_promote_after) = (0, None);
+        (update.canary, update.canary_promote_after, update.canary_weight) = (0, None, 0);
     }
     service.put_spec(Arc::new(spec), view.spec_history_limit());
     service.spec_version = fresh;
@@ -443,7 +464,10 @@ fn stamped(object: &Object, old: Option<&Object>, meta: Meta) -> Object {
         Object::Config(o) => with_meta!(Config, o),
         Object::Stack(o) => with_meta!(Stack, o),
         Object::Attachment(o) => with_meta!(Attachment, o),
+        Object::Image(o) => with_meta!(Image, o),
         Object::Volume(o) => with_meta!(Volume, o),
+        Object::Certificate(o) => with_meta!(Certificate, o),
+        Object::Issuers(o) => with_meta!(Issuers, o),
     }
 }
 
@@ -464,6 +488,7 @@ fn check_references(view: &View, object: &Object) -> Result<(), Conflict> {
             references(&service.spec.task).try_for_each(|reference| check(view, Precondition::Present(reference)))
         }
         Object::Service(service) => check_task_references(view, &service.spec.task),
+        Object::Image(image) => crate::image::check_write(view, image.id, Some(image)),
         Object::Attachment(attachment) => {
             let mut networks = attachment.networks.iter().map(|target| target.target);
             networks.try_for_each(|id| match view.network(id).filter(|network| !network.removing) {
@@ -478,6 +503,8 @@ fn check_references(view: &View, object: &Object) -> Result<(), Conflict> {
         | Object::Secret(_)
         | Object::Config(_)
         | Object::Stack(_)
+        | Object::Certificate(_)
+        | Object::Issuers(_)
         | Object::Volume(_) => Ok(()),
     }
 }
@@ -499,6 +526,9 @@ fn check_task_references(view: &View, task: &TaskSpec) -> Result<(), Conflict> {
 }
 
 fn check_unused(view: &View, object: &Object) -> Result<(), Conflict> {
+    if let Object::Image(image) = object {
+        return crate::image::check_write(view, image.id, None);
+    }
     if let Object::Network(network) = object
         && let Some(task) = view.tasks_on_network(network.id).next()
     {

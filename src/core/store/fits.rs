@@ -5,6 +5,9 @@
 //! for the write of one service.
 
 mod networks;
+mod routes;
+
+pub(super) use routes::routes;
 
 use super::{Change, Object, View};
 use crate::model::*;
@@ -26,7 +29,13 @@ pub fn writes_spec(change: &Change) -> bool {
             Object::Network(network) => !network.removing,
             Object::Cluster(_) | Object::Node(_) | Object::Secret(_) | Object::Config(_) => true,
             // What a stack was is checked when it is gone back to.
-            Object::Task(_) | Object::Stack(_) | Object::Attachment(_) | Object::Volume(_) => false,
+            Object::Task(_)
+            | Object::Stack(_)
+            | Object::Attachment(_)
+            | Object::Certificate(_)
+            | Object::Issuers(_)
+            | Object::Image(_)
+            | Object::Volume(_) => false,
         },
         Change::SecretSpec { .. } | Change::ConfigSpec { .. } => true,
         Change::Delete(_)
@@ -42,6 +51,7 @@ pub fn writes_spec(change: &Change) -> bool {
         | Change::ServiceUpdateStatus { .. }
         | Change::ServiceRollback { .. }
         | Change::ServiceScaled { .. }
+        | Change::ServiceRuns { .. }
         | Change::ServiceContents { .. }
         | Change::ContentDropped { .. }
         | Change::StackDropped { .. }
@@ -82,7 +92,13 @@ pub(super) fn change(view: &View, change: &Change, rules: u32) -> Result<(), Ref
                 spec::config(&config.spec)?;
                 new_content(view, config.spec.data.len())
             }
-            Object::Task(_) | Object::Stack(_) | Object::Attachment(_) | Object::Volume(_) => Ok(()),
+            Object::Task(_)
+            | Object::Stack(_)
+            | Object::Attachment(_)
+            | Object::Certificate(_)
+            | Object::Issuers(_)
+            | Object::Image(_)
+            | Object::Volume(_) => Ok(()),
         },
         Change::SecretSpec { secret, spec } => {
             spec::secret(spec)?;
@@ -111,10 +127,14 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if spec.mode.is_job() && spec.task.restart.condition == RestartCondition::Any {
         feature::require(view, "a job with the restart condition \"any\"")?;
     }
+    if spec.schedule.is_some() {
+        feature::require(view, "Swarm.Schedule")?;
+    }
     admit_ignored(view, &spec::ignored_in_service(spec))?;
     no_cycle(view, spec)?;
     networks::networks(view, spec, id)?;
     port_conflicts(view, spec, id)?;
+    routes(view, spec, id)?;
     contents(view, spec)
 }
 
@@ -215,6 +235,9 @@ pub fn node(view: &View, spec: &NodeSpec, id: NodeId) -> Result<(), Refusal> {
 pub fn cluster(view: &View, spec: &ClusterSpec) -> Result<(), Refusal> {
     if spec.replace_after.is_some() {
         feature::require(view, "Swarm.ReplaceAfter")?;
+    }
+    if *spec.acme != AcmeSettings::default() {
+        feature::require(view, "Swarm.ACME")?;
     }
     if spec.restart_grace.is_some() {
         feature::require(view, "Swarm.RestartGrace")?;

@@ -23,7 +23,10 @@ pub(super) fn get(view: &View, reference: ObjectRef) -> Option<Object> {
         ObjectRef::Config(id) => view.config(id).cloned().map(Object::Config),
         ObjectRef::Stack(id) => view.stack(id).cloned().map(Object::Stack),
         ObjectRef::Attachment(id) => view.attachment(id).cloned().map(Object::Attachment),
+        ObjectRef::Image(id) => view.image(id).cloned().map(Object::Image),
         ObjectRef::Volume(id) => view.volumes.get(&id).cloned().map(Object::Volume),
+        ObjectRef::Certificate(id) => view.certificate(id).cloned().map(Object::Certificate),
+        ObjectRef::Issuers => view.issuers.clone().map(Object::Issuers),
     }
 }
 
@@ -40,7 +43,10 @@ pub(super) fn put(view: &mut View, object: Object, old: Option<&Object>) {
         Object::Config(o) => drop(view.configs.insert(o.id, o)),
         Object::Stack(o) => drop(view.stacks.insert(o.id, o)),
         Object::Attachment(o) => drop(view.attachments.insert(o.id, o)),
+        Object::Image(o) => drop(view.images.insert(o.id, o)),
         Object::Volume(o) => drop(view.volumes.insert(o.id, o)),
+        Object::Certificate(o) => drop(view.certificates.insert(o.id, o)),
+        Object::Issuers(o) => view.issuers = Some(o),
     }
 }
 
@@ -57,7 +63,10 @@ pub(super) fn remove(view: &mut View, object: &Object) {
         Object::Config(o) => drop(view.configs.remove(&o.id)),
         Object::Stack(o) => drop(view.stacks.remove(&o.id)),
         Object::Attachment(o) => drop(view.attachments.remove(&o.id)),
+        Object::Image(o) => drop(view.images.remove(&o.id)),
         Object::Volume(o) => drop(view.volumes.remove(&o.id)),
+        Object::Certificate(o) => drop(view.certificates.remove(&o.id)),
+        Object::Issuers(_) => view.issuers = None,
     }
 }
 
@@ -72,7 +81,14 @@ pub(super) fn name_of(object: &Object) -> Option<(Named, &'static str, &str, u12
         Object::Secret(o) => Some((Named::Secret, "secret", &o.spec.name, o.id.0)),
         Object::Config(o) => Some((Named::Config, "config", &o.spec.name, o.id.0)),
         Object::Stack(o) => Some((Named::Stack, "stack", &o.name, o.id.0)),
-        Object::Cluster(_) | Object::Node(_) | Object::Task(_) | Object::Attachment(_) | Object::Volume(_) => None,
+        Object::Cluster(_)
+        | Object::Node(_)
+        | Object::Task(_)
+        | Object::Attachment(_)
+        | Object::Certificate(_)
+        | Object::Issuers(_)
+        | Object::Image(_)
+        | Object::Volume(_) => None,
     }
 }
 
@@ -82,7 +98,8 @@ pub(super) fn uses(service: &Service) -> BTreeSet<ObjectRef> {
         return BTreeSet::new();
     }
     let volumes = spec::volume_ids(&service.spec.task.container).map(ObjectRef::Volume);
-    references(&service.spec.task).chain(volumes).collect()
+    let certificates = service.spec.endpoint.route_secrets().map(|secret| ObjectRef::Secret(secret.id));
+    references(&service.spec.task).chain(certificates).chain(volumes).collect()
 }
 
 /// What a spec names.
@@ -113,6 +130,7 @@ fn reindex(view: &mut View, old: Option<&Object>, new: Option<&Object>) {
         reindex_task(view, was, is, id);
     }
     reindex_service(view, service_of(old), service_of(new));
+    super::routes::reindex(view, service_of(old), service_of(new));
     let ingress = |object: Option<&Object>| network_of(object).filter(|n| n.spec.ingress).map(|n| n.id);
     if ingress(old) != ingress(new) {
         ingress(old).map(|id| view.ingress.remove(&id));
@@ -131,9 +149,21 @@ macro_rules! as_kind {
     };
 }
 
-as_kind!(task_of, Task, Cluster | Node | Service | Network | Secret | Config | Stack | Attachment | Volume);
-as_kind!(service_of, Service, Cluster | Node | Task | Network | Secret | Config | Stack | Attachment | Volume);
-as_kind!(network_of, Network, Cluster | Node | Service | Task | Secret | Config | Stack | Attachment | Volume);
+as_kind!(
+    task_of,
+    Task,
+    Cluster | Node | Service | Network | Secret | Config | Stack | Image | Attachment | Volume | Certificate | Issuers
+);
+as_kind!(
+    service_of,
+    Service,
+    Cluster | Node | Task | Network | Secret | Config | Stack | Image | Attachment | Volume | Certificate | Issuers
+);
+as_kind!(
+    network_of,
+    Network,
+    Cluster | Node | Service | Task | Secret | Config | Stack | Image | Attachment | Volume | Certificate | Issuers
+);
 
 fn rename(view: &mut View, old: Option<&Object>, new: Option<&Object>) {
     let (was, is) = (old.and_then(name_of), new.and_then(name_of));

@@ -10,6 +10,7 @@ mod contents;
 mod delta;
 pub mod fits;
 mod index;
+mod routes;
 mod txn;
 mod view;
 
@@ -109,7 +110,10 @@ impl Store {
         all.extend(view.services().cloned().map(Object::Service));
         all.extend(view.tasks().cloned().map(Object::Task));
         all.extend(view.attachments().cloned().map(Object::Attachment));
+        all.extend(view.images().cloned().map(Object::Image));
         all.extend(view.volumes.values().cloned().map(Object::Volume));
+        all.extend(view.issuers.iter().cloned().map(Object::Issuers));
+        all.extend(view.certificates().cloned().map(Object::Certificate));
         all
     }
 
@@ -147,6 +151,18 @@ impl From<crate::model::Node> for Object {
 impl From<crate::model::Volume> for Object {
     fn from(volume: crate::model::Volume) -> Self {
         Object::Volume(Arc::new(volume))
+    }
+}
+
+impl From<crate::model::RouteCertificate> for Object {
+    fn from(certificate: crate::model::RouteCertificate) -> Self {
+        Object::Certificate(Arc::new(certificate))
+    }
+}
+
+impl From<crate::model::Issuers> for Object {
+    fn from(issuers: crate::model::Issuers) -> Self {
+        Object::Issuers(Arc::new(issuers))
     }
 }
 

@@ -1,7 +1,9 @@
 //! Write intents: what a writer wants changed, and what must still hold when it is applied.
 
 use crate::model::*;
-use crate::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId, VolumeId, WallTime};
+use crate::{
+    CertificateId, ConfigId, ImageNameId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId, VolumeId, WallTime,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -17,7 +19,10 @@ pub enum Object {
     Config(Arc<Config>),
     Stack(Arc<Stack>),
     Attachment(Arc<Attachment>),
+    Image(Arc<Image>),
     Volume(Arc<Volume>),
+    Certificate(Arc<RouteCertificate>),
+    Issuers(Arc<Issuers>),
 }
 
 /// Names a stored object.
@@ -32,7 +37,10 @@ pub enum ObjectRef {
     Config(ConfigId),
     Stack(StackId),
     Attachment(TaskId),
+    Image(ImageNameId),
     Volume(VolumeId),
+    Certificate(CertificateId),
+    Issuers,
 }
 
 impl ObjectRef {
@@ -48,7 +56,10 @@ impl ObjectRef {
             ObjectRef::Config(id) => ("config", id.to_string()),
             ObjectRef::Stack(id) => ("stack", id.to_string()),
             ObjectRef::Attachment(id) => ("container", id.to_string()),
+            ObjectRef::Image(id) => ("cluster image", id.to_string()),
             ObjectRef::Volume(id) => ("volume", id.to_string()),
+            ObjectRef::Certificate(id) => ("certificate", id.to_string()),
+            ObjectRef::Issuers => ("issuers", String::new()),
         }
     }
 }
@@ -66,7 +77,10 @@ impl Object {
             Object::Config(o) => ObjectRef::Config(o.id),
             Object::Stack(o) => ObjectRef::Stack(o.id),
             Object::Attachment(o) => ObjectRef::Attachment(o.id),
+            Object::Image(o) => ObjectRef::Image(o.id),
             Object::Volume(o) => ObjectRef::Volume(o.id),
+            Object::Certificate(o) => ObjectRef::Certificate(o.id),
+            Object::Issuers(_) => ObjectRef::Issuers,
         }
     }
 
@@ -82,7 +96,10 @@ impl Object {
             Object::Config(o) => o.meta,
             Object::Stack(o) => o.meta,
             Object::Attachment(o) => o.meta,
+            Object::Image(o) => o.meta,
             Object::Volume(o) => o.meta,
+            Object::Certificate(o) => o.meta,
+            Object::Issuers(o) => o.meta,
         }
     }
 }
@@ -166,6 +183,8 @@ pub enum Change {
     TaskSuperseded { task: TaskId },
     /// By the leader: a revivable task that still runs is wanted again. The one case in which a desired state falls.
     TaskRevived { task: TaskId },
+    /// By the leader, and by a user who starts a run; both require the service's version.
+    ServiceRuns { service: ServiceId, job: JobStatus, runs: Box<Runs> },
     /// By the updater: sets [`Task::pull`].
     TaskPull { task: TaskId, pull: Arc<ImagePull> },
 }

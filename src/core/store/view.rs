@@ -3,7 +3,7 @@
 use super::index::get;
 use super::{Object, ObjectRef};
 use crate::model::*;
-use crate::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId, VolumeId};
+use crate::{CertificateId, ConfigId, ImageNameId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId, VolumeId};
 use imbl::{OrdMap, OrdSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -31,7 +31,10 @@ pub struct View {
     pub(super) configs: OrdMap<ConfigId, Arc<Config>>,
     pub(super) stacks: OrdMap<StackId, Arc<Stack>>,
     pub(super) attachments: OrdMap<TaskId, Arc<Attachment>>,
+    pub(super) images: OrdMap<ImageNameId, Arc<Image>>,
     pub(super) volumes: OrdMap<VolumeId, Arc<Volume>>,
+    pub(super) certificates: OrdMap<CertificateId, Arc<RouteCertificate>>,
+    pub(super) issuers: Option<Arc<Issuers>>,
     pub(super) names: OrdMap<(Named, String), u128>,
     pub(super) tasks_by_service: OrdMap<ServiceId, OrdSet<TaskId>>,
     pub(super) tasks_by_node: OrdMap<NodeId, OrdSet<TaskId>>,
@@ -46,6 +49,7 @@ pub struct View {
     /// Services and jobs with a task on every node that fits.
     pub(super) global_services: OrdSet<ServiceId>,
     pub(super) ingress: OrdSet<NetworkId>,
+    pub(super) routes: OrdSet<super::routes::Key>,
 }
 
 macro_rules! table {
@@ -75,6 +79,7 @@ impl View {
             self.services_by_port.clone(),
             self.global_services.clone(),
             self.ingress.clone(),
+            self.routes.clone(),
         )
     }
 
@@ -95,7 +100,22 @@ impl View {
     table!(secret, secrets, SecretId, Secret);
     table!(config, configs, ConfigId, Config);
     table!(stack, stacks, StackId, Stack);
+    table!(image, images, ImageNameId, Image);
     table!(attachment, attachments, TaskId, Attachment);
+    table!(certificate, certificates, CertificateId, RouteCertificate);
+
+    /// `None` until a route has needed an ACME account or the route CA.
+    pub fn issuers(&self) -> Option<&Arc<Issuers>> {
+        self.issuers.as_ref()
+    }
+
+    /// Whether nothing that [`crate::certificate::plan`] reads was written between the two views. O(1).
+    pub fn has_same_certificate_inputs(&self, other: &View) -> bool {
+        [ObjectRef::Cluster, ObjectRef::Issuers].iter().all(|object| self.meta(*object) == other.meta(*object))
+            && self.services.ptr_eq(&other.services)
+            && self.secrets.ptr_eq(&other.secrets)
+            && self.certificates.ptr_eq(&other.certificates)
+    }
 
     /// The record of a volume, unless its data was given up.
     pub fn volume(&self, id: VolumeId) -> Option<&Arc<Volume>> {
@@ -271,7 +291,10 @@ impl View {
             ObjectRef::Config(id) => self.config(id).map(|o| o.meta),
             ObjectRef::Stack(id) => self.stack(id).map(|o| o.meta),
             ObjectRef::Attachment(id) => self.attachment(id).map(|o| o.meta),
+            ObjectRef::Image(id) => self.image(id).map(|o| o.meta),
             ObjectRef::Volume(id) => self.volumes.get(&id).map(|o| o.meta),
+            ObjectRef::Certificate(id) => self.certificate(id).map(|o| o.meta),
+            ObjectRef::Issuers => self.issuers().map(|o| o.meta),
         }
     }
 }

@@ -228,7 +228,7 @@ impl From<WireError> for Failed {
 async fn connect(endpoint: &Endpoint, managers: &Managers, wishes: &Wishes) -> Result<(NodeId, Box<Opened>), Failed> {
     let ask = |node, address| {
         let within = OPEN_TIMEOUT + wishes.control.allowance(node);
-        timeout(within, try_one(endpoint, node, address, &wishes.me, within))
+        timeout(within, try_one(endpoint, node, address, wishes, within))
     };
     let mut last = Failed::because("no manager is known");
     for (node, address) in managers.in_order() {
@@ -277,15 +277,16 @@ async fn try_one(
     endpoint: &Endpoint,
     node: NodeId,
     address: SocketAddr,
-    me: &watch::Receiver<Introduction>,
+    wishes: &Wishes,
     within: Duration,
 ) -> Result<Answer, Failed> {
     let (_, stream) = endpoint.open(address, Expect::Node(node), &DISPATCH, within).await?;
     let (mut sender, mut receiver) = stream.split();
-    let introduction = me.borrow().clone();
+    let introduction = wishes.me.borrow().clone();
     let open = pb::dispatch::Open {
         description: Some(introduction.description.to_wire()),
         addr: introduction.addr.map(|addr| addr.to_string()).unwrap_or_default(),
+        certificates: Some(wishes.control.certificates.known()),
     };
     let message = pb::dispatch::from_node::Message::Open(open);
     send(&mut sender, message).await?;
@@ -384,6 +385,7 @@ async fn converse(
     let mut book = managers.watch();
     let mut heard = Instant::now();
     let (control, mut announced) = (wishes.control.clone(), false);
+    let mut applied = control.certificates.confirmations();
     let over = loop {
         tokio::select! {
             report = outgoing.reports.recv() => {
@@ -394,6 +396,12 @@ async fn converse(
             }
             Some(loads) = outgoing.loads.recv() => {
                 let message = pb::dispatch::from_node::Message::Loads(loads.to_wire());
+                if let Err(error) = send(&mut sender, message).await {
+                    break Over::Peer(error.to_string());
+                }
+            }
+            Ok(()) = applied.changed() => {
+                let message = pb::dispatch::from_node::Message::CertificatesApplied(*applied.borrow_and_update());
                 if let Err(error) = send(&mut sender, message).await {
                     break Over::Peer(error.to_string());
                 }
@@ -413,6 +421,7 @@ async fn converse(
                 Some(Ok(Some(Heard::LeaderTime(time)))) => {
                     control.clock_offset_ms.send_replace(pulse.clock.wall().0.saturating_sub(time.0));
                 }
+                Some(Ok(Some(Heard::Certificates(changes)))) => control.certificates.receive(changes),
                 Some(Ok(Some(Heard::RestartAck))) => {
                     control.restart.send_replace(Restart::Committed);
                     break Over::Agent;

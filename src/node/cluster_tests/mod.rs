@@ -75,6 +75,7 @@ impl Host {
             description,
             clock: Clock::new(),
             carrier: crate::carry::carrier(String::new()).0,
+            certificates: crate::certificates::Received::default(),
         };
         let (root, stop) = (self.dir.path().to_owned(), CancellationToken::new());
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();

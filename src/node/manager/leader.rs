@@ -2,10 +2,12 @@
 
 use super::addresses::Addresses;
 use super::autoscale;
+use super::certificates;
 use super::members;
 use super::orchestrate;
 use super::sessions::{self, SessionOffer};
 use super::write::Writer;
+use crate::certificates::Distribution;
 use crate::clock::TermClock;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -22,6 +24,7 @@ pub struct LeaderParts {
     pub writer: Writer,
     pub addresses: Addresses,
     pub clock: TermClock,
+    pub certificates: Distribution,
 }
 
 /// The tasks of one term. Dropping it stops all of them; when one ends by itself, the others are
@@ -40,10 +43,11 @@ impl LeaderTerm {
         let (loads, told) = mpsc::channel(LOADS);
         let (sampling, sampling_seen) = watch::channel(Arc::default());
         let load = sessions::LoadParts { loads, sampling: sampling_seen };
-        let tasks: [(&str, tokio::task::JoinHandle<()>); 4] = [
+        let tasks: [(&str, tokio::task::JoinHandle<()>); 5] = [
             ("orchestration", spawn(&stop, orchestrate::run(term, parts.clone()))),
             ("dispatch", spawn(&stop, sessions::run(term, parts.clone(), offered, load))),
             ("autoscale", spawn(&stop, autoscale::run(term, parts.clone(), told, sampling))),
+            ("certificates", spawn(&stop, certificates::run(term, parts.clone()))),
             ("members", spawn(&stop, members::run(term, parts))),
         ];
         for (name, task) in tasks {

@@ -6,6 +6,7 @@
 mod addresses;
 mod alone;
 mod autoscale;
+mod certificates;
 mod control;
 mod join;
 mod leader;
@@ -19,6 +20,7 @@ mod raft;
 mod reach;
 mod sessions;
 mod snapshot;
+mod tracker;
 mod transfer;
 mod unlock;
 mod write;
@@ -33,6 +35,7 @@ pub use unlock::seal_unlock_key;
 pub use write::{WriteError, Writer};
 
 use crate::backup::recall;
+use crate::certificates::Distribution;
 use crate::clock::{Clock, TermClock};
 use crate::raft::{LeaderState, RaftError, start as start_log};
 use crate::storage::DataKey;
@@ -92,7 +95,7 @@ pub struct Manager {
     sealing_key: Sensitive<[u8; 32]>,
     stop: CancellationToken,
     ended: watch::Receiver<Option<ManagerEnd>>,
-    _serving: [ServeGuard; 5],
+    _serving: [ServeGuard; 6],
 }
 
 type CurrentTerm = Arc<Mutex<Option<LeaderTerm>>>;
@@ -138,7 +141,12 @@ impl Manager {
         let term = CurrentTerm::default();
         // Each term begins with a clock of its own.
         let clock = TermClock::begin(parts.clock, writer.feed.time(), &writer.feed.view());
-        let leader_parts = LeaderParts { writer: writer.clone(), addresses: parts.addresses, clock };
+        let leader_parts = LeaderParts {
+            writer: writer.clone(),
+            addresses: parts.addresses,
+            clock,
+            certificates: Distribution::default(),
+        };
         tokio::spawn(lead(leader_parts, term.clone(), stop.clone()));
         let serving = serve(&parts.endpoint, answering, term, log);
         Ok(Self { writer, issuer, sealing_key: parts.sealing_key, stop, ended: ended_seen, _serving: serving })
@@ -188,11 +196,13 @@ impl Manager {
     }
 }
 
-fn serve(endpoint: &Endpoint, answering: Answering, term: CurrentTerm, log: raft::LogHandle) -> [ServeGuard; 5] {
+fn serve(endpoint: &Endpoint, answering: Answering, term: CurrentTerm, log: raft::LogHandle) -> [ServeGuard; 6] {
     let control = answering.clone();
     let joining = answering.clone();
+    let Answering { writer, addresses, clock, .. } = answering.clone();
     let snapshots = log.clone();
     [
+        tracker::serve(endpoint, writer, addresses, clock),
         endpoint.serve(&SNAPSHOT, move |peer: Peer, stream: Stream| transfer::receive(peer, stream, snapshots.clone())),
         endpoint.serve(&RAFT, move |peer: Peer, stream: Stream| peers::receive(peer, stream, log.clone())),
         endpoint.serve_calls(&CONTROL, move |peer, request| {
@@ -225,7 +235,10 @@ async fn lead(parts: LeaderParts, current: CurrentTerm, stop: CancellationToken)
             tracing::info!(term = state.term, "this manager is now the leader");
             let feed = &parts.writer.feed;
             let clock = TermClock::begin(parts.clock.host().clone(), feed.time(), &feed.view());
-            let term = LeaderTerm::begin(state.term, LeaderParts { clock, ..parts.clone() });
+            let term = LeaderTerm::begin(
+                state.term,
+                LeaderParts { clock, certificates: Distribution::default(), ..parts.clone() },
+            );
             let over = term.ended();
             set(Some(term));
             over
@@ -253,7 +266,7 @@ async fn session(answering: Answering, current: CurrentTerm, peer: Peer, mut str
         Ok(Ok(Some(frame))) => opening(&frame),
         Ok(Ok(None) | Err(_)) | Err(_) => return,
     };
-    let Ok((description, addr)) = opening else {
+    let Ok((description, addr, certificates)) = opening else {
         tracing::warn!(
             node = %identity.node,
             "cannot decode the node's description (it may run a newer version of swarm)"
@@ -264,6 +277,7 @@ async fn session(answering: Answering, current: CurrentTerm, peer: Peer, mut str
         node: identity.node,
         addr: addr.unwrap_or(peer.address.ip().to_canonical()),
         description,
+        certificates,
         stream,
     });
     let rejected = {
@@ -281,7 +295,9 @@ async fn session(answering: Answering, current: CurrentTerm, peer: Peer, mut str
     }
 }
 
-fn opening(frame: &[u8]) -> Result<(NodeDescription, Option<IpAddr>), wire::WireError> {
+type Opening = (NodeDescription, Option<IpAddr>, Option<pb::dispatch::KnownCertificates>);
+
+fn opening(frame: &[u8]) -> Result<Opening, wire::WireError> {
     let message = pb::dispatch::FromNode::decode(frame)?;
     let Some(pb::dispatch::from_node::Message::Open(open)) = message.message else {
         return Err(wire::WireError::Missing("FromNode.open"));
@@ -291,5 +307,5 @@ fn opening(frame: &[u8]) -> Result<(NodeDescription, Option<IpAddr>), wire::Wire
         "" => None,
         text => Some(IpAddr::from_wire(text.to_owned())?),
     };
-    Ok((NodeDescription::from_wire(description)?, addr))
+    Ok((NodeDescription::from_wire(description)?, addr, open.certificates))
 }

@@ -1,6 +1,7 @@
 //! The leader's dispatch task: owns the [`Dispatch`] of the term and the streams of the sessions.
 
 use super::leader::LeaderParts;
+use crate::certificates::Feed;
 use crate::clock::Clock;
 use crate::gossip_view::{GossipMember, GossipView};
 use crate::transport::{FrameReceiver, FrameSender, Stream};
@@ -33,6 +34,8 @@ pub struct SessionOffer {
     pub node: NodeId,
     pub addr: IpAddr,
     pub description: NodeDescription,
+    /// `None` if its release takes no certificates.
+    pub certificates: Option<pb::dispatch::KnownCertificates>,
     pub stream: Stream,
 }
 
@@ -51,6 +54,7 @@ pub struct LoadParts {
 /// What comes from a session.
 enum Seen {
     Input(Input),
+    CertificatesApplied(SessionId, u64),
     Loads(SessionId, Loads),
 }
 
@@ -155,6 +159,12 @@ impl Shell {
     fn seen(&mut self, seen: Seen) {
         let input = match seen {
             Seen::Input(input) => input,
+            Seen::CertificatesApplied(session, sequence) => {
+                if let Some(open) = self.sessions.get(&session) {
+                    self.parts.certificates.applied(open.node, sequence);
+                }
+                return;
+            }
             Seen::Loads(session, loads) => {
                 if let Some(open) = self.sessions.get(&session) {
                     // Told again soon: nothing waits for it.
@@ -210,7 +220,8 @@ impl Shell {
         let source = offer.stream.peer_address();
         let (sender, receiver) = offer.stream.split();
         let (outbox, waiting) = mpsc::channel(OUTBOX);
-        tokio::spawn(send_all(sender, waiting));
+        let certificates = offer.certificates.map(|known| self.parts.certificates.feed(known));
+        tokio::spawn(send_all(sender, waiting, certificates));
         tokio::spawn(read_all(session, receiver, self.parts.clock.host().clone(), self.inputs.clone()));
         let view = self.parts.writer.feed.view();
         let opened =
@@ -345,8 +356,14 @@ fn split(assignments: swarm_core::dispatch::Assignments) -> impl Iterator<Item =
     parts.into_iter()
 }
 
-async fn send_all(mut sender: FrameSender, mut waiting: mpsc::Receiver<pb::dispatch::ToNode>) {
-    while let Some(message) = waiting.recv().await {
+async fn send_all(
+    mut sender: FrameSender,
+    mut waiting: mpsc::Receiver<pb::dispatch::ToNode>,
+    mut certificates: Option<Feed>,
+) {
+    // `Opened` must be the first message.
+    let mut next = waiting.recv().await;
+    while let Some(message) = next {
         match timeout(SEND, sender.send(message.encode_to_vec())).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
@@ -358,6 +375,13 @@ async fn send_all(mut sender: FrameSender, mut waiting: mpsc::Receiver<pb::dispa
                 return;
             }
         }
+        next = tokio::select! {
+            biased;
+            message = waiting.recv() => message,
+            Some(changes) = async { certificates.as_mut()?.next().await } => {
+                Some(frame(pb::dispatch::to_node::Message::Certificates(changes)))
+            }
+        };
     }
     sender.finish();
 }
@@ -398,6 +422,7 @@ fn understand(session: SessionId, heard: Mono, frame: &[u8]) -> Result<Option<Se
             let reports = statuses.reports.into_iter().map(one).collect::<Result<_, _>>()?;
             Some(Seen::Input(Input::Reported { session, heard, sequence: statuses.sequence, reports }))
         }
+        Some(From::CertificatesApplied(sequence)) => Some(Seen::CertificatesApplied(session, sequence)),
         Some(From::Restarting(_)) => Some(Seen::Input(Input::Restarting { session })),
         Some(From::Open(_)) | None => None,
     })

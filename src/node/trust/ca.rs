@@ -181,7 +181,7 @@ impl ClusterCa {
 }
 
 /// Parameters with a random serial number and the given validity in whole seconds.
-fn base_params(validity: Validity) -> Result<CertificateParams, TrustError> {
+pub(super) fn base_params(validity: Validity) -> Result<CertificateParams, TrustError> {
     let mut serial: [u8; SERIAL_BYTES] = random_bytes()?;
     serial[0] &= 0x7f;
     let mut params = CertificateParams::default();

@@ -13,6 +13,7 @@ mod identity;
 mod key;
 mod peer;
 mod random;
+pub mod route;
 mod seal;
 #[cfg(test)]
 pub(crate) mod testing;

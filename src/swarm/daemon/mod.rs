@@ -16,6 +16,7 @@ pub(crate) use systemd::DAEMON_UNIT;
 
 use backend::{BoundCluster, connections};
 use engine::backend::BoundLocal;
+use engine::proxy::ProxyDirs;
 use engine::standalone::{Standalone, StandaloneOptions};
 use engine::tasks::{Events, LocalEngine, Net, NetSettings, OwnApi, SecretFiles};
 use listener::{Address, Doors, Given, Group, Settings, certificate};
@@ -144,8 +145,10 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
         description: description.clone(),
         clock: clock.clone(),
         carrier,
+        certificates: node::certificates::Received::default(),
     };
     let (node, done) = Node::start(options, dir, stop.clone()).await.map_err(|error| node::error::chain(&error))?;
+    tokio::spawn(stop.clone().run_until_cancelled_owned(engine.distribution.clone().run(node.watch())));
     let info = host::info(&args, &description, labels);
     let standalone = StandaloneOptions {
         engine: engine.clone(),
@@ -158,6 +161,7 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
     };
     let standalone = Standalone::start(standalone, stop.clone()).await;
     let standalone = standalone.map_err(|error| line("cannot load standalone containers", &error))?;
+    engine.net.proxy().enable(node.certificates()).await;
     let settings = match given {
         Some(given) => watch::Sender::new(Some(given)).subscribe(),
         None if addresses.iter().any(Address::may_be_tcp) => certificate::keep(&node, args.tls.names.clone()),
@@ -173,6 +177,7 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
         doors.add_socket_for(listener, api::Caller::NodeTool);
     }
     tracing::info!(at = args.hosts.join(", "), version = crate::VERSION, "API is listening");
+    tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_image_keeper(ports.clone())));
     tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_volume_mover(ports.clone())));
     let api = tokio::spawn(api::serve(doors, connections(carried), ports, stop.clone()));
     tokio::spawn(reloader.run(engine.images.clone()));
@@ -192,6 +197,7 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
     if host_stops {
         // Here and not only in swarm-containers.service, because this process carries their traffic to other hosts.
         notifier.allow_time_to_stop_containers();
+        engine.net.proxy().stop().await;
         offline::stop_containers(&engine.containers).await?;
     }
     drop(run_lock);
@@ -296,6 +302,7 @@ async fn start_engine(
         .await
         .map_err(|error| line("cannot open the image store", &error))?
         .map_err(|error| format!("cannot open the image store: {}", error.one_line()))?;
+    images.set_gc_policy(args.gc_policy()?);
     let unit = systemd::containers_cgroup();
     if unit.is_some()
         && let Err(error) = offline::record_directories(args, offline::DIRECTORIES_FILE.as_ref())
@@ -324,12 +331,14 @@ async fn start_engine(
             instance,
             shards: args.data_path_shards.unwrap_or_else(overlay::shards_default),
             big_tso: !args.no_big_tso,
+            proxy: ProxyDirs::new(data, &args.run_dir),
         },
         keys,
     );
     let (events, secrets) = (Events::default(), SecretFiles::new(args.run_dir.join("secrets")));
     let run_dir = args.run_dir.clone();
-    Ok((LocalEngine { images, containers, volumes, net, events, secrets, run_dir, own_api }, description))
+    let distribution = engine::distribution::Distribution::new(images.clone(), events.clone());
+    Ok((LocalEngine { images, distribution, containers, volumes, net, events, secrets, run_dir, own_api }, description))
 }
 
 /// New containers get their cgroups below `base`; an empty one is the root of the hierarchy.

@@ -16,7 +16,7 @@ type Sections = &'static [(&'static str, &'static str)];
 const GROUPS: Sections = &[
     ("Common commands", "init join status stack service node ps logs exec run"),
     ("Cluster", "join-token leave update token backup ca unlock unlock-key rebalance events inspect"),
-    ("Services and stacks", "task network volume secret config"),
+    ("Services and stacks", "task route network volume secret config"),
     (
         "Containers",
         "container create start stop restart kill rm attach cp stats top port pause unpause rename wait diff export",
@@ -34,9 +34,13 @@ const WORKLOAD_FLAGS: Sections = &[
     ),
     (
         "Scheduling",
-        "mode replicas autoscale max-concurrent constraint placement-pref priority replace-after at-most-one depends-on",
+        "mode replicas autoscale max-concurrent constraint placement-pref priority replace-after at-most-one depends-on \
+         schedule",
     ),
-    ("Networking", "publish expose network endpoint-mode balance allow ip ip6 mac-address link dns host add-host"),
+    (
+        "Networking",
+        "publish route expose network endpoint-mode balance allow ip ip6 mac-address link dns host add-host",
+    ),
     ("Storage, secrets and configs", "mount volume volumes-from tmpfs storage-opt secret config"),
     (
         "Resources",
@@ -56,6 +60,7 @@ const CLUSTER_FLAGS: Sections = &[
     ("Networking", "advertise-addr listen-addr data-path default-addr-pool"),
     ("Scheduling", "availability placement preemption rebalance dispatcher-heartbeat replace-after restart-grace"),
     ("Security", "autolock cert-expiry external-ca"),
+    ("Certificates of routes", "acme"),
     ("History and Raft", "task-history-limit spec-history-limit max-snapshots snapshot-interval"),
     ("Recovery", "force-new-cluster restore passphrase-file discard-newer"),
 ];

@@ -2,7 +2,7 @@
 /// From the node.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FromNode {
-    #[prost(oneof = "from_node::Message", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "from_node::Message", tags = "1, 2, 3, 4, 5, 20")]
     pub message: ::core::option::Option<from_node::Message>,
 }
 /// Nested message and enum types in `FromNode`.
@@ -19,6 +19,9 @@ pub mod from_node {
         Loads(super::Loads),
         #[prost(message, tag = "5")]
         Restarting(super::Restarting),
+        /// The proxy serves the `Certificates` with this sequence number.
+        #[prost(uint64, tag = "20")]
+        CertificatesApplied(u64),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -28,6 +31,9 @@ pub struct Open {
     /// Address the node is reached at by others.
     #[prost(string, tag = "2")]
     pub addr: ::prost::alloc::string::String,
+    /// Absent from earlier releases, which are sent no `Certificates`.
+    #[prost(message, optional, tag = "20")]
+    pub certificates: ::core::option::Option<KnownCertificates>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Heartbeat {
@@ -72,6 +78,8 @@ pub struct ServiceLoad {
     pub over: u64,
     #[prost(uint64, tag = "3")]
     pub connections: u64,
+    #[prost(uint64, tag = "4")]
+    pub active: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Loads {
@@ -79,11 +87,17 @@ pub struct Loads {
     pub tasks: ::prost::alloc::vec::Vec<TaskLoad>,
     #[prost(message, repeated, tag = "2")]
     pub services: ::prost::alloc::vec::Vec<ServiceLoad>,
+    /// That of the last `Sampling`.
+    #[prost(uint64, tag = "3")]
+    pub round: u64,
+    /// Services for which the proxy holds a request; sent unasked.
+    #[prost(bytes = "vec", repeated, tag = "4")]
+    pub wake: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 /// To the node.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ToNode {
-    #[prost(oneof = "to_node::Message", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "to_node::Message", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20")]
     pub message: ::core::option::Option<to_node::Message>,
 }
 /// Nested message and enum types in `ToNode`.
@@ -110,6 +124,8 @@ pub mod to_node {
         RestartAck(super::RestartAck),
         #[prost(message, tag = "10")]
         Duplicate(super::Duplicate),
+        #[prost(message, tag = "20")]
+        Certificates(super::Certificates),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -156,6 +172,12 @@ pub struct Sampling {
     pub services: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
     #[prost(bytes = "vec", repeated, tag = "2")]
     pub counted: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Those of `counted` whose requests to routes count too.
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub routed: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// When it changes, the node reports at once.
+    #[prost(uint64, tag = "4")]
+    pub round: u64,
 }
 /// What changes rarely: who the managers are, keys, the role this node should have.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -169,6 +191,33 @@ pub struct ClusterInfo {
     /// Certificates (DER) of the authorities to trust, first that of the one to have a certificate of.
     #[prost(bytes = "vec", repeated, tag = "4")]
     pub authorities: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+}
+/// What a node serves for one host name. Chain and key are PEM, and empty until there is a certificate.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HostTls {
+    #[prost(string, tag = "1")]
+    pub host: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub chain: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub challenge: ::core::option::Option<super::objects::Challenge>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KnownCertificates {
+    #[prost(fixed64, repeated, tag = "1")]
+    pub digests: ::prost::alloc::vec::Vec<u64>,
+}
+/// Changes to the node's entries, which are named by digests. `sequence` is 0 unless the set is whole after this message.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Certificates {
+    #[prost(uint64, tag = "1")]
+    pub sequence: u64,
+    #[prost(btree_map = "fixed64, message", tag = "2")]
+    pub added: ::prost::alloc::collections::BTreeMap<u64, HostTls>,
+    #[prost(fixed64, repeated, tag = "3")]
+    pub removed: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SecretContent {
@@ -275,6 +324,21 @@ pub struct Aliases {
     pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Routing {
+    #[prost(message, repeated, tag = "1")]
+    pub routes: ::prost::alloc::vec::Vec<super::objects::Route>,
+    #[prost(bool, tag = "2")]
+    pub wake: bool,
+    #[prost(uint64, tag = "3")]
+    pub canary_version: u64,
+    #[prost(uint32, tag = "4")]
+    pub canary_weight: u32,
+    #[prost(uint64, tag = "5")]
+    pub earlier_version: u64,
+    #[prost(uint32, repeated, tag = "6")]
+    pub earlier_ports: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FabricService {
     #[prost(bytes = "vec", tag = "1")]
     pub id: ::prost::alloc::vec::Vec<u8>,
@@ -294,6 +358,9 @@ pub struct FabricService {
     pub policy: ::core::option::Option<super::objects::Policy>,
     #[prost(string, tag = "9")]
     pub stack: ::prost::alloc::string::String,
+    /// Feature level 2.
+    #[prost(message, optional, tag = "10")]
+    pub routing: ::core::option::Option<Routing>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FabricEndpoint {
@@ -315,6 +382,9 @@ pub struct FabricEndpoint {
     pub hostname: ::prost::alloc::string::String,
     #[prost(bool, tag = "9")]
     pub stopping: bool,
+    /// Feature level 2.
+    #[prost(uint64, tag = "10")]
+    pub spec_version: u64,
 }
 /// A difference from the state at `base`, or with `complete` the whole.
 #[derive(Clone, PartialEq, ::prost::Message)]

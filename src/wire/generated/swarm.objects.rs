@@ -68,6 +68,9 @@ pub struct ClusterSpec {
     pub election_tick: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "22")]
     pub heartbeat_tick: ::core::option::Option<u64>,
+    /// Feature level 2.
+    #[prost(message, optional, tag = "30")]
+    pub acme: ::core::option::Option<AcmeSettings>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClusterCa {
@@ -868,6 +871,9 @@ pub struct UpdateConfig {
     pub canary: u64,
     #[prost(uint64, optional, tag = "8")]
     pub canary_promote_after: ::core::option::Option<u64>,
+    /// Feature level 2.
+    #[prost(uint32, tag = "9")]
+    pub canary_weight: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PortConfig {
@@ -886,6 +892,40 @@ pub struct PortConfig {
     #[prost(bool, tag = "7")]
     pub proxy_protocol: bool,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RouteSecret {
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TlsSecrets {
+    #[prost(message, optional, tag = "1")]
+    pub certificate: ::core::option::Option<RouteSecret>,
+    #[prost(message, optional, tag = "2")]
+    pub key: ::core::option::Option<RouteSecret>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RouteTls {
+    #[prost(enumeration = "TlsSource", tag = "1")]
+    pub source: i32,
+    #[prost(message, optional, tag = "2")]
+    pub secrets: ::core::option::Option<TlsSecrets>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Route {
+    #[prost(string, tag = "1")]
+    pub host: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub port: u32,
+    #[prost(enumeration = "RouteProtocol", tag = "4")]
+    pub protocol: i32,
+    #[prost(message, optional, tag = "5")]
+    pub tls: ::core::option::Option<RouteTls>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EndpointSpec {
     #[prost(enumeration = "EndpointMode", tag = "1")]
@@ -896,6 +936,9 @@ pub struct EndpointSpec {
     pub balance: ::core::option::Option<i32>,
     #[prost(message, optional, tag = "4")]
     pub policy: ::core::option::Option<Policy>,
+    /// Feature level 2.
+    #[prost(message, repeated, tag = "5")]
+    pub routes: ::prost::alloc::vec::Vec<Route>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Dependency {
@@ -922,6 +965,9 @@ pub struct Autoscale {
     pub window: u64,
     #[prost(uint64, tag = "7")]
     pub scale_down_delay: u64,
+    /// Feature level 2.
+    #[prost(uint64, tag = "8")]
+    pub idle: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ServiceSpec {
@@ -946,6 +992,9 @@ pub struct ServiceSpec {
     pub depends_on: ::prost::alloc::vec::Vec<Dependency>,
     #[prost(message, optional, tag = "9")]
     pub autoscale: ::core::option::Option<Autoscale>,
+    /// Feature level 2.
+    #[prost(message, optional, tag = "10")]
+    pub schedule: ::core::option::Option<Schedule>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VirtualIp {
@@ -1026,6 +1075,57 @@ pub struct Scaled {
     pub at: i64,
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
+    /// Feature level 2.
+    #[prost(bytes = "vec", optional, tag = "4")]
+    pub node: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Schedule {
+    #[prost(string, tag = "1")]
+    pub cron: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub timezone: ::prost::alloc::string::String,
+    #[prost(enumeration = "Overlap", tag = "3")]
+    pub overlap: i32,
+    #[prost(uint64, optional, tag = "4")]
+    pub catch_up: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Run {
+    #[prost(uint64, tag = "1")]
+    pub iteration: u64,
+    #[prost(int64, optional, tag = "2")]
+    pub due: ::core::option::Option<i64>,
+    #[prost(int64, tag = "3")]
+    pub started: i64,
+    #[prost(int64, optional, tag = "4")]
+    pub ended: ::core::option::Option<i64>,
+    #[prost(enumeration = "RunState", tag = "5")]
+    pub state: i32,
+    #[prost(string, tag = "6")]
+    pub error: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SkippedRun {
+    #[prost(int64, tag = "1")]
+    pub due: i64,
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Runs {
+    #[prost(string, tag = "1")]
+    pub basis: ::prost::alloc::string::String,
+    #[prost(int64, tag = "2")]
+    pub cursor: i64,
+    #[prost(message, repeated, tag = "3")]
+    pub active: ::prost::alloc::vec::Vec<Run>,
+    #[prost(message, repeated, tag = "4")]
+    pub ended: ::prost::alloc::vec::Vec<Run>,
+    #[prost(uint64, tag = "5")]
+    pub skipped: u64,
+    #[prost(message, optional, tag = "6")]
+    pub last_skipped: ::core::option::Option<SkippedRun>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Service {
@@ -1059,6 +1159,12 @@ pub struct Service {
     pub revision: u64,
     #[prost(message, repeated, tag = "20")]
     pub held: ::prost::alloc::vec::Vec<ContentVersion>,
+    /// Feature level 2.
+    #[prost(message, optional, tag = "21")]
+    pub runs: ::core::option::Option<Runs>,
+    /// Feature level 2.
+    #[prost(string, repeated, tag = "22")]
+    pub token_images: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// --- stack ---
 /// `own` is there when the network is the stack's.
@@ -1159,6 +1265,8 @@ pub struct ImagePull {
     pub policy: i32,
     #[prost(string, optional, tag = "4")]
     pub auth: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "5")]
+    pub restricted: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PullResult {
@@ -1250,6 +1358,11 @@ pub struct Task {
     pub pull: ::core::option::Option<ImagePull>,
     #[prost(bytes = "vec", optional, tag = "27")]
     pub preferred_node: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    #[prost(uint32, optional, tag = "28")]
+    pub wake_port: ::core::option::Option<u32>,
+    /// Feature level 2.
+    #[prost(bool, tag = "29")]
+    pub restricted_image: bool,
 }
 /// --- container without a service ---
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1307,6 +1420,173 @@ pub struct Volume {
     /// A service name.
     #[prost(string, tag = "10")]
     pub owner: ::prost::alloc::string::String,
+}
+/// Feature level 2.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Image {
+    /// The first 16 bytes of the SHA-256 of the name.
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "2")]
+    pub meta: ::core::option::Option<Meta>,
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "4")]
+    pub stacks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "5")]
+    pub current: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "6")]
+    pub versions: ::prost::alloc::vec::Vec<ImageVersion>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImageVersion {
+    #[prost(string, tag = "1")]
+    pub digest: ::prost::alloc::string::String,
+    #[prost(int64, tag = "2")]
+    pub uploaded: i64,
+    #[prost(bool, tag = "3")]
+    pub published: bool,
+    #[prost(bool, tag = "4")]
+    pub restricted: bool,
+    #[prost(message, repeated, tag = "5")]
+    pub platforms: ::prost::alloc::vec::Vec<PlatformImage>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlatformImage {
+    #[prost(message, optional, tag = "1")]
+    pub platform: ::core::option::Option<Platform>,
+    #[prost(string, tag = "2")]
+    pub variant: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub size: u64,
+    #[prost(string, repeated, tag = "5")]
+    pub layers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Node ids.
+    #[prost(bytes = "vec", repeated, tag = "6")]
+    pub holders: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+}
+/// --- certificates of routes: feature level 2 ---
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcmeSettings {
+    #[prost(string, tag = "1")]
+    pub directory: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub email: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub ca: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub eab_key_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub eab_key: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcmeAccount {
+    #[prost(string, tag = "1")]
+    pub directory: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "3")]
+    pub url: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub email: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RouteCa {
+    #[prost(string, tag = "1")]
+    pub certificate: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Issuers {
+    #[prost(message, optional, tag = "1")]
+    pub meta: ::core::option::Option<Meta>,
+    #[prost(message, optional, tag = "2")]
+    pub account: ::core::option::Option<AcmeAccount>,
+    #[prost(message, optional, tag = "3")]
+    pub ca: ::core::option::Option<RouteCa>,
+    #[prost(message, optional, tag = "4")]
+    pub failure: ::core::option::Option<IssueFailure>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Challenge {
+    #[prost(string, tag = "1")]
+    pub token: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub key_authorization: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcmeOrder {
+    #[prost(string, tag = "1")]
+    pub account: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub url: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub challenge: ::core::option::Option<Challenge>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CertifiedKey {
+    #[prost(string, tag = "1")]
+    pub chain: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub issuer: ::prost::alloc::string::String,
+    #[prost(int64, tag = "4")]
+    pub not_before: i64,
+    #[prost(int64, tag = "5")]
+    pub not_after: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IssuedCertificate {
+    #[prost(message, optional, tag = "1")]
+    pub certified: ::core::option::Option<CertifiedKey>,
+    #[prost(string, tag = "2")]
+    pub origin: ::prost::alloc::string::String,
+    #[prost(int64, tag = "3")]
+    pub obtained: i64,
+    #[prost(int64, optional, tag = "4")]
+    pub renew_at: ::core::option::Option<i64>,
+    #[prost(int64, optional, tag = "5")]
+    pub advice_at: ::core::option::Option<i64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IssueFailure {
+    #[prost(string, tag = "1")]
+    pub attempt: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub outages: u32,
+    #[prost(uint32, tag = "4")]
+    pub rejections: u32,
+    #[prost(int64, tag = "5")]
+    pub retry_at: i64,
+    #[prost(int64, optional, tag = "6")]
+    pub not_before: ::core::option::Option<i64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RouteCertificate {
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "2")]
+    pub meta: ::core::option::Option<Meta>,
+    #[prost(string, tag = "3")]
+    pub host: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub issued: ::core::option::Option<IssuedCertificate>,
+    #[prost(message, optional, tag = "5")]
+    pub order: ::core::option::Option<AcmeOrder>,
+    #[prost(message, optional, tag = "6")]
+    pub failure: ::core::option::Option<IssueFailure>,
+    #[prost(bool, tag = "7")]
+    pub forced: bool,
+    #[prost(int64, optional, tag = "8")]
+    pub unused_since: ::core::option::Option<i64>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1818,6 +2098,70 @@ impl Balance {
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
+pub enum RouteProtocol {
+    Unspecified = 0,
+    Http = 1,
+    H2c = 2,
+}
+impl RouteProtocol {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ROUTE_PROTOCOL_UNSPECIFIED",
+            Self::Http => "ROUTE_PROTOCOL_HTTP",
+            Self::H2c => "ROUTE_PROTOCOL_H2C",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ROUTE_PROTOCOL_UNSPECIFIED" => Some(Self::Unspecified),
+            "ROUTE_PROTOCOL_HTTP" => Some(Self::Http),
+            "ROUTE_PROTOCOL_H2C" => Some(Self::H2c),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum TlsSource {
+    Unspecified = 0,
+    Acme = 1,
+    Internal = 2,
+    Off = 3,
+    Secrets = 4,
+}
+impl TlsSource {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "TLS_SOURCE_UNSPECIFIED",
+            Self::Acme => "TLS_SOURCE_ACME",
+            Self::Internal => "TLS_SOURCE_INTERNAL",
+            Self::Off => "TLS_SOURCE_OFF",
+            Self::Secrets => "TLS_SOURCE_SECRETS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "TLS_SOURCE_UNSPECIFIED" => Some(Self::Unspecified),
+            "TLS_SOURCE_ACME" => Some(Self::Acme),
+            "TLS_SOURCE_INTERNAL" => Some(Self::Internal),
+            "TLS_SOURCE_OFF" => Some(Self::Off),
+            "TLS_SOURCE_SECRETS" => Some(Self::Secrets),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
 pub enum DependencyCondition {
     Unspecified = 0,
     Started = 1,
@@ -1885,6 +2229,73 @@ impl UpdateState {
             "UPDATE_STATE_ROLLBACK_STARTED" => Some(Self::RollbackStarted),
             "UPDATE_STATE_ROLLBACK_PAUSED" => Some(Self::RollbackPaused),
             "UPDATE_STATE_ROLLBACK_COMPLETED" => Some(Self::RollbackCompleted),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Overlap {
+    Unspecified = 0,
+    Forbid = 1,
+    Allow = 2,
+    Replace = 3,
+}
+impl Overlap {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "OVERLAP_UNSPECIFIED",
+            Self::Forbid => "OVERLAP_FORBID",
+            Self::Allow => "OVERLAP_ALLOW",
+            Self::Replace => "OVERLAP_REPLACE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "OVERLAP_UNSPECIFIED" => Some(Self::Unspecified),
+            "OVERLAP_FORBID" => Some(Self::Forbid),
+            "OVERLAP_ALLOW" => Some(Self::Allow),
+            "OVERLAP_REPLACE" => Some(Self::Replace),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RunState {
+    Unspecified = 0,
+    Running = 1,
+    Succeeded = 2,
+    Failed = 3,
+    Replaced = 4,
+}
+impl RunState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "RUN_STATE_UNSPECIFIED",
+            Self::Running => "RUN_STATE_RUNNING",
+            Self::Succeeded => "RUN_STATE_SUCCEEDED",
+            Self::Failed => "RUN_STATE_FAILED",
+            Self::Replaced => "RUN_STATE_REPLACED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RUN_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "RUN_STATE_RUNNING" => Some(Self::Running),
+            "RUN_STATE_SUCCEEDED" => Some(Self::Succeeded),
+            "RUN_STATE_FAILED" => Some(Self::Failed),
+            "RUN_STATE_REPLACED" => Some(Self::Replaced),
             _ => None,
         }
     }

@@ -129,7 +129,16 @@ fn service(text: &str, number: u64) -> Service {
         order: UpdateOrder::StartFirst,
         canary: number,
         canary_promote_after: Some(Duration::from_secs(3)),
+        canary_weight: 10,
     };
+    let pem = |id| RouteSecret { id: swarm_core::SecretId(id), name: text.into() };
+    let tls = [
+        RouteTls::Acme,
+        RouteTls::Internal,
+        RouteTls::Off,
+        RouteTls::Secrets(TlsSecrets { certificate: pem(1), key: pem(2) }),
+    ];
+    let routes = tls.map(|tls| Route { protocol: RouteProtocol::H2c, tls, ..Route::at("shop.example", "/api", 8080) });
     let spec = Arc::new(ServiceSpec {
         name: text.into(),
         labels: [("a".into(), text.into())].into(),
@@ -188,6 +197,7 @@ fn service(text: &str, number: u64) -> Service {
             mode: EndpointMode::Dnsrr,
             ports: vec![port.clone()],
             balance: Balance::SourceHash,
+            routes: routes.to_vec(),
             policy: Some(Policy {
                 allow: vec![PolicyRule {
                     from: vec![Party::Service("web".into())],
@@ -209,8 +219,23 @@ fn service(text: &str, number: u64) -> Service {
             requests_per_second: 4,
             window: Duration::from_secs(5),
             scale_down_delay: Duration::from_secs(6),
+            idle: Duration::from_secs(7),
+        }),
+        schedule: Some(Schedule {
+            cron: text.into(),
+            timezone: "UTC".into(),
+            overlap: Overlap::Replace,
+            catch_up: Some(Duration::ZERO),
         }),
     });
+    let run = |state| Run {
+        iteration: number,
+        due: Some(WallTime(1)),
+        started: WallTime(2),
+        ended: Some(WallTime(3)),
+        state,
+        error: text.into(),
+    };
     Service {
         id: ServiceId(3),
         meta: Meta { version: 4, created: stamp(1), updated: stamp(2) },
@@ -218,6 +243,7 @@ fn service(text: &str, number: u64) -> Service {
         previous_spec: Some(spec.clone()),
         spec_version: 5,
         previous_spec_version: 4,
+        token_images: vec![text.into()],
         spec_written: stamp(6),
         endpoint: Endpoint {
             spec: spec.endpoint.clone(),
@@ -244,7 +270,15 @@ fn service(text: &str, number: u64) -> Service {
         job: Some(JobStatus { iteration: 1, last_execution: WallTime(3) }),
         history: vec![SpecRecord { spec: spec.clone(), spec_version: 3, written: stamp(1), revision: 8 }],
         revision: 9,
-        scaled: Some(Scaled { replicas: number, at: WallTime(5), reason: text.into() }),
+        scaled: Some(Scaled { replicas: number, at: WallTime(5), reason: text.into(), node: Some(NodeId(2)) }),
+        runs: Runs {
+            basis: text.into(),
+            cursor: WallTime(1),
+            active: vec![run(RunState::Running)],
+            ended: vec![run(RunState::Failed)],
+            skipped: number,
+            last_skipped: Some(SkippedRun { due: WallTime(4), reason: text.into() }),
+        },
         held: vec![ContentVersion { content: ContentId::Config(ConfigId(3)), version: number }],
         removing: true,
     }
@@ -349,7 +383,51 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             released: vec![TaskId(6)],
             ..Volume::new(text, NodeId(1))
         })),
+        Change::Create(Object::Image(Arc::new(Image {
+            id: swarm_core::ImageNameId::of(text),
+            meta: Meta::default(),
+            name: text.into(),
+            stacks: vec![text.into()],
+            current: text.into(),
+            versions: vec![ImageVersion {
+                digest: text.into(),
+                uploaded: WallTime(5),
+                published: true,
+                restricted: true,
+                platforms: vec![PlatformImage {
+                    platform: Platform { os: "linux".into(), architecture: text.into() },
+                    variant: text.into(),
+                    id: text.into(),
+                    size: 7,
+                    layers: vec![text.into()],
+                    holders: vec![NodeId(2)],
+                }],
+            }],
+        }))),
+        Change::Delete(ObjectRef::Image(swarm_core::ImageNameId::of(text))),
         Change::Delete(ObjectRef::Volume(swarm_core::VolumeId::of(text))),
+        Change::Create(Object::from(Issuers {
+            account: Some(AcmeAccount {
+                directory: text.into(),
+                key: Sensitive::new(vec![1]),
+                url: text.into(),
+                email: text.into(),
+            }),
+            ca: Some(RouteCa { certificate: text.into(), key: Sensitive::new(text.into()) }),
+            ..Issuers::default()
+        })),
+        Change::Delete(ObjectRef::Issuers),
+        Change::Create(Object::from(RouteCertificate {
+            order: Some(AcmeOrder {
+                account: text.into(),
+                url: text.into(),
+                key: Sensitive::new(text.into()),
+                challenge: Some(Challenge { token: text.into(), key_authorization: text.into() }),
+            }),
+            unused_since: Some(WallTime(0)),
+            ..RouteCertificate::new(text)
+        })),
+        Change::Delete(ObjectRef::Certificate(swarm_core::CertificateId::of(text))),
         Change::FeatureLevel { level: 2 },
         Change::TaskSuperseded { task: TaskId(4) },
         Change::TaskRevived { task: TaskId(4) },
@@ -359,6 +437,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
                 request: number,
                 image: text.into(),
                 policy: PullPolicy::Always,
+                restricted: true,
                 auth: Some(Sensitive::new(text.into())),
             }),
         },
@@ -388,7 +467,12 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
         Change::ServiceScaled {
             service: ServiceId(1),
             spec_written: number,
-            scaled: Scaled { replicas: number, at: WallTime(6), reason: text.into() },
+            scaled: Scaled { replicas: number, at: WallTime(6), reason: text.into(), node: None },
+        },
+        Change::ServiceRuns {
+            service: ServiceId(1),
+            job: JobStatus { iteration: number, last_execution: WallTime(2) },
+            runs: Box::new(Runs { skipped: number, ..Runs::default() }),
         },
         Change::NetworkAllocated {
             network: NetworkId(1),
@@ -433,10 +517,17 @@ fn loads_and_what_is_asked_for_survive_a_session() {
     let over = Duration::from_secs(5);
     let loads = Loads {
         tasks: vec![TaskLoad { task: TaskId(1), over, nano_cpus: 2, memory_bytes: 3 }],
-        services: vec![ServiceLoad { service: ServiceId(4), over, connections: 5 }],
+        services: vec![ServiceLoad { service: ServiceId(4), over, connections: 5, active: 6 }],
+        round: 7,
+        wake: vec![ServiceId(8)],
     };
     assert_eq!(Loads::from_wire(loads.to_wire()), Ok(loads));
-    let sampling = Sampling { services: [ServiceId(1), ServiceId(2)].into(), counted: [ServiceId(2)].into() };
+    let sampling = Sampling {
+        services: [ServiceId(1), ServiceId(2)].into(),
+        counted: [ServiceId(2)].into(),
+        routed: [ServiceId(3)].into(),
+        round: 4,
+    };
     assert_eq!(Sampling::from_wire(sampling.to_wire()), Ok(sampling));
 }
 

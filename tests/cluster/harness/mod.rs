@@ -4,10 +4,12 @@
 //! daemons wrote. A cluster that leaves something behind fails its test.
 
 pub mod background;
+pub mod builder;
 pub mod capture;
 pub mod daemon;
 pub mod http;
 pub mod images;
+pub mod pebble;
 pub mod probe;
 pub mod terminal;
 pub mod witness;

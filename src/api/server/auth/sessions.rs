@@ -104,6 +104,9 @@ fn cluster_of(event: &Event) -> Option<Arc<Cluster>> {
         | Object::Config(_)
         | Object::Stack(_)
         | Object::Attachment(_)
+        | Object::Certificate(_)
+        | Object::Issuers(_)
+        | Object::Image(_)
         | Object::Volume(_) => None,
     }
 }

@@ -144,6 +144,9 @@ impl Deployment {
             | ObjectRef::Network(_)
             | ObjectRef::Stack(_)
             | ObjectRef::Attachment(_)
+            | ObjectRef::Certificate(_)
+            | ObjectRef::Issuers
+            | ObjectRef::Image(_)
             | ObjectRef::Volume(_) => self.rest.push(txn),
         }
         self.done.push(done);
@@ -253,7 +256,7 @@ impl Deployment {
         let Some(old) = self.start.service_by_name(&spec.name).filter(|old| !old.removing) else { return };
         // The autoscaler starts again from a count that changes, so its own count is taken only when it is removed.
         match (&old.spec.mode, old.wanted_replicas()) {
-            (_, Some(now)) if spec.autoscale.is_none() => *replicas = now,
+            (_, Some(now)) if spec.autoscale.is_none() => *replicas = now.max(u64::from(old.wakes())),
             (ServiceMode::Replicated { replicas: base }, _) => *replicas = *base,
             (ServiceMode::Global | ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob, _) => {}
         }
@@ -458,10 +461,13 @@ fn bytes(txn: &Txn) -> usize {
             Object::Stack(stack) => stack.revisions.iter().map(history::revision_bytes).sum(),
             Object::Cluster(_)
             | Object::Node(_)
+            | Object::Image(_)
             | Object::Volume(_)
             | Object::Task(_)
             | Object::Network(_)
-            | Object::Attachment(_) => 0,
+            | Object::Attachment(_)
+            | Object::Certificate(_)
+            | Object::Issuers(_) => 0,
         },
         Change::SecretSpec { spec, .. } => spec.data.expose().len(),
         Change::ConfigSpec { spec, .. } => spec.data.len(),

@@ -1,5 +1,6 @@
 //! What the member and its session tell each other about the node itself, bypassing the agent's task handling.
 
+use crate::certificates::Received;
 use crate::gossip_view::GossipView;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -24,16 +25,18 @@ pub struct SessionControl {
     pub(super) restart: watch::Sender<Restart>,
     pub(super) duplicate: watch::Sender<Option<SocketAddr>>,
     pub(super) clock_offset_ms: watch::Sender<i64>,
+    pub(super) certificates: Received,
     gossip: watch::Receiver<GossipView>,
 }
 
 impl SessionControl {
     /// The session's timeouts follow what `gossip` measures.
-    pub fn new(gossip: watch::Receiver<GossipView>) -> Self {
+    pub fn new(gossip: watch::Receiver<GossipView>, certificates: Received) -> Self {
         Self {
             restart: watch::Sender::new(Restart::NotRequested),
             duplicate: watch::Sender::new(None),
             clock_offset_ms: watch::Sender::new(0),
+            certificates,
             gossip,
         }
     }

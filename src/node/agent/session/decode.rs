@@ -16,6 +16,7 @@ pub(super) enum Heard {
     /// In answer to the heartbeat of this number.
     Lease(u64),
     RestartAck,
+    Certificates(pb::dispatch::Certificates),
     /// A heartbeat was acknowledged at this time by the leader's clock.
     LeaderTime(WallTime),
     /// Another daemon, at this address, holds the node's session.
@@ -63,6 +64,7 @@ fn understand(frame: &[u8], parts: &mut Option<pb::dispatch::Assignments>) -> Re
         Some(To::Sampling(sampling)) => Some(FromSession::Sampling(Sampling::from_wire(sampling).map_err(wrong)?)),
         Some(To::Failure(failure)) => return Err(failure.message),
         Some(To::Lease(lease)) => return Ok(Some(Heard::Lease(lease.sequence))),
+        Some(To::Certificates(changes)) => return Ok(Some(Heard::Certificates(changes))),
         Some(To::RestartAck(_)) => return Ok(Some(Heard::RestartAck)),
         Some(To::Duplicate(duplicate)) => {
             return Ok(Some(Heard::Duplicate(SocketAddr::from_wire(duplicate.original).map_err(wrong)?)));
