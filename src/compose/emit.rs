@@ -36,6 +36,7 @@ fn value(kind: &Kind, node: Node) -> Node {
         Kind::TextOrList(keys) => items(node, |node| prune(keys, node)),
         Kind::Ports => items(node, |node| prune(schema::PORT, node)),
         Kind::Volumes => items(node, |node| prune(schema::MOUNT, node)),
+        Kind::Tls => prune(schema::TLS_SECRETS, node),
         Kind::FileReferences => items(node, |node| prune(schema::FILE_REFERENCE, node)),
         Kind::Build => prune(schema::BUILD, node),
         Kind::Bytes if node.as_text() == Some("0") => Node::new(node.pos, Value::Null),

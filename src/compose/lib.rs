@@ -12,6 +12,7 @@
 
 mod accessors;
 mod budget;
+mod builds;
 mod container;
 mod context;
 mod depends;
@@ -40,6 +41,8 @@ mod project;
 mod read;
 mod report;
 mod resolve;
+mod routes;
+mod schedule;
 mod schema;
 mod service;
 mod shapes;
@@ -55,6 +58,8 @@ mod unused;
 mod value;
 mod words;
 
+pub use builds::{Build, BuildSecret, Dockerfile, SecretSource, ServiceBuild, is_remote_context};
+pub use container::image as image_name;
 pub use dotenv::{Variables, variables};
 pub use fields::Places;
 pub use report::{ComposeError, Note, Warning};
@@ -208,6 +213,7 @@ fn document(
         return None;
     }
     shorthand::expand(&mut root, report);
+    builds::settle(&mut root, &origins);
     profiles.check(&root, report);
     (!report.failed()).then_some((root, origins))
 }

@@ -141,6 +141,7 @@ fn value(kind: &Kind, how: Merge, mut base: Node, over: Node) -> Node {
         | Kind::Test
         | Kind::External
         | Kind::FileMode
+        | Kind::Tls
         | Kind::TextOr(_)
         | Kind::TextOrList(_)
         | Kind::Anything => over,

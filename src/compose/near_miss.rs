@@ -5,13 +5,14 @@ use super::report::closest;
 use super::schema::{Key, Standing};
 
 /// Our extensions, and where they belong.
-pub(crate) const HOMES: [(&str, &str); 13] = [
+pub(crate) const HOMES: [(&str, &str); 16] = [
     ("x-at-most-one", "under deploy"),
     ("x-autoscale", "under deploy"),
     ("x-backoff-max", "under deploy.restart_policy"),
     ("x-balance", "under deploy"),
     ("x-canary", "under deploy.update_config"),
     ("x-canary-promote-after", "under deploy.update_config"),
+    ("x-canary-weight", "under deploy.update_config"),
     ("x-liveness", "under deploy"),
     ("x-placement", "under deploy, or on a volume"),
     ("x-policy", "on a service or a network"),
@@ -19,6 +20,8 @@ pub(crate) const HOMES: [(&str, &str); 13] = [
     ("x-proxy-protocol", "on a port"),
     ("x-readiness", "under deploy"),
     ("x-replace-after", "under deploy"),
+    ("x-routes", "on a service"),
+    ("x-schedule", "under deploy"),
 ];
 
 /// Extensions of other tools that resemble a key of ours.

@@ -72,6 +72,7 @@ impl Normal<'_> {
             Kind::External => self.external(node, path),
             Kind::Build => self.build(node, path),
             Kind::FileMode => self.file_mode(node, path),
+            Kind::Tls => super::routes::normal_tls(self, node, path),
             Kind::Anything => Some(node),
         }
     }
@@ -316,7 +317,7 @@ impl Normal<'_> {
         self.value(&key.kind, node, path)
     }
 
-    fn unknown(keys: &[Key], name: &str) -> String {
+    pub(super) fn unknown(keys: &[Key], name: &str) -> String {
         let names = keys.iter().filter(|key| !matches!(key.standing, Standing::Refused(_))).map(|key| key.name);
         // A word of several, as `cpu` of `cpu_percent`, is no slip of the keyboard.
         let longer = names.clone().find(|known| known.strip_prefix(name).is_some_and(|rest| rest.starts_with('_')));

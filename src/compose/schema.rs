@@ -3,7 +3,10 @@
 //! Read by `normal` (checks and canonical form), `merge` (how two files combine) and `emit` (what is left out).
 //! Follows the Compose specification and, where that differs, what docker accepts in `docker stack`.
 
+mod build;
 mod objects;
+
+pub(crate) use build::BUILD;
 
 /// One key of a mapping.
 pub(crate) struct Key {
@@ -109,14 +112,17 @@ pub(crate) enum Kind {
     Ulimits,
     /// true, or the deprecated `{name: …}`.
     External,
-    /// A string (the context) or a mapping with more keys than we name.
+    /// A string (the context) or a mapping.
     Build,
     /// An octal number.
     FileMode,
+    /// A word, or the secrets of a certificate.
+    Tls,
     Anything,
 }
 
 use Kind::*;
+pub(crate) use objects::TLS_SECRETS;
 use objects::{CONFIG, NETWORK, SECRET, VOLUME};
 
 const fn merged(name: &'static str, kind: Kind, merge: Merge) -> Key {
@@ -164,7 +170,7 @@ pub(crate) static TOP: &[Key] = &[
 ];
 
 pub(crate) static SERVICE: &[Key] = &[
-    ignored("build", Build, "swarm does not build images; build and push the image, and name it with image:"),
+    key("build", Build),
     key("cap_add", Texts),
     key("cap_drop", Texts),
     key("cgroupns_mode", Text),
@@ -210,6 +216,8 @@ pub(crate) static SERVICE: &[Key] = &[
     key("network_mode", Text),
     key("networks", ServiceNetworks),
     objects::POLICY,
+    // Appending would leave an override file no way to change a host name.
+    merged("x-routes", List(&Object(objects::ROUTE)), Merge::Replace),
     refused("x-proxy-protocol", "set it on a port, in the long syntax"),
     refused("x-balance", "set it under deploy"),
     key("oom_score_adj", Int),
@@ -314,11 +322,13 @@ static DEPLOY: &[Key] = &[
     key("x-readiness", Object(PROBE)),
     key("x-liveness", Object(PROBE)),
     key("x-autoscale", Object(AUTOSCALE)),
+    kept("x-schedule", TextOr(SCHEDULE)),
     key("x-priority", Int),
     key("x-balance", Text),
     key("x-placement", Text),
     key("x-replace-after", Scalar),
     refused("x-policy", "set it on the service, not under deploy"),
+    refused("x-routes", "set it on the service, not under deploy"),
 ];
 
 /// Ours: a check that needs no tool in the image.
@@ -339,7 +349,11 @@ static AUTOSCALE: &[Key] = &[
     kept("requests_per_second", Count),
     kept("window", Duration),
     kept("scale_down_delay", Duration),
+    key("idle", Duration),
 ];
+
+static SCHEDULE: &[Key] =
+    &[kept("cron", Text), key("timezone", Text), key("overlap", Text), kept("catch_up", Anything)];
 
 static UPDATE: &[Key] = &[
     kept("parallelism", Count),
@@ -350,6 +364,7 @@ static UPDATE: &[Key] = &[
     key("order", Choice(&["start-first", "stop-first"])),
     key("x-canary", Count),
     key("x-canary-promote-after", Duration),
+    key("x-canary-weight", Count),
 ];
 
 static ROLLBACK: &[Key] = &[
@@ -361,6 +376,7 @@ static ROLLBACK: &[Key] = &[
     key("order", Choice(&["start-first", "stop-first"])),
     refused("x-canary", "a rollback has no canaries; set it in update_config"),
     refused("x-canary-promote-after", "a rollback has no canaries; set it in update_config"),
+    refused("x-canary-weight", "a rollback has no canaries; set it in update_config"),
 ];
 
 static RESOURCES: &[Key] = &[kept("limits", Object(LIMITS)), kept("reservations", Object(RESERVATIONS))];
@@ -477,15 +493,3 @@ pub(crate) static EXTERNAL: &[Key] = &[kept("name", Text)];
 
 /// A limit with two values.
 pub(crate) static ULIMIT: &[Key] = &[kept("soft", Int), kept("hard", Int)];
-
-/// The keys of `build` that are printed; all are ignored.
-pub(crate) static BUILD: &[Key] = &[
-    key("context", Text),
-    key("dockerfile", Text),
-    key("args", Pairs { nulls: true }),
-    key("labels", Pairs { nulls: false }),
-    key("cache_from", Texts),
-    key("extra_hosts", Hosts),
-    key("network", Text),
-    key("target", Text),
-];

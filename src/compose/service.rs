@@ -32,16 +32,21 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     let node = &entry.node;
     let deploy = node.get("deploy");
     let at = join(&path, "deploy");
-    let image = text(node, "image");
-    if image.is_empty() {
-        context.report.error(entry.pos, &path, "image is missing; swarm does not build images");
+    let mut image = text(node, "image");
+    if image.is_empty() && node.get("build").is_some() {
+        image = super::builds::default_image(context.stack, &entry.key);
+    } else if image.is_empty() {
+        context.report.error(entry.pos, &path, "image is missing; add image: or build:");
     }
     let mut labels = context.labels(deploy.and_then(|deploy| deploy.get("labels")));
-    labels.insert(LABEL_IMAGE.to_owned(), image);
+    labels.insert(LABEL_IMAGE.to_owned(), image.clone());
     let mode = mode(context, deploy, &at);
     let is_job = mode.is_job();
     let gpus = gpus::requests(context, node, &path);
     let mut container = container::container(context, node, &path);
+    if container.image.is_empty() {
+        container.image = image;
+    }
     container.host.devices.extend(gpus.devices);
     stateful::apply_placement(context, deploy, &at, &mut container.mounts);
     let mut resources = resources(context, node, &path);
@@ -87,6 +92,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
         endpoint: endpoint(context, node, &path),
         depends_on: depends::dependencies(context, node, &path),
         autoscale: deploy.and_then(|deploy| deploy.get("x-autoscale")).map(autoscale),
+        schedule: super::schedule::schedule(context, deploy, &at),
     };
     for key in ["update_config", "rollback_config"] {
         if let Some(node) = deploy.and_then(|deploy| deploy.get(key)).filter(|_| is_job) {
@@ -99,10 +105,11 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
             spec.rollback = None;
         }
     }
+    super::routes::add(context, node, &path, &mut spec.endpoint);
     let networks = networks::attachments(context, entry, &path);
     let secrets = file_uses(context, node, "secrets", &path);
     let configs = file_uses(context, node, "configs", &path);
-    StackService { spec, has_replicas: count(deploy, "replicas").is_some(), networks, secrets, configs }
+    StackService { spec, has_replicas: count(deploy, "replicas").is_some(), networks, secrets, configs, build: None }
 }
 
 /// `true`, or for how long a task may go on without word of the managers.
@@ -356,6 +363,7 @@ fn update(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Option<Up
         },
         canary,
         canary_promote_after,
+        canary_weight: count(Some(node), "x-canary-weight").map_or(0, |percent| percent.try_into().unwrap_or(u32::MAX)),
     })
 }
 
@@ -367,6 +375,7 @@ fn endpoint(context: &mut Context<'_>, node: &Node, path: &str) -> EndpointSpec 
         ports: ports(node),
         balance: word(context, of_deploy("x-balance"), &join(path, "deploy.x-balance"), &Balance::NAMES),
         policy: super::policy::policy(context, node, path),
+        routes: Vec::new(),
     }
 }
 
@@ -398,6 +407,7 @@ fn autoscale(node: &Node) -> Autoscale {
         requests_per_second: small("requests_per_second"),
         window: duration(Some(node), "window").unwrap_or(AUTOSCALE_WINDOW_DEFAULT),
         scale_down_delay: duration(Some(node), "scale_down_delay").unwrap_or(AUTOSCALE_DELAY_DEFAULT),
+        idle: duration(Some(node), "idle").unwrap_or_default(),
     }
 }
 

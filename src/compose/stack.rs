@@ -4,6 +4,7 @@
 //! Built once by `load`. The caller makes or finds the objects, then turns each service into a
 //! [`ServiceSpec`] with [`StackService::resolve`].
 
+use super::builds::{self, ServiceBuild};
 use super::context::Context;
 use super::interpolate::join;
 use super::origin::Origins;
@@ -14,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use swarm_core::model::{
     CONFIG_BYTES_MAX, ConfigReference, ConfigSpec, FileTarget, IpamSubnet, NetworkDriver, NetworkSpec, NetworkTarget,
-    SECRET_BYTES_MAX, SecretReference, SecretSpec, ServiceSpec,
+    RouteTls, SECRET_BYTES_MAX, SecretReference, SecretSpec, ServiceSpec, TlsSecrets,
 };
 use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, spec};
 
@@ -41,13 +42,15 @@ pub struct Stack {
 /// A service whose networks, secrets and configs are known by name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StackService {
-    /// Complete but for `task.networks`, `task.container.secrets` and `.configs`, which are empty.
+    /// Complete but for `task.networks`, `task.container.secrets` and `.configs`, which are empty, and the IDs of the
+    /// routes' secrets.
     pub spec: ServiceSpec,
     /// The files give a replica count. Without one, a service that exists keeps the count that it has.
     pub has_replicas: bool,
     pub networks: Vec<Attachment>,
     pub secrets: Vec<FileUse>,
     pub configs: Vec<FileUse>,
+    pub build: Option<ServiceBuild>,
 }
 
 /// A network of a service.
@@ -119,6 +122,12 @@ impl StackService {
                 version: 0,
             });
         }
+        for route in &mut spec.endpoint.routes {
+            let RouteTls::Secrets(TlsSecrets { certificate, key }) = &mut route.tls else { continue };
+            for secret in [certificate, key] {
+                secret.id = lookup.secret(&secret.name).ok_or_else(|| unknown("secret", &secret.name))?;
+            }
+        }
         Ok(spec)
     }
 }
@@ -169,6 +178,7 @@ pub(crate) fn build(
     networks::link(&mut context, &mut services);
     let dropped = depends::break_cycles(root, context.report);
     for (entry, service) in declared.iter().zip(&mut services) {
+        service.build = builds::read(&mut context, entry, origins);
         let Some(dropped) = dropped.get(&entry.key) else { continue };
         let dropped: BTreeSet<String> = dropped.iter().map(|key| format!("{name}_{key}")).collect();
         service.spec.depends_on.retain(|dependency| !dropped.contains(&dependency.service));
@@ -298,7 +308,12 @@ fn auxiliary(context: &mut Context<'_>, item: &Node, path: &str) -> BTreeMap<Str
 
 fn contents(context: &mut Context<'_>, stack: &mut Stack, origins: &Origins, files: &dyn Files) {
     let root = context.root;
+    let of_builds = builds::secret_keys(root);
     for entry in root.get("secrets").map_or(&[][..], Node::entries) {
+        // A secret that only builds use stays on the client.
+        if of_builds.contains(entry.key.as_str()) && !context.used_secrets.contains(&entry.key) {
+            continue;
+        }
         let name = context.full_name("secrets", &entry.key);
         if external(&entry.node) {
             if context.used_secrets.contains(&entry.key) {

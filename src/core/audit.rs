@@ -1,6 +1,7 @@
 //! Named invariants over a view: what must hold whatever happened. Used by tests, the simulator and for
 //! finding out what is wrong in a cluster. It repeats no decision: it looks only at results.
 
+mod routes;
 mod updates;
 
 use crate::model::*;
@@ -30,6 +31,7 @@ type Check = fn(&View, &mut Vec<String>);
 const ALWAYS: &[(&str, Check)] = &[
     ("an address has one holder", one_holder_per_address),
     ("a published port belongs to one service", one_service_per_port),
+    ("a host name belongs to one stack, and ports 80 and 443 to the proxy", routes::one_owner_per_host),
     ("subnets do not overlap and tunnel ids are unique", networks_apart),
     ("a node is not given more than it has", nothing_overcommitted),
     ("a unit of a named resource is held once", named_resources_held_once),
@@ -263,7 +265,14 @@ fn one_running_per_slot(view: &View, found: &mut Vec<String>) {
             // Of a paused update both tasks may have to leave their nodes, one after the other.
             // A move that has just come up counts too: the task it replaces stops with the leader's next decision.
             let moving = usize::from(tasks.iter().any(|task| takes_over(task, &tasks)));
-            let wanted = tasks.iter().filter(|task| task.desired == TaskState::Running).count();
+            // Runs of a scheduled job may overlap.
+            let running = || tasks.iter().filter(|task| task.desired == TaskState::Running);
+            let with = |one: &Task| {
+                running()
+                    .filter(|task| service.spec.schedule.is_none() || task.job_iteration == one.job_iteration)
+                    .count()
+            };
+            let wanted = running().map(|task| with(task)).max().unwrap_or(0);
             if wanted > most + moving {
                 found.push(format!("service {} slot {slot}: {wanted} tasks", service.spec.name));
             }
@@ -367,7 +376,7 @@ fn placed_where_allowed(view: &View, found: &mut Vec<String>) {
 }
 
 fn no_slot_too_many(view: &View, found: &mut Vec<String>) {
-    for service in view.services().filter(|service| !service.removing) {
+    for service in view.services().filter(|service| !service.removing && service.runs.active.len() <= 1) {
         let (most, done) = match service.spec.mode {
             ServiceMode::Replicated { .. } => (service.wanted_replicas().unwrap_or_default(), 0),
             ServiceMode::ReplicatedJob { total_completions, .. } => {
@@ -429,8 +438,8 @@ fn jobs_run_once(view: &View, found: &mut Vec<String>) {
         let done = completed(view, service);
         for (slot, tasks) in slots(view, service) {
             for task in tasks {
-                let earlier = task.job_iteration != Some(job.iteration);
-                if earlier || done.contains(&slot) {
+                let earlier = !service.is_active_iteration(task.job_iteration);
+                if earlier || task.job_iteration == Some(job.iteration) && done.contains(&slot) {
                     found.push(format!("task {} of slot {} of service {}", task.id, slot.0, service.spec.name));
                 }
             }

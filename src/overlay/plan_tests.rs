@@ -44,6 +44,7 @@ fn endpoint(node: NodeId, host: u8, networks: &[u8], receives: bool) -> FabricEn
         host_ports: Vec::new(),
         hostname: String::new(),
         stopping: false,
+        spec_version: 0,
     }
 }
 
@@ -72,6 +73,7 @@ fn state() -> FabricState {
         balance: Default::default(),
         policy: None,
         stack: String::new(),
+        routing: Default::default(),
     };
     s.services.insert(ServiceId(1), web);
     s.endpoints.insert(TaskId(1), endpoint(ME, 5, &[1, 9], true));
@@ -233,4 +235,18 @@ fn a_flow_of_udp_to_a_host_mode_port_follows_the_port_to_its_task() {
     assert!(ends(None, Some(20), asked), "the port came");
     assert!(ends(Some(20), Some(21), at(20)) && !ends(Some(20), Some(21), at(21)), "another task has it");
     assert!(ends(Some(20), None, at(20)) && !ends(Some(20), None, asked), "it was taken back");
+}
+
+#[test]
+fn a_route_builds_the_ingress_network_and_opens_only_its_own_tasks_to_the_proxy() {
+    let mut state = state();
+    state.endpoints.remove(&TaskId(1));
+    state.endpoints.insert(TaskId(5), FabricEndpoint { service: ServiceId(2), ..endpoint(OTHER, 40, &[9], true) });
+    state.services[&ServiceId(1)].ports.clear();
+    let plan = |state: &FabricState| Plan::default().next(&Catalog::of(state), ME, [].iter());
+    assert!(plan(&state).networks.is_empty());
+    state.services[&ServiceId(1)].routing.routes = vec![swarm_core::model::Route::new("shop.example", 80)];
+    let share = whole(&state, &plan(&state), 9);
+    assert_eq!(share.proxied, [attachment(9, 6).addr, attachment(9, 7).addr].into());
+    assert_eq!(share.proxy_source, Some(End([248, 0, 0, 1].into())));
 }

@@ -273,6 +273,7 @@ fn autoscale(rng: &mut StdRng, spec: &mut ServiceSpec) {
         requests_per_second,
         window: seconds(rng, &[15, 20]),
         scale_down_delay: seconds(rng, &[0, 20, 30]),
+        idle: Duration::ZERO,
     });
 }
 
@@ -377,6 +378,7 @@ fn update_config(rng: &mut StdRng) -> UpdateConfig {
         order: some(rng, &[UpdateOrder::StopFirst, UpdateOrder::StartFirst]).unwrap_or_default(),
         canary: some(rng, &[0, 0, 0, 1, 2]).unwrap_or(0),
         canary_promote_after: some(rng, &[None, Some(2)]).flatten().map(Duration::from_secs),
+        canary_weight: 0,
     }
 }
 
@@ -424,7 +426,7 @@ fn endpoint(rng: &mut StdRng) -> EndpointSpec {
             ..PortConfig::default()
         })
         .collect();
-    EndpointSpec { mode: EndpointMode::Vip, ports, balance: Default::default(), policy: None }
+    EndpointSpec { mode: EndpointMode::Vip, ports, ..EndpointSpec::default() }
 }
 
 fn references(rng: &mut StdRng, view: &View, container: &mut ContainerSpec) {

@@ -11,7 +11,7 @@ use cli::commands::image::{self, ImageCommand, TopImageCommand};
 use cli::commands::system::{self, SystemCommand};
 use cli::commands::unsupported::Unserved;
 use cli::commands::{
-    content, events, info, inspect, login, network, node, service, stack, task, token, version, volume,
+    content, events, info, inspect, login, network, node, route, service, stack, task, token, version, volume,
 };
 use cli::error::Result;
 
@@ -34,6 +34,9 @@ pub enum Command {
     /// Inspect tasks, show their logs and run commands in them
     #[command(subcommand)]
     Task(task::TaskCommand),
+    /// Manage HTTP routes and their certificates
+    #[command(subcommand)]
+    Route(route::RouteCommand),
     /// Manage networks
     #[command(subcommand)]
     Network(network::NetworkCommand),
@@ -124,6 +127,7 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
         Command::Service(command) => service::run(context, command).await,
         Command::Stack(command) => stack::run(context, command).await,
         Command::Task(command) => task::run(context, command).await,
+        Command::Route(command) => route::run(context, command).await,
         Command::Network(command) => network::run(context, command).await,
         Command::Secret(command) => content::secret(context, command).await,
         Command::Config(command) => content::config(context, command).await,

@@ -120,6 +120,7 @@ fn service_to_wire((id, service): (&ServiceId, &FabricService)) -> pb::FabricSer
         balance: unless_default(&service.balance),
         policy: service.policy.to_wire(),
         stack: service.stack.clone(),
+        routing: unless_default(&service.routing),
     }
 }
 
@@ -133,6 +134,7 @@ fn service_from_wire(pb: pb::FabricService) -> Result<(ServiceId, FabricService)
         balance: or_default(pb.balance)?,
         policy: Wire::from_wire(pb.policy)?,
         stack: pb.stack,
+        routing: or_default(pb.routing)?,
     };
     Ok((Wire::from_wire(pb.id)?, service))
 }
@@ -148,6 +150,7 @@ fn endpoint_to_wire((id, endpoint): (&TaskId, &FabricEndpoint)) -> pb::FabricEnd
         host_ports: endpoint.host_ports.to_wire(),
         hostname: endpoint.hostname.clone(),
         stopping: endpoint.stopping,
+        spec_version: endpoint.spec_version,
     }
 }
 
@@ -161,6 +164,7 @@ fn endpoint_from_wire(pb: pb::FabricEndpoint) -> Result<(TaskId, FabricEndpoint)
         host_ports: Wire::from_wire(pb.host_ports)?,
         hostname: pb.hostname,
         stopping: pb.stopping,
+        spec_version: pb.spec_version,
     };
     Ok((Wire::from_wire(pb.task)?, endpoint))
 }

@@ -172,6 +172,8 @@ struct Begun {
     before: StackRevision,
     /// Contents were written that did not fit beside the rest.
     is_written: bool,
+    /// The store refused an earlier attempt.
+    was_refused: bool,
 }
 
 impl Begun {
@@ -210,8 +212,13 @@ async fn attempt(
             Err(error @ SubmitError::Conflict(Conflict::Refused(Refusal::Forbidden(_) | Refusal::NotNow(_)))) => {
                 return Err(error.into());
             }
+            // What is in the way is hidden from this caller, as another stack's host name is from a stack's token.
+            Err(error @ SubmitError::Conflict(Conflict::Refused(_))) if begun.was_refused => return Err(error.into()),
             // The next decision finds what is in the way, and words it.
-            Err(SubmitError::Conflict(_)) => return Ok(None),
+            Err(SubmitError::Conflict(conflict)) => {
+                begun.was_refused = matches!(conflict, Conflict::Refused(_));
+                return Ok(None);
+            }
             Err(error) => return Err(error.into()),
         }
     }

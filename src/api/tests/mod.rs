@@ -22,6 +22,7 @@ mod networks;
 mod recorded;
 mod reference;
 mod roundtrip;
+mod routes;
 mod stacks;
 mod standalone;
 mod streams;

@@ -241,6 +241,7 @@ fn update() -> impl Strategy<Value = UpdateConfig> {
             order,
             canary: 0,
             canary_promote_after: None,
+            canary_weight: 0,
         },
     )
 }
@@ -309,6 +310,7 @@ fn extended(spec: impl Strategy<Value = ServiceSpec>) -> impl Strategy<Value = S
             requests_per_second: cpu,
             window,
             scale_down_delay,
+            idle: Duration::ZERO,
         }
     });
     let canary = (1u64..9, proptest::option::of((1u64..1 << 40).prop_map(Duration::from_nanos)));
@@ -427,6 +429,7 @@ fn spec() -> impl Strategy<Value = ServiceSpec> {
     let endpoint = (endpoint_mode, proptest::collection::vec(port(), 0..3)).prop_map(|(mode, ports)| EndpointSpec {
         mode,
         balance: Balance::NAMES[ports.len()].1,
+        routes: Vec::new(),
         policy: [
             None,
             Some(Policy::default()),
@@ -453,6 +456,7 @@ fn spec() -> impl Strategy<Value = ServiceSpec> {
             endpoint,
             depends_on: Vec::new(),
             autoscale: None,
+            schedule: None,
         },
     )
 }

@@ -4,6 +4,7 @@
 
 use crate::commands::common::image_name;
 use crate::commands::policy;
+use crate::commands::service::routes;
 use crate::json::text;
 use crate::units::{binary_size, ellipsis, go_duration};
 use serde_json::{Map, Value};
@@ -16,7 +17,9 @@ const IMPLIED: [&str; 6] = ["TaskTemplate", "ContainerSpec", "Mode", "Replicated
 /// What there is beyond the API: absent when nothing of it is given.
 const EXTENSION: &str = "Swarm";
 /// Fields in nanoseconds.
-const DURATIONS: [&str; 17] = [
+const DURATIONS: [&str; 19] = [
+    "CatchUp",
+    "Idle",
     "Delay",
     "Monitor",
     "Window",
@@ -61,6 +64,9 @@ fn walk(path: &mut Vec<String>, before: &Value, after: &Value, whole: bool, out:
     // In full: a part of a rule says nothing, and no rules are not the same as no policy.
     if path.ends_with(&[EXTENSION.to_owned(), "Policy".to_owned()]) {
         return out.push(format!("allow {} -> {}", policy::in_words(before), policy::in_words(after)));
+    }
+    if path.ends_with(&[EXTENSION.to_owned(), "Routes".to_owned()]) {
+        return out.push(routes::difference(before, after));
     }
     let is_extension = path.last().is_some_and(|key| key == EXTENSION);
     let fields = |value: &Value| match value {

@@ -25,6 +25,17 @@ const ALLOWED: &[Key] = &[Key { merge: Merge::Replace, ..kept("allow", List(&Obj
 
 const RULE: &[Key] = &[kept("from", Texts), kept("to", Texts), kept("ports", Scalars)];
 
+/// One item of a service's `x-routes`.
+pub(super) static ROUTE: &[Key] = &[
+    key("host", Text),
+    key("path", Text),
+    kept("port", Count),
+    key("protocol", Choice(&["http", "h2c"])),
+    key("tls", Tls),
+];
+
+pub(crate) static TLS_SECRETS: &[Key] = &[key("certificate", Text), key("key", Text)];
+
 static IPAM: &[Key] = &[
     ignored("driver", Text, "ignored; subnets are allocated by the cluster"),
     merged("config", List(&Object(SUBNET)), Merge::Replace),

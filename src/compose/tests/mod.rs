@@ -1,5 +1,6 @@
 //! Tests of the compose module as its callers see it: text in, stacks, canonical text and messages out.
 
+mod build;
 mod canonical;
 mod docker;
 mod extends;
@@ -16,6 +17,7 @@ mod parsing;
 mod profiles;
 mod properties;
 mod reference;
+mod routes;
 mod saved;
 mod specs;
 

@@ -19,7 +19,11 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "[Readiness probe](services.md#health-checks-and-probes): a task gets no traffic while it fails.",
     ),
     ("deploy.x-liveness", "[Liveness probe](services.md#health-checks-and-probes): a task that fails it is replaced."),
-    ("deploy.x-autoscale", "[Scales](services.md#autoscaling) the replicas by CPU, memory or connection rate."),
+    (
+        "deploy.x-autoscale",
+        "[Scales](services.md#autoscaling) the replicas by CPU, memory or request rate, down to zero.",
+    ),
+    ("deploy.x-schedule", "Runs a job on a [schedule](jobs.md#schedules): a cron expression, or a mapping."),
     ("deploy.x-at-most-one", "`true` or a lease duration: [never runs two copies](services.md#at-most-one-task)."),
     (
         "deploy.x-priority",
@@ -44,6 +48,11 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "Updates this many [canary tasks](updates.md#canaries), then waits for promotion.",
     ),
     ("deploy.update_config.x-canary-promote-after", "Promotes the canaries once they have been up for this duration."),
+    (
+        "deploy.update_config.x-canary-weight",
+        "The percentage of [routed requests](routes.md#canaries) that the canaries get.",
+    ),
+    ("x-routes", "[HTTP routes](routes.md): the host names and paths at which every node serves the service."),
     ("ports[].x-proxy-protocol", "`true`: sends the client's address in a [PROXY header](networks.md#proxy-protocol)."),
     ("x-policy", "[Network policy](networks.md#policies): which connections the service accepts."),
     ("<network>.x-policy", "[Network policy](networks.md#policies) for every service on the network."),
@@ -56,7 +65,8 @@ const RESTRICTED: &[(&str, &str)] = &[
     ("network_mode", "Only `bridge`, `default`, `host`, `none` and `service:NAME`."),
     ("ipc", "Not `service:NAME` or `container:NAME`."),
     ("pid", "Not `service:NAME` or `container:NAME`."),
-    ("pull_policy", "Not `build`, `daily`, `weekly` or `every_*`."),
+    ("pull_policy", "Not `daily`, `weekly` or `every_*`. `build` [builds](building.md) at every deploy."),
+    ("build.additional_contexts", "Not `service:NAME`."),
     ("security_opt", "[Seccomp and AppArmor profiles](security.md#container-isolation), but no SELinux labels."),
     ("logging.driver", "Only `json-file`, `local` and `none`."),
     ("volumes[].type", "Only `volume`, `bind` and `tmpfs`."),
@@ -87,6 +97,8 @@ fn nested(kind: &Kind) -> Option<(String, &'static [Key])> {
         Kind::Ports => ("[]", schema::PORT),
         Kind::Volumes => ("[]", schema::MOUNT),
         Kind::FileReferences => ("[]", schema::FILE_REFERENCE),
+        Kind::Tls => ("", schema::TLS_SECRETS),
+        Kind::Build => ("", schema::BUILD),
         Kind::External => ("", schema::EXTERNAL),
         Kind::Text
         | Kind::TextOrNull
@@ -107,7 +119,6 @@ fn nested(kind: &Kind) -> Option<(String, &'static [Key])> {
         | Kind::Pairs { .. }
         | Kind::Options
         | Kind::Hosts
-        | Kind::Build
         | Kind::FileMode
         | Kind::Anything => return None,
     };

@@ -269,3 +269,27 @@ fn two_scopes_together_allow_what_both_do() {
     let txn = control::remove_service(&world.view(), ServiceId(SHOP), NOW).unwrap();
     assert!(check(&world.view(), &read_only, &txn).unwrap_err().0.starts_with("read-only token"));
 }
+
+#[test]
+fn a_route_may_use_own_and_given_secrets_and_a_given_key_cannot_be_mounted() {
+    let mut world = World::new();
+    let cluster = Cluster { feature_level: 2, ..(**world.view().cluster().unwrap()).clone() };
+    world
+        .apply(Txn { changes: vec![Change::Replace(crate::store::Object::Cluster(cluster.into()))], ..Txn::default() });
+    let routed = |host: &str, id| {
+        let pem = RouteSecret { id: SecretId(id), name: String::new() };
+        let tls = RouteTls::Secrets(TlsSecrets { certificate: pem.clone(), key: pem });
+        let mut spec = service(&format!("shop_{host}"), "shop");
+        spec.endpoint.routes = vec![Route { tls, ..Route::new(host, 80) }];
+        spec
+    };
+    let shop = scope(&["shop"]);
+    assert_eq!(world.wish(&shop, routed("a", SHOP)), Ok(()));
+    assert!(world.wish(&shop, routed("a", BLOG)).unwrap_err().contains("secret blogx2"));
+    assert!(world.wish(&shop, routed("a", SHARED)).is_err());
+    world.write(|view| control::create_service(view, routed("b", SHARED), ServiceId(40), NOW));
+    assert_eq!(world.wish(&shop, routed("a", SHARED)), Ok(()));
+    let mut reader = service("shop_reader", "shop");
+    reader.task.container.secrets = vec![secret(SHARED)];
+    assert!(world.wish(&shop, reader).unwrap_err().contains("the content of secret"));
+}

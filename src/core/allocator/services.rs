@@ -35,7 +35,7 @@ pub fn allocate_services(view: &View, books: &Books, limit: usize) -> Vec<Change
 }
 
 /// The network of published ports is among them when the service publishes there.
-pub(super) fn publishes_on_ingress(service: &Service) -> bool {
+fn publishes_on_ingress(service: &Service) -> bool {
     service.spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Ingress)
 }
 

@@ -2,7 +2,7 @@
 
 use super::books::Books;
 use super::pool::{Draw, has_addresses};
-use super::services::{obstacle, publishes_on_ingress};
+use super::services::obstacle;
 use crate::dependency::Gates;
 use crate::dependency::network::Lenders;
 use crate::model::{Attachment, NetworkTarget, Service, Task, TaskAttachment};
@@ -79,7 +79,7 @@ fn serve(view: &View, service: &Service, task: &Task, pools: &mut Draw) -> Resul
             wanted.push(target.clone());
         }
     }
-    if publishes_on_ingress(service) {
+    if service.spec.endpoint.uses_ingress() {
         let ingress = view.ingress_network().ok_or("there is no ingress network to publish ports on")?.id;
         if !wanted.iter().any(|other| other.target == ingress) {
             wanted.push(NetworkTarget::on(ingress));

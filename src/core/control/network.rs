@@ -181,9 +181,7 @@ pub fn remove_network(view: &View, id: NetworkId, now: WallTime) -> Result<Txn, 
         )));
     }
     if network.spec.ingress {
-        let publishes = |service: &&Arc<Service>| {
-            !service.removing && service.spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Ingress)
-        };
+        let publishes = |service: &&Arc<Service>| !service.removing && service.spec.endpoint.uses_ingress();
         if let Some(service) = view.services().find(publishes) {
             let service = &service.spec.name;
             return Err(Refusal::NotNow(format!(

@@ -3,6 +3,7 @@
 use super::references::fill_contents;
 use super::{Refusal, check_version, txn};
 use crate::model::*;
+use crate::schedule::{self, Calendar};
 use crate::spec::invalid;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View, fits};
 use crate::{ServiceId, Stamp, WallTime};
@@ -18,8 +19,10 @@ fn exists(name: &str) -> Refusal {
 
 /// Makes a service. The store refuses the transaction when the name was taken meanwhile.
 pub fn create_service(view: &View, mut spec: ServiceSpec, id: ServiceId, now: WallTime) -> Result<Txn, Refusal> {
+    crate::image::pin(view, &mut spec, None)?;
     fill_contents(view, &mut spec.task, None);
     log_limits(&spec)?;
+    calendar(&spec)?;
     fits::service(view, &spec, id)?;
     super::reach::buildable(view, &spec)?;
     if view.service_by_name(&spec.name).is_some() {
@@ -37,6 +40,11 @@ fn log_limits(spec: &ServiceSpec) -> Result<(), Refusal> {
         Ok(_) => Ok(()),
         Err(words) => invalid(format!("TaskTemplate.LogDriver.Options.{words}")),
     }
+}
+
+/// Not a rule of the store: managers of different releases may know different time zones.
+fn calendar(spec: &ServiceSpec) -> Result<(), Refusal> {
+    spec.schedule.iter().try_for_each(Calendar::check).or_else(|error| invalid(format!("Swarm.Schedule: {error}")))
 }
 
 pub(super) fn find(view: &View, id: ServiceId, version: u64) -> Result<&Arc<Service>, Refusal> {
@@ -74,12 +82,14 @@ pub fn update_service(
     if std::mem::discriminant(&spec.mode) != std::mem::discriminant(&old.spec.mode) {
         return Err(Refusal::Unsupported("Mode: service mode change is not allowed"));
     }
+    crate::image::pin(view, &mut spec, Some(&old.spec))?;
     let contents_held = fill_contents(view, &mut spec.task, Some(old));
     let canaries = spec.update.as_ref().map_or(0, |update| update.canary);
     // Canaries are told by the version of their tasks, also when only the ports change.
     let task_changed = spec.task != old.spec.task
         || canaries > 0
-            && (spec.endpoint.mode, &spec.endpoint.ports) != (old.spec.endpoint.mode, &old.spec.endpoint.ports);
+            && (spec.endpoint.mode, &spec.endpoint.ports) != (old.spec.endpoint.mode, &old.spec.endpoint.ports)
+        || canaries > 0 && joins_ingress(old, &spec);
     let held = old.canaries().is_some();
     if held && !task_changed && canaries == 0 {
         keep_canary(&old.spec, &mut spec);
@@ -87,15 +97,15 @@ pub fn update_service(
     if spec.task.log_driver != old.spec.task.log_driver {
         log_limits(&spec)?;
     }
+    if spec.schedule != old.spec.schedule {
+        calendar(&spec)?;
+    }
     fits::service(view, &spec, id)?;
     super::reach::buildable(view, &spec)?;
     // A job runs again only when what it runs changes (as `--force` does).
-    let job = old.job.map(|job| match task_changed {
-        true => JobStatus { iteration: job.iteration + 1, last_execution: now },
-        false => job,
-    });
+    let (job, runs) = schedule::respecified(view, old, &spec, task_changed, now);
     let spec_version = if task_changed { view.fresh_spec_version(old) } else { old.spec_version };
-    let mut new = Service { job, held: contents_held, ..(**old).clone() };
+    let mut new = Service { job, runs, held: contents_held, ..(**old).clone() };
     (new.previous_spec, new.previous_spec_version) = before(old, &spec, task_changed);
     new.update_status = match under_way(old).filter(|_| !task_changed) {
         Some(status) => Some(gone_on(status, now)),
@@ -103,6 +113,10 @@ pub fn update_service(
         // Without canaries the leader begins it, when there is anything to replace.
         None => (canaries > 0 && task_changed).then(|| UpdateStatus::begun(spec_version, now)),
     };
+    if spec.task.container.image != old.spec.task.container.image {
+        // If the caller is a stack token, `access::mark_images` marks it again.
+        new.token_images.retain(|image| *image != spec.task.container.image);
+    }
     if held && !task_changed {
         new.scaled = old.scaled_under(&spec);
         new.spec = Arc::new(spec);
@@ -112,6 +126,11 @@ pub fn update_service(
     new.spec_version = spec_version;
     bound_history(&mut new);
     Ok(replace(old, new, now))
+}
+
+/// Whether tasks are replaced for `spec`'s routes. One without networks is on the ingress network already.
+fn joins_ingress(old: &Service, spec: &ServiceSpec) -> bool {
+    spec.endpoint.uses_ingress() && !old.spec.endpoint.uses_ingress() && !spec.task.networks.is_empty()
 }
 
 /// The update to the present spec, as long as it is not over.
@@ -168,6 +187,7 @@ fn keep_canary(old: &ServiceSpec, new: &mut ServiceSpec) {
         let update = new.update.get_or_insert_default();
         update.canary = old.canary;
         update.canary_promote_after = old.canary_promote_after;
+        update.canary_weight = if new.endpoint.routes.is_empty() { 0 } else { old.canary_weight };
     }
 }
 

@@ -39,6 +39,7 @@ fn service(name: &str, mode: EndpointMode, vips: &[(NetworkId, &str)], alias: &s
         balance: Default::default(),
         policy: None,
         stack: String::new(),
+        routing: Default::default(),
     }
 }
 
@@ -60,6 +61,7 @@ fn task(service: u128, name: &str, receives: bool, at: &[(NetworkId, &str)]) -> 
         host_ports: Vec::new(),
         hostname: String::new(),
         stopping: false,
+        spec_version: 0,
     }
 }
 

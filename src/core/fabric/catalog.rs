@@ -138,6 +138,7 @@ mod tests {
             host_ports: Vec::new(),
             hostname: String::new(),
             stopping: false,
+            spec_version: 0,
         };
         FabricState {
             endpoints: (0..).map(TaskId).zip(endpoints.iter().map(endpoint)).collect(),

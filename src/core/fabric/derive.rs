@@ -1,7 +1,7 @@
 //! From committed state to what one node's network must look like.
 
-use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState};
-use crate::model::{Attachment, Node, NodeState, PublishMode, Service, Task, TaskState, stack_of};
+use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, Routing};
+use crate::model::{Attachment, Node, NodeState, PublishMode, Service, ServiceSpec, Task, TaskState, stack_of};
 use crate::store::View;
 use crate::template::task::fill_hostname;
 use crate::{NetworkId, NodeId, ServiceId};
@@ -83,8 +83,9 @@ pub(super) fn visible_service(service: &Service, on: &impl Fn(NetworkId) -> bool
     let vips: Vec<_> = service.endpoint.vips.iter().filter(|vip| on(vip.network)).copied().collect();
     let ports = service.endpoint.ports.clone();
     // A policy holds for its tasks also on a network that the service has left and they have not yet.
-    (service.spec.endpoint.policy.is_some() || !aliases.is_empty() || !vips.is_empty() || !ports.is_empty()).then(
-        || FabricService {
+    let has_policy = service.spec.endpoint.policy.is_some();
+    (has_policy || is_routed(service) || !aliases.is_empty() || !vips.is_empty() || !ports.is_empty()).then(|| {
+        FabricService {
             name: service.spec.name.clone(),
             mode: service.endpoint.spec.mode,
             vips,
@@ -93,13 +94,20 @@ pub(super) fn visible_service(service: &Service, on: &impl Fn(NetworkId) -> bool
             balance: service.spec.endpoint.balance,
             policy: service.spec.endpoint.policy.clone(),
             stack: stack_of(&service.spec.labels).unwrap_or_default().to_owned(),
-        },
-    )
+            routing: Routing::of(service),
+        }
+    })
 }
 
 /// Other nodes reach it on the network of published ports.
 pub(super) fn publishes(service: &Service) -> bool {
-    service.endpoint.ports.iter().any(|port| port.mode == PublishMode::Ingress)
+    is_routed(service) || service.endpoint.ports.iter().any(|port| port.mode == PublishMode::Ingress)
+}
+
+/// It has routes, or had them before its last update: requests that are in progress then can finish.
+pub(super) fn is_routed(service: &Service) -> bool {
+    let has_routes = |spec: &ServiceSpec| !spec.endpoint.routes.is_empty();
+    has_routes(&service.spec) || service.previous_spec.as_deref().is_some_and(has_routes)
 }
 
 /// Whoever lets this read more of other objects adds it to `follow`.
@@ -139,6 +147,7 @@ pub(super) fn visible_endpoint(
         host_ports: task.host_ports.clone(),
         hostname: hostname.flatten().unwrap_or_default(),
         stopping: !task.is_wanted(),
+        spec_version: view.service(task.service).filter(|service| is_routed(service)).map_or(0, |_| task.spec_version),
     })
 }
 
@@ -161,11 +170,12 @@ pub(super) fn visible_container(
         host_ports: Vec::new(),
         hostname: String::new(),
         stopping: false,
+        spec_version: 0,
     })
 }
 
 /// New connections go to what is up, is meant to run, and is not on a node that is down.
-pub(super) fn receives(view: &View, task: &Task) -> bool {
+pub(crate) fn receives(view: &View, task: &Task) -> bool {
     let there = task.node.is_some_and(|node| !view.is_node_lost(node));
     task.is_up() && task.desired == TaskState::Running && there
 }

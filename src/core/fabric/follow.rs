@@ -4,9 +4,11 @@
 //! node itself comes to another network.
 
 use super::delta::part;
-use super::derive::{derive, networks, peers, publishes, visible_container, visible_endpoint, visible_service};
+use super::derive::{
+    derive, is_routed, networks, peers, publishes, visible_container, visible_endpoint, visible_service,
+};
 use super::{FabricDelta, FabricState, diff};
-use crate::model::{Attachment, Task};
+use crate::model::{Attachment, Service, Task};
 use crate::store::{Changed, Delta, View};
 use crate::{NetworkId, NodeId};
 use imbl::OrdMap;
@@ -34,9 +36,9 @@ pub fn follow(state: &mut FabricState, delta: &Delta, view: &View, me: NodeId) -
         put(services, id, visible, (&mut told.services, &mut told.removed_services));
     }
     // A service that begins to publish, or ends to, is reached on the network of published ports, or is not.
-    let other_ports = delta.services.iter().filter(|service| {
-        service.old.as_deref().is_some_and(publishes) != service.new.as_deref().is_some_and(publishes)
-    });
+    let reach = |service: Option<&Service>| (service.is_some_and(publishes), service.is_some_and(is_routed));
+    let other_ports =
+        delta.services.iter().filter(|service| reach(service.old.as_deref()) != reach(service.new.as_deref()));
     let other_ports = other_ports.filter_map(|service| service.both().next()).map(|service| service.id);
     let of_services = other_ports.flat_map(|service| view.tasks_of_service(service));
     // Nothing is reached on a node that is down or gone.

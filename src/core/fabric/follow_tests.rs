@@ -17,7 +17,7 @@ const INGRESS: u8 = 1;
 enum Op {
     Node { id: u8, key: u8, is_down: bool },
     Network { id: u8, overlay_id: u32 },
-    Service { id: u8, on: u8, publishes: bool },
+    Service { id: u8, on: u8, publishes: bool, routed: bool },
     Task { id: u8, service: u8, node: u8, on: Vec<u8>, state: TaskState },
     Container { id: u8, node: u8, on: Vec<u8> },
     Delete(ObjectRef),
@@ -37,7 +37,8 @@ fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         2 => (1..=NODES, id(), any::<bool>()).prop_map(|(id, key, is_down)| Op::Node { id, key, is_down }),
         1 => (id(), 1u32..3).prop_map(|(id, overlay_id)| Op::Network { id, overlay_id }),
-        4 => (id(), id(), any::<bool>()).prop_map(|(id, on, publishes)| Op::Service { id, on, publishes }),
+        4 => (id(), id(), any::<(bool, bool)>())
+            .prop_map(|(id, on, (publishes, routed))| Op::Service { id, on, publishes, routed }),
         9 => task.prop_map(|(id, service, node, on, state)| Op::Task { id, service, node, on, state }),
         2 => (101u8..104, 1..=NODES, vec(id(), 0..3)).prop_map(|(id, node, on)| Op::Container { id, node, on }),
         2 => gone.prop_map(Op::Delete),
@@ -68,7 +69,7 @@ fn network(id: u8, overlay_id: u32) -> Object {
     Object::Network(Arc::new(Network { id, meta: Meta::default(), spec, allocation, pending_reason, removing: false }))
 }
 
-fn service(id: u8, on: u8, publishes: bool) -> Object {
+fn service(id: u8, on: u8, publishes: bool, routed: bool) -> Object {
     let network = NetworkId(on.into());
     let port = PortConfig { target_port: 80, published_port: 8000 + u16::from(id), ..PortConfig::default() };
     let ports: Vec<_> = publishes.then_some(port).into_iter().collect();
@@ -78,6 +79,7 @@ fn service(id: u8, on: u8, publishes: bool) -> Object {
         spec.task.networks = vec![NetworkTarget { aliases: vec!["web".into()], ..NetworkTarget::on(network) }];
     }
     spec.endpoint.ports.clone_from(&ports);
+    spec.endpoint.routes.extend(routed.then(|| Route::new(&format!("{id}.example"), 80)));
     let vips = vec![VirtualIp { network, addr: IpAddr::from([10, 0, on, 100 + id]), addr6: None }];
     let endpoint = Endpoint { spec: spec.endpoint.clone(), ports, vips, pending_reason: String::new() };
     Object::Service(Arc::new(Service { endpoint, ..Service::new(ServiceId(id.into()), spec) }))
@@ -120,7 +122,7 @@ fn change(store: &Store, op: &Op) -> Change {
     let object = match op {
         Op::Node { id, key, is_down } => node(*id, *key, *is_down),
         Op::Network { id, overlay_id } => network(*id, *overlay_id),
-        Op::Service { id, on, publishes } => service(*id, *on, *publishes),
+        Op::Service { id, on, publishes, routed } => service(*id, *on, *publishes, *routed),
         Op::Task { id, service, node, on, state } => task(*id, *service, *node, on, *state),
         Op::Container { id, node, on } => container(*id, *node, on),
         Op::Delete(object) => return Change::Delete(*object),

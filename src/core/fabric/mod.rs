@@ -10,14 +10,17 @@ mod follow;
 #[cfg(test)]
 mod follow_tests;
 mod outages;
+mod routing;
 mod status;
 pub mod trace;
 
 pub use catalog::{Catalog, Doubt, Doubts, Member};
 pub use delta::{FabricDelta, diff};
 pub use derive::derive;
+pub(crate) use derive::receives;
 pub use follow::follow;
 pub use outages::Outages;
+pub use routing::Routing;
 pub use status::{Denial, Denials, Drops, FabricStatus, NetworkStatus, Offloads, PeerStatus};
 
 use crate::model::{
@@ -114,6 +117,8 @@ pub struct FabricService {
     /// The stack it belongs to; empty: none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stack: String,
+    #[serde(default, skip_serializing_if = "Routing::is_empty")]
+    pub routing: Routing,
 }
 
 /// A task that can be reached.
@@ -135,6 +140,9 @@ pub struct FabricEndpoint {
     /// It was told to stop, so its replacement takes over its hostname and slot name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopping: bool,
+    /// The task's, if its service has routes; otherwise 0.
+    #[serde(default)]
+    pub spec_version: u64,
 }
 
 /// Everything a node's network needs to know. A copy costs nothing, and comparing it costs what was changed since.

@@ -81,9 +81,10 @@ mod tests {
     const BEGIN: Mono = Mono(1000);
 
     fn state(receives: bool) -> FabricState {
-        let (name, attachments, host_ports, hostname, stopping) = Default::default();
+        let (name, attachments, host_ports, hostname, stopping, spec_version) = Default::default();
         let (service, node) = (ServiceId(1), HOST);
-        let endpoint = FabricEndpoint { service, node, name, attachments, receives, host_ports, hostname, stopping };
+        let endpoint =
+            FabricEndpoint { service, node, name, attachments, receives, host_ports, hostname, stopping, spec_version };
         FabricState { endpoints: [(TASK, endpoint)].into_iter().collect(), ..FabricState::default() }
     }
 

@@ -1,6 +1,6 @@
 //! How a service is reached: its addresses and published ports.
 
-use super::Policy;
+use super::{Policy, Route};
 use crate::NetworkId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -126,6 +126,9 @@ pub struct EndpointSpec {
     /// Who may connect to its tasks.
     #[serde(default)]
     pub policy: Option<Policy>,
+    /// Extension: HTTP routes. Feature level 2.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<Route>,
 }
 
 /// A service's address on one network.

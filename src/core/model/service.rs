@@ -4,7 +4,8 @@
 //! (`api/defaults/service.go`).
 
 use super::{ContainerSpec, ContentVersion, Endpoint, EndpointSpec, Labels, Meta, Platform, Resources};
-use crate::{NetworkId, ServiceId, Stamp, WallTime};
+use super::{Runs, Schedule};
+use crate::{NetworkId, NodeId, ServiceId, Stamp, WallTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -217,6 +218,10 @@ pub struct UpdateConfig {
     pub canary: u64,
     /// Beyond the API: promoted without being asked once they were up for this long.
     pub canary_promote_after: Option<Duration>,
+    /// Extension: percent of the routes' requests that the canaries get together; 0 weighs all tasks alike. Feature
+    /// level 2.
+    #[serde(default)]
+    pub canary_weight: u32,
 }
 
 impl Eq for UpdateConfig {}
@@ -232,6 +237,7 @@ impl Default for UpdateConfig {
             order: UpdateOrder::StopFirst,
             canary: 0,
             canary_promote_after: None,
+            canary_weight: 0,
         }
     }
 }
@@ -267,12 +273,15 @@ pub struct Autoscale {
     pub cpu_percent: u32,
     /// Percent of the tasks' memory limit (else reservation), on average.
     pub memory_percent: u32,
-    /// Requests (new connections to published ports) per second and task.
+    /// Requests to its routes and new connections to its published ports, per second and task.
     pub requests_per_second: u32,
     /// The load is looked at over this time; default 60 s.
     pub window: Duration,
     /// Fewer are wanted only after less was enough for this long; default 300 s.
     pub scale_down_delay: Duration,
+    /// With a `min` of 0: the time without requests after which all tasks stop. 0 means `scale_down_delay`.
+    #[serde(default)]
+    pub idle: Duration,
 }
 
 /// API `ServiceSpec`.
@@ -287,6 +296,8 @@ pub struct ServiceSpec {
     pub endpoint: EndpointSpec,
     pub depends_on: Vec<Dependency>,
     pub autoscale: Option<Autoscale>,
+    #[serde(default)]
+    pub schedule: Option<Schedule>,
 }
 
 /// API `UpdateStatus.State`.
@@ -380,6 +391,9 @@ pub struct Scaled {
     pub at: WallTime,
     /// The figures it was decided on, in words.
     pub reason: String,
+    /// Around a time at zero replicas: a node that ran a task before, and so has the image.
+    #[serde(default)]
+    pub node: Option<NodeId>,
 }
 
 /// The stored service.
@@ -398,6 +412,8 @@ pub struct Service {
     pub endpoint: Endpoint,
     pub update_status: Option<UpdateStatus>,
     pub job: Option<JobStatus>,
+    #[serde(default)]
+    pub runs: Runs,
     /// Specs before the present one, newest first; as many as the cluster keeps.
     pub history: Vec<SpecRecord>,
     /// Number of the present spec among all it had; what people go back by.
@@ -406,6 +422,9 @@ pub struct Service {
     pub scaled: Option<Scaled>,
     /// Contents it was rolled back from: neither these nor earlier ones are taken again by themselves.
     pub held: Vec<ContentVersion>,
+    /// The images of its specs and tasks that were chosen with a stack token.
+    #[serde(default)]
+    pub token_images: Vec<String>,
     /// Removal was asked for: tasks are stopped, then the service goes.
     pub removing: bool,
 }
@@ -415,12 +434,21 @@ pub const AUTOSCALE_WINDOW_DEFAULT: Duration = Duration::from_secs(60);
 pub const AUTOSCALE_DELAY_DEFAULT: Duration = Duration::from_secs(300);
 /// Shortest window: three readings, of which one may be lost.
 pub const AUTOSCALE_WINDOW_MIN: Duration = Duration::from_secs(15);
+/// Shortest idle time: two readings.
+pub const AUTOSCALE_IDLE_MIN: Duration = Duration::from_secs(10);
+/// Longest idle time.
+pub const AUTOSCALE_IDLE_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Longest window and delay: beyond it, the load of an hour is met in the next.
 pub const AUTOSCALE_TIME_MAX: Duration = Duration::from_secs(3600);
 /// Most replicas of an autoscaled service: a mistaken target shall not fill a cluster.
 pub const AUTOSCALE_REPLICAS_MAX: u64 = 10_000;
 
 impl Autoscale {
+    /// The time without requests after which a service with a `min` of 0 is scaled to zero.
+    pub fn idle_time(&self) -> Duration {
+        if self.idle.is_zero() { self.scale_down_delay.max(AUTOSCALE_IDLE_MIN) } else { self.idle }
+    }
+
     /// Brought within the limits.
     pub fn clamp(&self, replicas: u64) -> u64 {
         replicas.max(self.min).min(self.max)
@@ -440,7 +468,14 @@ impl ServiceSpec {
             endpoint: EndpointSpec::default(),
             depends_on: Vec::new(),
             autoscale: None,
+            schedule: None,
         }
+    }
+
+    /// See [`super::Task::wake_port`].
+    pub fn wake_port(&self) -> Option<u16> {
+        self.autoscale.as_ref().filter(|autoscale| autoscale.min == 0)?;
+        self.endpoint.routes.first().map(|route| route.port)
     }
 }
 
@@ -465,20 +500,36 @@ impl Service {
             endpoint: Endpoint::default(),
             update_status: None,
             job: None,
+            runs: Runs::default(),
             history: Vec::new(),
             revision: 1,
             scaled: None,
             held: Vec::new(),
+            token_images: Vec::new(),
             removing: false,
         }
     }
 
     /// How many slots a replicated service is to have; `None` in the other modes. What the autoscaler wants goes
-    /// before the spec's replicas, which are where it starts from; 0 replicas stop an autoscaled service too.
+    /// before the spec's replicas, which are where it starts from; 0 replicas stop an autoscaled service too,
+    /// unless it [wakes](Self::wakes).
     pub fn wanted_replicas(&self) -> Option<u64> {
         let ServiceMode::Replicated { replicas } = self.spec.mode else { return None };
-        let Some(autoscale) = self.spec.autoscale.as_ref().filter(|_| replicas > 0) else { return Some(replicas) };
+        let Some(autoscale) = self.spec.autoscale.as_ref().filter(|autoscale| replicas > 0 || autoscale.min == 0)
+        else {
+            return Some(replicas);
+        };
         Some(autoscale.clamp(self.scaled.as_ref().map_or(replicas, |scaled| scaled.replicas)))
+    }
+
+    /// It scales to zero when idle, and a request to one of its routes starts a task.
+    pub fn wakes(&self) -> bool {
+        !self.removing && self.spec.wake_port().is_some()
+    }
+
+    /// It has no task until a request arrives.
+    pub fn is_asleep(&self) -> bool {
+        self.wakes() && self.wanted_replicas() == Some(0)
     }
 
     /// What the autoscaler wants, as far as it outlives a change to `spec`: a user who sets other replicas starts it
@@ -487,6 +538,9 @@ impl Service {
         let autoscale =
             spec.autoscale.as_ref().filter(|_| self.spec.autoscale.is_some() && spec.mode == self.spec.mode);
         let scaled = self.scaled.clone()?;
-        autoscale.map(|autoscale| Scaled { replicas: autoscale.clamp(scaled.replicas), ..scaled })
+        let (new, old) = (&spec.task, &self.spec.task);
+        let node =
+            scaled.node.filter(|_| new.container.image == old.container.image && new.force_update == old.force_update);
+        autoscale.map(|autoscale| Scaled { replicas: autoscale.clamp(scaled.replicas), node, ..scaled })
     }
 }

@@ -16,6 +16,10 @@ pub fn is_current(view: &View, service: &Service, task: &Task) -> bool {
     if task.host_ports != host_ports(&service.spec) {
         return false;
     }
+    // It would wait for a port that may have been a mistake.
+    if task.wake_port.is_some_and(|port| service.spec.endpoint.routes.iter().all(|route| route.port != port)) {
+        return false;
+    }
     if lacks_ingress(view, service, task) {
         return false;
     }
@@ -26,10 +30,9 @@ pub fn is_current(view: &View, service: &Service, task: &Task) -> bool {
     same_container(&service.spec.task, &task.spec) && placement_holds(&service.spec.task, &task.spec, node)
 }
 
-/// The service publishes ports and the task has no address for them to lead to.
+/// The service has published ports or routes and the task has no address for them to lead to.
 fn lacks_ingress(view: &View, service: &Service, task: &Task) -> bool {
-    let publishes = service.spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Ingress);
-    let Some(ingress) = view.ingress_network().filter(|_| publishes) else {
+    let Some(ingress) = view.ingress_network().filter(|_| service.spec.endpoint.uses_ingress()) else {
         return false;
     };
     task.status.state > TaskState::New && !task.attachments.iter().any(|a| a.network == ingress.id)

@@ -28,12 +28,15 @@ fn amounts(mode: &ServiceMode) -> Result<(), Refusal> {
 pub(super) fn mode(spec: &ServiceSpec) -> Result<(), Refusal> {
     amounts(&spec.mode)?;
     if !spec.mode.is_job() {
+        if spec.schedule.is_some() {
+            return invalid("Swarm.Schedule: only a job can have a schedule: use mode replicated-job or global-job");
+        }
         return Ok(());
     }
     // `Swarm.Canary` makes an update config of its own.
     let canary_alone = spec.update.as_ref().is_some_and(|update| {
-        let (canary, canary_promote_after) = (update.canary, update.canary_promote_after);
-        canary > 0 && *update == UpdateConfig { canary, canary_promote_after, ..UpdateConfig::default() }
+        let UpdateConfig { canary, canary_promote_after, canary_weight, .. } = *update;
+        canary > 0 && *update == UpdateConfig { canary, canary_promote_after, canary_weight, ..UpdateConfig::default() }
     });
     if canary_alone {
         return invalid("Swarm.Canary: jobs have no rolling updates, so canaries are not supported");

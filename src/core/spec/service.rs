@@ -45,6 +45,7 @@ pub fn service(spec: &ServiceSpec) -> Result<(), Refusal> {
     container(&spec.task.container)?;
     super::probes::probes(&spec.task.container)?;
     endpoint(&spec.endpoint)?;
+    super::routes::routes(spec)?;
     networks(spec)?;
     templates::service(spec)
 }

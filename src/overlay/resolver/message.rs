@@ -226,6 +226,7 @@ mod tests {
             balance: Default::default(),
             policy: None,
             stack: String::new(),
+            routing: Default::default(),
         };
         state.services.insert(ServiceId(1), service);
         for n in 0..tasks {
@@ -239,6 +240,7 @@ mod tests {
                 host_ports: Vec::new(),
                 hostname: String::new(),
                 stopping: false,
+                spec_version: 0,
             };
             state.endpoints.insert(TaskId(n.into()), endpoint);
         }

@@ -16,6 +16,8 @@ pub enum Kind {
     Image,
     Network,
     Node,
+    Route,
+    RouteHost,
     Secret,
     Service,
     Stack,
@@ -32,6 +34,8 @@ impl Kind {
             "FROM" | "TO" => Self::ContainerPath,
             "NETWORK" => Self::Network,
             "NODE" => Self::Node,
+            "ROUTE" => Self::Route,
+            "HOST" if path.first() == Some(&"route") => Self::RouteHost,
             "SECRET" => Self::Secret,
             "SERVICE" => Self::Service,
             "STACK" => Self::Stack,
@@ -74,6 +78,12 @@ impl Kind {
             Self::Service => {
                 named(list_of("/services", &[]).await?, "/Spec/Name", "/Spec/TaskTemplate/ContainerSpec/Image")
             }
+            Self::Route => {
+                let one =
+                    |route: &Value| (cli::commands::service::routes::name(route), text(route, "/Service").to_owned());
+                list(&client.get("/routes").await?, "/Routes").iter().map(one).collect()
+            }
+            Self::RouteHost => named(list(&client.get("/routes").await?, "/Routes").to_vec(), "/Host", "/Service"),
             Self::Task => named(list_of("/tasks", &[]).await?, "/ID", "/Status/State"),
             Self::Volume => named(list(&client.get("/volumes").await?, "/Volumes").to_vec(), "/Name", "/Driver"),
             Self::Container | Self::ContainerPath => {

@@ -181,6 +181,7 @@ mod tests {
             ("run -it ", "[Image]"),
             ("service create --secret ", "[Secret]"),
             ("-H tcp://a:1 secret rm ", "@tcp://a:1 [Secret]"),
+            ("service update --route-rm ", "[Route]"),
             ("cp ", "[ContainerPath]"),
         ] {
             assert_eq!(expected(line), names, "{line}");

@@ -50,8 +50,12 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     (
         "service create",
         "swarm service create --name web --replicas 3 -p 8080:80 nginx\n\
+         # Serve it at https://shop.example\n\
+         swarm service create --name shop --route shop.example:80 nginx\n\
          # One task on every node\n\
          swarm service create --name metrics --mode global prom/node-exporter\n\
+         # Run a job every night\n\
+         swarm service create --name report --mode replicated-job --schedule @daily example/report\n\
          # Keep data in a volume\n\
          swarm service create --name cache --mount type=volume,source=cache,target=/data redis",
     ),
@@ -61,6 +65,8 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
          # Update one task first, then the rest\n\
          swarm service update --canary 1 --image nginx:1.28 web\n\
          swarm service promote web\n\
+         # Change its host name\n\
+         swarm service update --route-rm old.example --route-add new.example:80 web\n\
          # Preview a change\n\
          swarm service update --dry-run --env-add LOG_LEVEL=debug web",
     ),
@@ -68,6 +74,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("service rollback", "swarm service rollback web\nswarm service rollback --to 3 web"),
     ("service logs", "swarm service logs --follow --since 10m web"),
     ("service exec", "swarm service exec -it web sh\n# In the task of slot 2\nswarm service exec web.2 env"),
+    ("route ls", "swarm route ls\nswarm route ls --filter stack=shop --format {{.URL}}"),
     ("secret create", "swarm secret create db_password ./password.txt"),
     ("network create", "swarm network create --attachable --subnet 10.1.0.0/24 backend"),
     ("network ping", "swarm network ping web db:5432"),

@@ -4,16 +4,19 @@
 //! know it, an update keeps what the service has; where it is there, it is the whole wish.
 
 use super::host::{keep_host, read_host, write_host};
+use super::schedule::{read_schedule, write_schedule};
 use super::word_of;
 use crate::json::container::nanos;
 use crate::json::fields::Fields;
 use crate::json::object::Object;
 use crate::json::policy::{read_policy, write_policy};
 use crate::json::replace_after::{read_replace_after, write_replace_after};
+use crate::json::route::{read_route, write_route};
 use crate::server::error::ApiError;
 use serde_json::{Value, json};
 use std::time::Duration;
 use swarm_core::model::*;
+use swarm_core::store::View;
 
 type Read<T> = Result<T, ApiError>;
 
@@ -25,7 +28,7 @@ const CONDITIONS: [(&str, DependencyCondition); 3] = [
 ];
 
 /// Reads `Swarm` into the parts of `spec` it is about, all of which have their defaults.
-pub(super) fn read_extension(mut object: Object, spec: &mut ServiceSpec) -> Read<()> {
+pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut ServiceSpec) -> Read<()> {
     spec.task.placement.priority = object.number("Priority", "a priority, -2147483648 to 2147483647")?;
     spec.task.placement.replace_after = read_replace_after(&mut object)?;
     spec.task.at_most_one = object.duration("AtMostOne")?.filter(|lease| !lease.is_zero());
@@ -38,14 +41,19 @@ pub(super) fn read_extension(mut object: Object, spec: &mut ServiceSpec) -> Read
     }
     spec.depends_on = object.objects("DependsOn")?.into_iter().map(read_dependency).collect::<Read<_>>()?;
     spec.autoscale = object.object("Autoscale")?.map(read_autoscale).transpose()?;
+    spec.schedule = object.object("Schedule")?.map(read_schedule).transpose()?;
     spec.endpoint.balance = object.word("Balance", &Balance::NAMES)?;
     spec.endpoint.policy = read_policy(&mut object)?;
+    let routes = object.objects("Routes")?.into_iter().map(|route| read_route(route, view));
+    spec.endpoint.routes = routes.collect::<Read<_>>()?;
+    spec.endpoint.default_route_ports(&[]);
     read_host(&mut object, &mut spec.task)?;
     object.finish()
 }
 
 fn read_canary(mut object: Object, update: &mut UpdateConfig) -> Read<()> {
     update.canary = object.u64("Tasks")?;
+    update.canary_weight = object.number("Weight", "a percentage, 1 to 99")?;
     update.canary_promote_after = object.duration("PromoteAfter")?.filter(|after| !after.is_zero());
     object.finish()
 }
@@ -103,6 +111,7 @@ fn read_autoscale(mut object: Object) -> Read<Autoscale> {
         requests_per_second: object.number("RequestsPerSecond", "a count")?,
         window: object.duration("Window")?.unwrap_or(AUTOSCALE_WINDOW_DEFAULT),
         scale_down_delay: object.duration("ScaleDownDelay")?.unwrap_or(AUTOSCALE_DELAY_DEFAULT),
+        idle: object.duration("Idle")?.unwrap_or_default(),
     };
     object.finish()?;
     Ok(autoscale)
@@ -111,7 +120,10 @@ fn read_autoscale(mut object: Object) -> Read<Autoscale> {
 /// `Swarm`; `None` when the service asks for nothing beyond the API.
 pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
     let container = &spec.task.container;
-    let canary = spec.update.as_ref().filter(|update| update.canary > 0 || update.canary_promote_after.is_some());
+    let canary = spec
+        .update
+        .as_ref()
+        .filter(|update| update.canary > 0 || update.canary_promote_after.is_some() || update.canary_weight > 0);
     let fields = Fields::new()
         .filled("Priority", spec.task.placement.priority)
         .opt("ReplaceAfter", spec.task.placement.replace_after.map(write_replace_after))
@@ -123,7 +135,9 @@ pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
         .opt("Canary", canary.map(write_canary))
         .filled("DependsOn", spec.depends_on.iter().map(write_dependency).collect::<Vec<_>>())
         .opt("Balance", Some(spec.endpoint.balance).filter(|balance| *balance != Balance::default()).map(Balance::name))
+        .filled("Routes", spec.endpoint.routes.iter().map(write_route).collect::<Vec<_>>())
         .opt("Policy", spec.endpoint.policy.as_ref().map(write_policy))
+        .opt("Schedule", spec.schedule.as_ref().map(write_schedule))
         .opt("Autoscale", spec.autoscale.as_ref().map(write_autoscale));
     let fields = write_host(fields, &spec.task);
     (!fields.is_empty() || has_own_fields(spec)).then(|| fields.into())
@@ -139,7 +153,11 @@ fn has_own_fields(spec: &ServiceSpec) -> bool {
 }
 
 fn write_canary(update: &UpdateConfig) -> Value {
-    Fields::new().set("Tasks", update.canary).opt("PromoteAfter", update.canary_promote_after.map(nanos)).into()
+    Fields::new()
+        .set("Tasks", update.canary)
+        .opt("PromoteAfter", update.canary_promote_after.map(nanos))
+        .filled("Weight", update.canary_weight)
+        .into()
 }
 
 fn write_probe(probe: &Probe) -> Value {
@@ -167,15 +185,16 @@ fn write_dependency(dependency: &Dependency) -> Value {
 }
 
 fn write_autoscale(autoscale: &Autoscale) -> Value {
-    json!({
-        "Min": autoscale.min,
-        "Max": autoscale.max,
-        "CPUPercent": autoscale.cpu_percent,
-        "MemoryPercent": autoscale.memory_percent,
-        "RequestsPerSecond": autoscale.requests_per_second,
-        "Window": nanos(autoscale.window),
-        "ScaleDownDelay": nanos(autoscale.scale_down_delay),
-    })
+    Fields::new()
+        .set("Min", autoscale.min)
+        .set("Max", autoscale.max)
+        .set("CPUPercent", autoscale.cpu_percent)
+        .set("MemoryPercent", autoscale.memory_percent)
+        .set("RequestsPerSecond", autoscale.requests_per_second)
+        .set("Window", nanos(autoscale.window))
+        .set("ScaleDownDelay", nanos(autoscale.scale_down_delay))
+        .filled("Idle", nanos(autoscale.idle))
+        .into()
 }
 
 /// Carries over from `old` what `new` could not say because its client did not know of it. Not its canaries: they are
@@ -190,8 +209,10 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.task.container.liveness.clone_from(&old.task.container.liveness);
     new.depends_on.clone_from(&old.depends_on);
     new.autoscale.clone_from(&old.autoscale);
+    new.schedule.clone_from(&old.schedule);
     new.endpoint.balance = old.endpoint.balance;
     new.endpoint.policy.clone_from(&old.endpoint.policy);
+    new.endpoint.routes.clone_from(&old.endpoint.routes);
     keep_host(&old.task, &mut new.task);
     let (container, kept) = (&mut new.task.container, &old.task.container);
     container.privileged |= kept.privileged;

@@ -49,11 +49,12 @@ pub fn read_service_spec(mut object: Object, view: &View) -> Read<ServiceReading
         endpoint: object.object("EndpointSpec")?.map(read_endpoint).transpose()?.unwrap_or_default(),
         depends_on: Vec::new(),
         autoscale: None,
+        schedule: None,
     };
     let extension = object.object("Swarm")?;
     let extended = extension.is_some();
     if let Some(extension) = extension {
-        read_extension(extension, &mut spec)?;
+        read_extension(extension, view, &mut spec)?;
     }
     object.finish()?;
     warnings.extend(swarm_core::volume::start_first_warning(&spec));
@@ -275,6 +276,7 @@ fn read_update(mut object: Object) -> Read<UpdateConfig> {
         order: object.word("Order", &ORDERS)?,
         canary: 0,
         canary_promote_after: None,
+        canary_weight: 0,
     };
     object.finish()?;
     Ok(config)

@@ -18,6 +18,9 @@ pub struct CanaryOptions {
     /// Promote the update automatically once the canaries have been up for this long
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     canary_promote_after: Option<i64>,
+    /// Percentage of the routes' requests that the canaries get together [default: the same share for every task]
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(1..=99))]
+    canary_weight: Option<u32>,
 }
 
 impl CanaryOptions {
@@ -27,9 +30,13 @@ impl CanaryOptions {
         if self.canary.is_none_or(|tasks| tasks == 0) && self.canary_promote_after.is_some() {
             return Err(CliError::usage("--canary-promote-after requires --canary of at least 1"));
         }
+        if self.canary.is_none_or(|tasks| tasks == 0) && self.canary_weight.is_some() {
+            return Err(CliError::usage("--canary-weight requires --canary of at least 1"));
+        }
         if let Some(tasks) = self.canary.filter(|tasks| *tasks > 0) {
             set(spec, "/Swarm/Canary/Tasks", tasks);
             set_some(spec, "/Swarm/Canary/PromoteAfter", self.canary_promote_after);
+            set_some(spec, "/Swarm/Canary/Weight", self.canary_weight);
         }
         Ok(())
     }

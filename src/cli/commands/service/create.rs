@@ -1,11 +1,12 @@
 //! `swarm service create`.
 
 use super::options::{CONTAINER, SpecOptions};
-use super::{converge, parse, pin};
+use super::{converge, parse, pin, routes};
 use crate::client::registry_auth;
 use crate::client::{Client, segment};
 use crate::commands::common::pairs;
 use crate::commands::dry_run::{DRY_RUN, DryRunOptions};
+use crate::commands::route::check_proxies;
 use crate::error::{CliError, Result};
 use crate::json::{list_mut, set, text, texts};
 use crate::output::table::write_out;
@@ -50,6 +51,10 @@ pub struct CreateArgs {
     /// Publish a port, [PUBLISHED:]TARGET[/PROTOCOL] or published=PORT,target=PORT,mode=MODE (repeatable)
     #[arg(short, long, value_name = "PORT")]
     publish: Vec<String>,
+    /// Serve a host name on ports 80 and 443 of every node. Further fields follow after commas: protocol=http|h2c,
+    /// tls=acme|internal|off, or certificate=SECRET,key=SECRET (repeatable)
+    #[arg(long = "route", value_name = "HOST[/PATH][:PORT]")]
+    routes: Vec<String>,
     /// Mount a volume, host path or tmpfs: type=TYPE,source=SOURCE,target=PATH (repeatable)
     #[arg(long = "mount", value_name = "MOUNT")]
     mounts: Vec<String>,
@@ -111,7 +116,8 @@ pub async fn run(client: &Client, args: CreateArgs) -> Result<()> {
     }
     let id = text(&created, "/ID");
     write_out(&format!("{id}\n"));
-    converge::wait(client, id, args.options.wait).await
+    converge::wait(client, id, args.options.wait).await?;
+    if args.routes.is_empty() || args.options.wait.detach { Ok(()) } else { check_proxies(client).await }
 }
 
 fn spec(args: &CreateArgs) -> Result<Value> {
@@ -155,6 +161,7 @@ fn lists(args: &CreateArgs, spec: &mut Value) -> Result<()> {
     for word in &args.publish {
         list_mut(spec, "/EndpointSpec/Ports").extend(parse::publish(word)?);
     }
+    routes::add(spec, &args.routes)?;
     for word in &args.mounts {
         list_mut(spec, &format!("{CONTAINER}/Mounts")).push(parse::mount(word)?);
     }

@@ -66,6 +66,7 @@ fn describe(service: &Value, networks: &BTreeMap<String, String>, now: OffsetDat
         page.line(" Replicas:\t", &count.to_string());
     }
     page.some("Waiting:\t", text(service, "/Waiting"));
+    page.out.push_str(&super::schedule::describe(service, now));
     page.autoscale(now);
     page.update_status(now);
     page.placement();
@@ -140,9 +141,13 @@ impl Page<'_> {
         let decided = ago(text(self.service, "/Scaled/At"), now);
         self.line("Autoscale:", "");
         self.line(" Replicas:\t", &limits);
-        self.line(" Target:\t", &targets.join(", "));
+        self.some(" Target:\t", &targets.join(", "));
         self.line(" Window:\t", &times.0);
         self.line(" Scale-down delay: ", &times.1);
+        match int(self.service, "/Spec/Swarm/Autoscale/Idle") {
+            0 => {}
+            idle => self.line(" Idle time:\t", &go_duration(idle)),
+        }
         self.some(" Decided:\t", &decided);
         self.line(" Reason:\t", text(self.service, "/Scaled/Reason"));
     }
@@ -209,6 +214,9 @@ impl Page<'_> {
         if let Some(policy) = service.pointer("/Spec/Swarm/Policy") {
             self.line("Allow:\t\t", &crate::commands::policy::in_words(policy));
         }
+        for route in list(service, "/Spec/Swarm/Routes") {
+            self.line("Route:\t\t", &super::routes::as_flag(route));
+        }
         let dependencies = list(service, "/Spec/Swarm/DependsOn").iter();
         let words = dependencies.map(|on| format!(" {} ({})", text(on, "/Service"), text(on, "/Condition")));
         let words: Vec<String> = words.collect();
@@ -241,6 +249,10 @@ impl Page<'_> {
         let canary = self.int("Swarm/Canary/Tasks");
         if section == "UpdateConfig" && canary > 0 {
             self.line(" Canary tasks:      ", &canary.to_string());
+            match self.int("Swarm/Canary/Weight") {
+                0 => {}
+                percent => self.line(" Canary weight:     ", &format!("{percent}%")),
+            }
             match self.int("Swarm/Canary/PromoteAfter") {
                 0 => {}
                 after => self.line(" Promoted after:    ", &go_duration(after)),

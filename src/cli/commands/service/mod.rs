@@ -16,6 +16,9 @@ pub mod pin;
 mod placement;
 mod probes;
 mod report;
+pub mod routes;
+mod run;
+mod schedule;
 pub mod stall;
 pub mod update;
 
@@ -51,6 +54,8 @@ pub enum ServiceCommand {
     History(history::HistoryArgs),
     /// Promote a canary update to the remaining tasks
     Promote(canary::PromoteArgs),
+    /// Run a job now and wait for its result
+    Run(run::RunArgs),
     /// Show the logs of a service or task
     Logs(logs::LogsArgs),
     /// Remove services
@@ -87,6 +92,7 @@ pub async fn run(context: &Context, command: ServiceCommand) -> Result<()> {
         ServiceCommand::Rollback(args) => update::rollback(&client().await?, args).await,
         ServiceCommand::History(args) => history::run(&client().await?, args).await,
         ServiceCommand::Promote(args) => canary::promote(&client().await?, args).await,
+        ServiceCommand::Run(args) => run::run(&client().await?, args).await,
         ServiceCommand::Logs(args) => logs::run(&client().await?, args).await,
         ServiceCommand::Rm(args) => {
             let client = &client().await?;

@@ -3,11 +3,13 @@
 use super::canary::{self, CanaryOptions};
 use super::lists::{ContainerListOptions, ListOptions};
 use super::options::{CONTAINER, SpecOptions, WaitOptions, split_words};
+use super::routes::RouteChanges;
 use super::{converge, create, find, pin};
 use crate::client::registry_auth;
 use crate::client::{Client, Query, segment};
 use crate::commands::common::tell;
 use crate::commands::dry_run::{DRY_RUN, DryRunOptions};
+use crate::commands::route::check_proxies;
 use crate::error::{CliError, Result};
 use crate::json::{drop_empty, int, list_mut, object, set, text, texts};
 use crate::output::table::write_out;
@@ -40,6 +42,8 @@ pub struct UpdateArgs {
     lists: ListOptions,
     #[command(flatten)]
     containers: ContainerListOptions,
+    #[command(flatten)]
+    routes: RouteChanges,
     #[command(flatten)]
     options: SpecOptions,
     #[arg(value_name = "SERVICE")]
@@ -102,7 +106,8 @@ pub async fn run(client: &Client, args: UpdateArgs) -> Result<()> {
     }
     let id = modify(client, &args.service, &credentials, change).await?;
     write_out(&format!("{}\n", args.service));
-    converge::wait(client, &id, args.options.wait).await
+    converge::wait(client, &id, args.options.wait).await?;
+    if args.routes.adds() && !args.options.wait.detach { check_proxies(client).await } else { Ok(()) }
 }
 
 /// Reads, changes and writes a service; once more when somebody else wrote it in between. Its id.
@@ -271,6 +276,7 @@ impl UpdateArgs {
         self.canary.apply(spec)?;
         self.lists.change(spec)?;
         self.containers.change(spec)?;
+        self.routes.apply(spec)?;
         self.options.apply(spec)
     }
 }

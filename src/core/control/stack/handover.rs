@@ -3,7 +3,7 @@
 //! The store checks each change of a transaction against the state that the changes before it left, so neither service
 //! of a swap could be written first. The transaction therefore writes a service that gives up a port twice: first
 //! without published ports, then as wanted. No reader sees the state in between, and managers of every version apply it
-//! alike. The allocated ports move in the same transaction.
+//! alike. The allocated ports move in the same transaction. HTTP routes change hands in the same way.
 
 use super::Deployment;
 use crate::ServiceId;
@@ -47,6 +47,25 @@ impl Handover {
     }
 }
 
+/// Whether what a service gives up by changing from `old` to `new` may keep another of `wanted` from being written.
+fn obstructs_routes(old: &ServiceSpec, new: &ServiceSpec, wanted: &[&ServiceSpec]) -> bool {
+    let has_http_port = |spec: &ServiceSpec| spec.endpoint.ports.iter().any(PortConfig::is_http_port);
+    let mut others = wanted.iter().filter(|other| other.name != new.name);
+    if has_http_port(old) {
+        return !new.endpoint.routes.is_empty() && others.any(|other| !other.endpoint.routes.is_empty());
+    }
+    let given_up: Vec<&Route> = old.endpoint.routes.iter().filter(|own| !new.endpoint.routes.contains(own)).collect();
+    let meets = |other: &ServiceSpec, own: &Route| {
+        has_http_port(other) || other.endpoint.routes.iter().any(|theirs| theirs.shares_host(own))
+    };
+    others.any(|other| given_up.iter().any(|own| meets(other, own)))
+}
+
+/// Removes routes and ports, and the settings that are invalid without them.
+fn without_endpoint(spec: &mut ServiceSpec) {
+    (spec.endpoint.routes, spec.endpoint.ports, spec.autoscale, spec.update) = Default::default();
+}
+
 impl Deployment {
     /// Frees the ports that one of `wanted` gives up and another takes.
     pub(super) fn release_ports(&mut self, wanted: &[&ServiceSpec]) {
@@ -61,7 +80,8 @@ impl Deployment {
             };
             let (released, kept): (Vec<_>, Vec<_>) =
                 old.endpoint.ports.iter().cloned().partition(|port| is_given_up(&old, port, ports) && moves(port));
-            if released.is_empty() && !old.spec.endpoint.ports.iter().any(moves) {
+            let yields_routes = obstructs_routes(&old.spec, spec, wanted);
+            if released.is_empty() && !old.spec.endpoint.ports.iter().any(moves) && !yields_routes {
                 continue;
             }
             let giver = Service { endpoint: Endpoint { ports: kept, ..old.endpoint.clone() }, ..(*old).clone() };
@@ -69,6 +89,9 @@ impl Deployment {
             // are left out for their size.
             let mut bare = Service { previous_spec: None, history: Vec::new(), ..giver.clone() };
             Arc::make_mut(&mut bare.spec).endpoint.ports.iter_mut().for_each(|port| port.published_port = 0);
+            if yields_routes {
+                without_endpoint(Arc::make_mut(&mut bare.spec));
+            }
             let bare = Arc::new(bare);
             let unchanged = Precondition::Version(ObjectRef::Service(old.id), old.meta.version);
             self.rest.push(txn(self.now, vec![unchanged], vec![Change::Replace(Object::Service(Arc::clone(&bare)))]));

@@ -183,6 +183,7 @@ impl Wild {
             order: self.pick(&[UpdateOrder::StopFirst, UpdateOrder::StartFirst], &[UpdateOrder::StopFirst]),
             canary: self.count(&[0, 0, 0, 0, 0, 0, 1]),
             canary_promote_after: self.seldom(Self::time),
+            canary_weight: 0,
         }
     }
 
@@ -288,6 +289,7 @@ impl Wild {
                 ports: (0..self.rng.random_range(0..2)).map(|_| self.port()).collect(),
                 balance: Default::default(),
                 policy: None,
+                routes: Vec::new(),
             },
             depends_on: self
                 .seldom(|w| {
@@ -306,7 +308,9 @@ impl Wild {
                 requests_per_second: 0,
                 window: w.time(),
                 scale_down_delay: w.time(),
+                idle: Duration::ZERO,
             }),
+            schedule: None,
             name: self.text(&["web", "shop_web"]),
         }
     }

@@ -319,6 +319,7 @@ impl Lab {
             balance: Default::default(),
             policy: None,
             stack: String::new(),
+            routing: Default::default(),
         };
         self.state.services.insert(ServiceId(id), service);
     }
@@ -334,6 +335,7 @@ impl Lab {
             host_ports: Vec::new(),
             hostname: String::new(),
             stopping: false,
+            spec_version: 0,
         };
         self.state.endpoints.insert(TaskId(task), endpoint);
     }

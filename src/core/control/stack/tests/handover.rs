@@ -93,3 +93,52 @@ fn services_that_are_rolled_back_to_each_other_s_ports_get_them() {
         assert_eq!(allocated(&shop), then);
     }
 }
+
+/// Each service has a route to its host name, or publishes its number, or with "" does neither.
+fn routing(wanted: [&str; 3]) -> Vec<ServiceSpec> {
+    let mut specs = publishing(wanted.map(|one| one.parse().unwrap_or(0)));
+    for (spec, host) in specs.iter_mut().zip(wanted).filter(|(_, one)| one.contains('.')) {
+        spec.endpoint.routes = vec![Route::new(host, 8080)];
+    }
+    specs
+}
+
+#[test]
+fn routes_and_the_proxy_s_ports_change_hands_in_one_transaction_and_are_rolled_back() {
+    let endpoints = |shop: &Shop| NAMES.map(|name| shop.service(name).spec.endpoint.clone());
+    for (before, after) in [
+        (["", "a.example", ""], ["a.example", "", ""]),
+        (["a.example", "b.example", "c.example"], ["b.example", "c.example", "a.example"]),
+        (["80", "443", ""], ["a.example", "b.example", "c.example"]),
+    ] {
+        let mut shop = Shop::new();
+        shop.deploy("one", routing(before));
+        allocate(&mut shop);
+        let old = endpoints(&shop);
+        let deployed = shop.wish("one", routing(after)).unwrap();
+        assert_eq!(deployed.txns.len(), 1);
+        shop.commit(deployed);
+        allocate(&mut shop);
+        assert!(routing(after).into_iter().map(|spec| spec.endpoint).eq(endpoints(&shop)));
+        let back = shop.restore(None).unwrap();
+        shop.commit(back);
+        assert_eq!(endpoints(&shop), old);
+    }
+}
+
+#[test]
+fn the_services_of_a_host_change_its_tls_setting_together_or_not_at_all() {
+    let wanted = |settings: [RouteTls; 3]| {
+        let mut specs = routing(["a.example"; 3]);
+        for (spec, tls) in specs.iter_mut().zip(settings) {
+            spec.endpoint.routes[0] = Route { tls, ..Route::at("a.example", &format!("/{}", spec.name), 80) };
+        }
+        specs
+    };
+    let mut shop = Shop::new();
+    shop.deploy("one", wanted([const { RouteTls::Off }; 3]));
+    let error = shop.wish("one", wanted([RouteTls::Acme, RouteTls::Acme, RouteTls::Off])).unwrap_err().to_string();
+    assert!(error.contains("need the same setting"), "{error}");
+    shop.deploy("one", wanted([const { RouteTls::Acme }; 3]));
+    assert_eq!(shop.world.view().routes().filter(|(_, route)| route.tls == RouteTls::Acme).count(), 3);
+}

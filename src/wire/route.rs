@@ -1,0 +1,39 @@
+//! HTTP routes.
+
+use crate::convert::{ListItem, Wire, WireError, enumeration, message, required};
+use crate::pb::objects as pb;
+use swarm_core::fabric::Routing;
+use swarm_core::model::{Route, RouteProtocol, RouteSecret, RouteTls, TlsSecrets};
+
+enumeration!(RouteProtocol => pb::RouteProtocol { Http, H2c });
+message!(RouteSecret => pb::RouteSecret { id, name });
+message!(TlsSecrets => pb::TlsSecrets { ; certificate, key });
+message!(Route => pb::Route { host, path, port, protocol; tls });
+impl ListItem for u16 {}
+message!(Routing => crate::pb::dispatch::Routing {
+    routes, wake, canary_version, canary_weight, earlier_version, earlier_ports
+});
+
+impl Wire for RouteTls {
+    type Pb = pb::RouteTls;
+
+    fn to_wire(&self) -> pb::RouteTls {
+        let (source, secrets) = match self {
+            Self::Acme => (pb::TlsSource::Acme, None),
+            Self::Internal => (pb::TlsSource::Internal, None),
+            Self::Off => (pb::TlsSource::Off, None),
+            Self::Secrets(secrets) => (pb::TlsSource::Secrets, Some(secrets.to_wire())),
+        };
+        pb::RouteTls { source: source.into(), secrets }
+    }
+
+    fn from_wire(pb: pb::RouteTls) -> Result<Self, WireError> {
+        match pb.source() {
+            pb::TlsSource::Acme => Ok(Self::Acme),
+            pb::TlsSource::Internal => Ok(Self::Internal),
+            pb::TlsSource::Off => Ok(Self::Off),
+            pb::TlsSource::Secrets => required(pb.secrets, "RouteTls.secrets").map(Self::Secrets),
+            pb::TlsSource::Unspecified => Err(WireError::Unknown { what: "TlsSource", value: pb.source.into() }),
+        }
+    }
+}
