@@ -13,7 +13,7 @@ NODES ?= 3
 PREFIX ?= /usr/local
 # The architecture of `make dist`.
 ARCH := $(shell uname -m)
-# A prebuilt binary for `install`, `dist`, `test-docker`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `bench-proxy`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -133,6 +133,11 @@ test-docker: ## compare with Docker 28 what containers see and the API returns; 
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
 	$(AS_ROOT) python3 -B tests/docker/run.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
+.PHONY: test-buildx
+test-buildx: ## build stacks with buildx on Docker 28; with SWARM_BUILDKIT_ARCHIVE, also in a container on our daemon (not in `make test`)
+	scripts/setup.sh test test-docker
+	$(CARGO) nextest run --locked --workspace --profile cluster --run-ignored only --no-capture build::buildx
+
 test-upgrade: ## upgrade three hosts from the last release, one at a time and under load (not in `make test`)
 	scripts/setup.sh test
 	$(call with_release,release::upgrade::)
@@ -188,10 +193,13 @@ lint-scripts: ## run shellcheck on the packaging scripts and actionlint on the w
 lint-python: export PYTHONPATH := $(CURDIR)/target/tools/python-lint
 lint-python: ## run ruff, mypy and the unit tests of tests/docker
 	scripts/setup.sh lint-python
-	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff tests/docker
-	$$PYTHONPATH/bin/ruff check --no-cache --quiet tests/docker
-	cd tests/docker && python3 -m mypy --cache-dir $(CURDIR)/target/mypy --no-error-summary .
+	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml tests/docker tests/bench
+	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/docker"]' tests/docker tests/bench
+	cd tests/docker && python3 -m mypy --cache-dir $(CURDIR)/target/mypy --no-error-summary . ../bench/proxy.py
 	cd tests/docker && python3 -B -m unittest --quiet test_compare
+	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml compose/shop
+	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml compose/shop
+	python3 -m mypy --strict --cache-dir target/mypy --no-error-summary compose/shop/web/app.py
 
 tidy: ## check source tree rules: imports, file sizes, unsafe, terminology
 	$(CARGO) test --locked --quiet -p tidy
@@ -220,6 +228,11 @@ test-wan: ## four hosts for ten minutes at 250 ms round trip with 2% loss: no no
 bench-network: ## compare the overlay with wireguard-go and boringtun-cli; ONLY="tcp udp flood dns updates" selects parts, "awake" keeps cores from idling
 	scripts/setup.sh bench-network
 	$(CARGO) bench --locked -p overlay --bench network -- $(ONLY)
+
+.PHONY: bench-proxy
+bench-proxy: $(if $(BINARY),,build) ## compare the HTTP proxy with Caddy and Traefik
+	scripts/setup.sh bench-proxy
+	$(AS_ROOT) python3 -B tests/bench/proxy.py $(or $(BINARY),$(SWARM))
 
 clean: ## remove build output
 	$(if $(wildcard target/vm/debian-*),$(AS_ROOT) rm -rf --one-file-system target/vm/debian-*)

@@ -4,6 +4,7 @@
 # usage: scripts/demo-images.sh make DIR            write the archives into DIR
 #        scripts/demo-images.sh load DIR SWARM SOCKET...   load them through each daemon's socket
 #        scripts/demo-images.sh postgres SERVER OUT.tar    postgres:test, from the server binary of Debian's package
+#        scripts/demo-images.sh shop DIR                   python.tar and postgres.tar for compose/shop; needs `setup.sh test`
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 PATH=$PATH:/usr/sbin:/sbin
@@ -47,17 +48,25 @@ make_images() {
     rm -rf "$root"
 }
 
-# Like the public image, it creates a new database when its volume is empty. It trusts every client.
-postgres_image() {
-    local bin home version root
-    bin=$(dirname "$(readlink -f "$1")"); home=${bin%/bin}; version=${home##*/}
-    root=$(mktemp -d)
+# postgres_root ROOTFS SERVER PROGRAM...: a root file system with the server and these programs of its release.
+postgres_root() {
+    local bin home version program root=$1
+    bin=$(dirname "$(readlink -f "$2")"); home=${bin%/bin}; version=${home##*/}
     base "$root"
-    with_libs "$root" "$bin/postgres" "/usr/lib/postgresql/$version/bin/postgres"
-    with_libs "$root" "$bin/initdb" "/usr/lib/postgresql/$version/bin/initdb"
+    for program in postgres initdb "${@:3}"; do
+        with_libs "$root" "$bin/$program" "/usr/lib/postgresql/$version/bin/$program"
+        ln -s "../lib/postgresql/$version/bin/$program" "$root/usr/bin/$program"
+    done
     install -D -t "$root/usr/lib/postgresql/$version/lib" "$home"/lib/{plpgsql,dict_snowball}.so
     mkdir -p "$root/usr/share/postgresql" "$root/usr/share/zoneinfo"
     cp -r "$home/../../../share/postgresql/$version" "$root/usr/share/postgresql/"
+}
+
+# Like the public image, it creates a new database when its volume is empty. It trusts every client.
+postgres_image() {
+    local root
+    root=$(mktemp -d)
+    postgres_root "$root" "$1"
     cat > "$root/start" <<'SCRIPT'
 set -e
 bin=$(echo /usr/lib/postgresql/*/bin)
@@ -76,6 +85,47 @@ SCRIPT
     rm -rf "$root"
 }
 
+# postgres:17, as far as compose/shop uses it: POSTGRES_USER and POSTGRES_PASSWORD_FILE, pg_isready and pg_dump.
+shop_postgres_image() {
+    local root
+    root=$(mktemp -d)
+    postgres_root "$root" "$here/../target/tools/postgres" pg_isready pg_dump
+    cat > "$root/start" <<'SCRIPT'
+set -e
+data=/var/lib/postgresql/data
+as_nobody='start-stop-daemon --start --chuid nobody --pidfile /none --exec'
+chown nobody $data
+if [ ! -d $data/db ]; then
+    rm -rf $data/new
+    $as_nobody /usr/bin/initdb -- -D $data/new -U "$POSTGRES_USER" --pwfile "$POSTGRES_PASSWORD_FILE" \
+        --auth scram-sha-256 --encoding UTF8 --no-locale --wal-segsize 1
+    echo "CREATE DATABASE $POSTGRES_USER" | $as_nobody /usr/bin/postgres -- --single -D $data/new postgres
+    echo 'host all all all scram-sha-256' >> $data/new/pg_hba.conf
+    mv $data/new $data/db
+fi
+exec $as_nobody /usr/bin/postgres -- -D $data/db -h '*' -k /tmp
+SCRIPT
+    chmod -R a+rX "$root"
+    "$here/oci-image.sh" "$root" postgres:17 "$1" --cmd '["sh","/start"]'
+    rm -rf "$root"
+}
+
+# python:3-slim, whose pip installs from wheels inside the image.
+shop_python_image() {
+    local root library module
+    root=$(mktemp -d)
+    base "$root"
+    with_libs "$root" /usr/bin/python3 /usr/bin/python3
+    library=$(/usr/bin/python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')
+    tar -C / -ch --exclude={__pycache__,test,'config-*',lib-dynload,EXTERNALLY-MANAGED} \
+        "${library#/}" usr/lib/python3/dist-packages/pip | tar -C "$root" -x
+    for module in "$library"/lib-dynload/*.so; do with_libs "$root" "$module" "$module"; done
+    cp -r "$here/../target/tools/wheels" "$root/wheels"
+    chmod -R a+rX "$root"
+    "$here/oci-image.sh" "$root" python:3-slim "$1" --cmd '["python3"]' --env PIP_NO_INDEX=1 --env PIP_FIND_LINKS=/wheels
+    rm -rf "$root"
+}
+
 load_images() {
     local dir=$1 swarm=$2 socket archive; shift 2
     for socket in "$@"; do
@@ -89,6 +139,7 @@ case ${1-} in
     make) make_images "${2:?directory}" ;;
     load) shift; load_images "$@" ;;
     postgres) postgres_image "${2:?server binary}" "${3:?archive}" ;;
+    shop) mkdir -p "${2:?directory}"; shop_postgres_image "$2/postgres.tar"; shop_python_image "$2/python.tar" ;;
     base) base "${2:?directory}" ;;
-    *) sed -n '4,6p' "$0" >&2; exit 2 ;;
+    *) sed -n '4,7p' "$0" >&2; exit 2 ;;
 esac
