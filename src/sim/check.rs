@@ -388,6 +388,7 @@ impl Checks {
                 view.tasks_of_service(id).filter(|task| task.is_wanted() && key(task) == (id, slot, node)).count();
             if had + change > (there as i64).max(1)
                 && !moves
+                && service.spec.schedule.as_ref().is_none_or(|schedule| schedule.overlap != Overlap::Allow)
                 && !starts_first(service)
                 && !starts_first_after(view, service, txns)
             {

@@ -193,6 +193,8 @@ impl World {
         }
         match self.settings.mutation {
             Some(Mutation::ReuseAddress) => reuse_addresses(view, &mut decided.txns),
+            Some(Mutation::ForgetRuns) => crate::runs::forget_runs(&mut decided.txns),
+            Some(Mutation::DropLateRuns) => crate::runs::drop_late_runs(&mut decided.txns),
             Some(Mutation::ForgetRestarts) => forget_restarts(&mut decided.txns),
             Some(_) | None => {}
         }

@@ -34,6 +34,7 @@ mod record;
 pub mod replay;
 mod role;
 mod run;
+mod runs;
 mod scaling;
 pub mod scenarios;
 mod script;

@@ -33,10 +33,14 @@ pub enum Mutation {
     IgnoreVolumes,
     /// The leader sees restart policies as if they allowed one more attempt.
     OneMoreAttempt,
+    /// The leader forgets the due time of a scheduled run that has ended.
+    ForgetRuns,
+    /// The leader passes over scheduled runs for which it is late.
+    DropLateRuns,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 14] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -49,6 +53,8 @@ impl Mutation {
         Self::ForgetLease,
         Self::IgnoreVolumes,
         Self::OneMoreAttempt,
+        Self::ForgetRuns,
+        Self::DropLateRuns,
     ];
 
     pub fn name(self) -> &'static str {
@@ -65,6 +71,8 @@ impl Mutation {
             Self::ForgetLease => "forget-lease",
             Self::IgnoreVolumes => "ignore-volumes",
             Self::OneMoreAttempt => "one-more-attempt",
+            Self::ForgetRuns => "forget-runs",
+            Self::DropLateRuns => "drop-late-runs",
         }
     }
 
@@ -83,6 +91,8 @@ impl Mutation {
             Self::ForgetLease => &[check::ONCE, check::OVER],
             Self::IgnoreVolumes => &[check::DATA_FOLLOWS],
             Self::OneMoreAttempt => &[check::ATTEMPTS],
+            Self::ForgetRuns => &[check::RUNS_ONCE],
+            Self::DropLateRuns => &[check::RUNS_KEPT],
         }
     }
 

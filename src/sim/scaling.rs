@@ -180,11 +180,12 @@ impl World {
         let service = |service: &ServiceId| {
             let rate = self.demands.get(service).copied().unwrap_or_default().connections_per_s;
             let connections = rate * u64::try_from(over.as_millis()).unwrap_or(0) / 1_000 / hosts;
-            last.counted.contains(service).then_some(ServiceLoad { service: *service, over, connections })
+            last.counted.contains(service).then_some(ServiceLoad { service: *service, over, connections, active: 0 })
         };
         Loads {
             tasks: of.iter().filter_map(task).collect(),
             services: asked.counted.iter().filter_map(service).collect(),
+            ..Loads::default()
         }
     }
 

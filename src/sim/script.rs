@@ -40,6 +40,8 @@ enum Act {
     UntilRemovedFromRaft(Which),
     Lose(Which),
     LoseMinority(Which),
+    LoseLeader,
+    SetClocks { to: WallTime, apart_ms: i64 },
     DelayDecision(u64),
     Return,
 }
@@ -123,6 +125,17 @@ pub fn until_removed_from_raft(which: impl Fn(&View) -> Option<NodeId> + 'static
 /// Powers off as many voters as a run may lose for good, other than the leader and the node `except`.
 pub fn lose_minority(except: impl Fn(&View) -> Option<NodeId> + 'static) -> Step {
     Step { words: "lose a minority of the voters".to_owned(), act: Act::LoseMinority(Box::new(except)) }
+}
+
+/// Powers off the leader, as soon as there is one.
+pub fn lose_leader() -> Step {
+    Step { words: "lose the leader".to_owned(), act: Act::LoseLeader }
+}
+
+/// Sets the wall clock of the first host to so many seconds since 1970, and each further one `apart` seconds later.
+pub fn set_clocks(seconds: i64, apart: i64) -> Step {
+    let act = Act::SetClocks { to: WallTime(seconds * 1000), apart_ms: apart * 1000 };
+    Step { words: format!("the clocks are set to {seconds}, {apart} s apart"), act }
 }
 
 /// The leader's next decision is proposed this much later than it is made.
@@ -239,6 +252,18 @@ impl World {
                 for host in others.take(self.voters_to_spare()) {
                     script.lost.push(host);
                     self.crash_host(host);
+                }
+                true
+            }
+            Act::LoseLeader => {
+                let leader = self.leader();
+                script.lost.extend(leader);
+                leader.map(|host| self.crash_host(host)).is_some()
+            }
+            Act::SetClocks { to, apart_ms } => {
+                for (host, number) in (0..self.hosts.len()).zip(0..) {
+                    self.hosts[host].skew_ms += to.0 + number * apart_ms - self.wall(host).0;
+                    self.hosts[host].clock_set_at = self.now;
                 }
                 true
             }

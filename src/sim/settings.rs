@@ -198,6 +198,9 @@ impl Settings {
                 faults_us: 120 * SECOND,
                 ..drawn
             },
+            Some(Mutation::ForgetRuns | Mutation::DropLateRuns) => {
+                Self { seed, mutation, ..Self::scripted(&crate::scenarios::schedules::FAILOVER) }
+            }
             Some(Mutation::IgnoreVolumes) => {
                 Self { asks: Asks { volumes: true, old_node: false, ..drawn.asks }, ..drawn }
             }

@@ -65,3 +65,11 @@ fn an_address_given_twice_is_noticed() {
     let by = first.map(|outcome| outcome.violations[0].invariant);
     assert_eq!(by, Some("an address has one holder"));
 }
+
+#[test]
+fn a_repeated_or_lost_scheduled_run_is_noticed() {
+    for mutation in [Mutation::ForgetRuns, Mutation::DropLateRuns] {
+        let outcome = run(Settings::broken(0, Some(mutation)), None);
+        assert_eq!(outcome.violations.first().map(|violation| violation.invariant), Some(mutation.breaks()[0]));
+    }
+}

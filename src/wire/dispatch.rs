@@ -12,20 +12,30 @@ use swarm_core::model::{Config, ConfigSpec, ContentId, ContentVersion, Labels, M
 use swarm_core::{ConfigId, SecretId, Sensitive, ServiceId, Stamp};
 
 message!(TaskLoad => pb::TaskLoad { task, over, nano_cpus, memory_bytes });
-message!(ServiceLoad => pb::ServiceLoad { service, over, connections });
-message!(Loads => pb::Loads { tasks, services });
+message!(ServiceLoad => pb::ServiceLoad { service, over, connections, active });
+message!(Loads => pb::Loads { tasks, services, round, wake });
 
 impl Wire for Sampling {
     type Pb = pb::Sampling;
 
     fn to_wire(&self) -> pb::Sampling {
         let ids = |set: &BTreeSet<ServiceId>| set.iter().map(Wire::to_wire).collect();
-        pb::Sampling { services: ids(&self.services), counted: ids(&self.counted) }
+        pb::Sampling {
+            services: ids(&self.services),
+            counted: ids(&self.counted),
+            routed: ids(&self.routed),
+            round: self.round,
+        }
     }
 
     fn from_wire(pb: pb::Sampling) -> Result<Self, WireError> {
         let ids = |list: Vec<Vec<u8>>| list.into_iter().map(ServiceId::from_wire).collect::<Result<_, _>>();
-        Ok(Sampling { services: ids(pb.services)?, counted: ids(pb.counted)? })
+        Ok(Sampling {
+            services: ids(pb.services)?,
+            counted: ids(pb.counted)?,
+            routed: ids(pb.routed)?,
+            round: pb.round,
+        })
     }
 }
 

@@ -38,6 +38,7 @@ const OURS: &[&str] = &[
     ".PendingReason",
     ".ProxyProtocol",
     ".Scaled",
+    ".ScheduleStatus",
     ".Swarm",
     ".Swarm.DataPath",
     ".Swarm.Version",

@@ -11,6 +11,7 @@ use crate::server::{list, logs, lookup, version};
 use axum::http::StatusCode;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use swarm_core::dispatch::conditions::has_dead_ports;
 use swarm_core::model::{Service, ServiceMode, TaskState};
 use swarm_core::store::{Conflict, Txn, View};
@@ -114,7 +115,9 @@ fn service_status(service: &Service, view: &View) -> Fields {
 async fn create_at_once(call: &Call, body: Object, auth: Option<Sensitive<String>>) -> Option<Outcome> {
     let known = call.ports.cluster.known()?;
     let mut reading = read_service_spec(body, &View::default()).ok()?;
-    if reading.spec.name.is_empty() || dry_run::is_wanted(call) {
+    // The name of a cluster image may have just moved.
+    let may_be_pinned = known.images().next().is_some() && !reading.spec.task.container.image.contains('@');
+    if reading.spec.name.is_empty() || may_be_pinned || dry_run::is_wanted(call) {
         return None;
     }
     reading.spec.task.container.pull_auth = auth;
@@ -216,6 +219,22 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
     ok(Fields::new().set("Warnings", reading.warnings))
 }
 
+/// Extension: runs a job now.
+pub async fn run(call: Call, name: &str) -> Outcome {
+    let iteration = AtomicU64::new(0);
+    let decide = |view: &View, now| {
+        let (txn, started) = control::run_job(view, lookup::service(view, name)?.id, now)?;
+        iteration.store(started, Ordering::Relaxed);
+        Ok(txn)
+    };
+    if dry_run::is_wanted(&call) {
+        let view = call.view().await?;
+        return dry_run::answer(&call, &view, &decide(&view, call.ports.cluster.now())?).await;
+    }
+    decide_and_submit(&call, decide).await?;
+    ok(Fields::new().set("Iteration", iteration.load(Ordering::Relaxed)))
+}
+
 fn leaves_digests(call: &Call) -> bool {
     let client = call.headers.get("version").and_then(|version| version::parse(version.to_str().ok()?));
     client.is_some_and(|client| !client.has(30))
@@ -226,6 +245,9 @@ fn leaves_digests(call: &Call) -> bool {
 async fn pin(call: &Call, reading: &mut ServiceReading) {
     let container = &mut reading.spec.task.container;
     if !leaves_digests(call) || container.image.contains('@') {
+        return;
+    }
+    if super::cluster_images::distribution(call, &container.image).await.is_some() {
         return;
     }
     let auth = container.pull_auth.as_ref().and_then(registry::parse);

@@ -452,7 +452,7 @@ async fn an_autoscaled_service_shows_how_many_tasks_it_wants_and_why() {
     assert_eq!((&autoscale["Min"], &autoscale["Window"]), (&json!(1), &json!(60_000_000_000i64)));
 
     let stored = world.cluster.view().service(id.parse().unwrap()).unwrap().clone();
-    let scaled = Scaled { replicas: 4, at: WallTime(1000), reason: "cpu 90%: 1 -> 4".to_owned() };
+    let scaled = Scaled { replicas: 4, at: WallTime(1000), reason: "cpu 90%: 1 -> 4".to_owned(), node: None };
     let spec_written = stored.spec_written.index;
     world.cluster.apply(vec![Change::ServiceScaled { service: stored.id, spec_written, scaled }]);
     let listed = world.get("/services?status=true").await.json();

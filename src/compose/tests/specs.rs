@@ -304,3 +304,16 @@ fn canaries_are_of_updates_alone() {
     );
     assert!(wrong("rollback_config: {x-canary: 1}").ends_with("a rollback has no canaries; set it in update_config"));
 }
+
+#[test]
+fn a_schedule_is_an_expression_or_a_mapping() {
+    let of =
+        |value: &str| web(&format!("deploy: {{mode: global-job, x-schedule: {value}}}")).schedule.expect("scheduled");
+    let daily = Schedule { cron: "@daily".into(), ..Schedule::default() };
+    assert_eq!(of("'@daily'"), daily);
+    assert_eq!(of("{cron: '@daily', catch_up: true}"), daily);
+    assert_eq!(of("{cron: '@daily', catch_up: false}").catch_up, Some(Duration::ZERO));
+    let (timezone, catch_up) = ("Asia/Tokyo".into(), Some(Duration::from_secs(3600)));
+    let full = Schedule { timezone, overlap: Overlap::Replace, catch_up, ..daily };
+    assert_eq!(of("{cron: '@daily', timezone: Asia/Tokyo, overlap: replace, catch_up: 1h}"), full);
+}

@@ -59,7 +59,7 @@ pub(super) fn advise(spec: &ServiceSpec, autoscale: &Autoscale, current: u64, fi
     // The first of equals.
     let most = targets.iter().rev().max_by_key(|target| wants(target));
     let Some(most) = most else {
-        return Advice { wanted: current, figure: "no target".to_owned(), blind: None };
+        return Advice { wanted: current, figure: "in use".to_owned(), blind: None };
     };
     let wanted = if blind.is_some() { wants(most).max(current) } else { wants(most) };
     Advice { wanted, figure: most.figure.clone(), blind }

@@ -9,14 +9,17 @@
 //! under the term's fence before the next `Look`.
 
 mod advice;
+mod idle;
 mod series;
 
 use advice::Figures;
 
 use crate::model::{AUTOSCALE_WINDOW_MIN, Autoscale, NodeState, PublishMode, Scaled, Service, Task, TaskState};
+use crate::model::{UpdateState, UpdateStatus};
 use crate::store::{Change, View};
 use crate::{Mono, NodeId, ServiceId, TaskId, WallTime};
 use advice::{Advice, Standing, Verdict, advise, settle};
+use idle::Idle;
 use series::Series;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -43,12 +46,14 @@ pub struct TaskLoad {
     pub memory_bytes: u64,
 }
 
-/// New connections to published ports of a service that came in by one node within `over`.
+/// Requests to the routes of a service and new connections to its published ports, on one node within `over`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServiceLoad {
     pub service: ServiceId,
     pub over: Duration,
     pub connections: u64,
+    /// Requests and WebSockets that were open at the start or at the end of that time.
+    pub active: u64,
 }
 
 /// What a node tells.
@@ -56,6 +61,10 @@ pub struct ServiceLoad {
 pub struct Loads {
     pub tasks: Vec<TaskLoad>,
     pub services: Vec<ServiceLoad>,
+    /// The [`Sampling::round`] that the node knew before it read its counters.
+    pub round: u64,
+    /// Services for which its proxy holds a request. They are for [`Input::Wake`].
+    pub wake: Vec<ServiceId>,
 }
 
 /// Of which services nodes are to tell.
@@ -65,6 +74,10 @@ pub struct Sampling {
     pub services: BTreeSet<ServiceId>,
     /// And of these how many connections come in.
     pub counted: BTreeSet<ServiceId>,
+    /// Those of `counted` that have routes: their requests count too.
+    pub routed: BTreeSet<ServiceId>,
+    /// When this changes, nodes report at once.
+    pub round: u64,
 }
 
 /// What can happen.
@@ -74,6 +87,8 @@ pub enum Input {
     Loads { node: NodeId, loads: Loads },
     /// Time to decide, on the newest state.
     Look(View),
+    /// Requests wait for these services. `view` is the newest state.
+    Wake { view: View, services: Vec<ServiceId> },
 }
 
 /// What follows.
@@ -102,6 +117,7 @@ struct Watched {
     stepped: Option<Mono>,
     /// What was written last, and when.
     told: Option<(Mono, Standing)>,
+    idle: Idle,
 }
 
 /// The autoscaler of one term.
@@ -120,13 +136,39 @@ impl Autoscaler {
     /// Takes one input.
     pub fn input(&mut self, now: Mono, wall: WallTime, input: Input, out: &mut Effects) {
         match input {
-            Input::Loads { node, loads } => self.hear(now, node, loads),
+            Input::Loads { node, loads } => self.hear(now, wall, node, loads, out),
+            Input::Wake { view, services } => self.wake(wall, &view, services, out),
             Input::Look(view) => self.look(now, wall, view, out),
         }
     }
 
+    fn wake(&mut self, wall: WallTime, view: &View, services: Vec<ServiceId>, out: &mut Effects) {
+        for service in BTreeSet::from_iter(services).into_iter().filter_map(|id| view.service(id)) {
+            if let Some(watched) = self.services.get_mut(&service.id) {
+                watched.idle = Idle::default();
+            }
+            if service.is_asleep() {
+                let node = service.scaled.as_ref().and_then(|scaled| scaled.node);
+                out.scale(
+                    service,
+                    Scaled { replicas: 1, at: wall, reason: "a request arrived: 0 -> 1".to_owned(), node },
+                );
+            }
+        }
+    }
+
+    /// Scales a service to zero.
+    fn sleep(&mut self, wall: WallTime, id: ServiceId, out: &mut Effects) {
+        let Some(service) = self.view.service(id) else { return };
+        let (Some(autoscale), Some(current)) = (&service.spec.autoscale, service.wanted_replicas()) else { return };
+        let reason = format!("no request for {} s: {current} -> 0", autoscale.idle_time().as_secs());
+        let node = self.view.tasks_of_service(id).filter(|task| task.is_up()).find_map(|task| task.node);
+        out.scale(service, Scaled { replicas: 0, at: wall, reason, node });
+        self.services.remove(&id);
+    }
+
     /// A node speaks for its own tasks, and for itself.
-    fn hear(&mut self, now: Mono, node: NodeId, loads: Loads) {
+    fn hear(&mut self, now: Mono, wall: WallTime, node: NodeId, loads: Loads, out: &mut Effects) {
         for load in loads.tasks.into_iter().filter(|load| !load.over.is_zero()) {
             let Some(task) = self.view.task(load.task).filter(|task| task.node == Some(node)) else { continue };
             let Some(watched) = self.services.get_mut(&task.service) else { continue };
@@ -142,17 +184,22 @@ impl Autoscaler {
             let in_1000_s = u128::from(load.connections) * 1_000_000 / over_ms;
             let figure = u64::try_from(in_1000_s).unwrap_or(u64::MAX);
             watched.connections.entry(node).or_default().add(now, watched.window, load.over, [figure, 0]);
+            if self.sampling.routed.contains(&load.service) && watched.idle.hear(now, node, &load, loads.round) {
+                self.sleep(wall, load.service, out);
+            }
         }
     }
 
     fn look(&mut self, now: Mono, wall: WallTime, view: View, out: &mut Effects) {
         self.view = view;
         let view = self.view.clone();
-        let mut sampling = Sampling::default();
+        let mut sampling = Sampling { round: self.sampling.round, ..Sampling::default() };
+        let round = sampling.round + 1;
         for (service, autoscale) in view.services().filter_map(scales) {
             sampling.services.insert(service.id);
-            if autoscale.requests_per_second > 0 {
+            if autoscale.requests_per_second > 0 || service.wakes() {
                 sampling.counted.insert(service.id);
+                sampling.routed.extend((!service.spec.endpoint.routes.is_empty()).then_some(service.id));
             }
             let watched = self.services.entry(service.id).or_insert_with(|| Watched::new(now, service, autoscale));
             if watched.written != service.spec_written.index {
@@ -160,6 +207,9 @@ impl Autoscaler {
             }
             watched.keep_to(now, &view, service);
             watched.decide(now, wall, &view, service, autoscale, out);
+            if may_sleep(&view, service) && watched.idle.begin_check(now, &view, autoscale.idle_time(), round) {
+                sampling.round = round;
+            }
         }
         self.services.retain(|id, _| sampling.services.contains(id));
         if *self.sampling != sampling {
@@ -167,6 +217,23 @@ impl Autoscaler {
             out.sampling = Some(Arc::clone(&self.sampling));
         }
     }
+}
+
+impl Effects {
+    fn scale(&mut self, service: &Service, scaled: Scaled) {
+        self.decided.push((service.spec.name.clone(), scaled.reason.clone()));
+        let spec_written = service.spec_written.index;
+        self.changes.push(Change::ServiceScaled { service: service.id, spec_written, scaled });
+    }
+}
+
+/// Not while it starts, fails or is updated: without tasks, nobody would see how that ends.
+fn may_sleep(view: &View, service: &Service) -> bool {
+    let is_updating =
+        |status: &UpdateStatus| matches!(status.state, UpdateState::Updating | UpdateState::RollbackStarted);
+    service.wakes()
+        && !service.update_status.as_ref().is_some_and(is_updating)
+        && view.tasks_of_service(service.id).any(|task| task.is_wanted() && task.is_up())
 }
 
 /// A service that is scaled by its load now.
@@ -187,6 +254,7 @@ impl Watched {
             peaks: VecDeque::new(),
             stepped: None,
             told: None,
+            idle: Idle::default(),
         }
     }
 
@@ -263,7 +331,7 @@ impl Watched {
         if replicas != current {
             out.decided.push((service.spec.name.clone(), reason.clone()));
         }
-        let scaled = Scaled { replicas, at: wall, reason };
+        let scaled = Scaled { replicas, at: wall, reason, node: None };
         out.changes.push(Change::ServiceScaled { service: service.id, spec_written: self.written, scaled });
     }
 
@@ -284,7 +352,7 @@ impl Watched {
         let published = service.endpoint.ports.iter().any(|port| port.mode == PublishMode::Ingress);
         if autoscale.requests_per_second > 0 {
             // Nobody counts before the ports are published.
-            figures.deaf_nodes = u64::from(!published);
+            figures.deaf_nodes = u64::from(!published && service.spec.endpoint.routes.is_empty());
             for node in view.nodes().filter(|node| node.status.state == NodeState::Ready) {
                 match self.connections.get(&node.id).and_then(|series| series.means(now, self.window)) {
                     Some([connections, _]) => figures.connections = figures.connections.saturating_add(connections),

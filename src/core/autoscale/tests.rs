@@ -34,6 +34,7 @@ fn autoscale() -> Autoscale {
         requests_per_second: 0,
         window: Duration::from_secs(60),
         scale_down_delay: Duration::from_secs(300),
+        idle: Duration::ZERO,
     }
 }
 
@@ -49,6 +50,7 @@ fn service(replicas: u64, autoscale: Autoscale) -> Service {
         endpoint: EndpointSpec::default(),
         depends_on: Vec::new(),
         autoscale: Some(autoscale),
+        schedule: None,
     };
     let txn = crate::control::create_service(&View::default(), spec, WEB, WallTime(0)).expect("valid");
     match txn.changes.into_iter().next() {
@@ -168,7 +170,7 @@ impl Bench {
             nano_cpus: each,
             memory_bytes: 0,
         });
-        let loads = Loads { tasks: loads.collect(), services: Vec::new() };
+        let loads = Loads { tasks: loads.collect(), ..Loads::default() };
         self.give(Input::Loads { node: NODE, loads });
     }
 
@@ -337,7 +339,7 @@ fn what_was_decided_about_a_spec_that_changed_meanwhile_is_ignored() {
     let mut bench = Bench::new(2, autoscale());
     let spec_written = bench.service().spec_written.index;
     bench.edit(|spec| spec.mode = ServiceMode::Replicated { replicas: 3 });
-    let scaled = Scaled { replicas: 9, at: WallTime(0), reason: String::new() };
+    let scaled = Scaled { replicas: 9, at: WallTime(0), reason: String::new(), node: None };
     bench.write(vec![Change::ServiceScaled { service: WEB, spec_written, scaled: scaled.clone() }]);
     assert_eq!(bench.wanted(), 3);
     let spec_written = bench.service().spec_written.index;
@@ -354,7 +356,7 @@ fn a_node_speaks_for_its_own_tasks_only() {
         bench.look();
         let task = bench.store.view().tasks_of_service(WEB).next().expect("a task").id;
         let tasks = vec![TaskLoad { task, over: SAMPLE_EVERY, nano_cpus: 9 * CORE, memory_bytes: 0 }];
-        bench.give(Input::Loads { node: NodeId(2), loads: Loads { tasks, services: Vec::new() } });
+        bench.give(Input::Loads { node: NodeId(2), loads: Loads { tasks, ..Loads::default() } });
     }
     assert_eq!(bench.wanted(), 1);
 }

@@ -13,6 +13,7 @@ mod node;
 mod reach;
 mod references;
 mod rollback;
+mod run;
 mod service;
 mod stack;
 pub mod volume;
@@ -29,6 +30,7 @@ pub use network::{
 };
 pub use node::{check_demotion, only_manager, remove_node, update_node};
 pub use rollback::{promote_service, rollback_service, rollback_service_to};
+pub use run::run_job;
 pub use service::{create_service, remove_service, update_service};
 pub use stack::{Deed, Deployed, Deployment, Done, Refused, find_stack, forget_stack};
 

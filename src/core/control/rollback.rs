@@ -58,7 +58,7 @@ pub(super) fn go_back(
         )));
     }
     fits::service(view, spec, old.id)?;
-    let job = old.job.map(|job| JobStatus { iteration: job.iteration + 1, last_execution: now });
+    let (job, runs) = crate::schedule::respecified(view, old, spec, true, now);
     let mut new = Service {
         // What waited to be promoted never was the service's: nothing leads there.
         previous_spec: old.canaries().is_none().then(|| Arc::clone(&old.spec)),
@@ -66,6 +66,7 @@ pub(super) fn go_back(
         // A job runs again as a whole: there is nothing to roll.
         update_status: job.is_none().then(|| UpdateStatus::rolling_back(spec_version, now, message)),
         job,
+        runs,
         ..(**old).clone()
     };
     new.put_spec(Arc::clone(spec), view.spec_history_limit());

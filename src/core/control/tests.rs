@@ -629,6 +629,7 @@ fn an_autoscaled_service_says_what_it_may_come_to_and_by_which_load() {
         requests_per_second: 0,
         window: Duration::from_secs(60),
         scale_down_delay: Duration::from_secs(300),
+        idle: Duration::ZERO,
     };
     let with = |autoscale: Autoscale| ServiceSpec { autoscale: Some(autoscale), ..spec("web") };
     let world = World::new();

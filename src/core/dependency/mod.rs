@@ -70,6 +70,18 @@ fn unmet(view: &View, dependency: &Dependency) -> Result<(), String> {
             false => Err(format!("service {name}, which does not exist: create it, or make the dependency optional")),
         };
     };
+    if service.spec.schedule.is_some() {
+        let has_succeeded = service.runs.ended.iter().any(|run| run.state == RunState::Succeeded);
+        return match dependency.condition {
+            DependencyCondition::Completed if !has_succeeded => {
+                Err(format!("a run of scheduled job {name} to succeed: start one with \"swarm service run {name}\""))
+            }
+            DependencyCondition::Started | DependencyCondition::Healthy | DependencyCondition::Completed => Ok(()),
+        };
+    }
+    if service.is_asleep() {
+        return Ok(());
+    }
     let tasks: Vec<&Arc<Task>> = of_this_run(view, service).filter(|task| task.desired < TaskState::Remove).collect();
     match dependency.condition {
         DependencyCondition::Started => some(name, ("start", "started"), service, &tasks, has_started),

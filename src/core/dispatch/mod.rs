@@ -387,6 +387,11 @@ impl Dispatch {
             let own = self.view.task(task).is_some_and(|known| known.node == Some(node));
             let newer = self.reports.get(&task).is_none_or(|pending| pending.state <= status.state);
             if own && newer {
+                // Requests are waiting for it, so this report does not wait for others.
+                let is_ready = status.container.as_ref().is_some_and(|container| container.ready == Some(true));
+                if is_ready && self.view.task(task).is_some_and(|known| known.wake_port.is_some() && !known.is_up()) {
+                    self.report_due = Some(now);
+                }
                 self.reports.insert(task, status);
             }
         }

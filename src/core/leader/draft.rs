@@ -38,6 +38,8 @@ fn decided_on(view: &View, change: &Change) -> Vec<ObjectRef> {
         Change::Create(Object::Task(task)) if task.origin == TaskOrigin::Update => {
             vec![ObjectRef::Service(task.service)]
         }
+        // A user may have started a run or changed the schedule.
+        Change::ServiceRuns { service, .. } => vec![ObjectRef::Service(*service)],
         // If it has completed meanwhile, its replacement would run the job again.
         Change::TaskDesired { task, desired: TaskState::Shutdown } => {
             let may_complete = |task: &&Arc<Task>| task.job_iteration.is_some() && volume::is_live(task);
@@ -80,6 +82,7 @@ pub(super) fn bytes(change: &Change) -> usize {
             endpoint.pending_reason.len() + policy + entries * ENTRY_BYTES
         }
         Change::ServiceUpdateStatus { status, .. } => status.message.len(),
+        Change::ServiceRuns { runs, .. } => serde_json::to_vec(runs).map_or(TXN_BYTES_MAX, |runs| runs.len()),
         Change::ServiceRollback { message, .. } => message.len(),
         Change::NetworkAllocated { allocation, reason, .. } => {
             reason.len() + allocation.as_ref().map_or(0, |given| given.further.len() * 2 * ENTRY_BYTES)

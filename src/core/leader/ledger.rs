@@ -50,6 +50,8 @@ pub struct Ledger {
     oversize: Oversize,
     /// A lower limit than [`TXN_CHANGES_MAX`], set by the driver after a transaction was too large.
     pub(super) batch_changes: Option<usize>,
+    /// For dry runs, which show what a change does and not the runs that would follow anyway.
+    pub(crate) ignores_schedules: bool,
     /// The last service that was looked at where not all were.
     reconciled: Option<ServiceId>,
     /// Where the next look over all services goes on.
@@ -298,6 +300,9 @@ impl Ledger {
         let mut is_settled = true;
         let mut memo = Memo::default();
         for phase in Phase::ALL {
+            if phase == Phase::Schedule && self.ignores_schedules {
+                continue;
+            }
             if draft.room() == 0 {
                 return false;
             }

@@ -44,6 +44,7 @@ impl Subject {
             | Change::ServiceUpdateStatus { .. }
             | Change::ServiceRollback { .. }
             | Change::ServiceScaled { .. }
+            | Change::ServiceRuns { .. }
             | Change::ServiceContents { .. }
             | Change::SecretSpec { .. }
             | Change::ConfigSpec { .. }

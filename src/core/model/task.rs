@@ -131,6 +131,9 @@ pub struct ImagePull {
     pub image: String,
     pub policy: PullPolicy,
     pub auth: Option<Sensitive<String>>,
+    /// As [`Task::restricted_image`].
+    #[serde(default)]
+    pub restricted: bool,
 }
 
 /// The result of an [`ImagePull`].
@@ -274,6 +277,12 @@ pub struct Task {
     /// The node that has pulled its image: the scheduler tries that one first.
     #[serde(default)]
     pub preferred_node: Option<NodeId>,
+    /// A stack token chose its image, so it may not use a private image of another stack.
+    #[serde(default)]
+    pub restricted_image: bool,
+    /// Its service scales to zero, so requests may be waiting for it on this port. It is probed early and often.
+    #[serde(default)]
+    pub wake_port: Option<u16>,
 }
 
 impl Task {
@@ -307,6 +316,8 @@ impl Task {
             revivable: false,
             pull: None,
             preferred_node: None,
+            restricted_image: false,
+            wake_port: None,
         }
     }
 
@@ -327,6 +338,12 @@ impl Task {
         };
         let ready = container.and_then(|container| container.ready).unwrap_or(true);
         self.status.state == TaskState::Running && healthy && ready
+    }
+
+    /// The readiness probe in force: the spec's, or else a connection to the [`Self::wake_port`].
+    pub fn readiness(&self) -> Option<super::Probe> {
+        let implied = || Some(super::Probe::of(super::ProbeAction::Tcp { port: self.wake_port? }));
+        self.spec.container.readiness.clone().or_else(implied)
     }
 
     /// Has an address on the network.

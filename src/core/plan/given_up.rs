@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// The last task of the slot, where it is what the service asks for now and ended for good.
 pub(super) fn ended_for_good<'a>(view: &View, service: &Service, slot: &'a Slot) -> Option<&'a Arc<Task>> {
     slot.newest().filter(|newest| {
-        !newest.is_wanted() && is_current(view, service, newest) && !may_restart(policy(view, service, newest), newest)
+        !newest.is_wanted() && is_current(view, service, newest) && !may_restart(&policy(view, service, newest), newest)
     })
 }
 
@@ -69,7 +69,7 @@ pub(super) fn given_up(view: &View, service: &Service) -> Option<String> {
 fn why(view: &View, service: &Service, ended: &[&Arc<Task>]) -> String {
     let mut causes: BTreeMap<String, usize> = BTreeMap::new();
     for task in ended {
-        *causes.entry(cause(policy(view, service, task), task)).or_default() += 1;
+        *causes.entry(cause(&policy(view, service, task), task)).or_default() += 1;
     }
     let several = causes.len() > 1;
     let causes = causes.into_iter().map(|(cause, count)| if several { format!("{count} {cause}") } else { cause });

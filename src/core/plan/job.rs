@@ -35,21 +35,24 @@ pub(super) fn is_complete(task: &Task) -> bool {
 }
 
 /// Tasks of earlier iterations, those on their way out included. Costs nothing for what is no job.
-fn outlived<'a>(view: &'a View, service: &Service) -> impl Iterator<Item = &'a Arc<Task>> {
+fn outlived<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = &'a Arc<Task>> {
     let (id, iteration) = (service.id, iteration(service));
     let tasks = iteration.into_iter().flat_map(move |_| view.tasks_of_service(id));
-    tasks.filter(move |task| task.job_iteration != iteration)
+    tasks.filter(move |task| !service.is_active_iteration(task.job_iteration))
 }
 
 /// Those of them that may still run: a job does not meet itself.
-pub(super) fn in_the_way<'a>(view: &'a View, service: &Service) -> impl Iterator<Item = &'a Arc<Task>> {
+pub(super) fn in_the_way<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = &'a Arc<Task>> {
     let at_work = |task: &Task| task.is_wanted() && task.status.state >= TaskState::Assigned;
     outlived(view, service)
         .filter(move |task| !task.status.state.is_terminal() && (at_work(task) || is_stopping(view, task)))
 }
 
-/// Takes away what earlier iterations left.
+/// Takes away what earlier iterations left. A scheduled job keeps some: see `runs`.
 pub(super) fn retire(view: &View, service: &Service, plan: &mut Plan) {
+    if service.spec.schedule.is_some() {
+        return;
+    }
     for task in outlived(view, service).filter(|task| task.desired < TaskState::Remove) {
         if plan.is_full() {
             return;

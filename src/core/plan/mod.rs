@@ -21,6 +21,7 @@ mod reap;
 mod rebalance;
 mod replicated;
 mod restart;
+mod runs;
 mod slots;
 mod stacks;
 mod start;
@@ -102,6 +103,8 @@ pub enum Phase {
     Volumes,
     /// Take back tasks whose node has returned in time.
     Revive,
+    /// End and start the runs of a scheduled job.
+    Schedule,
     /// Replace what ended or lost its node.
     Restart,
     /// As many slots as wanted.
@@ -117,10 +120,11 @@ pub enum Phase {
 }
 
 impl Phase {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Contents,
         Self::Volumes,
         Self::Revive,
+        Self::Schedule,
         Self::Restart,
         Self::Scale,
         Self::Update,
@@ -149,12 +153,33 @@ fn run<R: RngCore>(view: &View, service: ServiceId, phase: Phase, now: WallTime,
     let Some(service) = view.service(service) else {
         return;
     };
+    if service.spec.schedule.is_none() || service.removing {
+        return run_phase(view, service, phase, now, rng, plan);
+    }
+    if phase == Phase::Restart {
+        runs::retire(view, service, plan);
+        // What remains is planned on the result.
+        if !plan.is_empty() {
+            return;
+        }
+    }
+    if matches!(phase, Phase::Restart | Phase::Scale | Phase::Start) {
+        for run in &service.runs.active {
+            run_phase(view, &service.at_iteration(run.iteration), phase, now, rng, plan);
+        }
+    } else {
+        run_phase(view, service, phase, now, rng, plan);
+    }
+}
+
+fn run_phase<R: RngCore>(view: &View, service: &Service, phase: Phase, now: WallTime, rng: &mut R, plan: &mut Plan) {
     match (phase, !service.removing) {
         (Phase::Contents, _) => contents::raise(view, service, plan),
         (Phase::Volumes, _) => volumes::record(view, service, plan),
         (Phase::Reap, _) => reap::reap_service(view, service, now, plan),
         (_, false) => {}
         (Phase::Revive, true) => absence::revive(view, service, plan),
+        (Phase::Schedule, true) => runs::advance(view, service, now, plan),
         (Phase::Restart, true) => {
             job::retire(view, service, plan);
             restart::restart(view, service, now, rng, plan);

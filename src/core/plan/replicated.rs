@@ -28,7 +28,8 @@ pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, pla
             return;
         }
         dead.remove(&key);
-        plan.add(vec![create(added(view, service, key, rng))]);
+        let preferred_node = service.scaled.as_ref().filter(|_| replicas == 1).and_then(|scaled| scaled.node);
+        plan.add(vec![create(Task { preferred_node, ..added(view, service, key, rng) })]);
     }
     let excess = usize::try_from(count.saturating_sub(replicas)).unwrap_or(usize::MAX);
     let going = if excess > 0 { removal_order(view, &occupied) } else { Vec::new() };

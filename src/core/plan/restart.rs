@@ -18,8 +18,17 @@ use rand::RngCore;
 use std::sync::Arc;
 
 /// The policy for a task: the service's, unless the task is still what an earlier spec asked for.
-pub(super) fn policy<'a>(view: &View, service: &'a Service, task: &'a Task) -> &'a RestartPolicy {
-    if is_current(view, service, task) { &service.spec.task.restart } else { &task.spec.restart }
+/// A scheduled job always has a limit, without a window, so that a failing run ends.
+pub(super) fn policy(view: &View, service: &Service, task: &Task) -> RestartPolicy {
+    let mut policy =
+        if is_current(view, service, task) { &service.spec.task.restart } else { &task.spec.restart }.clone();
+    if service.spec.schedule.is_some() {
+        policy.window = std::time::Duration::ZERO;
+        if policy.max_attempts == 0 {
+            policy.max_attempts = crate::schedule::RETRIES_DEFAULT;
+        }
+    }
+    policy
 }
 
 /// Whether a task that ended is to be followed by another. Attempts count up to when it ended, so the
@@ -61,7 +70,7 @@ pub(super) fn is_finished(view: &View, service: &Service, slot: &Slot) -> bool {
     }
     let rollback = service.update_status.as_ref().filter(|status| status.state == UpdateState::RollbackStarted);
     let before_rollback = rollback.is_some_and(|status| ended_before(newest, status));
-    !before_rollback && !may_restart(policy(view, service, newest), newest)
+    !before_rollback && !may_restart(&policy(view, service, newest), newest)
 }
 
 /// By their places in the log: two leaders' clocks tell nothing of what came first.
@@ -233,7 +242,7 @@ fn retry_due(view: &View, service: &Service, task: &Task, loss: Loss, now: WallT
         return (due > now).then_some(due);
     }
     let waits = loss == Loss::Ended && task.desired == TaskState::Ready;
-    let longest = backoff::longest(policy(view, service, task));
+    let longest = backoff::longest(&policy(view, service, task));
     // A delay longer than the policy's comes from a clock that was set back.
     task.start_after.filter(|due| waits && *due > now && due.since(now) <= longest)
 }
@@ -248,7 +257,7 @@ fn next<R: RngCore>(
     now: WallTime,
     rng: &mut R,
 ) -> Option<Task> {
-    let policy = policy(view, service, old);
+    let policy = &policy(view, service, old);
     match loss {
         Loss::Ended => {
             let belongs = matches!(key, SlotKey::Number(_)) || ground(view, service, old) == Ground::Firm;
@@ -280,7 +289,7 @@ fn next<R: RngCore>(
 
 /// What follows a task that ended, after its delay.
 fn again<R: RngCore>(view: &View, service: &Service, key: SlotKey, old: &Task, now: WallTime, rng: &mut R) -> Task {
-    let policy = policy(view, service, old);
+    let policy = &policy(view, service, old);
     let mut new = successor(view, service, key, old, rng);
     new.restarts = history(policy, old, new.spec_version, now);
     new.start_after = Some(now + backoff::delay(policy, new.restarts.in_a_row));

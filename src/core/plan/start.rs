@@ -42,7 +42,7 @@ pub(super) fn hold(
     task: &Task,
     now: WallTime,
 ) -> Option<(WallTime, Hold)> {
-    let longest = backoff::longest(policy(view, service, task));
+    let longest = backoff::longest(&policy(view, service, task));
     // A delay longer than the policy's comes from a clock that was set back.
     let due = task.start_after.filter(|due| due.since(now) <= longest);
     let before = slot.tasks.iter().filter(|other| other.id != task.id && is_stopping(view, other));

@@ -33,6 +33,8 @@ pub(super) fn fresh<R: RngCore>(
         desired,
         host_ports: host_ports(&service.spec),
         origin,
+        restricted_image: service.token_images.contains(&service.spec.task.container.image),
+        wake_port: service.spec.wake_port(),
         job_iteration: job::iteration(service),
         ..Task::new(TaskId::random(rng), service.id, number, Arc::new(service.spec.task.clone()))
     }
@@ -46,6 +48,8 @@ pub(super) fn added<R: RngCore>(view: &View, service: &Service, slot: SlotKey, r
         new.spec = Arc::new(before.task.clone());
         new.spec_version = service.previous_spec_version;
         new.host_ports = host_ports(before);
+        new.restricted_image = service.token_images.contains(&before.task.container.image);
+        new.wake_port = before.wake_port();
     }
     new
 }
@@ -59,6 +63,8 @@ pub(super) fn successor<R: RngCore>(view: &View, service: &Service, slot: SlotKe
         new.spec = Arc::clone(&old.spec);
         new.spec_version = old.spec_version;
         new.host_ports = old.host_ports.clone();
+        new.restricted_image = old.restricted_image;
+        new.wake_port = old.wake_port;
     }
     new
 }

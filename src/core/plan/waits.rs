@@ -88,6 +88,8 @@ fn at_work(task: &Task, node: Option<&std::sync::Arc<Node>>) -> String {
 
 fn held(view: &View, task: &Task, now: WallTime) -> Option<String> {
     let service = view.service(task.service)?;
+    let run = task.job_iteration.filter(|_| service.spec.schedule.is_some()).map(|run| service.at_iteration(run));
+    let service = run.as_ref().unwrap_or(service);
     if let Some(other) = once::not_over(view, service, task) {
         return Some(until_over(view, other));
     }
@@ -151,6 +153,9 @@ pub fn service_reason(view: &View, service: &Service) -> Option<String> {
                 }
             }
         }
+    }
+    if service.spec.schedule.is_some() {
+        return crate::schedule::problem(service);
     }
     given_up(view, service).or_else(|| match service.spec.mode {
         ServiceMode::Global | ServiceMode::GlobalJob => nowhere(view, service),

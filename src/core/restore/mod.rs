@@ -91,6 +91,7 @@ pub fn restore(
         changes.extend([Change::Delete(ObjectRef::Task(task.id)), Change::Create(Object::Task(task))]);
     }
     changes.extend(volumes::update_records(backup, survivors));
+    changes.extend(backup.services().filter_map(|service| crate::schedule::restored(service, now)));
 
     let mut store = Store::from_view(backup.clone());
     let index = backup.index().checked_add(INDEX_GAP);
@@ -253,6 +254,7 @@ fn as_in_backup<'a>(
         attachments: reported.attachments.clone(),
         on_host_network: reported.on_host_network,
         network_of: reported.network_of,
+        restricted_image: reported.restricted_image,
         host_ports: reported.host_ports.clone(),
         assigned_resources: reported.assigned_resources.clone(),
         up_since: reported.is_up().then_some(now),

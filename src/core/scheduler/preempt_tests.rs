@@ -39,6 +39,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         endpoint: EndpointSpec::default(),
         depends_on: Vec::new(),
         autoscale: None,
+        schedule: None,
     };
     Service {
         id: ServiceId(id),
@@ -53,7 +54,9 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         job: None,
         history: Vec::new(),
         scaled: None,
+        runs: Runs::default(),
         held: Vec::new(),
+        token_images: Vec::new(),
         revision: 1,
         removing: false,
     }

@@ -2,8 +2,8 @@
 
 use super::{Refusal, invalid};
 use crate::model::{
-    AUTOSCALE_REPLICAS_MAX as REPLICAS_MAX, AUTOSCALE_TIME_MAX as TIME_MAX, AUTOSCALE_WINDOW_MIN as WINDOW_MIN,
-    PublishMode, ServiceMode, ServiceSpec,
+    AUTOSCALE_IDLE_MAX as IDLE_MAX, AUTOSCALE_IDLE_MIN as IDLE_MIN, AUTOSCALE_REPLICAS_MAX as REPLICAS_MAX,
+    AUTOSCALE_TIME_MAX as TIME_MAX, AUTOSCALE_WINDOW_MIN as WINDOW_MIN, PublishMode, ServiceMode, ServiceSpec,
 };
 
 /// Highest target: ten times what a task reserves.
@@ -18,11 +18,21 @@ pub(super) fn autoscale(spec: &ServiceSpec) -> Result<(), Refusal> {
             return invalid("Swarm.Autoscale: requires replicated mode");
         }
     }
-    if autoscale.min == 0 {
+    let is_routed = !spec.endpoint.routes.is_empty();
+    if autoscale.min == 0 && !is_routed {
         return invalid(
-            "Swarm.Autoscale.Min: must be at least 1, because load cannot be measured without a task (scale to 0 \
-             replicas to stop the service)",
+            "Swarm.Autoscale.Min: 0 requires a route, because only a request to a route starts the first task: add \
+             x-routes or --route, or use at least 1",
         );
+    }
+    if !autoscale.idle.is_zero() && autoscale.min > 0 {
+        return invalid("Swarm.Autoscale.Idle: requires Min 0");
+    }
+    if !autoscale.idle.is_zero() && !(IDLE_MIN..=IDLE_MAX).contains(&autoscale.idle) {
+        return invalid(format!("Swarm.Autoscale.Idle: must be {} s to {} s", IDLE_MIN.as_secs(), IDLE_MAX.as_secs()));
+    }
+    if autoscale.min == 0 && autoscale.max == 0 {
+        return invalid("Swarm.Autoscale.Max: must be at least 1");
     }
     if autoscale.max < autoscale.min || autoscale.max > REPLICAS_MAX {
         return invalid(format!("Swarm.Autoscale.Max: must be between Min ({}) and {REPLICAS_MAX}", autoscale.min));
@@ -33,14 +43,19 @@ pub(super) fn autoscale(spec: &ServiceSpec) -> Result<(), Refusal> {
             return invalid(format!("Swarm.Autoscale.{name}: must be 1 to {PERCENT_MAX}, or 0 to disable this target"));
         }
     }
-    if autoscale.cpu_percent == 0 && autoscale.memory_percent == 0 && autoscale.requests_per_second == 0 {
+    let is_on_or_off = (autoscale.min, autoscale.max) == (0, 1);
+    if !is_on_or_off
+        && autoscale.cpu_percent == 0
+        && autoscale.memory_percent == 0
+        && autoscale.requests_per_second == 0
+    {
         return invalid("Swarm.Autoscale: needs a target: CPUPercent, MemoryPercent or RequestsPerSecond");
     }
     let published = spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Ingress);
-    if autoscale.requests_per_second > 0 && !published {
+    if autoscale.requests_per_second > 0 && !published && !is_routed {
         return invalid(
-            "Swarm.Autoscale.RequestsPerSecond: requires a port published in ingress mode, because it counts new \
-             connections to those ports",
+            "Swarm.Autoscale.RequestsPerSecond: requires a route or a port published in ingress mode, because it \
+             counts requests to routes and new connections to those ports",
         );
     }
     let resources = &spec.task.resources;

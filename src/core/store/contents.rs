@@ -65,11 +65,13 @@ impl Service {
     }
 
     /// Takes new contents by itself. What a job runs does not change while it runs, and it does not run again because of
-    /// a content.
+    /// a content. A scheduled job takes them for its next tasks.
     pub(crate) fn follows_contents(&self) -> bool {
         match self.spec.mode {
             ServiceMode::Replicated { .. } | ServiceMode::Global => !self.removing,
-            ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob => false,
+            ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob => {
+                self.spec.schedule.is_some() && !self.removing
+            }
         }
     }
 

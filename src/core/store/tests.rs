@@ -27,6 +27,7 @@ fn service(id: u128, name: &str) -> Object {
             endpoint: EndpointSpec::default(),
             depends_on: Vec::new(),
             autoscale: None,
+            schedule: None,
         },
     )))
 }

@@ -294,7 +294,7 @@ impl Worker {
                 managed.phase = Phase::Prepared;
                 managed.health_checked = health_checked;
                 let health = if health_checked { Health::Starting } else { Health::None };
-                let ready = managed.task.spec.container.readiness.is_some().then_some(false);
+                let ready = managed.task.readiness().is_some().then_some(false);
                 managed.status.container =
                     Some(ContainerStatus { container_id, health, ready, ..ContainerStatus::default() });
                 self.report(wall, id, TaskState::Ready, "ready", String::new(), out);

@@ -19,6 +19,10 @@ const EAGER_INTERVAL: Duration = Duration::from_secs(1);
 /// And for this long: what takes a minute to start does not mind the usual interval.
 const EAGER_TIME: Duration = Duration::from_secs(60);
 
+/// Early runs, for a task that requests wait for: the shortest gap, and the least time for which they go on.
+const EARLY_GAP_MIN: Duration = Duration::from_millis(10);
+const EARLY_TIME_MIN: Duration = Duration::from_secs(5);
+
 /// Longest words kept of an outcome, in bytes: they go into the task's status among others.
 const WORDS_BYTES_MAX: usize = 512;
 
@@ -149,6 +153,8 @@ pub struct Prober {
     row: u32,
     /// Most failures in a row that were told of this verdict.
     told: u32,
+    /// From when until when early runs are made.
+    early: Option<(Mono, Mono)>,
 }
 
 impl Prober {
@@ -167,12 +173,26 @@ impl Prober {
             failures: 0,
             row: 0,
             told: 0,
+            early: None,
             schedule,
         };
         if !prober.schedule.at_once {
             prober.phase = Phase::Waiting { until: now + prober.gap(now) };
         }
         prober
+    }
+
+    /// Adds early runs for a container that has just started: one at once, and then with gaps of a fifth of its age,
+    /// until the verdict is good or the regular runs take over. Their failures do not count.
+    pub fn with_early_runs(self, now: Mono) -> Self {
+        let until = now + self.gap(now).clamp(EARLY_TIME_MIN, EAGER_TIME);
+        Self { early: Some((now, until)), phase: Phase::Waiting { until: now }, ..self }
+    }
+
+    /// The gap after an early run at `now`; `None` when those are over.
+    fn early_gap(&self, now: Mono) -> Option<Duration> {
+        let (start, _) = self.early.filter(|(_, until)| now < *until && !self.been_good)?;
+        Some((now.since(start) / 5).max(EARLY_GAP_MIN))
     }
 
     pub fn input(&mut self, now: Mono, input: ProbeInput, out: &mut ProbeEffects) {
@@ -182,8 +202,13 @@ impl Prober {
                 out.run = true;
             }
             (ProbeInput::Ended { good, words }, Phase::Running { since }) => {
-                out.judged = Some(self.ended(since, good, &words));
-                self.phase = Phase::Waiting { until: now + self.gap(now) };
+                if good || self.early_gap(since).is_none() {
+                    out.judged = Some(self.ended(since, good, &words));
+                } else {
+                    self.successes = 0;
+                }
+                let gap = self.gap(now).min(self.early_gap(now).unwrap_or(Duration::MAX));
+                self.phase = Phase::Waiting { until: now + gap };
             }
             // A run that nobody asked for, or a look too early.
             (ProbeInput::Tick, Phase::Waiting { .. } | Phase::Running { .. })

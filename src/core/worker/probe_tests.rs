@@ -249,3 +249,24 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn early_runs_find_a_started_container_quickly_and_their_failures_do_not_count() {
+    for ready_at in [0, 35, 400, 20_000] {
+        let health = Schedule::of_health(&HealthConfig::default());
+        let mut prober = Prober::new(Mono(0), health, Duration::ZERO, Verdict::Open).with_early_runs(Mono(0));
+        let mut now = Mono(0);
+        let judged = loop {
+            let mut out = ProbeEffects::default();
+            prober.input(now, ProbeInput::Tick, &mut out);
+            assert!(out.run);
+            prober.input(now, ProbeInput::Ended { good: now.0 >= ready_at, words: String::new() }, &mut out);
+            match out.judged {
+                Some(judged) => break judged,
+                None => now = out.wake_at.expect("a next run"),
+            }
+        };
+        assert_eq!(judged.verdict, Verdict::Good);
+        assert!(now.0 <= ready_at + ready_at / 5 + 10, "{now:?} for {ready_at}");
+    }
+}

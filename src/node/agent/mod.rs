@@ -29,8 +29,8 @@ use swarm_core::TaskId;
 use swarm_core::autoscale::Sampling;
 use swarm_core::dispatch::Assignments;
 use swarm_core::fabric::{Doubts, FabricState};
-use swarm_core::model::TaskState;
 use swarm_core::model::{HealthConfig, Task, TaskStatus};
+use swarm_core::model::{PullPolicy, TaskOrigin, TaskState};
 use swarm_core::template::task::NodeFacts;
 use swarm_core::worker::{Command, Effects, Input, Observation, Worker, has_run};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -45,8 +45,8 @@ const OBSERVATIONS: usize = 1024;
 const OPERATIONS_AT_ONCE: usize = 8;
 /// Reports under way to the leader.
 const REPORTS: usize = 64;
-/// Readings under way to the leader: a newer one is on its way when one is late.
-const LOADS: usize = 1;
+/// Readings and wake events under way to the leader. Both are repeated when they are dropped.
+const LOADS: usize = 16;
 /// Statuses gathered into one report at most.
 const REPORT_TASKS_MAX: usize = 1000;
 /// Progress words of one pull that may wait.
@@ -130,11 +130,13 @@ impl Agent {
         let tasks = TaskTracker::new();
         let (doubts, doubts_seen) = watch::channel(Doubts::default());
         tasks.spawn(network::run(parts.fabric.clone(), fabric_seen.clone(), doubts_seen, stop.clone()));
+        tasks.spawn(stop.clone().run_until_cancelled_owned(parts.fabric.follow_session(connected_seen.clone())));
         let gossip_run =
             network::follow_gossip(parts.gossip, shell.clock.clone(), fabric_seen, shell.down.subscribe(), doubts);
         tasks.spawn(stop.clone().run_until_cancelled_owned(gossip_run));
         let (endpoint, managers, me, clock) = (parts.endpoint, parts.managers, parts.introduction, shell.clock.clone());
         let outgoing = session::Outgoing { reports: reports_seen, loads: loads_seen };
+        tasks.spawn(stop.clone().run_until_cancelled_owned(loads::forward_wakes(parts.fabric.wakes(), loads.clone())));
         let loads_run = loads::run(engine, parts.fabric, asked_seen, loads);
         tasks.spawn(stop.clone().run_until_cancelled_owned(loads_run));
         let wishes = session::Wishes { me, wish, control: parts.session };
@@ -459,7 +461,7 @@ impl Shell {
             let _alone = gate.lock().await;
             // No turn is held meanwhile: a registry that does not answer is nothing to tasks whose image is here.
             let (words, telling) = tell_progress(id, observations.clone());
-            let fetched = engine.fetch(task.clone(), Progress { words, given_up: given_up.clone() }).await;
+            let fetched = fetch(&*engine, &task, Progress { words, given_up: given_up.clone() }).await;
             let _ = telling.await;
             let result = match fetched {
                 Ok(()) => match given_up.run_until_cancelled(operations.acquire()).await {
@@ -524,11 +526,12 @@ impl Shell {
         let Some(local) = self.tasks.get_mut(&id) else { return };
         let spec = &local.task.spec.container;
         let health = local.health.clone().filter(|config| probing::is_on(Some(config))).map(Subject::Health);
-        let readiness = spec.readiness.clone().map(Subject::Readiness);
+        let readiness = local.task.readiness().map(Subject::Readiness);
         let liveness = spec.liveness.clone().map(Subject::Liveness);
         for subject in [health, readiness, liveness].into_iter().flatten() {
             let (engine, clock, turns) = (self.engine.clone(), self.clock.clone(), self.turns.clone());
-            let watch = probing::Watch { engine, clock, turns, task: id, subject };
+            let early = local.task.wake_port.is_some() && age.is_zero() && !matches!(subject, Subject::Liveness(_));
+            let watch = probing::Watch { engine, clock, turns, task: id, subject, early };
             let status = local.task.status.clone();
             let probe = tokio::spawn(watch.run(status, age, self.observations.clone()));
             local.probing.push(probe.abort_handle());
@@ -654,6 +657,8 @@ impl Shell {
             let asked = running.filter(|local| self.sampling.services.contains(&local.task.service));
             wanted.tasks = asked.map(|local| local.task.id).collect();
             wanted.counted.clone_from(&self.sampling.counted);
+            wanted.routed.clone_from(&self.sampling.routed);
+            wanted.round = self.sampling.round;
         }
         self.asked.send_if_modified(|held| {
             let differs = *held != wanted;
@@ -683,6 +688,20 @@ impl Shell {
         self.leaving = true;
         self.input(Input::Assigned { complete: true, tasks: Vec::new(), removed: Vec::new() });
     }
+}
+
+/// Fetches the task's image. A task that a request has woken on the node where its service last ran takes the local
+/// image, without waiting for the registry to say whether the tag has moved.
+async fn fetch(engine: &dyn Engine, task: &Arc<Task>, progress: Progress) -> Result<(), EngineError> {
+    let is_woken = task.wake_port.is_some() && task.origin == TaskOrigin::Scale && task.preferred_node == task.node;
+    if is_woken && task.spec.container.pull_policy == PullPolicy::Missing {
+        let mut local = Task::clone(task);
+        Arc::make_mut(&mut local.spec).container.pull_policy = PullPolicy::Never;
+        if engine.fetch(Arc::new(local), progress.clone()).await.is_ok() {
+            return Ok(());
+        }
+    }
+    engine.fetch(task.clone(), progress).await
 }
 
 /// Passes words on until their sender is dropped.

@@ -73,7 +73,7 @@ pub async fn watch_health(
     age: Duration,
 ) {
     let (told, mut news) = mpsc::channel(1);
-    let watch = Watch { engine, clock, turns, task, subject: Subject::Health(config) };
+    let watch = Watch { engine, clock, turns, task, subject: Subject::Health(config), early: false };
     // Whoever inspects the container is told by the engine; there is nobody else to be told.
     let unheard = async { while news.recv().await.is_some() {} };
     tokio::join!(watch.run(TaskStatus::default(), age, told), unheard);
@@ -126,6 +126,8 @@ pub(super) struct Watch {
     pub turns: Turns,
     pub task: TaskId,
     pub subject: Subject,
+    /// Requests may be waiting for the container.
+    pub early: bool,
 }
 
 impl Watch {
@@ -135,6 +137,9 @@ impl Watch {
         let (timeout, found) = (schedule.timeout, self.subject.found(&status));
         self.judged(&Judged { verdict: found, failures: 0, news: None });
         let mut prober = Prober::new(self.clock.mono(), schedule, age, found);
+        if self.early {
+            prober = prober.with_early_runs(self.clock.mono());
+        }
         let mut input = ProbeInput::Tick;
         loop {
             let mut out = ProbeEffects::default();

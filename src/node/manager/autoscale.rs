@@ -21,7 +21,10 @@ pub async fn run(
     due.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let input = tokio::select! {
-            Some((node, loads)) = told.recv() => Input::Loads { node, loads },
+            Some((node, loads)) = told.recv() => match loads.wake.is_empty() {
+                true => Input::Loads { node, loads },
+                false => Input::Wake { view: parts.writer.feed.view(), services: loads.wake },
+            },
             _ = due.tick() => Input::Look(parts.writer.feed.view()),
         };
         let mut out = Effects::default();

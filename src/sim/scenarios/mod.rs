@@ -4,6 +4,7 @@
 mod canaries;
 mod managers;
 mod moves;
+pub(crate) mod schedules;
 mod updates;
 
 use crate::script::Step;
@@ -44,6 +45,9 @@ pub const ALL: &[Scenario] = &[
     updates::PAIR_OUTLIVES_SETTINGS,
     updates::STALE_DECISION,
     updates::ROLLBACK_STARTS_FIRST,
+    schedules::FAILOVER,
+    schedules::CLOCK_JUMPS,
+    schedules::DAYLIGHT_SAVING,
 ];
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod extension;
 mod host;
 mod read;
+mod schedule;
 mod write;
 
 pub use extension::keep_extension;

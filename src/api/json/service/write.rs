@@ -33,6 +33,9 @@ pub fn write_service(service: &Service, view: &View, now: WallTime, fields: Fiel
         let status = Fields::new().set("JobIteration", iteration).set("LastExecution", rfc3339_ms(job.last_execution));
         fields = fields.set("JobStatus", status);
     }
+    if service.spec.schedule.is_some() {
+        fields = fields.set("ScheduleStatus", super::schedule::write_schedule_status(service, now));
+    }
     if service.spec.autoscale.is_some() {
         fields = fields.set("Scaled", write_scaled(service));
     }

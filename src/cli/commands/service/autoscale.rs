@@ -1,7 +1,7 @@
 //! `--autoscale`: limits and targets of a service whose number of tasks follows its load.
 
 use crate::error::{CliError, Result};
-use crate::json::{object, object_mut, set};
+use crate::json::{int, object, object_mut, set};
 use crate::units::{parse_count, parse_duration_ns};
 use serde_json::Value;
 
@@ -27,9 +27,14 @@ pub fn apply(text: &str, spec: &mut Value) -> Result<()> {
             "requests" => ("RequestsPerSecond", count(text, value)?),
             "window" => ("Window", duration(text, value)?),
             "scale-down-delay" => ("ScaleDownDelay", duration(text, value)?),
+            "idle" => ("Idle", duration(text, value)?),
             _ => return Err(bad(text, &format!("unknown key \"{key}\""))),
         };
         set(spec, &format!("{AT}/{field}"), value);
+    }
+    // It applies only to a minimum of 0.
+    if int(spec, &format!("{AT}/Min")) > 0 && !text.contains("idle=") {
+        object_mut(spec, AT).remove("Idle");
     }
     Ok(())
 }
@@ -37,7 +42,7 @@ pub fn apply(text: &str, spec: &mut Value) -> Result<()> {
 fn bad(text: &str, why: &str) -> CliError {
     CliError::hinted(
         format!("invalid value \"{text}\" for --autoscale: {why}"),
-        "use min, max, cpu, memory, requests, window or scale-down-delay, such as min=1,max=5,cpu=70; or off",
+        "use min, max, cpu, memory, requests, window, scale-down-delay or idle, such as min=1,max=5,cpu=70; or off",
     )
 }
 

@@ -4,6 +4,7 @@ use super::canary;
 use super::list::{mode, replicas};
 use super::options::WaitOptions;
 use super::report::{Report, Snapshot};
+use super::schedule;
 use super::stall::{Stall, TimeoutOption};
 use crate::client::filter;
 use crate::client::{Client, segment};
@@ -138,6 +139,11 @@ impl<'a> Watch<'a> {
     async fn converge(&mut self) -> Result<()> {
         loop {
             let service = self.client.get(&format!("/services/{}", segment(self.id))).await?;
+            if schedule::is_scheduled(&service) {
+                let next = format!("next run: {}", schedule::next_run(&service, time::OffsetDateTime::now_utc()));
+                self.report.without_tasks(text(&service, "/Spec/Name"), &format!("scheduled, {next}"));
+                return Ok(());
+            }
             let monitor = self.monitor(&service);
             self.note_update(&service)?;
             let progress = self.look(&service).await?;

@@ -1,5 +1,6 @@
 //! `swarm service ls`, and the table `stack services` shares.
 
+use super::schedule;
 use crate::client::Client;
 use crate::client::filter;
 use crate::commands::common::{ListArgs, image_name, natural};
@@ -17,12 +18,20 @@ const SERVICES: Table = Table {
         ("Replicas", "REPLICAS"),
         ("Image", "IMAGE"),
         ("Ports", "PORTS"),
+        ("NextRun", "NEXT RUN"),
+        ("LastRun", "LAST RUN"),
     ],
     template: "{{.ID}}\t{{.Name}}\t{{.Mode}}\t{{.Replicas}}\t{{.Image}}\t{{.Ports}}",
     quiet: "ID",
     row: "*service.serviceContext",
     raw: "id: {{.ID}}\nname: {{.Name}}\nmode: {{.Mode}}\nreplicas: {{.Replicas}}\nimage: {{.Image}}\nports: {{.Ports}}\n",
     configured: "servicesFormat",
+};
+
+/// With scheduled jobs, two columns follow Docker's.
+const WITH_RUNS: Table = Table {
+    template: "{{.ID}}\t{{.Name}}\t{{.Mode}}\t{{.Replicas}}\t{{.Image}}\t{{.Ports}}\t{{.NextRun}}\t{{.LastRun}}",
+    ..SERVICES
 };
 
 pub async fn run(client: &Client, args: ListArgs) -> Result<()> {
@@ -38,8 +47,17 @@ pub async fn fetch(client: &Client, filters: Option<&str>) -> Result<Vec<Value>>
 
 pub fn print(mut services: Vec<Value>, output: &Output<'_>) -> Result<()> {
     services.sort_by(|a, b| natural(text(a, "/Spec/Name"), text(b, "/Spec/Name")));
-    let rows: Vec<Value> = services.iter().map(row).collect();
-    SERVICES.print(&rows, output)
+    let mut rows: Vec<Value> = services.iter().map(row).collect();
+    let is_asked = output.format.is_some_and(|format| format.contains(".NextRun") || format.contains(".LastRun"));
+    if !is_asked && !services.iter().any(schedule::is_scheduled) {
+        return SERVICES.print(&rows, output);
+    }
+    let now = time::OffsetDateTime::now_utc();
+    for (row, service) in rows.iter_mut().zip(&services) {
+        row["NextRun"] = schedule::next_run(service, now).into();
+        row["LastRun"] = schedule::last_run(service, now).into();
+    }
+    WITH_RUNS.print(&rows, output)
 }
 
 /// `replicated`, `global`, `replicated-job`, `global-job`.

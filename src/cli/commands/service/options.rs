@@ -68,9 +68,11 @@ pub struct SpecOptions {
     /// Number of replicas to run
     #[arg(long, value_name = "N", value_parser = parse_count)]
     pub replicas: Option<u64>,
-    /// Scale with load, such as min=1,max=5,cpu=70 (cpu and memory are target percentages), or "off"
+    /// Scale with load, such as min=1,max=5,cpu=70 (percent) or min=0,max=5,requests=100,idle=5m, or "off"
     #[arg(long, value_name = "LIMITS")]
     autoscale: Option<String>,
+    #[command(flatten)]
+    schedule: super::schedule::ScheduleOptions,
     /// Maximum number of a job's tasks that run at once
     #[arg(long, value_name = "N", value_parser = parse_count)]
     pub max_concurrent: Option<u64>,
@@ -245,6 +247,7 @@ impl SpecOptions {
         if let Some(autoscale) = &self.autoscale {
             super::autoscale::apply(autoscale, spec)?;
         }
+        self.schedule.apply(spec)?;
         self.placing.apply(spec);
         self.resources.apply(spec);
         self.restart.apply(spec);

@@ -98,6 +98,14 @@ impl<'a> Report<'a> {
         self.event(&format!("verify: {verify}"));
     }
 
+    /// The only line of a service that has no tasks to wait for.
+    pub fn without_tasks(&mut self, name: &str, outcome: &str) {
+        if let Some(board) = self.board.filter(|board| board.borrow().is_live()) {
+            board.borrow_mut().set(name, &format!("{} {name}: {outcome}", bar(1, 1, BAR_WIDTH)));
+        }
+        self.event(outcome);
+    }
+
     /// Prints a line once, in a pipe only: a terminal's line shows the current state instead.
     pub fn event(&mut self, line: &str) {
         if self.board.is_some_and(|board| !board.borrow().is_live()) && self.printed.lines.insert(line.to_owned()) {

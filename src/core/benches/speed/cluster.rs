@@ -52,6 +52,7 @@ fn spec(name: &str, replicas: u64, memory_bytes: i64) -> ServiceSpec {
         endpoint: EndpointSpec::default(),
         depends_on: Vec::new(),
         autoscale: None,
+        schedule: None,
     }
 }
 

@@ -257,7 +257,7 @@ impl Run {
                 let Some(id) = self.service(service) else { return };
                 let (service, at) = (self.world.service(id), self.world.now);
                 let Some(limits) = &service.spec.autoscale else { return };
-                let scaled = Scaled { replicas: limits.clamp(replicas), at, reason: "load".into() };
+                let scaled = Scaled { replicas: limits.clamp(replicas), at, reason: "load".into(), node: None };
                 let spec_written = service.spec_written.index;
                 self.world.change(vec![Change::ServiceScaled { service: id, spec_written, scaled }]);
             }

@@ -1,0 +1,40 @@
+//! Runs a job now.
+
+use super::service::replace;
+use super::{Refusal, txn};
+use crate::model::{JobStatus, Service};
+use crate::schedule::Edit;
+use crate::spec::invalid;
+use crate::store::{ObjectRef, Precondition, Txn, View};
+use crate::{ServiceId, WallTime};
+
+/// Starts a run of a job, and returns the run's iteration with the transaction. A schedule's overlap policy applies, and
+/// its due times stay as they are. A job without a schedule must have ended.
+pub fn run_job(view: &View, id: ServiceId, now: WallTime) -> Result<(Txn, u64), Refusal> {
+    let service = view.service(id).filter(|service| !service.removing);
+    let service = service.ok_or_else(|| Refusal::NotFound(format!("service {id} not found")))?;
+    let name = &service.spec.name;
+    let Some(job) = service.job else {
+        return invalid(format!(
+            "service {name} is not a job: use \"swarm service update --force {name}\" to restart its tasks"
+        ));
+    };
+    if service.is_suspended() {
+        return Err(Refusal::NotNow(format!("job {name} is scaled to 0: run \"swarm service scale {name}=1\" first")));
+    }
+    let Some(schedule) = &service.spec.schedule else {
+        if view.tasks_of_service(id).any(|task| task.is_wanted()) {
+            return Err(Refusal::Exists(format!(
+                "job {name} is still running: wait for it, or restart it with \"swarm service update --force {name}\""
+            )));
+        }
+        let job = JobStatus { iteration: job.iteration + 1, last_execution: now };
+        return Ok((replace(service, Service { job: Some(job), ..(**service).clone() }, now), job.iteration));
+    };
+    let mut edit = Edit::of(service);
+    let iteration = edit.start(schedule.overlap, None, now).map_err(|busy| {
+        Refusal::Exists(format!("cannot run job {name}: {busy}; wait for it, or set the schedule's overlap to replace"))
+    })?;
+    let unchanged = Precondition::Version(ObjectRef::Service(id), service.meta.version);
+    Ok((txn(now, vec![unchanged], edit.change().into_iter().collect()), iteration))
+}
