@@ -29,6 +29,8 @@ pub enum Event {
     Wake { service: String },
     /// The answer to [`Command::Counters`].
     Counters(Counters),
+    /// A command or one of its certificates was not usable. What it would have replaced stays in effect.
+    Error { message: String },
 }
 
 /// Requests for `host` whose path starts with the segments of `path`. The longest path wins.

@@ -1,0 +1,328 @@
+//! One request and its response on an HTTP/1.1 connection to a backend.
+//!
+//! hyper's client has a task, a channel and two buffers for each connection, which is more memory than all the rest
+//! of a proxied request needs. This runs in the client's task, and holds no buffer while it waits. The request is
+//! written from its parsed parts, so a client has no say in the framing.
+
+use std::io::Write;
+use std::mem::MaybeUninit;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf, Bytes};
+use hyper::body::{Body, Frame};
+use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
+use hyper::http::request::Parts;
+use hyper::{Method, Response, StatusCode};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+
+use super::{Failure, Pool};
+use crate::body::{Next, Upload};
+use crate::chunked::Decoder;
+use crate::headers::{content_length, has_element};
+use crate::limits::{HEAD_BYTES, HEADER_FIELDS};
+use crate::rejection::Rejection;
+use crate::state::Task;
+
+const READ_BYTES: usize = 32 * 1024;
+/// The request body is collected up to this size for one write.
+const WRITE_BYTES: usize = 16 * 1024;
+/// Informational (1xx) responses before the final one. They are not forwarded.
+const INFORMATIONAL: u8 = 16;
+
+enum Framing {
+    Length(u64),
+    Chunked(Decoder),
+    UntilClose,
+}
+
+pub(crate) struct Exchange {
+    /// Absent once the response is complete.
+    stream: Option<TcpStream>,
+    pool: Rc<Pool>,
+    task: Arc<Task>,
+    is_head: bool,
+    /// The connection has been used before, and nothing of this response has arrived.
+    may_be_stale: bool,
+    reusable: bool,
+
+    upload: Upload,
+    chunked_upload: bool,
+    output: Vec<u8>,
+    written: usize,
+
+    input: Bytes,
+    informational: u8,
+    framing: Framing,
+}
+
+impl Exchange {
+    pub fn new(pool: Rc<Pool>, task: Arc<Task>, stream: TcpStream, reused: bool, head: &Parts, upload: Upload) -> Self {
+        let length = upload.size_hint().exact();
+        Self {
+            stream: Some(stream),
+            pool,
+            task,
+            is_head: head.method == Method::HEAD,
+            may_be_stale: reused,
+            reusable: true,
+            upload,
+            chunked_upload: length.is_none(),
+            output: encode_head(head, length),
+            written: 0,
+            input: Bytes::new(),
+            informational: 0,
+            framing: Framing::UntilClose,
+        }
+    }
+
+    /// Sends as much of the request as possible. This goes on while the response is read.
+    fn send(&mut self, cx: &mut Context<'_>) -> Result<(), Rejection> {
+        let Some(stream) = &mut self.stream else { return Ok(()) };
+        loop {
+            while self.output.len() < WRITE_BYTES && !self.upload.is_end_stream() {
+                let Poll::Ready(frame) = Pin::new(&mut self.upload).poll_frame(cx) else { break };
+                let frame = frame.transpose().map_err(|_| Rejection::BROKEN_BODY)?;
+                let data = frame.and_then(|frame| frame.into_data().ok()).unwrap_or_default();
+                if self.chunked_upload {
+                    encode_chunk(&mut self.output, &data, self.upload.is_end_stream());
+                } else {
+                    self.output.extend_from_slice(&data);
+                }
+            }
+            if self.output.is_empty() {
+                return Ok(());
+            }
+            match Pin::new(&mut *stream).poll_write(cx, &self.output[self.written..]) {
+                Poll::Pending => return Ok(()),
+                Poll::Ready(Ok(length @ 1..)) => self.written += length,
+                // The backend may have responded without reading the whole request.
+                Poll::Ready(_) => {
+                    (self.written, self.upload, self.reusable) = (self.output.len(), Upload::default(), false)
+                }
+            }
+            if self.written == self.output.len() {
+                (self.output, self.written) = (Vec::new(), 0);
+            }
+        }
+    }
+
+    /// Appends to the input. Returns false at its end.
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, Rejection>> {
+        let Some(stream) = &mut self.stream else { return Poll::Ready(Ok(false)) };
+        let mut buffer = [MaybeUninit::uninit(); READ_BYTES];
+        let mut buffer = ReadBuf::uninit(&mut buffer);
+        ready!(Pin::new(stream).poll_read(cx, &mut buffer)).map_err(|_| Rejection::Closed)?;
+        self.input = [&self.input, buffer.filled()].concat().into();
+        Poll::Ready(Ok(!buffer.filled().is_empty()))
+    }
+
+    pub fn poll_head(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<()>, Failure>> {
+        self.send(cx).map_err(Failure::Final)?;
+        loop {
+            if let Some(response) = self.parse_head().map_err(Failure::Final)? {
+                self.release_if_done();
+                return Poll::Ready(Ok(response));
+            }
+            match ready!(self.poll_read(cx)) {
+                Ok(true) => self.may_be_stale = false,
+                _ if self.may_be_stale => return Poll::Ready(Err(Failure::Stale)),
+                _ => return Poll::Ready(Err(Failure::Final(Rejection::Closed))),
+            }
+        }
+    }
+
+    fn parse_head(&mut self) -> Result<Option<Response<()>>, Rejection> {
+        while !self.input.is_empty() {
+            let mut fields = [MaybeUninit::uninit(); HEADER_FIELDS];
+            let mut parsed = httparse::Response::new(&mut []);
+            let input = &self.input[..self.input.len().min(HEAD_BYTES)];
+            let length = match httparse::ParserConfig::default().parse_response_with_uninit_headers(
+                &mut parsed,
+                input,
+                &mut fields,
+            ) {
+                Ok(httparse::Status::Complete(length)) => length,
+                Ok(httparse::Status::Partial) if input.len() < HEAD_BYTES => break,
+                _ => return Err(Rejection::InvalidResponse),
+            };
+            let status = parsed.code.and_then(|code| StatusCode::from_u16(code).ok());
+            let (status, mut headers) =
+                status.zip(header_map(parsed.headers, &self.input)).ok_or(Rejection::InvalidResponse)?;
+            self.reusable &= parsed.version == Some(1) && !has_element(&headers, header::CONNECTION, b"close");
+            self.input.advance(length);
+            if status == StatusCode::SWITCHING_PROTOCOLS {
+                self.reusable = false;
+            } else if status.is_informational() {
+                self.informational += 1;
+                if self.informational > INFORMATIONAL {
+                    return Err(Rejection::InvalidResponse);
+                }
+                continue;
+            } else {
+                self.framing = framing(status, &mut headers, self.is_head).ok_or(Rejection::InvalidResponse)?;
+            }
+            let mut response = Response::new(());
+            (*response.status_mut(), *response.headers_mut()) = (status, headers);
+            return Ok(Some(response));
+        }
+        Ok(None)
+    }
+
+    /// How much of the response body is still to come, if that is known.
+    pub fn remaining(&self) -> Option<u64> {
+        if let Framing::Length(length) = self.framing { Some(length) } else { None }
+    }
+
+    pub fn poll_body(&mut self, cx: &mut Context<'_>) -> Next<Rejection> {
+        self.send(cx)?;
+        while self.remaining() != Some(0) {
+            if self.input.is_empty() && !ready!(self.poll_read(cx))? {
+                return Poll::Ready((!matches!(self.framing, Framing::UntilClose)).then_some(Err(Rejection::Closed)));
+            }
+            let frame = self.decode()?;
+            self.release_if_done();
+            if frame.is_some() {
+                return Poll::Ready(frame.map(Ok));
+            }
+        }
+        Poll::Ready(None)
+    }
+
+    /// Consumes some of the input, which is not empty.
+    fn decode(&mut self) -> Result<Option<Frame<Bytes>>, Rejection> {
+        let data = match &mut self.framing {
+            Framing::UntilClose => std::mem::take(&mut self.input),
+            Framing::Length(left) => {
+                let length = (*left).min(self.input.len() as u64);
+                *left -= length;
+                self.input.split_to(length as usize)
+            }
+            Framing::Chunked(decoder) => {
+                let data = decoder.advance(&self.input).map_err(|_| Rejection::InvalidResponse)?;
+                let data = self.input.split_to(data.end).slice(data);
+                if decoder.is_done() {
+                    let trailers = parse_trailers(decoder.trailers()).ok_or(Rejection::InvalidResponse)?;
+                    self.framing = Framing::Length(0);
+                    return Ok((!trailers.is_empty()).then(|| Frame::trailers(trailers)));
+                }
+                data
+            }
+        };
+        Ok((!data.is_empty()).then(|| Frame::data(data)))
+    }
+
+    /// After the response, returns the connection to the pool if both sides are at a message boundary.
+    fn release_if_done(&mut self) {
+        if self.remaining() == Some(0)
+            && let Some(stream) = self.stream.take()
+            && self.reusable
+            && self.input.is_empty()
+            && self.output.is_empty()
+            && self.upload.is_end_stream()
+        {
+            self.pool.put(&self.task, stream);
+        }
+    }
+
+    /// After a 101 response: the connection, and what has been read from it already.
+    pub fn into_upgraded(self) -> Option<(TcpStream, Bytes)> {
+        self.stream.filter(|_| self.output.is_empty()).map(|stream| (stream, self.input))
+    }
+}
+
+/// `length` is that of the body, if it is known.
+fn encode_head(head: &Parts, length: Option<u64>) -> Vec<u8> {
+    let mut output = Vec::with_capacity(512);
+    let mut put = |parts: &[&[u8]]| parts.iter().for_each(|part| output.extend_from_slice(part));
+    put(&[head.method.as_str().as_bytes(), b" ", head.uri.path().as_bytes()]);
+    if let Some(query) = head.uri.query() {
+        put(&[b"?", query.as_bytes()]);
+    }
+    let host = head.headers.get(header::HOST).map_or(&[][..], HeaderValue::as_bytes);
+    put(&[b" HTTP/1.1\r\nHost: ", host, b"\r\n"]);
+    if head.headers.contains_key(header::TE) {
+        put(&[b"Connection: TE\r\n"]);
+    }
+    for (name, value) in
+        head.headers.iter().filter(|(name, _)| *name != header::HOST && *name != header::CONTENT_LENGTH)
+    {
+        // Some servers expect the customary capitals.
+        let mut previous = b'-';
+        output.extend(name.as_str().bytes().map(|byte| match std::mem::replace(&mut previous, byte) {
+            b'-' => byte.to_ascii_uppercase(),
+            _ => byte,
+        }));
+        [b": ", value.as_bytes(), b"\r\n"].iter().for_each(|part| output.extend_from_slice(part));
+    }
+    let expects_body = matches!(head.method, Method::POST | Method::PUT | Method::PATCH);
+    let _ = match length {
+        None => write!(output, "Transfer-Encoding: chunked\r\n\r\n"),
+        Some(0) if !expects_body && !head.headers.contains_key(header::CONTENT_LENGTH) => write!(output, "\r\n"),
+        Some(length) => write!(output, "Content-Length: {length}\r\n\r\n"),
+    };
+    output
+}
+
+fn encode_chunk(output: &mut Vec<u8>, data: &[u8], is_last: bool) {
+    if !data.is_empty() {
+        let _ = write!(output, "{:x}\r\n", data.len());
+        output.extend_from_slice(data);
+        output.extend_from_slice(b"\r\n");
+    }
+    if is_last {
+        output.extend_from_slice(b"0\r\n\r\n");
+    }
+}
+
+/// The values share the memory of `source`, from which the fields were parsed.
+fn header_map(fields: &[httparse::Header<'_>], source: &Bytes) -> Option<HeaderMap> {
+    let mut headers = HeaderMap::with_capacity(fields.len());
+    for field in fields {
+        let value = HeaderValue::from_maybe_shared(source.slice_ref(field.value)).ok()?;
+        headers.append(HeaderName::from_bytes(field.name.as_bytes()).ok()?, value);
+    }
+    Some(headers)
+}
+
+fn parse_trailers(text: &[u8]) -> Option<HeaderMap> {
+    if text == b"\r\n" {
+        return Some(HeaderMap::new());
+    }
+    let text = Bytes::copy_from_slice(text);
+    let mut fields = [httparse::EMPTY_HEADER; HEADER_FIELDS];
+    let httparse::Status::Complete((_, fields)) = httparse::parse_headers(&text, &mut fields).ok()? else {
+        return None;
+    };
+    let mut trailers = header_map(fields, &text)?;
+    crate::headers::prepare_response(&mut trailers);
+    Some(trailers)
+}
+
+/// Where the body of a response ends (RFC 9112, section 6.3), or `None` if that is ambiguous.
+fn framing(status: StatusCode, headers: &mut HeaderMap, is_head: bool) -> Option<Framing> {
+    if matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED) {
+        headers.remove(header::CONTENT_LENGTH);
+        return Some(Framing::Length(0));
+    }
+    let mut lengths = headers.get_all(header::CONTENT_LENGTH).iter();
+    let mut codings = headers.get_all(header::TRANSFER_ENCODING).iter();
+    let framing = match (lengths.next(), codings.next()) {
+        (None, None) => Framing::UntilClose,
+        (None, Some(coding)) if coding.as_bytes().eq_ignore_ascii_case(b"chunked") && codings.next().is_none() => {
+            Framing::Chunked(Decoder::default())
+        }
+        (Some(length), None) if headers.get_all(header::CONTENT_LENGTH).iter().all(|other| other == length) => {
+            let framing = Framing::Length(content_length(length.as_bytes())?);
+            if lengths.next().is_some() {
+                headers.insert(header::CONTENT_LENGTH, length.clone());
+            }
+            framing
+        }
+        _ => return None,
+    };
+    Some(if is_head { Framing::Length(0) } else { framing })
+}

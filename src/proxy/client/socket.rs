@@ -1,0 +1,143 @@
+//! A client's socket, with or without TLS. hyper reads and writes it while the connection's timer inspects it.
+
+use std::cell::{RefCell, RefMut};
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use futures_util::FutureExt;
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::net::TcpStream;
+
+use super::encrypted::Encrypted;
+use super::framing::{Scanner, Violation};
+
+/// Replaces the rest of a request head with a violation. No HTTP/1 parser accepts it, wherever in a head it starts,
+/// so hyper answers the requests before it, then sends 400 and closes the connection.
+const POISON: &[u8] = b"\0\r\n\r\n";
+
+pub(super) trait Transport: AsyncRead + AsyncWrite + Unpin {
+    fn tcp(&self) -> &TcpStream;
+}
+
+impl Transport for TcpStream {
+    fn tcp(&self) -> &TcpStream {
+        self
+    }
+}
+
+impl Transport for Encrypted {
+    fn tcp(&self) -> &TcpStream {
+        &self.tcp
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct Socket(Rc<RefCell<Inner>>);
+
+struct Inner {
+    transport: Box<dyn Transport>,
+    /// Present while the connection speaks HTTP/1.
+    scanner: Option<Scanner>,
+    /// With the bytes from there on, which hyper does not get.
+    violation: Option<(Violation, Vec<u8>)>,
+    blocked: bool,
+}
+
+impl Socket {
+    pub fn new(transport: Box<dyn Transport>, http1: bool) -> Self {
+        let scanner = http1.then(Scanner::default);
+        Self(Rc::new(RefCell::new(Inner { transport, scanner, violation: None, blocked: false })))
+    }
+
+    fn inner(&self) -> RefMut<'_, Inner> {
+        self.0.borrow_mut()
+    }
+
+    pub fn is_in_head(&self) -> bool {
+        self.inner().scanner.as_ref().is_some_and(Scanner::is_in_head)
+    }
+
+    /// Whether output is waiting for the client to read.
+    pub fn is_blocked(&self) -> bool {
+        self.inner().blocked
+    }
+
+    /// Whether the client has closed its sending side.
+    pub fn has_hung_up(&self) -> bool {
+        let ready = self.inner().transport.tcp().ready(Interest::READABLE).now_or_never();
+        ready.is_some_and(|ready| ready.is_ok_and(|ready| ready.is_read_closed()))
+    }
+
+    pub fn violation(&self) -> Option<&'static str> {
+        self.inner().violation.as_ref().map(|(violation, _)| violation.reason)
+    }
+
+    /// Ends HTTP/1 on this socket and returns the input that was withheld.
+    pub fn stop_scanning(&self) -> Vec<u8> {
+        let mut inner = self.inner();
+        inner.scanner = None;
+        inner.violation.take().map(|(_, withheld)| withheld).unwrap_or_default()
+    }
+
+    fn output<T>(&self, write: impl FnOnce(Pin<&mut dyn Transport>) -> Poll<T>) -> Poll<T> {
+        let mut inner = self.inner();
+        let result = write(Pin::new(&mut *inner.transport));
+        inner.blocked = result.is_pending();
+        result
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let inner = &mut *self.inner();
+        let violation = if let Some((violation, _)) = inner.violation {
+            violation
+        } else {
+            let start = buf.filled().len();
+            ready!(Pin::new(&mut *inner.transport).poll_read(cx, buf))?;
+            let input = &buf.filled()[start..];
+            let Some(Err(violation)) = inner.scanner.as_mut().map(|scanner| scanner.scan(input)) else {
+                return Poll::Ready(Ok(()));
+            };
+            inner.violation = Some((violation, input[violation.at..].to_vec()));
+            buf.set_filled(start + violation.at);
+            if violation.at > 0 {
+                return Poll::Ready(Ok(()));
+            }
+            violation
+        };
+        if violation.in_body {
+            return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, violation.reason)));
+        }
+        buf.put_slice(&POISON[..POISON.len().min(buf.remaining())]);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        self.output(|transport| transport.poll_write(cx, buf))
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.output(|transport| transport.poll_write_vectored(cx, bufs))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.output(|transport| transport.poll_flush(cx))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.output(|transport| transport.poll_shutdown(cx))
+    }
+}

@@ -1,0 +1,121 @@
+//! The record of one request. It keeps the request counted as open, and writes the access log when dropped.
+
+use std::borrow::Cow;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use hyper::header::{HeaderValue, USER_AGENT};
+use hyper::http::request::Parts;
+use hyper::{Method, StatusCode, Uri, Version};
+use tokio::time::Instant;
+
+use crate::access_log::Entry;
+use crate::client::Client;
+use crate::rejection::Rejection;
+use crate::state::Lease;
+use crate::table::Route;
+
+/// nginx's status for a request that the client gave up before the response.
+const CLIENT_CLOSED: u16 = 499;
+/// Texts from the client are cut to this length in the log.
+const TEXT_BYTES: usize = 1024;
+
+pub(crate) struct Record {
+    pub client: Rc<Client>,
+    started: Instant,
+    method: Method,
+    uri: Uri,
+    version: Version,
+    user_agent: Option<HeaderValue>,
+    route: Option<Arc<Route>>,
+    pub host: String,
+    pub lease: Option<Lease>,
+    pub status: Option<StatusCode>,
+    /// Of the response body.
+    pub bytes: u64,
+    pub error: Option<Rejection>,
+}
+
+impl Record {
+    pub fn new(client: Rc<Client>, head: &Parts) -> Self {
+        client.active.update(|count| count + 1);
+        client.worker.requests.update(|count| count + 1);
+        client.progressed.set(true);
+        Self {
+            client,
+            started: Instant::now(),
+            method: head.method.clone(),
+            uri: head.uri.clone(),
+            version: head.version,
+            user_agent: head.headers.get(USER_AGENT).cloned(),
+            route: None,
+            host: String::new(),
+            lease: None,
+            status: None,
+            bytes: 0,
+            error: None,
+        }
+    }
+
+    /// Counts the request for the route's service, once however often it is routed.
+    pub fn set_route(&mut self, route: Arc<Route>) {
+        let previous = self.route.take();
+        if !previous.as_ref().is_some_and(|previous| Arc::ptr_eq(&previous.service, &route.service)) {
+            route.service.requests.fetch_add(1, Relaxed);
+            route.service.active.fetch_add(1, Relaxed);
+            previous.map(|previous| previous.service.active.fetch_sub(1, Relaxed));
+        }
+        self.route = Some(route);
+    }
+}
+
+impl Drop for Record {
+    fn drop(&mut self) {
+        let client = &self.client;
+        client.active.update(|count| count - 1);
+        client.worker.requests.update(|count| count - 1);
+        client.progressed.set(true);
+        if self.status.is_none() {
+            client.cancelled.update(|count| count.saturating_add(1));
+        }
+        if let Some(route) = &self.route {
+            route.service.active.fetch_sub(1, Relaxed);
+        }
+        let Some(log) = &client.worker.log else { return };
+        let user_agent = self.user_agent.as_ref().map(|value| String::from_utf8_lossy(value.as_bytes()));
+        log.push(Entry {
+            method: cut(self.method.as_str()),
+            host: cut(&self.host),
+            path: cut(self.uri.path()),
+            protocol: match self.version {
+                Version::HTTP_10 => "HTTP/1.0",
+                Version::HTTP_2 => "HTTP/2",
+                _ => "HTTP/1.1",
+            },
+            bytes: self.bytes,
+            duration_ms: self.started.elapsed().as_micros() as f64 / 1000.0,
+            service: self.route.as_ref().map(|route| route.service_name.as_str()),
+            task: self.lease.as_ref().map(|lease| lease.task().id.as_str()),
+            user_agent: user_agent.as_deref().map(cut),
+            error: self.error.as_ref().map(|error| error.to_string().into()),
+            ..entry(client, self.status.map_or(CLIENT_CLOSED, |status| status.as_u16()))
+        });
+    }
+}
+
+/// Logs a request that was rejected before its headers were parsed.
+pub(crate) fn log_unparsed(client: &Client, status: u16, reason: &str) {
+    if let Some(log) = &client.worker.log {
+        log.push(Entry { error: Some(Cow::Borrowed(reason)), ..entry(client, status) });
+    }
+}
+
+fn entry(client: &Client, status: u16) -> Entry<'_> {
+    let scheme = if client.tls { "https" } else { "http" };
+    Entry { client: client.address_text.to_str().unwrap_or_default(), scheme, status, ..Entry::default() }
+}
+
+fn cut(text: &str) -> &str {
+    &text[..text.floor_char_boundary(TEXT_BYTES)]
+}

@@ -1,0 +1,10 @@
+//! The whole proxy, on loopback sockets. Most tests play both the client and the backend, byte by byte.
+#![allow(clippy::unwrap_used)]
+
+mod backends;
+mod framing;
+mod harness;
+mod http1;
+mod http2;
+mod lifecycle;
+mod tls;

@@ -1,0 +1,145 @@
+//! Certificates, redirects and challenges.
+
+use std::sync::Arc;
+
+use proxy::protocol::{Certificate, Route};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::version::{TLS12, TLS13};
+use rustls::{ClientConfig, HandshakeKind, SupportedProtocolVersion};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
+
+use crate::harness::*;
+
+pub fn certificate(names: &[&str]) -> Certificate {
+    let names: Vec<_> = names.iter().map(|name| name.to_string()).collect();
+    let pair = rcgen::generate_simple_self_signed(names.clone()).unwrap();
+    Certificate { names, chain: pair.cert.pem(), key: pair.signing_key.serialize_pem() }
+}
+
+fn config(trusted: &Certificate, version: &'static SupportedProtocolVersion) -> ClientConfig {
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_slice(trusted.chain.as_bytes()).unwrap()).unwrap();
+    ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_protocol_versions(&[version])
+        .unwrap()
+        .with_root_certificates(roots)
+        .with_no_client_auth()
+}
+
+async fn connect_with(proxy: &Proxy, name: &str, config: Arc<ClientConfig>) -> std::io::Result<TlsStream<TcpStream>> {
+    let stream = TcpStream::connect(proxy.https).await?;
+    soon(tokio_rustls::TlsConnector::from(config).connect(name.to_owned().try_into().unwrap(), stream)).await
+}
+
+/// Succeeds only if the proxy presents `trusted`.
+pub async fn connect(
+    proxy: &Proxy,
+    name: &str,
+    trusted: &Certificate,
+    alpn: &str,
+) -> std::io::Result<TlsStream<TcpStream>> {
+    let mut config = config(trusted, &TLS13);
+    config.alpn_protocols = vec![alpn.into()];
+    connect_with(proxy, name, Arc::new(config)).await
+}
+
+#[tokio::test]
+async fn http_redirects_except_for_challenges() {
+    let mut proxy = Proxy::start(limits(), vec![Route { tls: true, ..route(&[]) }]).await;
+    proxy.set_certificates(Vec::new()).await;
+    let mut client = proxy.connect().await;
+    let mut get = async |path| client.request(&format!("GET {path} HTTP/1.1\r\nHost: A.test:80\r\n\r\n")).await;
+    let response = get("//b.test/?x=1").await;
+    let location = format!("https://a.test:{}//b.test/?x=1", proxy.https.port());
+    assert_eq!((response.status(), response.header("Location")), (308, Some(location.as_str())));
+    assert_eq!(get("/.well-known/acme-challenge/token").await.body, "token.thumbprint");
+    assert_eq!(get("/.well-known/acme-challenge/other").await.status(), 308);
+    assert_eq!(proxy.counters().await.requests["id"], 0);
+}
+
+#[tokio::test]
+async fn the_server_name_selects_the_certificate_and_limits_the_hosts() {
+    let backend = Backend::new().await.serve("a");
+    let route = |host: &str, tls| Route { host: host.into(), tls, ..route(&[backend]) };
+    let mut proxy = Proxy::start(limits(), vec![route("*.a.test", true), route("plain.a.test", false)]).await;
+    let (wildcard, exact) = (certificate(&["*.a.test"]), certificate(&["own.a.test"]));
+    assert!(connect(&proxy, "x.a.test", &wildcard, "http/1.1").await.is_err());
+    assert_eq!(proxy.set_certificates(vec![wildcard.clone(), exact.clone()]).await, [""; 0]);
+    connect(&proxy, "own.a.test", &exact, "http/1.1").await.unwrap();
+    let error = async |name| connect(&proxy, name, &wildcard, "http/1.1").await.unwrap_err().to_string();
+    assert!(error("y.x.a.test").await.contains("alert"));
+    assert!(error("127.0.0.1").await.contains("invalid peer certificate"));
+
+    let mut client = Peer::new(connect(&proxy, "x.a.test", &wildcard, "http/1.1").await.unwrap());
+    for (host, status) in [("x.a.test", 200), ("y.a.test", 200), ("own.a.test", 421), ("plain.a.test", 404)] {
+        assert_eq!(client.request(&format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n")).await.status(), status, "{host}");
+    }
+    let ambiguous =
+        "POST / HTTP/1.1\r\nHost: x.a.test\r\nTransfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\n0\r\n\r\n";
+    assert_eq!(client.request(ambiguous).await.status(), 400);
+}
+
+#[tokio::test]
+async fn a_bad_certificate_leaves_the_previous_one_in_place() {
+    let mut proxy = Proxy::start(limits(), Vec::new()).await;
+    let (first, second, other) = (certificate(&["a.test"]), certificate(&["a.test"]), certificate(&["b.test"]));
+    proxy.set_certificates(vec![first.clone()]).await;
+    for bad in [
+        Certificate { key: first.key.clone(), ..second.clone() },
+        Certificate { key: "secret".into(), ..second.clone() },
+        Certificate { chain: String::new(), ..second.clone() },
+    ] {
+        let errors = proxy.set_certificates(vec![bad, other.clone()]).await;
+        assert!(matches!(&errors[..], [error] if error.contains("a.test") && !error.contains("secret")), "{errors:?}");
+        connect(&proxy, "a.test", &first, "h2").await.unwrap();
+        connect(&proxy, "b.test", &other, "h2").await.unwrap();
+    }
+    proxy.set_certificates(vec![second.clone()]).await;
+    connect(&proxy, "a.test", &second, "h2").await.unwrap();
+    assert!(connect(&proxy, "b.test", &other, "h2").await.is_err());
+}
+
+#[tokio::test]
+async fn both_versions_carry_large_bodies_and_resume_and_close_cleanly() {
+    let backend = Backend::new().await;
+    let mut proxy = Proxy::start(limits(), vec![Route { tls: true, ..route(&[backend.address]) }]).await;
+    let certificate = certificate(&["a.test"]);
+    proxy.set_certificates(vec![certificate.clone()]).await;
+    // The smallest fragments split even the handshake messages.
+    for (version, fragment, numbers) in [(&TLS12, None, 500_000), (&TLS13, None, 500_000), (&TLS13, Some(32), 2000)] {
+        let body: String = (0..numbers).map(|number| format!("{number:08}")).collect();
+        let fields = format!("Host: a.test\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        let (request, response) = (format!("PUT / HTTP/1.1\r\n{fields}"), format!("HTTP/1.1 200 OK\r\n{fields}"));
+        let mut config = config(&certificate, version);
+        config.max_fragment_size = fragment;
+        let config = Arc::new(config);
+        for kind in [HandshakeKind::Full, HandshakeKind::Resumed] {
+            let mut stream = connect_with(&proxy, "a.test", config.clone()).await.unwrap();
+            assert_eq!(stream.get_ref().1.handshake_kind(), Some(kind));
+            assert_eq!(stream.get_mut().1.refresh_traffic_keys().is_ok(), version == &TLS13);
+            let mut client = Peer::new(stream);
+            let (received, seen) =
+                tokio::join!(client.request(&request), async { backend.accept().await.answer(&response).await });
+            assert!(received.body == body && seen.body == body);
+            // Without close_notify, this is an error.
+            assert_eq!(soon(client.0.read(&mut [0])).await.unwrap(), 0);
+        }
+    }
+}
+
+#[tokio::test]
+async fn bytes_that_are_not_tls_end_the_connection_with_an_alert() {
+    let mut proxy = Proxy::start(limits(), Vec::new()).await;
+    let certificate = certificate(&["a.test"]);
+    proxy.set_certificates(vec![certificate.clone()]).await;
+    let mut plain = Peer::new(TcpStream::connect(proxy.https).await.unwrap());
+    plain.send(GET).await;
+    assert!(plain.rest().await.starts_with('\x15'));
+
+    let mut stream = connect(&proxy, "a.test", &certificate, "http/1.1").await.unwrap();
+    stream.get_mut().0.write_all(&[&[23, 3, 3, 0, 32][..], &[0; 32]].concat()).await.unwrap();
+    assert!(soon(stream.read(&mut [0])).await.unwrap_err().to_string().contains("BadRecordMac"));
+}
