@@ -2,8 +2,12 @@
 //!
 //! - [`tasks`] runs the containers of cluster tasks for the agent in the crate `node`.
 //! - [`standalone`] runs the containers of `docker run`, which belong to no task.
+//! - [`proxy`](mod@proxy) runs the process that serves HTTP routes.
+//! - [`distribution`] gets the images of tasks from other nodes or registries, and serves this node's.
 //! - [`backend`] serves both kinds, and the host's images, volumes and networks, to the crate `api`.
 
 pub mod backend;
+pub mod distribution;
+pub mod proxy;
 pub mod standalone;
 pub mod tasks;

@@ -13,12 +13,13 @@ use crate::names::Names;
 use crate::netlink::Netlink;
 use crate::netns::Netns;
 use crate::reach;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 use swarm_core::fabric::{Denials, Doubts, FabricState, FabricStatus};
-use swarm_core::{NetworkId, Sensitive, ServiceId};
+use swarm_core::{NetworkId, NodeId, Sensitive, ServiceId};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -143,6 +144,20 @@ impl Fabric {
     /// at 0 when a port is published and when the daemon starts.
     pub async fn connections(&self) -> Result<BTreeMap<ServiceId, u64>> {
         self.look(Manager::connections).await?
+    }
+
+    /// The namespace of the ingress network, if it is built. A process in it can connect to the tasks of services with
+    /// routes on all nodes, and to nothing else.
+    pub async fn ingress_netns(&self) -> Result<Option<PathBuf>> {
+        self.look(Manager::ingress_netns).await
+    }
+
+    /// The nodes that have a connection open from that namespace to the local attachment `id`.
+    pub async fn proxy_clients(&self, id: String) -> Result<BTreeSet<NodeId>> {
+        let Some(query) = self.look(move |manager| manager.proxy_connections(&id)).await? else {
+            return Ok(BTreeSet::new());
+        };
+        tokio::task::spawn_blocking(move || query.run()).await.map_err(|_| FabricError::Stopped)?
     }
 
     /// Why published ports and egress do not work on this host: our rules cannot be applied, or a firewall that we

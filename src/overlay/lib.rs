@@ -37,6 +37,7 @@ mod outbound;
 mod plan;
 mod ports;
 pub mod preflight;
+mod proxy;
 mod reach;
 mod record;
 mod relay;

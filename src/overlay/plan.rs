@@ -4,6 +4,7 @@ use crate::api::Net;
 use crate::error::{FabricError, Result};
 use crate::names::container_link;
 use crate::record::Record;
+use crate::uplink::End;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +35,8 @@ pub(crate) struct NetworkPlan {
     pub links: BTreeMap<IpAddr, String>,
     /// For those that external clients can reach: the subnets of the container's other networks.
     pub other_subnets: BTreeMap<IpAddr, Vec<IpNet>>,
+    /// Ingress only: see [`crate::proxy::source`].
+    pub proxy_source: Option<End>,
     taken: BTreeSet<LinkPort>,
     /// Of the plan before. The host's rules change a moment after the network's: a number must not mean another meanwhile.
     kept: BTreeMap<(Family, HostPort), LinkPort>,
@@ -144,7 +147,7 @@ impl Plan {
             && open.any(|network| endpoint.attachments.iter().any(|place| place.network == network.net.id))
     }
 
-    /// Networks with something of this node on them, and the one of published ports when there are any.
+    /// Networks with something of this node on them, and the ingress network when there are published ports or routes.
     fn choose_networks<'a>(&mut self, catalog: &Catalog, node: NodeId, records: impl Iterator<Item = &'a Record>) {
         let state = catalog.state();
         let named =
@@ -153,8 +156,12 @@ impl Plan {
         let mut wanted = networks_of(catalog, node);
         wanted.extend(attached.iter().map(|(id, _)| **id));
         let publishes = state.services.values().flat_map(|s| &s.ports).any(|p| p.mode == PublishMode::Ingress);
+        // Only tasks of routed services have a version. They outlast their last route while they finish requests.
+        let needs_ingress = publishes
+            || state.services.values().any(|service| !service.routing.is_empty())
+            || state.endpoints.values().any(|endpoint| endpoint.spec_version != 0);
         let stated =
-            state.networks.iter().filter(|(id, network)| wanted.contains(id) || (publishes && network.ingress));
+            state.networks.iter().filter(|(id, network)| wanted.contains(id) || (needs_ingress && network.ingress));
         let mut guarded = BTreeSet::new();
         for (id, service) in state.services.iter().filter(|(_, service)| service.policy.is_some()) {
             let places = catalog.members(*id).into_iter().flat_map(|member| &member.endpoint.attachments);
@@ -170,6 +177,7 @@ impl Plan {
                 self.networks.insert(
                     net.overlay_id,
                     NetworkPlan {
+                        proxy_source: net.ingress.then(|| crate::proxy::source(node)),
                         net,
                         policy,
                         guarded,

@@ -5,6 +5,7 @@
 use crate::balance::{Loads, Pick};
 use crate::plan::{LinkPort, NetworkPlan};
 use crate::rules::Table;
+use crate::uplink::End;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -63,6 +64,10 @@ pub(crate) struct Share {
     /// See [`NetworkPlan::other_subnets`].
     pub other_subnets: BTreeMap<IpAddr, Vec<IpNet>>,
     pub subnets: Vec<Subnet>,
+    /// See [`NetworkPlan::proxy_source`].
+    pub proxy_source: Option<End>,
+    /// The addresses that the HTTP proxy may connect to.
+    pub proxied: BTreeSet<IpAddr>,
 }
 
 impl Share {
@@ -77,6 +82,7 @@ impl Share {
             links: plan.links.clone(),
             other_subnets: plan.other_subnets.clone(),
             subnets: plan.net.subnets.clone(),
+            proxy_source: plan.proxy_source,
             ..Self::default()
         }
     }
@@ -92,6 +98,7 @@ impl Share {
         let service = catalog.state().services.get(&id);
         let policies = [plan.policy.as_ref(), service.and_then(|service| service.policy.as_ref())];
         let (mut share, mut receiving, mut keeping) = (Self::default(), BTreeSet::new(), BTreeSet::new());
+        let is_proxied = plan.net.ingress && service.is_some_and(|service| !service.routing.is_empty());
         let mut members = catalog.members(id);
         // Of a task with an address of its own two may be known for a moment, where a lost node comes back: the last counts.
         members.sort_by_key(|member| member.endpoint.receives);
@@ -105,6 +112,7 @@ impl Share {
                     Some(slot) => share.routes.insert(addr, slot),
                     None => share.routes.remove(&addr),
                 };
+                share.proxied.extend(is_proxied.then_some(addr));
                 receiving.extend(member.receives().then_some(addr));
                 keeping.extend((member.avoided != Some(Doubt::Lost)).then_some(addr));
                 if plan.guarded {
@@ -135,6 +143,8 @@ impl Share {
         self.links.extend(other.links);
         self.other_subnets.extend(other.other_subnets);
         self.subnets.extend(other.subnets);
+        self.proxy_source = self.proxy_source.or(other.proxy_source);
+        self.proxied.extend(other.proxied);
     }
 }
 

@@ -8,6 +8,7 @@ fn main() -> ExitCode {
     match args.next() {
         Some(word) if word == "shim" => runtime::shim::main(args),
         Some(word) if word == overlay::holder::COMMAND => overlay::holder::main(),
+        Some(word) if word == engine::proxy::COMMAND => engine::proxy::main(args),
         Some(_) | None => swarm_cli::run(),
     }
 }

@@ -3,7 +3,7 @@
 //! Every change costs a new session and a write to the store. So a condition's message holds no changing figure,
 //! thresholds have hysteresis, and a change is reported only after two consecutive readings agree.
 
-use crate::model::{Labels, NodeDescription, Task, TaskState};
+use crate::model::{Labels, Node, NodeDescription, Task, TaskState};
 use crate::store::View;
 
 /// A condition travels as an engine label with this prefix before its type, because managers of earlier releases keep
@@ -13,6 +13,7 @@ pub const LABEL_PREFIX: &str = "swarm.condition.";
 const DISK_PRESSURE: &str = "DiskPressure";
 const CLOCK_SKEW: &str = "ClockSkew";
 const NETWORK_RULES: &str = "NetworkRules";
+const HTTP_PROXY: &str = "HttpProxy";
 
 /// A file system is under pressure below a tenth of its size, but not while it has this much left.
 const DISK_BYTES_ENOUGH: u64 = 5 << 30;
@@ -37,6 +38,11 @@ pub fn network_fault(view: &View, task: &Task) -> Option<String> {
 pub fn has_dead_ports(view: &View, task: &Task) -> bool {
     let publishes = || view.service(task.service).is_some_and(|service| !service.spec.endpoint.ports.is_empty());
     network_fault(view, task).is_some() && publishes()
+}
+
+/// Why the node does not serve HTTP routes on both of their ports.
+pub fn proxy_fault(node: &Node) -> Option<&str> {
+    of(node.description.as_ref()?).find(|(kind, _)| *kind == HTTP_PROXY).map(|(_, message)| message)
 }
 
 /// Replaces the conditions in a description. Returns whether they differed.
@@ -66,6 +72,8 @@ pub struct Reading {
     pub clock_offset_ms: i64,
     /// Why the node's packet filter rules are not in force.
     pub network_fault: Option<String>,
+    /// Why the node does not serve HTTP routes.
+    pub proxy_fault: Option<String>,
 }
 
 /// Turns readings into the conditions to report.
@@ -104,6 +112,7 @@ impl Conditions {
             found.insert(CLOCK_SKEW.to_owned(), format!("the clock is {side} the leader's (check NTP on both hosts)"));
         }
         found.extend(reading.network_fault.clone().map(|message| (NETWORK_RULES.to_owned(), message)));
+        found.extend(reading.proxy_fault.clone().map(|message| (HTTP_PROXY.to_owned(), message)));
         found
     }
 }
@@ -137,6 +146,7 @@ mod tests {
             (disk(11, 10), &[]),
             (disk(9, 10), &[DISK_PRESSURE]),
             (Reading { inodes: Capacity { free: 4, total: 100 }, ..Reading::default() }, &[DISK_PRESSURE]),
+            (Reading { proxy_fault: Some("port 80 is in use".to_owned()), ..Reading::default() }, &[HTTP_PROXY]),
             (clock(4_000), &[]),
             (clock(6_000), &[CLOCK_SKEW]),
             (clock(i64::MIN), &[CLOCK_SKEW]),

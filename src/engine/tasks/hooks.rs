@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 /// What a program still gets to stop in when its `pre_stop` commands have used up the grace period: it is told, and not
 /// just killed (Kubernetes gives as much).
-const STOP_AFTER_HOOKS_MIN: Duration = Duration::from_secs(2);
+pub(super) const STOP_AFTER_HOOKS_MIN: Duration = Duration::from_secs(2);
 
 /// Runs the task's `post_start` commands, one after the other. The first that fails is the last, and its words are the
 /// error.

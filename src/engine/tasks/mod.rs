@@ -6,6 +6,7 @@
 mod announce;
 mod api_socket;
 mod contents;
+mod drain;
 mod events;
 mod exit;
 mod hooks;
@@ -16,7 +17,6 @@ mod net_probe;
 pub(crate) mod netns;
 mod prepare;
 mod probe;
-mod pull_progress;
 mod secrets;
 mod shutdown;
 pub(crate) mod spec;
@@ -58,6 +58,7 @@ pub const TASK_LABEL: &str = "com.docker.swarm.task.id";
 #[derive(Clone)]
 pub struct LocalEngine {
     pub images: ImageStore,
+    pub distribution: crate::distribution::Distribution,
     pub containers: Containers,
     pub volumes: Volumes,
     pub net: Net,
@@ -164,7 +165,7 @@ fn exited(exit: Exit) -> Exited {
 impl Engine for LocalEngine {
     fn fetch(&self, task: Arc<Task>, progress: Progress) -> BoxFuture<'static, Result<(), EngineError>> {
         let engine = self.clone();
-        Box::pin(async move { engine.fetch_image(&task, &progress).await })
+        Box::pin(async move { engine.distribution.fetch(&task, &progress).await })
     }
 
     fn prepare(&self, task: Arc<Task>, contents: Contents) -> BoxFuture<'static, Result<Prepared, EngineError>> {
@@ -227,6 +228,7 @@ impl Engine for LocalEngine {
         Box::pin(async move {
             let id = container_id(task);
             let signal = stop_signal(&containers, &id);
+            let grace = drain::requests(&engine.net, task, grace).await;
             let grace = hooks::pre_stop(&containers, &id, grace).await;
             engine.tell("kill", &id, &[("signal", signal.to_string())]);
             if let Err(error) = containers.stop(&id, signal, grace).await {

@@ -1,8 +1,9 @@
 //! The overlay of this host, once the node is a member.
 
 use super::{EngineError, line};
+use crate::proxy::{Network, Proxy, ProxyDirs};
 use futures_util::future::BoxFuture;
-use node::agent::engine::{Fabric as AgentFabric, FabricMember};
+use node::agent::engine::{Fabric as AgentFabric, FabricMember, Requests};
 use overlay::keys::Keys;
 use overlay::{Fabric, FabricOptions};
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use swarm_core::fabric::{Doubts, FabricState, Offloads};
 use swarm_core::{NodeId, ServiceId};
+use tokio::sync::{broadcast, watch};
 
 /// Handle of the overlay; clones see the same.
 #[derive(Clone)]
@@ -18,6 +20,7 @@ pub struct Net {
     fabric: Arc<Mutex<Option<(NodeId, Fabric)>>>,
     keys: Arc<Mutex<Keys>>,
     settings: Arc<NetSettings>,
+    proxy: Proxy,
 }
 
 /// What the overlay needs beside the membership.
@@ -31,12 +34,19 @@ pub struct NetSettings {
     pub shards: u8,
     /// That offload may be used.
     pub big_tso: bool,
+    pub proxy: ProxyDirs,
 }
 
 impl Net {
     /// Not in a cluster yet.
     pub fn new(settings: NetSettings, keys: Keys) -> Self {
-        Self { fabric: Arc::default(), keys: Arc::new(Mutex::new(keys)), settings: Arc::new(settings) }
+        let proxy = Proxy::new(settings.proxy.clone());
+        Self { fabric: Arc::default(), keys: Arc::new(Mutex::new(keys)), settings: Arc::new(settings), proxy }
+    }
+
+    /// The HTTP proxy, which follows the state that is applied here.
+    pub fn proxy(&self) -> &Proxy {
+        &self.proxy
     }
 
     /// The overlay; an error while there is none.
@@ -87,6 +97,7 @@ impl AgentFabric for Net {
     fn close(&self) -> BoxFuture<'static, Result<(), EngineError>> {
         let net = self.clone();
         Box::pin(async move {
+            net.proxy.stop().await;
             let fabric = net.fabric()?;
             net.set(None);
             fabric.teardown().await.map_err(|error| line(&error))
@@ -106,6 +117,24 @@ impl AgentFabric for Net {
     fn fault(&self) -> BoxFuture<'static, Option<String>> {
         let net = self.clone();
         Box::pin(async move { net.fabric().ok()?.fault().await.ok()? })
+    }
+
+    fn proxy_fault(&self) -> Option<String> {
+        self.proxy.fault()
+    }
+
+    fn requests(&self) -> BoxFuture<'static, Result<BTreeMap<ServiceId, Requests>, EngineError>> {
+        let proxy = self.proxy.clone();
+        Box::pin(async move { proxy.requests().await })
+    }
+
+    fn wakes(&self) -> broadcast::Receiver<ServiceId> {
+        self.proxy.wakes()
+    }
+
+    fn follow_session(&self, connected: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+        let proxy = self.proxy.clone();
+        Box::pin(async move { proxy.follow_session(connected).await })
     }
 
     fn public_key(&self) -> [u8; 32] {
@@ -136,7 +165,10 @@ impl AgentFabric for Net {
                 Ok(Some(private)) => fabric.set_key(private).await,
                 other => other.map(drop),
             };
-            let mut errors = fabric.apply(state, doubts).await;
+            let mut errors = fabric.apply(state.clone(), doubts.clone()).await;
+            // Only now can the proxy reach the tasks in this state.
+            let ingress_netns = fabric.ingress_netns().await.ok().flatten();
+            net.proxy.apply(Network { node, state, doubts, ingress_netns });
             errors.extend(keyed.err());
             match errors.first() {
                 None => Ok(()),

@@ -11,7 +11,7 @@ use swarm_core::fabric::{Doubts, FabricNetwork, FabricState};
 use swarm_core::model::{Config, Health, HealthConfig, PortConfig, ProbeAction, Secret, Task};
 use swarm_core::template::task::NodeFacts;
 use swarm_core::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, TaskId};
-use tokio::sync::mpsc;
+use tokio::sync::{broadcast, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 /// Why an engine operation failed: one line for the task's status.
@@ -202,6 +202,15 @@ pub struct FabricMember {
     pub advertise: IpAddr,
 }
 
+/// What this node's HTTP proxy has counted for a service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Requests {
+    /// Since the proxy process started.
+    pub total: u64,
+    /// Held or in progress, WebSockets included.
+    pub active: u64,
+}
+
 /// Brings the node's network to a state.
 pub trait Fabric: Send + Sync + 'static {
     /// Takes up what an earlier daemon left and listens for peers: once per membership, before anything else.
@@ -222,6 +231,28 @@ pub trait Fabric: Send + Sync + 'static {
     /// Why the network's packet filter rules are not in force, if they are not. Cheap enough to call every second.
     fn fault(&self) -> BoxFuture<'static, Option<String>> {
         Box::pin(std::future::ready(None))
+    }
+
+    /// Why this node does not serve the HTTP routes, if it does not.
+    fn proxy_fault(&self) -> Option<String> {
+        None
+    }
+
+    /// The proxy's counters for every service with a route. Empty while no proxy runs.
+    fn requests(&self) -> BoxFuture<'static, Result<BTreeMap<ServiceId, Requests>, EngineError>> {
+        Box::pin(std::future::ready(Ok(BTreeMap::new())))
+    }
+
+    /// Services without a task for which the proxy holds a request, repeated every second while it does.
+    fn wakes(&self) -> broadcast::Receiver<ServiceId> {
+        broadcast::channel(1).1
+    }
+
+    /// Tells the proxy whether a session with the leader is open, without which no task can be started for a request.
+    /// Resolves when `connected` is closed.
+    fn follow_session(&self, connected: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+        drop(connected);
+        Box::pin(std::future::ready(()))
     }
 
     /// The WireGuard key that this node is to be known by.

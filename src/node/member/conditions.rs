@@ -21,11 +21,12 @@ pub(super) async fn run(
     introduction: watch::Sender<Introduction>,
 ) {
     let mut tracker = Conditions::default();
-    let mut previous_fault = None;
+    let mut previous_faults = (None, None);
     loop {
         let (bytes, inodes) = capacity(&data_dir).unwrap_or_default();
-        let reading =
-            Reading { bytes, inodes, clock_offset_ms: session.clock_offset_ms(), network_fault: fabric.fault().await };
+        let current_faults = faults(&*fabric).await;
+        let (network_fault, proxy_fault) = current_faults.clone();
+        let reading = Reading { bytes, inodes, clock_offset_ms: session.clock_offset_ms(), network_fault, proxy_fault };
         let found = tracker.update(&reading);
         introduction.send_if_modified(|told| {
             let changed = conditions::set(&mut told.description, found);
@@ -39,14 +40,18 @@ pub(super) async fn run(
         let network_changed = async {
             loop {
                 tokio::time::sleep(NETWORK_POLL_INTERVAL).await;
-                if reading.network_fault != previous_fault || reading.network_fault != fabric.fault().await {
+                if current_faults != previous_faults || current_faults != faults(&*fabric).await {
                     return;
                 }
             }
         };
         let _ = tokio::time::timeout(POLL_INTERVAL, network_changed).await;
-        previous_fault = reading.network_fault;
+        previous_faults = current_faults;
     }
+}
+
+async fn faults(fabric: &dyn Fabric) -> (Option<String>, Option<String>) {
+    (fabric.fault().await, fabric.proxy_fault())
 }
 
 /// Bytes and inodes.

@@ -6,6 +6,7 @@
 mod count;
 mod host;
 mod peers;
+mod proxy;
 mod purge;
 mod reconcile;
 mod repair;

@@ -12,6 +12,7 @@ use super::{Elements, Table, no_table, policy, spare_hop, words};
 use crate::api::Net;
 use crate::balance::Pick;
 use crate::names::{NETWORK_TABLE, TUN, UPLINK, fnv};
+use crate::proxy;
 use crate::share::{Front, Share};
 use crate::slots::DOORS;
 use crate::uplink::End;
@@ -46,6 +47,9 @@ pub(crate) fn base(net: &Net, uplink: Option<End>, guarded: bool, bypass: bool) 
         line!(s, "set gateways {{ type {addr}; }}");
         line!(s, "set hairpin {{ type {addr} . {addr}; }}");
         line!(s, "map lookalikes {{ type {addr} : verdict; }}");
+        if net.ingress {
+            proxy_access(&mut s, family);
+        }
         balancing(&mut s, gateway);
         translation(&mut s, gateway, uplink, net.ingress);
         if net.ingress {
@@ -58,6 +62,14 @@ pub(crate) fn base(net: &Net, uplink: Option<End>, guarded: bool, bypass: bool) 
         line!(s, "}}");
     }
     s
+}
+
+/// The HTTP proxy is the only process in the namespace, and reaches only the tasks of services with routes.
+fn proxy_access(s: &mut String, family: Family) {
+    let (ip, addr) = words(family);
+    line!(s, "set proxied {{ type {addr}; }}\nmap proxy_source {{ type {addr} : {addr}; }}");
+    line!(s, "chain output {{\ntype filter hook output priority filter; policy accept;");
+    line!(s, "ct state new {ip} daddr != @proxied drop\n}}");
 }
 
 fn balancing(s: &mut String, gateway: IpAddr) {
@@ -93,6 +105,10 @@ fn translation(s: &mut String, gateway: IpAddr, uplink: Option<End>, ingress: bo
     }
     line!(s, "}}\nchain postrouting {{\ntype nat hook postrouting priority srcnat; policy accept;");
     line!(s, "{ip} saddr . {ip} daddr @hairpin snat to {gateway}");
+    if ingress {
+        line!(s, "oifname {TUN} meta l4proto tcp snat to {ip} saddr map @proxy_source");
+        line!(s, "{ip} saddr {} snat to {gateway}", proxy::sources(family));
+    }
     if let Some(end) = uplink {
         line!(s, "oifname {UPLINK} {ip} saddr @subnets snat to {}", end.addr(family));
         line!(s, "{ip} daddr vmap @lookalikes");
@@ -130,6 +146,10 @@ fn filter(s: &mut String, family: Family, ingress: bool, guarded: bool, bypass: 
     // The narrower of the routes there and back: neither end has to learn it from ICMP, which clients often never get.
     line!(s, "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu");
     line!(s, "iifname {TUN} oifname {TUN} drop");
+    if ingress {
+        // An external client must not pass for a proxy, whose forwarded headers the tasks trust.
+        line!(s, "iifname {UPLINK} {ip} saddr {} drop", proxy::sources(family));
+    }
     // Not for what came from the host, which spares a hop too: a routing loop must end.
     line!(s, "oifname {UPLINK} iifname != {UPLINK} {}", spare_hop(family));
     if bypass {
@@ -204,7 +224,12 @@ pub(crate) fn elements(net: &Net, uplink: Option<End>, share: &Share, table: &Ta
     for subnet in &share.subnets {
         all.put(subnet.family(), "subnets", subnet.net, Value::None);
         all.put(subnet.family(), "gateways", subnet.gateway, Value::None);
+        if let Some(source) = share.proxy_source {
+            let source = Value::Data(source.addr(subnet.family()).to_string());
+            all.put(subnet.family(), "proxy_source", subnet.gateway, source);
+        }
     }
+    share.proxied.iter().for_each(|addr| all.put(Family::of(*addr), "proxied", addr, Value::None));
     share.guards.iter().for_each(|(addr, guard)| policy::put(&mut all, *addr, guard, table));
     all
 }

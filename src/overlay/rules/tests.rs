@@ -72,7 +72,9 @@ fn nft_takes_the_tables_of_every_kind_of_network_and_every_change_of_them() {
     for (ingress, uplink, guarded) in [(true, Some(UPLINK), false), (false, Some(UPLINK), true), (false, None, false)] {
         let (net, mut table, mut old) = (net(ingress), Table::default(), Elements::default());
         scripts.push(network::base(&net, uplink, guarded, !ingress));
-        for share in &steps {
+        let proxied = Family::BOTH.map(|family| addr(family, 7)).into();
+        let routed = Share { proxy_source: Some(UPLINK), proxied, ..steps[1].clone() };
+        for share in ingress.then_some(&routed).into_iter().chain(&steps) {
             let new = network::elements(&net, uplink, share, &table);
             scripts.push(table.change(NETWORK_TABLE, &old, &new));
             old = new;

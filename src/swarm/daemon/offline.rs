@@ -3,6 +3,7 @@
 //! The data directory is left as a reboot would leave it, so a daemon that starts later carries on from there.
 
 use super::{DaemonArgs, config, instance, line, open_containers};
+use engine::proxy::ProxyDirs;
 use engine::standalone::bridge_instance;
 use node::disk::DirLock;
 use overlay::{Fabric, FabricOptions};
@@ -47,6 +48,7 @@ pub(super) async fn run(args: &DaemonArgs) -> Result<(), String> {
     }
     let lock = DirLock::of_run_dir(&args.run_dir).await;
     let _lock = lock.map_err(|error| line("the daemon must be stopped first", &error))?;
+    engine::proxy::terminate(&ProxyDirs::new(&args.data_dir, &args.run_dir)).await;
     let containers = open_containers(args, String::new()).await?;
     stop_containers(&containers).await?;
     if args.cleanup {
@@ -102,7 +104,7 @@ async fn unmount_data(data_dir: &Path) -> Result<(), String> {
 /// Removes only what a daemon creates there, since `--run-dir` may name a shared directory.
 fn remove_run_dir(run_dir: &Path) -> Result<(), String> {
     let run_dir = run_dir.canonicalize().map_err(|error| line("cannot find the run directory", &error))?;
-    for name in ["api", "bridge", "containers", "network", "node-api", "secrets", "tasks"] {
+    for name in ["api", "bridge", "containers", "network", "node-api", "proxy", "secrets", "tasks"] {
         let dir = run_dir.join(name);
         unmount_tree(&dir)?;
         match std::fs::remove_dir_all(&dir) {

@@ -181,6 +181,24 @@ pub fn fault(reason: &str) -> Check {
     )
 }
 
+/// For a node that has HTTP routes. Their ports are the host's own, so input rules apply to them.
+pub fn routes(fault: Option<&str>, firewalls: &[Firewall]) -> Check {
+    let topic = Topic("routes");
+    if let Some(fault) = fault {
+        return topic.warning(fault, "remove that cause; the daemon then serves the routes by itself");
+    }
+    let closed = firewalls.iter().find_map(|firewall| {
+        let command = match firewall {
+            Firewall::Firewalld => "firewall-cmd --permanent --add-port={80,443}/tcp && firewall-cmd --reload",
+            Firewall::Ufw => "ufw allow 80,443/tcp",
+            Firewall::Docker | Firewall::ReadOnly { .. } => return None,
+        };
+        let message = format!("{firewall} is active, and blocks HTTP routes unless TCP ports 80 and 443 are open");
+        Some(topic.warning(message, format!("if they are not: {command}")))
+    });
+    closed.unwrap_or_else(|| topic.ok("the HTTP proxy is running"))
+}
+
 /// Address ranges that containers use or will use.
 #[derive(Debug, Default)]
 pub struct Ranges {

@@ -51,6 +51,8 @@ pub struct Subject {
     pub fabric: Option<FabricState>,
     /// Why the rules that the daemon has applied do not work.
     pub fault: Option<String>,
+    /// Why the daemon does not serve the HTTP routes.
+    pub proxy_fault: Option<String>,
 }
 
 pub async fn run(context: &Context, args: DoctorArgs) -> Result<()> {
@@ -156,8 +158,12 @@ fn host_checks(subject: &Subject, request: &DoctorRequest, ports_tested: bool) -
     let mut checks = vec![judge::kernel(&facts::kernel()), judge::namespaces(&facts::namespaces())];
     checks.extend(judge::cgroups(facts::cgroups().as_ref()));
     checks.extend([judge::nft(&facts::nft()), judge::storage(data_dir, &facts::storage(data_dir))]);
-    checks.extend(judge::firewalls(&facts::firewalls(), ports_tested));
+    let firewalls = facts::firewalls();
+    checks.extend(judge::firewalls(&firewalls, ports_tested));
     checks.extend(subject.fault.as_deref().map(judge::fault));
+    if subject.fabric.iter().flat_map(|state| state.services.values()).any(|it| !it.routing.is_empty()) {
+        checks.push(judge::routes(subject.proxy_fault.as_deref(), firewalls.as_deref().unwrap_or_default()));
+    }
     checks.extend(subnets);
     if !request.quick {
         checks.extend([

@@ -66,6 +66,9 @@ fn disk_and_conntrack_warn_before_they_fail() {
 fn a_firewall_manager_is_a_warning_only_while_the_ports_are_untested() {
     let found = Ok(vec![Firewall::Ufw, Firewall::Docker, Firewall::ReadOnly { table: "inet x".into() }]);
     assert_checks(&judge::firewalls(&found, false), &[(Warning, "ufw allow"), (Status::Ok, ""), (Warning, "inet x")]);
+    assert_checks(&[judge::routes(None, found.as_ref().unwrap())], &[(Warning, "ufw allow 80,443/tcp")]);
+    assert_checks(&[judge::routes(None, &[Firewall::Docker])], &[(Status::Ok, "")]);
+    assert_checks(&[judge::routes(Some("port 80 is in use"), &[])], &[(Warning, "")]);
     assert_checks(&judge::firewalls(&found, true), &[(Status::Ok, ""), (Status::Ok, ""), (Warning, "inet x")]);
 }
 

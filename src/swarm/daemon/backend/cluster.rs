@@ -324,7 +324,8 @@ impl Cluster for BoundCluster {
             let (fabric, fault) =
                 tokio::time::timeout(OVERLAY_TIMEOUT, overlay).await.ok().flatten().unwrap_or_default();
             let member = self.node.status().member;
-            let subject = doctor::Subject { data_dir, in_daemon: true, member, fabric, fault };
+            let proxy_fault = net.proxy().fault();
+            let subject = doctor::Subject { data_dir, in_daemon: true, member, fabric, fault, proxy_fault };
             Ok(serde_json::json!(doctor::examine(subject, request).await?))
         })
     }

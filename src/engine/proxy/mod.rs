@@ -1,0 +1,140 @@
+//! Runs this node's HTTP proxy (the crate `proxy`) while any route exists.
+//!
+//! The proxy is an unprivileged process that outlives the daemon. The daemon binds ports 80 and 443 in the host's network
+//! namespace and passes them to it; the process itself runs in the namespace of the ingress network, where it reaches
+//! the tasks.
+
+mod control;
+mod listeners;
+mod process;
+mod sandbox;
+mod supervisor;
+mod table;
+
+pub use process::{ProxyDirs, terminate};
+pub use sandbox::{COMMAND, main};
+
+use node::agent::engine::{EngineError, Requests};
+use node::certificates::Received;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+use supervisor::{Request, Supervisor};
+use swarm_core::fabric::{Doubt, Doubts, FabricState};
+use swarm_core::{NodeId, ServiceId};
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::time::timeout;
+
+/// A leader election ends well within this time, and requests are held meanwhile.
+const OFFLINE_AFTER: Duration = Duration::from_secs(5);
+const COUNTERS_TIMEOUT: Duration = Duration::from_secs(2);
+const REQUESTS_MAX: usize = 8;
+/// Wake events are repeated, so losing some delays a start by a second.
+const WAKES_MAX: usize = 256;
+
+/// The network state that the overlay has applied.
+#[derive(Clone)]
+pub(crate) struct Network {
+    pub node: NodeId,
+    pub state: FabricState,
+    pub doubts: Doubts,
+    pub ingress_netns: Option<PathBuf>,
+}
+
+#[derive(Clone, Default)]
+struct Inputs {
+    /// `None` until it is known. A running proxy is left alone meanwhile.
+    network: Option<Network>,
+    /// There has been no session with the leader for [`OFFLINE_AFTER`].
+    offline: bool,
+}
+
+#[derive(Clone, Default, PartialEq)]
+struct Status {
+    fault: Option<String>,
+    /// A route has existed since the daemon started.
+    has_had_routes: bool,
+}
+
+/// Handle of the proxy's supervisor. Dropping it leaves the proxy running.
+#[derive(Clone)]
+pub struct Proxy {
+    inputs: watch::Sender<Inputs>,
+    requests: mpsc::Sender<Request>,
+    status: watch::Receiver<Status>,
+    wakes: broadcast::Sender<ServiceId>,
+}
+
+impl Proxy {
+    /// Spawns the supervisor, which binds no port before [`Self::enable`].
+    pub(crate) fn new(dirs: ProxyDirs) -> Self {
+        let (inputs, inputs_seen) = watch::channel(Inputs::default());
+        let (requests, requests_seen) = mpsc::channel(REQUESTS_MAX);
+        let (report, status) = watch::channel(Status::default());
+        let wakes = broadcast::Sender::new(WAKES_MAX);
+        tokio::spawn(Supervisor::new(dirs, report, wakes.clone()).run(inputs_seen, requests_seen));
+        Self { inputs, requests, status, wakes }
+    }
+
+    /// Call once running containers have their published ports again, or the proxy could take one from them.
+    pub async fn enable(&self, certificates: Received) {
+        let _ = self.requests.send(Request::Enable(certificates)).await;
+    }
+
+    /// Ends the proxy and frees its ports. It stays stopped until the next network state is applied.
+    pub async fn stop(&self) {
+        self.inputs.send_replace(Inputs::default());
+        let (done, stopped) = oneshot::channel();
+        if self.requests.send(Request::Stop(done)).await.is_ok() {
+            let _ = stopped.await;
+        }
+    }
+
+    pub(crate) fn apply(&self, network: Network) {
+        // Index 0: the saved state was lost, which does not mean that the routes are gone.
+        if network.state.index != 0 {
+            self.inputs.send_modify(|inputs| inputs.network = Some(network));
+        }
+    }
+
+    pub(crate) async fn follow_session(&self, mut connected: watch::Receiver<bool>) {
+        while connected.wait_for(|open| !open).await.is_ok() {
+            if timeout(OFFLINE_AFTER, connected.wait_for(|open| *open)).await.is_ok_and(|open| open.is_ok()) {
+                continue;
+            }
+            self.inputs.send_modify(|inputs| inputs.offline = true);
+            if connected.wait_for(|open| *open).await.is_err() {
+                return;
+            }
+            self.inputs.send_modify(|inputs| inputs.offline = false);
+        }
+    }
+
+    pub(crate) async fn requests(&self) -> Result<BTreeMap<ServiceId, Requests>, EngineError> {
+        let (reply, counted) = oneshot::channel();
+        let counted = timeout(COUNTERS_TIMEOUT, async {
+            self.requests.send(Request::Counters(reply)).await.ok()?;
+            counted.await.ok()
+        });
+        counted.await.ok().flatten().ok_or_else(|| EngineError("the HTTP proxy does not respond".to_owned()))
+    }
+
+    pub(crate) fn wakes(&self) -> broadcast::Receiver<ServiceId> {
+        self.wakes.subscribe()
+    }
+
+    /// Why the routes are not served. The text stays the same for as long as the fault lasts.
+    pub fn fault(&self) -> Option<String> {
+        self.status.borrow().fault.clone()
+    }
+
+    /// Whether any node's proxy may have connections to tasks.
+    pub(crate) fn has_had_routes(&self) -> bool {
+        self.status.borrow().has_had_routes
+    }
+
+    /// Whether gossip has given up on `node`, whose connections will then never be closed.
+    pub(crate) fn is_lost(&self, node: NodeId) -> bool {
+        self.inputs.borrow().network.as_ref().is_some_and(|it| it.doubts.nodes.get(&node) == Some(&Doubt::Lost))
+    }
+}

@@ -1,0 +1,88 @@
+//! The route table and the certificates in the proxy's terms.
+
+use super::Network;
+use node::certificates::Served;
+use proxy::protocol::{Backend, Certificate, Command, Route};
+use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::fabric::Catalog;
+use swarm_core::model::{RouteProtocol, RouteTls};
+use swarm_core::route::{Entry, entries};
+use swarm_core::{NodeId, ServiceId};
+
+const OFFLINE: &str =
+    "the service has no running task, and none can be started while the cluster has no reachable leader";
+
+/// Routes by service. An update costs only the services that changed.
+#[derive(Default)]
+pub(super) struct Table {
+    catalog: Catalog,
+    routes: BTreeMap<ServiceId, Vec<Route>>,
+    offline: bool,
+}
+
+impl Table {
+    /// Returns whether the routes changed.
+    pub fn update(&mut self, network: &Network, offline: bool) -> bool {
+        let mut touched = BTreeSet::new();
+        self.catalog.advance(&network.state, &mut touched);
+        self.catalog.doubt(network.doubts.clone(), &mut touched);
+        if std::mem::replace(&mut self.offline, offline) != offline {
+            touched.extend(self.routes.keys());
+        }
+        let mut changed = false;
+        for service in touched {
+            let new = entries(&self.catalog, service).into_iter().map(|entry| route(entry, network.node, offline));
+            let new: Vec<Route> = new.collect();
+            changed |= self.routes.remove(&service).unwrap_or_default() != new;
+            self.routes.extend((!new.is_empty()).then_some((service, new)));
+        }
+        changed
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.routes.is_empty()
+    }
+
+    pub fn has_tls(&self) -> bool {
+        self.routes.values().flatten().any(|route| route.tls)
+    }
+
+    pub fn services(&self) -> impl Iterator<Item = ServiceId> {
+        self.routes.keys().copied()
+    }
+
+    pub fn command(&self, sequence: u64) -> Command {
+        Command::Routes { sequence, routes: self.routes.values().flatten().cloned().collect() }
+    }
+}
+
+fn route(entry: Entry, node: NodeId, offline: bool) -> Route {
+    let backends = entry.backends.iter().map(|backend| Backend {
+        task: backend.task.to_string(),
+        address: backend.address,
+        weight: backend.weight,
+        local: backend.node == node,
+    });
+    Route {
+        backends: backends.collect(),
+        host: entry.route.host,
+        path: entry.route.path,
+        service: entry.service.to_string(),
+        service_name: entry.service_name,
+        tls: entry.route.tls != RouteTls::Off,
+        h2c: entry.route.protocol == RouteProtocol::H2c,
+        wake: entry.wake,
+        unavailable: (offline && entry.wake).then(|| OFFLINE.to_owned()),
+    }
+}
+
+pub(super) fn certificates(served: &Served, sequence: u64) -> Command {
+    let certificates = served.hosts.iter().filter(|host| !host.chain.is_empty()).map(|host| Certificate {
+        names: vec![host.host.clone()],
+        chain: host.chain.clone(),
+        key: host.key.expose().clone(),
+    });
+    let challenges = served.hosts.iter().filter_map(|host| host.challenge.as_ref());
+    let challenges = challenges.map(|challenge| (challenge.token.clone(), challenge.key_authorization.clone()));
+    Command::Certificates { sequence, certificates: certificates.collect(), challenges: challenges.collect() }
+}
