@@ -90,6 +90,8 @@ fn an_image_is_pushed_with_a_password_and_a_service_pulls_it_on_another_host() {
     let (done, said) = docker(1, &["push", &name], "");
     assert!(done && said.contains("Layer already exists"), "{said}");
 
+    // Without the name on host 1, the registry is the only source.
+    cluster.docker(1, &["rmi", &name]);
     let there = on(&cluster, 2);
     let create = ["service", "create", "-d", "--name", "web", "--with-registry-auth", "--constraint", &there, &name];
     let (done, said) = docker(1, &create, "");
@@ -147,7 +149,7 @@ fn an_image_is_committed_saved_and_loaded_on_another_host() {
 }
 
 #[test]
-fn a_volume_moves_only_to_a_node_that_can_pull_the_image() {
+fn a_volume_moves_only_to_a_node_that_can_get_the_image() {
     prereq::require!("docker", "docker-registry");
     let cluster = Cluster::up("movepull", 2);
     let _registry = Registry::start(&cluster);
@@ -170,12 +172,14 @@ fn a_volume_moves_only_to_a_node_that_can_pull_the_image() {
     cluster.swarm(1, &["service", "exec", "db", "sh", "-c", "echo rows > /data/db"]);
     cluster.swarm(1, &["node", "update", "--availability", "active", &target]);
 
+    // The task keeps its root file system, but no node or registry has an image of that name.
+    cluster.swarm(1, &["rmi", &name]);
     let failed = cluster.try_swarm(1, &["volume", "move", "data", &target]);
     let message = String::from_utf8_lossy(&failed.stderr);
     assert!(!failed.status.success() && message.contains(&format!("image {name} is unavailable")), "{message}");
     assert_eq!(cluster.running(1, "db"), before, "the task was disturbed");
 
-    docker(&["push", &name], "");
+    cluster.swarm(1, &["tag", "app:1", &name]);
     cluster.swarm(1, &["volume", "move", "data", &target]);
     assert_eq!(cluster.wait_running(1, "db", 1, SOON)[0].node, target);
     assert_eq!(cluster.swarm(1, &["service", "exec", "db", "cat", "/data/db"]), "rows\n");

@@ -47,6 +47,11 @@ pub struct NeededImage {
     pub pull: bool,
     /// As in `X-Registry-Auth`.
     pub auth: Option<Sensitive<String>>,
+    /// As in [`swarm_core::distribution::Need`].
+    #[serde(default)]
+    pub stack: String,
+    #[serde(default)]
+    pub restricted: bool,
 }
 
 /// A move, as its target needs to know it.

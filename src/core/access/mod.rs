@@ -11,11 +11,13 @@
 //! another now. What it can do all the same: use up published ports, names, disk and whatever its services set no limit
 //! to. Who lends a token to somebody hostile sets those limits otherwise.
 
+mod images;
 mod powers;
 mod scope;
 mod visible;
 mod write;
 
+pub use images::mark_images;
 pub use scope::{Denied, Scope};
 pub use visible::{stack_of_service, stack_of_task, visible};
 pub use write::check;

@@ -81,7 +81,9 @@ pub(super) fn pull(view: &View, service: &Service, old: &Task, plan: &mut Plan) 
     if old.pull.as_ref().is_none_or(|asked| asked.request != request) && !plan.is_full() {
         let (image, policy, auth) =
             (new.container.image.clone(), new.container.pull_policy, new.container.pull_auth.clone());
-        plan.add(vec![Change::TaskPull { task: old.id, pull: Arc::new(ImagePull { request, image, policy, auth }) }]);
+        let restricted = service.token_images.contains(&image);
+        let pull = Arc::new(ImagePull { request, image, policy, auth, restricted });
+        plan.add(vec![Change::TaskPull { task: old.id, pull }]);
     }
     Pull::Pending
 }

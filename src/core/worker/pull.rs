@@ -16,6 +16,7 @@ impl Worker {
             return;
         }
         let mut task = Task::clone(&managed.task);
+        task.restricted_image = pull.restricted;
         let container = &mut Arc::make_mut(&mut task.spec).container;
         (container.image, container.pull_policy, container.pull_auth) =
             (pull.image.clone(), pull.policy, pull.auth.clone());

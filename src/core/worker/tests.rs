@@ -566,7 +566,13 @@ fn a_task_starts_on_a_volume_only_after_the_stopping_one_has_exited() {
 #[test]
 fn an_image_is_pulled_once_per_request_and_only_the_newest_result_is_reported() {
     let asking = |request| {
-        let pull = ImagePull { request, image: "web:2".to_owned(), policy: PullPolicy::Missing, auth: None };
+        let pull = ImagePull {
+            request,
+            image: "web:2".to_owned(),
+            policy: PullPolicy::Missing,
+            auth: None,
+            restricted: false,
+        };
         Arc::new(Task { pull: Some(Arc::new(pull)), ..Task::clone(&task(1, TaskState::Running)) })
     };
     let result = |request| PullResult { request, error: String::new() };

@@ -8,11 +8,12 @@ use api::backend::{
 };
 use runtime::Containers;
 use runtime::container::{Error, Status};
-use runtime::image::{ImageError, Reference, RegistryAuth};
 use runtime::volumes::VolumeError;
 use runtime::volumes::transfer::{TransferError, Transfers};
 use std::path::Path;
 use std::sync::Arc;
+use swarm_core::distribution::Need;
+use swarm_core::model::PullPolicy;
 use tokio::runtime::Handle;
 
 /// The content of this host's volumes.
@@ -108,17 +109,11 @@ impl VolumeData for BoundVolumeData {
 
     fn fetch_image(&self, image: NeededImage) -> Answer<'_, ()> {
         Box::pin(async move {
-            let (images, name) = (&self.engine.images, &image.name);
-            let failed =
-                |error: ImageError| Failure::Invalid(format!("image {name} is unavailable: {}", error.one_line()));
-            let found = images.inspect(name);
-            if found.is_ok() || !image.pull {
-                return found.map(drop).map_err(failed);
-            }
-            let auth = image.auth.as_ref().map(|auth| RegistryAuth::from_auth_config(auth.expose()));
-            let auth = auth.transpose().map_err(failed)?.flatten();
-            let reference = Reference::parse(name).map_err(failed)?;
-            images.ensure(&reference, None, auth.as_ref(), drop).await.map(drop).map_err(failed)
+            let NeededImage { name, pull, auth, stack, restricted } = image;
+            let policy = if pull { PullPolicy::Missing } else { PullPolicy::Never };
+            let fetched =
+                self.engine.distribution.ensure(Need { image: name.clone(), stack, restricted }, policy, auth);
+            fetched.await.map_err(|error| Failure::Invalid(format!("image {name} is unavailable: {error}")))
         })
     }
 

@@ -1,28 +1,24 @@
 //! Making a task ready, and removing what it had.
 
 use super::netns::Wired;
-use super::pull_progress::{Pulling, telling_silence};
 use super::{LocalEngine, Notes, blocking, container_id, container_line, contents, host, host_ports, line, spec};
-use node::agent::engine::{Contents, EngineError, Prepared, Progress};
+use node::agent::engine::{Contents, EngineError, Prepared};
 use node::agent::probing;
 use overlay::AttachSpec;
-use runtime::image::{Image, PullProgress, PullState, Reference, RegistryAuth};
+use runtime::image::Image;
 use runtime::spec::{Mount, MountKind, Propagation};
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
 use swarm_core::TaskId;
-use swarm_core::model::{PullPolicy, Task, clean_path};
+use swarm_core::model::{Task, clean_path};
 
 impl LocalEngine {
     pub(super) async fn prepare_task(&self, task: &Task, given: &Contents) -> Result<Prepared, EngineError> {
         let id = container_id(task.id);
+        let image = self.distribution.image_of(task)?;
         // A crash may have left a part of it.
         self.clean_task(task.id).await;
         let task = &contents::fill(task, given)?;
-        let name = &task.spec.container.image;
-        let image = self.images.inspect(name).map_err(|error| EngineError(error.one_line()))?;
         let image_health = image.config.healthcheck.clone();
         let mut attach = attachment(task, given);
         let wired = self.wire(task, &mut attach).await?;
@@ -38,56 +34,6 @@ impl LocalEngine {
             tracing::warn!(task = %task.id, kind, "ignoring the image's health check: unknown type");
         }
         Ok(Prepared { container_id: id, health })
-    }
-
-    /// Pulls the image if it is missing or its tag has moved.
-    pub(super) async fn fetch_image(&self, task: &Task, progress: &Progress) -> Result<(), EngineError> {
-        let name = task.spec.container.image.clone();
-        if self.image_by_id(&name).is_some() {
-            return Ok(());
-        }
-        let reference = Reference::parse(&name).map_err(|error| EngineError(error.one_line()))?;
-        let auth = match &task.spec.container.pull_auth {
-            Some(auth) => RegistryAuth::from_auth_config(auth.expose()).map_err(|e| EngineError(e.one_line()))?,
-            None => None,
-        };
-        let (telling, pulling) = (progress.words.clone(), Arc::new(Mutex::new(Pulling::new(&name))));
-        let steps = pulling.clone();
-        let events = self.events.clone();
-        let tell = move |step: PullProgress| {
-            if matches!(step.state, PullState::Downloaded { .. }) {
-                events.tell("image", "pull", &name, [("name".to_owned(), name.clone())].into());
-            }
-            // Held for this moment only; words that do not fit are dropped, the next ones say more.
-            let words = pulling.lock().unwrap_or_else(PoisonError::into_inner).step(&step, Instant::now());
-            if let Some(words) = words {
-                let _ = telling.try_send(words);
-            }
-        };
-        let ensured = async {
-            match task.spec.container.pull_policy {
-                // What a digest names does not change.
-                PullPolicy::Always if reference.digest().is_none() => {
-                    self.images.pull_to_run(&reference, auth.as_ref(), tell).await
-                }
-                PullPolicy::Missing | PullPolicy::Always => {
-                    let replicas = format!("{}/{}", task.service, task.spec_version);
-                    self.images.refresh(&reference, auth.as_ref(), &replicas, tell).await
-                }
-                PullPolicy::Never => self.images.inspect(&task.spec.container.image),
-            }
-        };
-        let ensured = telling_silence(ensured, steps, reference.registry(), &progress.words);
-        // Dropping a pull ends it; a registry that does not answer would hold it for minutes.
-        match progress.given_up.run_until_cancelled(ensured).await {
-            Some(image) => image.map(drop).map_err(|error| EngineError(error.one_line())),
-            None => Err(EngineError(format!("the pull of {} was cancelled", task.spec.container.image))),
-        }
-    }
-
-    /// No registry knows an id: the image is here or nowhere.
-    fn image_by_id(&self, name: &str) -> Option<Image> {
-        if is_image_id(name) { self.images.inspect(name).ok() } else { None }
     }
 
     /// Root file system, volumes, contents and files of the network, and the specification over them.
@@ -157,6 +103,7 @@ impl LocalEngine {
             }
         }
         self.events.forget(task);
+        self.distribution.forget(task);
         self.release_network(task).await;
         if let Err(error) = self.volumes.let_go(&task.to_string()).await {
             tracing::warn!(%task, error = %node::error::chain(&error), "failed to unmount a volume of the task");
@@ -201,12 +148,6 @@ impl LocalEngine {
             tracing::warn!(%error, "failed to unmount the tmpfs for secrets");
         }
     }
-}
-
-/// The id of an image in full, which no name can be.
-fn is_image_id(name: &str) -> bool {
-    let digits = name.strip_prefix("sha256:").unwrap_or(name);
-    digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// What the task needs of the network.

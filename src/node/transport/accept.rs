@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
-use super::conversation::{Conversation, Dialler, by_alpn};
+use super::conversation::{Conversation, Dialler, IMAGE_TRACKER, by_alpn};
 use super::dial::{WELCOME, dialled_peer, wall_now};
 use super::error::Refusal;
 use super::stream::Stream;
@@ -42,6 +42,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const OPENING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Streams handled at once per conversation.
 const STREAMS_MAX: usize = 1024;
+/// Of the image tracker, where every node keeps one stream open, and another for each image that it fetches.
+const TRACKER_STREAMS_MAX: usize = 32 * 1024;
 
 /// Who opened a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,7 +99,8 @@ impl Registry {
         handler: Arc<dyn Handler>,
     ) -> ServeGuard {
         let ended = CancellationToken::new();
-        let permits = Arc::new(Semaphore::new(STREAMS_MAX));
+        let streams = if *conversation == IMAGE_TRACKER { TRACKER_STREAMS_MAX } else { STREAMS_MAX };
+        let permits = Arc::new(Semaphore::new(streams));
         let registration = Registration { handler, permits, ended: ended.clone() };
         let mut map = self.by_alpn.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(old) = map.insert(conversation.alpn, registration) {

@@ -132,6 +132,15 @@ pub const IMAGES: Conversation = Conversation {
     keep_alive: None,
 };
 
+/// Nodes report their images to the leader and ask it for sources. Kept alive: a silent node is no source.
+pub const IMAGE_TRACKER: Conversation = Conversation {
+    alpn: "swarm-image-tracker/1",
+    dialler: Dialler::Node,
+    frame_bytes_max: MESSAGE_BYTES_MAX,
+    idle_timeout: Duration::from_secs(15),
+    keep_alive: Some(Duration::from_secs(5)),
+};
+
 /// A manager that was restored from a backup calls the surviving nodes. They do not know it as a manager yet, so the
 /// handler checks its role.
 pub const REJOIN: Conversation = Conversation {
@@ -153,7 +162,7 @@ pub const PORTS: Conversation = Conversation {
 
 /// All conversations this version knows.
 pub const CONVERSATIONS: &[&Conversation] =
-    &[&JOIN, &TRUST, &RAFT, &SNAPSHOT, &DISPATCH, &CONTROL, &LOGS, &ENGINE, &REJOIN, &IMAGES, &PORTS];
+    &[&JOIN, &TRUST, &RAFT, &SNAPSHOT, &DISPATCH, &CONTROL, &LOGS, &ENGINE, &REJOIN, &IMAGES, &IMAGE_TRACKER, &PORTS];
 
 /// The conversation with this ALPN name.
 pub(super) fn by_alpn(alpn: &[u8]) -> Option<&'static Conversation> {

@@ -253,6 +253,11 @@ impl Endpoint {
         reply.unwrap_or(Err(TransportError::Deadline { address, waited: within }))
     }
 
+    /// Whether both are handles of one endpoint.
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.inner, &other.inner)
+    }
+
     /// Closes all connections and frees the port, even if clones of this handle remain.
     pub async fn close(&self) {
         self.inner.closing.cancel();

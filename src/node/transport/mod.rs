@@ -24,8 +24,8 @@ mod stream;
 
 pub use accept::{BoxFuture, Handler, Peer, ServeGuard};
 pub use conversation::{
-    CONTROL, CONVERSATIONS, Conversation, DISPATCH, Dialler, ENGINE, IMAGES, JOIN, LOGS, PORTS, RAFT, REJOIN, SNAPSHOT,
-    TRUST,
+    CONTROL, CONVERSATIONS, Conversation, DISPATCH, Dialler, ENGINE, IMAGE_TRACKER, IMAGES, JOIN, LOGS, PORTS, RAFT,
+    REJOIN, SNAPSHOT, TRUST,
 };
 pub use dial::Expect;
 pub use endpoint::{Endpoint, QUIC_PORT};

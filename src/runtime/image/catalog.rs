@@ -6,6 +6,7 @@
 use super::digest::Digest;
 use super::disk;
 use super::error::{ImageError, Result};
+use super::origin::Origins;
 use super::reference::Reference;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,11 +41,19 @@ pub(crate) struct Catalog {
     pub tags: BTreeMap<Reference, Digest>,
     /// Name and digest of manifest or index to image.
     pub digests: BTreeMap<Reference, Digest>,
+    #[serde(default, skip_serializing_if = "Origins::is_empty")]
+    pub origins: Origins,
 }
 
 impl Default for Catalog {
     fn default() -> Self {
-        Self { version: CATALOG_VERSION, images: BTreeMap::new(), tags: BTreeMap::new(), digests: BTreeMap::new() }
+        Self {
+            version: CATALOG_VERSION,
+            images: BTreeMap::new(),
+            tags: BTreeMap::new(),
+            digests: BTreeMap::new(),
+            origins: Origins::default(),
+        }
     }
 }
 

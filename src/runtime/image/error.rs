@@ -66,6 +66,9 @@ pub enum ImageError {
     /// What an archive was to come from does not give it.
     #[error("cannot download {address}: {reason}")]
     NotFetched { address: String, reason: String },
+    /// A transfer between nodes failed; the caller names the other node.
+    #[error("{reason}")]
+    Transfer { reason: String },
     /// A change given to import is not understood.
     #[error("invalid change {change:?}: {reason}")]
     BadChange { change: String, reason: String },
@@ -78,6 +81,15 @@ pub enum ImageError {
         .containers.join(", ")
     )]
     InUse { name: String, containers: Vec<String> },
+    /// This node keeps one of the cluster's copies of the image.
+    #[error(
+        "conflict: unable to delete {name} (cannot be forced) - this node keeps it for the cluster: remove it with \
+         \"swarm image rm --cluster\""
+    )]
+    Held { name: String },
+    /// An upload left out a layer that this node lacks, or that the sender may not use.
+    #[error("{what} is not in the upload, and the cluster does not have it")]
+    LayerLeftOut { what: String },
     /// Removing by id an image that has several names.
     #[error(
         "conflict: unable to delete {name} (must be forced) - image is referenced in multiple repositories: {}",

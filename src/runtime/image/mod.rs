@@ -17,10 +17,13 @@ mod contents;
 mod digest;
 mod disk;
 mod error;
+mod incoming;
 #[cfg(test)]
 mod kill_tests;
 pub(crate) mod layer;
 mod manifest;
+mod origin;
+mod peer;
 mod platform;
 mod prune;
 mod reference;
@@ -30,13 +33,17 @@ mod store;
 #[cfg(test)]
 mod testing;
 pub(crate) mod tree;
+mod usage;
 
-pub use archive::{CommitOptions, ImportOptions, Loaded};
+pub use archive::{CommitOptions, ImportOptions, Intake, Loaded};
 pub use auth::RegistryAuth;
 pub use config::{History, ImageConfig};
 pub use contents::{ImageContent, ImageManifest};
 pub use digest::Digest;
 pub use error::{ImageError, Result};
+pub use incoming::{Incoming, Naming};
+pub use origin::{NewTag, TagSource, Usable};
+pub use peer::{Expected, Piece, Pieces};
 pub use platform::Platform;
 pub use prune::Pruned;
 pub use reference::{DEFAULT_REGISTRY, DEFAULT_TAG, Reference};

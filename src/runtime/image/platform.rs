@@ -82,6 +82,12 @@ impl Platform {
             .or_else(|| if is_older { next.rank(offered).map(|_| 1) } else { Some(next.rank(offered)? + FALLBACK) })
     }
 
+    /// Whether this machine runs or emulates an image for this platform. An empty architecture says nothing.
+    pub(crate) fn runs_on_host(&self) -> bool {
+        let host = Self::host();
+        self.architecture.is_empty() || host.rank(self).is_some() || (self.os == host.os && self.is_emulated())
+    }
+
     /// Whether QEMU is registered with binfmt_misc for this architecture.
     pub(crate) fn is_emulated(&self) -> bool {
         let machine = match self.architecture.as_str() {

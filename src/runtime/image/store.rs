@@ -10,6 +10,7 @@ use super::layer::{LayerStore, Limits, overlay};
 use super::reference::Reference;
 use super::registry::{Registries, RegistrySettings, RetryPolicy};
 use super::snapshot::SnapshotMeta;
+use super::usage::Usage;
 use nix::fcntl::{Flock, FlockArg};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs::File;
@@ -74,6 +75,8 @@ pub(crate) struct Inner {
     state: Mutex<State>,
     /// A container's root is no longer being made or removed.
     pub snapshot_idle: Condvar,
+    /// Counts the changes of the catalog.
+    pub changes: tokio::sync::watch::Sender<u64>,
     _lock: Flock<File>,
 }
 
@@ -87,6 +90,7 @@ pub(crate) struct State {
     pub damaged_roots: BTreeMap<String, bool>,
     /// Containers whose root is being made or removed.
     pub busy: HashSet<String>,
+    pub usage: Usage,
     pins: HashMap<Digest, usize>,
 }
 
@@ -129,9 +133,11 @@ impl Inner {
     pub(super) fn change<T>(&self, state: &mut State, change: impl FnOnce(&mut Catalog) -> Result<T>) -> Result<T> {
         let mut next = state.catalog.clone();
         let result = change(&mut next)?;
+        next.trim_origins();
         if next != state.catalog {
             next.write(&self.catalog_path())?;
             state.catalog = next;
+            self.changes.send_modify(|count| *count += 1);
         }
         Ok(result)
     }
@@ -175,6 +181,11 @@ impl Inner {
 
     /// Makes an image with its names durable. Its layers are in the layer store, pinned by the caller.
     pub(crate) fn commit(self: &Arc<Self>, new: NewImage) -> Result<Image> {
+        self.commit_with(new, &|_| ())
+    }
+
+    /// The same, with a further change of the catalog in the same write.
+    pub(super) fn commit_with(self: &Arc<Self>, new: NewImage, also: &dyn Fn(&mut Catalog)) -> Result<Image> {
         let config = ConfigFile::parse(&new.config, new.record.id.short())?;
         // Until the catalog has the image, nothing else says that they are needed.
         let blobs = new.manifest.iter().map(|(digest, _)| digest).chain([&new.record.id]);
@@ -186,6 +197,8 @@ impl Inner {
         disk::sync_file_system(&self.dir)?;
         let mut state = self.state();
         let id = new.record.id.clone();
+        let is_new = !state.catalog.images.contains_key(&id);
+        let by_digest = new.names.iter().any(|name| name.digest().is_some());
         self.change(&mut state, |catalog| {
             let mut record = new.record;
             if record.manifest.is_none() {
@@ -193,12 +206,16 @@ impl Inner {
             }
             catalog.images.insert(id.clone(), record);
             for name in new.names {
+                catalog.origins.copied_tags.remove(&name);
                 let names = if name.digest().is_some() { &mut catalog.digests } else { &mut catalog.tags };
                 names.insert(name, id.clone());
             }
+            also(catalog);
             Ok(())
         })?;
         state.configs.insert(id.clone(), Arc::new(config));
+        state.usage.arrived(&id, is_new, by_digest);
+        self.save_usage(&mut state);
         state.image(&id)
     }
 }
@@ -272,6 +289,7 @@ impl ImageStore {
             registries: Registries::new(options)?,
             state: Mutex::default(),
             snapshot_idle: Condvar::new(),
+            changes: tokio::sync::watch::Sender::new(0),
             _lock: lock,
             tmp,
             dir,
@@ -305,6 +323,7 @@ impl ImageStore {
         let mut state = self.inner.state();
         let id = state.catalog.find(source)?.id.clone();
         self.inner.change(&mut state, |catalog| {
+            catalog.origins.copied_tags.remove(&name);
             catalog.tags.insert(name, id);
             Ok(())
         })
@@ -318,7 +337,16 @@ impl ImageStore {
             let mut state = self.inner.state();
             let id = state.catalog.find(name)?.id.clone();
             let named = Reference::parse(name).ok().filter(|r| state.catalog.id_of(r) == Some(&id));
-            let containers = state.containers_of(&id);
+            let mut containers = state.containers_of(&id);
+            let mut force = force;
+            if state.usage.is_held(&id) {
+                if named.as_ref().is_none_or(|name| name.digest().is_some()) {
+                    return Err(ImageError::Held { name: name.to_owned() });
+                }
+                // As with an image in use, only the tag goes.
+                force |= containers.is_empty();
+                containers.extend(force.then(String::new));
+            }
             let removed = self
                 .inner
                 .change(&mut state, |catalog| remove_from(catalog, &id, named.as_ref(), &containers, name, force))?;
@@ -380,6 +408,7 @@ impl Inner {
             tracing::warn!(error = %error.one_line(), "cannot rewrite the image catalog");
         }
         state.configs = configs;
+        state.usage = Usage::read(&self.dir);
         super::snapshot::read_all(&self.snapshots_dir(), &mut state)?;
         let needed = needed_blobs(&self.blobs, &state.catalog);
         drop(state);
@@ -404,7 +433,8 @@ fn lock(dir: &Path) -> Result<Flock<File>> {
 
 fn needed_blobs(blobs: &BlobStore, catalog: &Catalog) -> HashSet<PathBuf> {
     let records = catalog.images.values();
-    records.flat_map(|r| [Some(&r.id), r.manifest.as_ref()]).flatten().map(|d| blobs.path(d)).collect()
+    let documents = catalog.origins.images.values().flat_map(|origin| &origin.documents);
+    records.flat_map(|r| [Some(&r.id), r.manifest.as_ref()]).flatten().chain(documents).map(|d| blobs.path(d)).collect()
 }
 
 /// The rules of [`ImageStore::remove`]; `named` is set when the user gave a name, not an id.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-const FILES: [&str; 8] = [
+const FILES: [&str; 9] = [
     "objects.proto",
     "raft.proto",
     "trust.proto",
@@ -11,6 +11,7 @@ const FILES: [&str; 8] = [
     "logs.proto",
     "engine.proto",
     "backup.proto",
+    "images.proto",
 ];
 
 /// Compares the code for `files` with the directory `checked_in`. Fields listed in `shared` are `Bytes`, not `Vec<u8>`.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::control::Refusal;
+use swarm_core::distribution::Need;
 use swarm_core::model::{MovePhase, NodeState, PullPolicy, Task, Volume};
 use swarm_core::scheduler::{self, NodeTable};
 use swarm_core::store::{Change, Object, ObjectRef, Txn, View};
@@ -107,12 +108,15 @@ fn followers<'a>(view: &'a View, names: &[String]) -> Vec<&'a Arc<Task>> {
 
 /// The images of those tasks.
 pub fn images(view: &View, names: &[String]) -> Vec<NeededImage> {
-    let containers = followers(view, names).into_iter().map(|task| &task.spec.container);
-    let by_image: BTreeMap<_, _> = containers.map(|container| (&container.image, container)).collect();
-    let needed = by_image.into_values().map(|container| NeededImage {
-        name: container.image.clone(),
+    let needs = followers(view, names).into_iter().map(|task| (Need::of(task), &task.spec.container));
+    let distinct: BTreeMap<_, _> =
+        needs.map(|(need, spec)| ((need.image, need.stack, need.restricted), spec)).collect();
+    let needed = distinct.into_iter().map(|((name, stack, restricted), container)| NeededImage {
+        name,
         pull: container.pull_policy != PullPolicy::Never,
         auth: container.pull_auth.clone(),
+        stack,
+        restricted,
     });
     needed.collect()
 }

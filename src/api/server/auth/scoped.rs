@@ -9,7 +9,7 @@ use futures_util::stream::{BoxStream, StreamExt as _};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::access::{Scope, check, visible};
+use swarm_core::access::{Scope, check, mark_images, visible};
 use swarm_core::health::Measurements;
 use swarm_core::model;
 use swarm_core::store::{Conflict, Txn, View};
@@ -52,12 +52,13 @@ impl Cluster for Narrowed {
         self.whole.dial(node, within)
     }
 
-    fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<(), SubmitError>> {
+    fn submit(&self, mut txn: Txn) -> BoxFuture<'_, Result<(), SubmitError>> {
         Box::pin(async move {
             let view = self.whole.read().await.map_err(|unavailable| SubmitError::Unavailable(unavailable.0))?;
             check(&view, &self.scope, &txn).map_err(|denied| {
                 SubmitError::Conflict(Conflict::Refused(swarm_core::control::Refusal::Forbidden(denied.0)))
             })?;
+            mark_images(&view, &self.scope, &mut txn);
             self.whole.submit(txn).await
         })
     }

@@ -79,6 +79,16 @@ impl LayerStore {
         Ok(Self { dir, tmp, limits })
     }
 
+    /// The longest tar that is accepted for a layer with this compressed size.
+    pub(crate) fn tar_bytes_max(&self, compressed_bytes: Option<u64>) -> u64 {
+        self.limits.plain_bytes(compressed_bytes)
+    }
+
+    /// The same store, accepting no tar longer than this.
+    pub(crate) fn limited_to(&self, plain_bytes_max: u64) -> Self {
+        Self { limits: Limits { plain_bytes_max, ..self.limits }, ..self.clone() }
+    }
+
     fn layer_dir(&self, chain_id: &Digest) -> PathBuf {
         self.dir.join(chain_id.hex())
     }

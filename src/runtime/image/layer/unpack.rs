@@ -52,7 +52,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    fn plain_bytes(&self, compressed_bytes: Option<u64>) -> u64 {
+    pub(super) fn plain_bytes(&self, compressed_bytes: Option<u64>) -> u64 {
         let by_ratio = compressed_bytes.map_or(u64::MAX, |n| n.saturating_mul(self.ratio_max));
         self.plain_bytes_max.min(by_ratio.max(self.ratio_free_bytes))
     }

@@ -15,6 +15,7 @@ mod refresh;
 mod resolve;
 mod retry;
 mod settings;
+mod steps;
 mod tls;
 mod upload;
 

@@ -4,19 +4,20 @@ use super::client::RegistryClient;
 use super::download::{Download, fetch_small};
 use super::progress::{PullProgress, PullState, Reporter, Sink};
 use crate::image::auth::RegistryAuth;
-use crate::image::catalog::ImageRecord;
 use crate::image::config::{CONFIG_BYTES_MAX, ConfigFile};
-use crate::image::digest::{Digest, chain_ids, digest_like};
+use crate::image::digest::{Digest, digest_like};
 use crate::image::error::{ImageError, Result};
+use crate::image::incoming::{Found, Incoming, Naming};
 use crate::image::layer::Packed;
-use crate::image::manifest::{self, Descriptor, Document, Manifest};
+use crate::image::manifest::{self, Descriptor, Document};
 use crate::image::platform::Platform;
 use crate::image::reference::Reference;
-use crate::image::store::{Image, ImageStore, Inner, NewImage, Pins};
+use crate::image::store::{Image, ImageStore, Inner};
 use futures_util::future::{BoxFuture, FutureExt, Shared, WeakShared};
 use futures_util::stream::{self, StreamExt};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use swarm_core::distribution::Need;
 use tokio::task::JoinHandle;
 
 /// Layers of one image downloaded at once (Docker's default).
@@ -132,7 +133,7 @@ impl ImageStore {
 }
 
 fn start(pull: Pull, auth: Option<RegistryAuth>) -> Shared<Waiting> {
-    let run = async move { pull.at_first_endpoint(auth.as_ref(), |client| pull.run(client)).await };
+    let run = async move { pull.at_first_endpoint(auth.as_ref(), |client| pull.run(client, auth.is_none())).await };
     async move { AbortOnDrop(tokio::spawn(run)).join("the pull").await }.boxed().shared()
 }
 
@@ -145,16 +146,6 @@ pub(super) struct Pull {
     pub must_run: bool,
 }
 
-/// What the registry says an image is.
-struct Found {
-    client: Arc<RegistryClient>,
-    /// Of what the name stands for: an index or the manifest itself.
-    top: Digest,
-    manifest: Manifest,
-    manifest_digest: Digest,
-    manifest_bytes: Vec<u8>,
-}
-
 /// One layer that is missing.
 struct Job {
     blob: Descriptor,
@@ -165,32 +156,25 @@ struct Job {
 }
 
 impl Pull {
-    async fn run(&self, client: Arc<RegistryClient>) -> Answer {
+    async fn run(&self, client: Arc<RegistryClient>, public: bool) -> Answer {
         if let Some((image, top)) = self.already_here(&client).await? {
             self.announce();
             self.reporter.image(PullState::Digest(top));
             self.reporter.image(PullState::UpToDate { name: self.reference.familiar() });
             return Ok(image);
         }
-        let found = self.find(client).await?;
+        let found = self.find(&client).await?;
         // Only now, so that the API can report an earlier failure with an HTTP status.
         self.announce();
-        let config_bytes = self.config(&found.client, &found.manifest.config).await?;
-        let config = ConfigFile::parse(&config_bytes, &self.reference.familiar())?;
-        self.check_config(&found, &config)?;
-        let chain = chain_ids(&config.rootfs.diff_ids);
-        let blobs = found.manifest.layers.iter().map(|l| l.digest.clone());
-        let extra = [found.manifest.config.digest.clone(), found.manifest_digest.clone()];
-        let pins = Arc::new(self.inner.pin(chain.iter().cloned().chain(blobs).chain(extra).collect()));
-        let result = self.layers(&found, &config, &chain, &pins).await;
-        let result = match result {
-            Ok(was_there) => self.finish(found, config_bytes, &config, chain, was_there).await,
+        let incoming = Arc::new(self.describe(&client, found).await?);
+        let missing = incoming.missing(&Need::default());
+        let known = missing.is_empty() && self.inner.state().image(&incoming.id).is_ok();
+        let result = match self.layers(client, &incoming, &missing).await {
+            Ok(()) => self.finish(&incoming, known, public).await,
             Err(error) => Err(error),
         };
-        drop(pins);
-        let inner = self.inner.clone();
         if result.is_err() {
-            blocking("cleaning up after the pull", move || inner.collect_layers()).await?;
+            blocking("cleaning up after the pull", move || incoming.discard()).await?;
         }
         result
     }
@@ -201,18 +185,17 @@ impl Pull {
         self.reporter.image(PullState::Pulling { name, tag: tag.unwrap_or_default() });
     }
 
-    async fn find(&self, client: Arc<RegistryClient>) -> Result<Found> {
+    pub(super) async fn find(&self, client: &RegistryClient) -> Result<Found> {
         let shown = self.reference.familiar();
-        let (top, mut bytes) = self.document(&client, self.reference.digest()).await?;
-        let mut digest = top.clone();
-        for _ in 0..manifest::INDEX_DEPTH_MAX {
-            match Document::parse(&bytes, &shown)? {
-                Document::Image(manifest) => {
-                    return Ok(Found { client, top, manifest, manifest_digest: digest, manifest_bytes: bytes });
-                }
+        let (mut wanted, mut documents) = (self.reference.digest().cloned(), Vec::new());
+        while documents.len() < manifest::INDEX_DEPTH_MAX {
+            let (digest, bytes) = self.document(client, wanted.as_ref()).await?;
+            let document = Document::parse(&bytes, &shown)?;
+            documents.push((digest, bytes));
+            match document {
+                Document::Image(manifest) => return Ok(Found { manifest, documents }),
                 Document::Index(entries) => {
-                    let wanted = &manifest::choose(&entries, &self.platform, &shown)?.digest;
-                    (digest, bytes) = self.document(&client, Some(wanted)).await?;
+                    wanted = Some(manifest::choose(&entries, &self.platform, &shown)?.digest.clone())
                 }
             }
         }
@@ -261,11 +244,7 @@ impl Pull {
             let what = format!("the configuration of {}", self.reference.familiar());
             return Err(ImageError::TooBig { what, limit: format!("{CONFIG_BYTES_MAX} bytes") });
         }
-        let (inner, digest) = (self.inner.clone(), descriptor.digest.clone());
-        let stored = blocking("reading the configuration", move || inner.blobs.read(&digest, CONFIG_BYTES_MAX)).await;
-        if let Ok(bytes) = stored {
-            return Ok(bytes);
-        }
+        // Never the stored copy: a manifest that merely names a private image's ID must not get that image.
         let what = format!("blobs/{}", descriptor.digest);
         let (repository, policy) = (self.reference.repository(), self.inner.registries.policy());
         let (bytes, _) = fetch_small(client, repository, &what, "*/*", CONFIG_BYTES_MAX, policy).await?;
@@ -281,13 +260,15 @@ impl Pull {
         Ok(bytes)
     }
 
-    fn check_config(&self, found: &Found, config: &ConfigFile) -> Result<()> {
+    pub(super) async fn describe(&self, client: &RegistryClient, found: Found) -> Result<Incoming> {
+        let (config, id) = (self.config(client, &found.manifest.config).await?, found.manifest.config.digest.clone());
+        let incoming = Incoming::new(&self.inner, id, config, Some(found), &self.reference.familiar())?;
+        self.check_platform(&incoming.config)?;
+        Ok(incoming)
+    }
+
+    fn check_platform(&self, config: &ConfigFile) -> Result<()> {
         let shown = self.reference.familiar();
-        let (layers, diffs) = (found.manifest.layers.len(), config.rootfs.diff_ids.len());
-        if layers != diffs {
-            let reason = format!("it lists {layers} layers, its configuration {diffs}");
-            return Err(ImageError::BadManifest { what: format!("the manifest of {shown}"), reason });
-        }
         let platform = config.to_public().platform();
         // An empty architecture says nothing; a wrong one runs only with an emulator.
         if !platform.architecture.is_empty() && self.platform.rank(&platform).is_none() {
@@ -302,12 +283,17 @@ impl Pull {
         Ok(())
     }
 
-    /// Brings all layers here. True if they were all here before.
-    async fn layers(&self, found: &Found, config: &ConfigFile, chain: &[Digest], pins: &Arc<Pins>) -> Result<bool> {
-        let shown = self.reference.familiar();
+    /// Brings the layers with these chain IDs here.
+    pub(super) async fn layers(
+        &self,
+        client: Arc<RegistryClient>,
+        incoming: &Arc<Incoming>,
+        missing: &[Digest],
+    ) -> Result<()> {
+        let (shown, config, chain) = (self.reference.familiar(), &incoming.config, &incoming.chain);
         let mut jobs = Vec::new();
-        for (i, blob) in found.manifest.layers.iter().enumerate() {
-            if self.inner.layers.get(&chain[i]).is_some() {
+        for (i, blob) in incoming.found.iter().flat_map(|found| &found.manifest.layers).enumerate() {
+            if !missing.contains(&chain[i]) || incoming.received().contains(&chain[i]) {
                 self.reporter.layer(blob.digest.short(), PullState::AlreadyExists);
                 continue;
             }
@@ -320,9 +306,8 @@ impl Pull {
                 what: format!("layer {} of {shown} ({})", i + 1, blob.digest.short()),
             });
         }
-        let was_there = jobs.is_empty();
         let downloads = stream::iter(jobs).map(|job| {
-            let (inner, client, reporter) = (self.inner.clone(), found.client.clone(), self.reporter.clone());
+            let (inner, client, reporter) = (self.inner.clone(), client.clone(), self.reporter.clone());
             let repository = self.reference.repository().to_owned();
             let task =
                 AbortOnDrop(tokio::spawn(async move { download(inner, client, repository, reporter, job).await }));
@@ -330,27 +315,28 @@ impl Pull {
         });
         let mut downloads = std::pin::pin!(downloads.buffered(LAYERS_AT_ONCE));
         while let Some(job) = downloads.next().await {
-            self.unpack(job?, pins).await?;
+            self.unpack(job?, incoming).await?;
         }
-        Ok(was_there)
+        Ok(())
     }
 
-    async fn unpack(&self, job: Job, pins: &Arc<Pins>) -> Result<()> {
+    async fn unpack(&self, job: Job, incoming: &Arc<Incoming>) -> Result<()> {
         let registries = &self.inner.registries;
         let _turn = registries.locks.lock(&job.chain_id).await;
         let short = job.blob.digest.short().to_owned();
-        if self.inner.layers.get(&job.chain_id).is_none() {
+        // A task may have to prove that it has the content of a layer that is here: see `Incoming::missing`.
+        if self.must_run || self.inner.layers.get(&job.chain_id).is_none() {
             let Ok(_slot) = registries.unpacks.acquire().await else {
                 return Err(ImageError::Interrupted { what: "unpacking" });
             };
             self.reporter.layer(&short, PullState::Extracting);
             // The pins go along: if this pull is dropped, the blocking work goes on and needs its layers.
-            let (inner, pins, repository) = (self.inner.clone(), pins.clone(), self.reference.name());
+            let (inner, incoming, repository) = (self.inner.clone(), incoming.clone(), self.reference.name());
             blocking("unpacking", move || {
-                let _pins = pins;
                 let Descriptor { digest, size, media_type, .. } = job.blob;
                 let blob = inner.blobs.open(&digest)?;
                 inner.layers.apply(blob, Some(size), &job.below, Some(&job.diff_id), &job.what)?;
+                incoming.received().insert(job.chain_id.clone());
                 let form = Packed { digest, size, media_type, repositories: vec![repository] };
                 inner.layers.remember_packed(&job.chain_id, form)
             })
@@ -360,38 +346,15 @@ impl Pull {
         Ok(())
     }
 
-    async fn finish(
-        &self,
-        found: Found,
-        config: Vec<u8>,
-        parsed: &ConfigFile,
-        chain_ids: Vec<Digest>,
-        was_there: bool,
-    ) -> Answer {
-        let id = found.manifest.config.digest.clone();
-        let known = was_there && self.inner.state().image(&id).is_ok();
-        let mut names = vec![self.reference.pinned(found.top.clone())];
+    async fn finish(&self, incoming: &Arc<Incoming>, known: bool, public: bool) -> Answer {
+        let top = incoming.digest().cloned();
+        let mut names: Vec<Reference> = top.iter().map(|top| self.reference.pinned(top.clone())).collect();
         if self.reference.digest().is_none() {
             names.extend(self.reference.tagged());
         }
-        let diff_ids = parsed.rootfs.diff_ids.clone();
-        let created = parsed.created.clone();
-        let inner = self.inner.clone();
-        let layers: Vec<Digest> = found.manifest.layers.iter().map(|l| l.digest.clone()).collect();
-        let manifest = Some((found.manifest_digest, found.manifest_bytes));
-        let image = blocking("storing the image", move || {
-            let size = chain_ids.iter().filter_map(|id| inner.layers.get(id)).map(|meta| meta.size).sum();
-            let manifest_digest = manifest.as_ref().map(|(digest, _)| digest.clone());
-            let record = ImageRecord { id, diff_ids, chain_ids, size, created, manifest: manifest_digest };
-            let image = inner.commit(NewImage { record, config, manifest, names })?;
-            // Unpacked, the compressed layers have served, unless another pull is about to unpack them too.
-            for digest in layers.iter().filter(|d| inner.pin_count(d) <= 1) {
-                inner.blobs.remove(digest)?;
-            }
-            Ok(image)
-        })
-        .await?;
-        self.reporter.image(PullState::Digest(found.top));
+        let (incoming, naming) = (incoming.clone(), Naming { names, public, ..Naming::default() });
+        let image = blocking("storing the image", move || incoming.commit(naming)).await?;
+        top.into_iter().for_each(|top| self.reporter.image(PullState::Digest(top)));
         let name = self.reference.familiar();
         self.reporter.image(if known { PullState::UpToDate { name } } else { PullState::Downloaded { name } });
         Ok(image)

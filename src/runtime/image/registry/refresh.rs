@@ -1,6 +1,6 @@
 //! Checks whether a tag has moved before a task uses the local image. A registry that fails never fails the task.
 
-use super::progress::{PullProgress, Reporter};
+use super::progress::Reporter;
 use super::pull::Pull;
 use super::retry::RetryPolicy;
 use crate::image::auth::RegistryAuth;
@@ -8,7 +8,7 @@ use crate::image::digest::Digest;
 use crate::image::error::{ImageError, Result};
 use crate::image::platform::Platform;
 use crate::image::reference::Reference;
-use crate::image::store::{Image, ImageStore};
+use crate::image::store::ImageStore;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -38,33 +38,15 @@ pub(super) struct Checks {
 }
 
 impl ImageStore {
-    /// The image that a tag names in its registry now, or the local one if that cannot be found out or pulled.
-    ///
-    /// Concurrent calls share one HEAD request, as do calls with the same `group` within a few seconds. Without a local
-    /// image, or with a digest, this is [`ImageStore::ensure`].
-    pub async fn refresh(
+    /// The digest that a tag has in its registry now: `None` if the registry fails or is slow, and `Some(None)` if it
+    /// names none. Concurrent calls share one HEAD request, as do calls with the same `group` within a few seconds.
+    pub async fn current_digest(
         &self,
         reference: &Reference,
         auth: Option<&RegistryAuth>,
         group: &str,
-        progress: impl Fn(PullProgress) + Send + Sync + 'static,
-    ) -> Result<Image> {
-        let local = || self.inner.state().image_named(reference);
-        if reference.digest().is_some() || local().is_none() {
-            return self.ensure(reference, None, auth, progress).await;
-        }
-        let Some(digest) = self.check_tag(reference, auth, group, WAIT_MAX).await else {
-            return self.ensure(reference, None, auth, progress).await;
-        };
-        let remote = digest.and_then(|digest| self.inner.state().image_named(&reference.pinned(digest)));
-        if let Some(image) = local().filter(|local| remote.is_some_and(|remote| remote.id == local.id)) {
-            return Ok(image);
-        }
-        self.pull_to_run(reference, auth, progress).await.or_else(|error| {
-            let (image, reason) = (reference.familiar(), error.one_line());
-            tracing::warn!(image, error = reason, "failed to pull the newer image; using the local one");
-            local().ok_or(error)
-        })
+    ) -> Option<Option<Digest>> {
+        self.check_tag(reference, auth, group, WAIT_MAX).await
     }
 
     /// `None` if the registry failed or was too slow.
@@ -111,7 +93,7 @@ impl ImageStore {
             let result = pull.at_first_endpoint(auth.as_ref(), head).await;
             if let Err(error) = &result {
                 let (image, error) = (pull.reference.familiar(), error.one_line());
-                tracing::info!(image, error, "cannot check the tag; using the local image");
+                tracing::info!(image, error, "cannot check the tag; using a copy if there is one");
             }
             if !matches!(result, Err(ImageError::Unreachable { .. })) {
                 super::lock(&pull.inner.registries.checks).silent.remove(pull.reference.registry());

@@ -4,6 +4,7 @@ mod endpoints;
 mod faults;
 mod fetch;
 mod login;
+mod peers;
 mod push;
 mod real;
 mod refresh;

@@ -6,18 +6,17 @@ use crate::image::Digest;
 use std::sync::atomic::{AtomicU16, Ordering::SeqCst};
 
 #[tokio::test]
-async fn a_moved_tag_is_pulled_and_a_stopped_registry_leaves_the_local_image() {
+async fn a_moved_tag_is_noticed_and_a_stopped_registry_gives_no_digest() {
     prereq::require!("docker-registry");
     let registry = RealRegistry::start(RealOptions::default()).await;
     let (_dir, store) = quick_store(StoreOptions::default());
     let (name, next) = (reference(&format!("{}/x:1", registry.host)), TestImage::new(vec![], ""));
-    let id = async |group: &str| store.refresh(&name, None, group, drop).await.expect("an image").id;
-    registry.push("x", "1", &image()).await;
-    assert_eq!(id("a").await, image().id());
-    registry.push("x", "1", &next).await;
-    assert_eq!(id("b").await, next.id());
+    for (group, image) in [("a", image()), ("b", next)] {
+        let pushed = registry.push("x", "1", &image).await;
+        assert_eq!(store.check_tag(&name, None, group, Duration::from_secs(60)).await, Some(Some(pushed)));
+    }
     drop(registry);
-    assert_eq!(id("c").await, next.id());
+    assert_eq!(store.current_digest(&name, None, "c").await, None);
 }
 
 #[tokio::test]
@@ -40,8 +39,9 @@ async fn replicas_share_one_head_request_and_no_response_fails_them() {
     for code in [200, 401, 403, 404, 429, 503] {
         status.store(code, SeqCst);
         let (before, group) = (server.count(""), code.to_string());
-        let replicas = (0..100).map(|_| store.refresh(&name, None, &group, drop));
-        futures_util::future::try_join_all(replicas).await.expect("the local image");
+        let replicas = (0..100).map(|_| store.check_tag(&name, None, &group, Duration::from_secs(60)));
+        let digests = futures_util::future::join_all(replicas).await;
+        assert!(digests.iter().all(|digest| digest.clone().flatten().is_some() == (code == 200)), "{code}");
         assert_eq!(server.count("") - before, 1, "{code}");
     }
     status.store(0, SeqCst);

@@ -3,13 +3,11 @@
 use runtime::image::{PullProgress, PullState};
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 /// Between two reports: each is a write in the cluster's store.
-const PERIOD: Duration = Duration::from_secs(1);
+pub(super) const PERIOD: Duration = Duration::from_secs(1);
 
 /// Time in which a registry answers; after it, people are told what is waited for.
 const SILENCE: Duration = Duration::from_secs(2);
@@ -44,16 +42,6 @@ impl Pulling {
         if early || self.told.as_ref().is_some_and(|(_, told)| *told == words) {
             return None;
         }
-        self.told = Some((now, words.clone()));
-        Some(words)
-    }
-
-    /// Words on a registry of which nothing has come; `None` once it named the layers.
-    fn silent(&mut self, registry: &str, now: Instant) -> Option<String> {
-        if !self.layers.is_empty() {
-            return None;
-        }
-        let words = format!("pulling image {}: waiting for the registry {registry}", self.image);
         self.told = Some((now, words.clone()));
         Some(words)
     }
@@ -94,26 +82,22 @@ impl Pulling {
     }
 }
 
-/// Does `pull`, and says so when its registry is silent.
+/// Makes a request to a registry, and says so when it is silent.
 pub(super) async fn telling_silence<T>(
-    pull: impl Future<Output = T>,
-    pulling: Arc<Mutex<Pulling>>,
+    request: impl Future<Output = T>,
+    image: &str,
     registry: &str,
-    words: &mpsc::Sender<String>,
+    say: impl FnOnce(String),
 ) -> T {
-    let mut pull = pin!(pull);
-    if let Ok(done) = timeout(SILENCE, &mut pull).await {
+    let mut request = pin!(request);
+    if let Ok(done) = timeout(SILENCE, &mut request).await {
         return done;
     }
-    let silent = pulling.lock().unwrap_or_else(PoisonError::into_inner).silent(registry, Instant::now());
-    if let Some(silent) = silent {
-        // Words that do not fit are dropped, as those on progress are.
-        let _ = words.try_send(silent);
-    }
-    pull.await
+    say(format!("pulling image {image}: waiting for the registry {registry}"));
+    request.await
 }
 
-fn megabytes(bytes: u64) -> String {
+pub(super) fn megabytes(bytes: u64) -> String {
     format!("{}.{}", bytes / 1_000_000, bytes % 1_000_000 / 100_000)
 }
 
@@ -127,19 +111,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_registry_that_is_silent_is_named_once_and_one_that_answers_is_not() {
-        let later = Duration::from_millis(2500);
-        let (words, mut told) = mpsc::channel(8);
-        let pulling = Arc::new(Mutex::new(Pulling::new("reg.example/web:1")));
-        let silent = telling_silence(tokio::time::sleep(later), pulling.clone(), "reg.example", &words);
-        let answered = Arc::new(Mutex::new(Pulling::new("web:1")));
-        answered.lock().expect("lock").step(&step("a", PullState::Waiting), Instant::now());
-        tokio::join!(silent, telling_silence(tokio::time::sleep(later), answered, "docker.io", &words));
-        let waiting = "pulling image reg.example/web:1: waiting for the registry reg.example";
-        assert_eq!(told.try_recv().as_deref(), Ok(waiting));
-        assert!(told.try_recv().is_err());
-        let next = Instant::now() + PERIOD;
-        let words = pulling.lock().expect("lock").step(&step("a", PullState::Waiting), next);
-        assert_eq!(words.as_deref(), Some("pulling image reg.example/web:1: 0 of 1 layers"));
+        let (say, said) = tokio::sync::oneshot::channel();
+        let said = telling_silence(said, "web:1", "reg.example", |text| drop(say.send(text))).await;
+        assert_eq!(said.as_deref(), Ok("pulling image web:1: waiting for the registry reg.example"));
+        telling_silence(async {}, "web:1", "reg.example", |text| panic!("{text}")).await;
     }
 
     #[test]
