@@ -70,7 +70,7 @@ pub(crate) fn container(context: &mut Context<'_>, node: &Node, path: &str) -> C
 }
 
 /// The reference as docker keeps it in a service: without the default registry, with the default tag.
-fn image(written: &str) -> String {
+pub fn image(written: &str) -> String {
     let short = ["docker.io/", "index.docker.io/"].iter().find_map(|registry| written.strip_prefix(registry));
     let mut image = short.unwrap_or(written);
     if let Some(official) = image.strip_prefix("library/").filter(|rest| !rest.contains('/')) {

@@ -174,13 +174,15 @@ pub(crate) fn hooks(context: &mut Context<'_>, node: &Node, path: &str, key: &st
 }
 
 pub(crate) fn pull_policy(context: &mut Context<'_>, node: &Node, path: &str) -> PullPolicy {
+    let has_build = node.get("build").is_some();
     let Some(node) = node.get("pull_policy") else { return PullPolicy::Missing };
     let written = node.as_text().unwrap_or_default();
     let refusal = match written {
         "" | "missing" | "if_not_present" => return PullPolicy::Missing,
         "always" => return PullPolicy::Always,
         "never" => return PullPolicy::Never,
-        "build" => "swarm does not build images; build and push the image".to_owned(),
+        "build" if has_build => return PullPolicy::Missing,
+        "build" => "the service has nothing to build; add build:".to_owned(),
         "daily" | "weekly" => "is not supported; use always".to_owned(),
         every if every.starts_with("every_") => "is not supported; use always".to_owned(),
         other => format!("must be one of missing, always, never, got \"{}\"", brief(other)),

@@ -364,7 +364,7 @@ static UPDATE: &[Key] = &[
     key("order", Choice(&["start-first", "stop-first"])),
     key("x-canary", Count),
     key("x-canary-promote-after", Duration),
-    key("x-canary-weight", Count),
+    kept("x-canary-weight", Count),
 ];
 
 static ROLLBACK: &[Key] = &[

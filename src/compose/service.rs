@@ -351,6 +351,13 @@ fn update(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Option<Up
     if let Some(after) = node.get("x-canary-promote-after").filter(|_| canary == 0 && canary_promote_after.is_some()) {
         context.report.error(after.pos, &join(at, "x-canary-promote-after"), "requires x-canary to be at least 1");
     }
+    // In a spec 0 means no weight, but here it would be read as no requests.
+    let weight = node.get("x-canary-weight");
+    let percent =
+        weight.and_then(Node::as_int).and_then(|it| u32::try_from(it).ok()).filter(|it| (1..=99).contains(it));
+    if let Some(weight) = weight.filter(|_| percent.is_none()) {
+        context.report.error(weight.pos, &join(at, "x-canary-weight"), "must be a percentage from 1 to 99");
+    }
     Some(UpdateConfig {
         parallelism: count(Some(node), "parallelism").unwrap_or(default.parallelism),
         delay: duration(Some(node), "delay").unwrap_or(default.delay),
@@ -363,7 +370,7 @@ fn update(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Option<Up
         },
         canary,
         canary_promote_after,
-        canary_weight: count(Some(node), "x-canary-weight").map_or(0, |percent| percent.try_into().unwrap_or(u32::MAX)),
+        canary_weight: percent.unwrap_or(0),
     })
 }
 

@@ -153,8 +153,18 @@ impl Normal<'_> {
         let Value::Map(mut map) = node.value else {
             return self.wrong(&node, path, "a string or a mapping");
         };
-        // Nothing of it is used, so keys beyond those that are printed are no errors.
-        map.0.retain(|entry| schema::BUILD.iter().any(|key| key.name == entry.key));
+        // Docker deploys a stack whatever its builds say, so an unknown key is not an error.
+        map.0.retain(|entry| {
+            let is_known = entry.key.starts_with("x-") || schema::BUILD.iter().any(|key| key.name == entry.key);
+            if !is_known {
+                let message = format!("ignored: {}", Self::unknown(schema::BUILD, &entry.key));
+                self.report.warn(entry.pos, &join(path, &entry.key), message);
+            }
+            is_known
+        });
+        if let Some(ssh) = map.get_mut("ssh").filter(|ssh| ssh.as_text().is_some()) {
+            *ssh = alone(ssh.clone()).marked(ssh.mark);
+        }
         self.object(schema::BUILD, Node::new(node.pos, Value::Map(map)), path)
     }
 

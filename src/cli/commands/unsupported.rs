@@ -4,11 +4,10 @@ use crate::Context;
 use crate::error::{CliError, Result};
 use clap::Args;
 
-const NO_BUILDER: &str = "building images is not supported: build elsewhere, then use \"swarm pull\" or \"swarm load\"";
+const NO_BUILDER: &str = "use \"swarm build\", which runs docker buildx, podman or buildah on this machine";
 
 /// What to do instead, by the command without its group.
-const INSTEAD: [(&str, &str); 9] = [
-    ("build", NO_BUILDER),
+const INSTEAD: [(&str, &str); 8] = [
     ("builder", NO_BUILDER),
     ("buildx", NO_BUILDER),
     ("checkpoint", "checkpoint and restore are not supported"),

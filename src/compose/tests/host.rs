@@ -141,7 +141,7 @@ fn an_image_is_pulled_when_it_is_missing_always_or_never() {
     let policy = |word: &str| task(&format!("pull_policy: {word}")).container.pull_policy;
     assert_eq!(["missing", "if_not_present"].map(policy), [PullPolicy::Missing; 2]);
     assert_eq!(["always", "never"].map(policy), [PullPolicy::Always, PullPolicy::Never]);
-    for (word, remedy) in [("build", "push the image"), ("daily", "use always"), ("every_12h", "use always")] {
+    for (word, remedy) in [("build", "add build:"), ("daily", "use always"), ("every_12h", "use always")] {
         refused(&format!("pull_policy: {word}"), "services.web.pull_policy: ", remedy);
     }
 }

@@ -62,10 +62,10 @@ fn the_template_driver_is_golang_and_that_of_an_external_config_is_its_own() {
 #[test]
 fn ignored_keys_are_named_one_by_one() {
     let said = warnings(&service(
-        "build: .\ncontainer_name: w\nexpose: [80]\nmac_address: '02:00:00:00:00:01'\nprivileged: true",
+        "isolation: hyperv\ncontainer_name: w\nexpose: [80]\nmac_address: '02:00:00:00:00:01'\nprivileged: true",
     ));
     let paths: Vec<_> = said.iter().filter_map(|line| line.split(": ").nth(1)).collect();
-    let keys = ["build", "container_name", "mac_address"];
+    let keys = ["isolation", "container_name", "mac_address"];
     assert_eq!(paths, keys.map(|key| format!("services.web.{key}")));
     assert!(said[0].starts_with("stack.yml:4:5: "), "{said:?}");
 }
@@ -285,10 +285,7 @@ fn a_stack_needs_a_name_services_and_images() {
     let nameless = load(None, &sources(&[&service("")]), &environment(), &memory()).unwrap_err();
     assert!(nameless[0].to_string().contains("the stack has no name"));
     assert!(errors("networks: {a: }\n")[0].contains("services: the stack has no services"));
-    one_error(
-        "services:\n  web: {tty: true}\n",
-        "stack.yml:2:3: services.web: image is missing; swarm does not build images",
-    );
+    one_error("services:\n  web: {tty: true}\n", "stack.yml:2:3: services.web: image is missing; add image: or build:");
     let bad = load(Some("-x"), &sources(&[&service("")]), &environment(), &memory()).unwrap_err();
     assert!(bad[0].to_string().contains("a stack name must be"));
 }

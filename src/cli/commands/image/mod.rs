@@ -1,5 +1,6 @@
-//! `swarm image`: the images of this host.
+//! `swarm image`: the images of this host and of the cluster.
 
+pub mod cluster;
 mod history;
 pub mod list;
 mod prune;
@@ -7,7 +8,7 @@ mod save;
 pub mod transfer;
 mod tree;
 
-use super::unsupported::Unserved;
+use super::build;
 use crate::Context;
 use crate::client::{Client, image_segment};
 use crate::commands::common::{InspectArgs, tell};
@@ -44,7 +45,8 @@ pub enum TopImageCommand {
     Import(transfer::ImportArgs),
     /// Add a name and tag to an image
     Tag(TagArgs),
-    Build(Unserved),
+    /// Build an image, or those of a compose file, with buildx, podman or buildah, and upload it to the cluster
+    Build(Box<build::BuildArgs>),
     /// Show the layers of an image and how they were built
     History(history::HistoryArgs),
     /// Push an image to a registry
@@ -75,6 +77,9 @@ pub struct RemoveArgs {
     /// Remove images even if they are in use
     #[arg(short, long)]
     force: bool,
+    /// Remove cluster images; content that a service can run or roll back to stays
+    #[arg(long, conflicts_with = "platforms")]
+    cluster: bool,
     /// Accepted for compatibility; parent images are never removed
     #[arg(long)]
     no_prune: bool,
@@ -117,7 +122,7 @@ async fn run_top(context: &Context, command: TopImageCommand) -> Result<()> {
         C::History(args) => history::run(&context.client().await?, args).await,
         C::Save(args) => save::run(&context.client().await?, args).await,
         C::Push(args) => transfer::push(&context.client().await?, args).await,
-        C::Build(args) => args.answer(context),
+        C::Build(args) => build::run(context, *args).await,
     }
 }
 
@@ -134,8 +139,9 @@ async fn remove(client: &Client, args: RemoveArgs) -> Result<()> {
     let platforms = args.platforms.iter().map(|text| transfer::platform(Some(text))).collect::<Result<Vec<_>>>()?;
     let mut query = vec![("force", args.force.then_some("1")), ("noprune", args.no_prune.then_some("1"))];
     query.extend(platforms.iter().map(|platform| ("platforms", platform.as_deref())));
+    let collection = if args.cluster { "cluster-images" } else { "images" };
     for image in &args.images {
-        match client.delete(&format!("/images/{}", image_segment(image)), &query).await {
+        match client.delete(&format!("/{collection}/{}", image_segment(image)), &query).await {
             Ok(removed) => {
                 for line in items(&removed, "") {
                     for (key, words) in [("/Untagged", "Untagged"), ("/Deleted", "Deleted")] {

@@ -2,25 +2,34 @@
 //!
 //! What the files describe is asked for in one request, and written as a whole or not at all.
 
+use super::build::{self, Pins};
 use super::files::{FileArgs, Sources, failure, warn};
 use super::images::ImageArgs;
 use super::{author, body, existing, path};
 use crate::Context;
 use crate::client::Client;
 use crate::client::registry_auth;
+use crate::commands::build::BuildOptions;
+use crate::commands::build::process::interruptible;
+use crate::commands::image::cluster;
 use crate::commands::service::converge::{self, Waited};
 use crate::commands::service::stall::TimeoutOption;
 use crate::error::{CliError, Result};
 use crate::json::{int, list, set, text, texts};
 use crate::output::table::write_out;
 use clap::Args;
-use compose::{Canonical, Loaded, Places, Stack};
+use compose::{Canonical, Loaded, Places, Stack, StackService};
 use serde_json::{Map, Value};
 
 #[derive(Debug, Args)]
 pub struct DeployArgs {
     #[command(flatten)]
     files: FileArgs,
+    /// Build the images of services that have build:, and upload them to the cluster
+    #[arg(long)]
+    build: bool,
+    #[command(flatten)]
+    build_options: BuildOptions,
     /// Remove the stack's services that are no longer in the compose files or whose profile is not enabled
     #[arg(long)]
     prune: bool,
@@ -73,6 +82,8 @@ impl DeployArgs {
     pub(super) fn planned(files: FileArgs, prune: bool, images: ImageArgs, stack: Option<String>) -> Self {
         Self {
             files,
+            build: false,
+            build_options: BuildOptions::default(),
             prune,
             detach: true,
             quiet: true,
@@ -93,26 +104,62 @@ impl DeployArgs {
 pub async fn run(context: &Context, args: &DeployArgs) -> Result<()> {
     // Files that are wrong are told of before anything is asked of the daemon.
     let (stack, places) = args.load()?;
-    let client = &context.client().await?;
-    let mut body = args.body(client, &stack).await?;
-    if args.with_registry_auth {
-        set(&mut body, "/RegistryAuth", credentials(&stack).await);
+    let building = build::to_build(&stack, args.build);
+    if building.is_empty() && !args.build && args.build_options.is_given() {
+        return Err(CliError::flag("--builder, --build-arg, --no-cache and --pull need --build"));
     }
-    let told = client
-        .post(&path(&stack.name, "/deploy"), &[], Some(&body))
-        .await
-        .map_err(|error| explained(&places, error))?;
+    let work = deploy(context, args, &stack, &places, &building);
+    if building.is_empty() { work.await } else { interruptible(work).await }
+}
+
+async fn deploy(
+    context: &Context,
+    args: &DeployArgs,
+    stack: &Stack,
+    places: &Places,
+    building: &[&StackService],
+) -> Result<()> {
+    let client = &context.client().await?;
+    let mut body = args.body(client, stack, &build::last_built(client, stack, building, false).await?).await?;
+    if args.with_registry_auth {
+        set(&mut body, "/RegistryAuth", credentials(stack).await);
+    }
+    let route = path(&stack.name, "/deploy");
+    let mut uploads = Vec::new();
+    if !building.is_empty() {
+        // Builds take minutes, so the cluster checks the stack first.
+        let checked = client.post(&route, &[("dryRun", Some("objects"))], Some(&body)).await;
+        checked.map_err(|error| explained(places, error))?;
+        uploads = build::build(client, stack, building, &args.build_options, args.quiet).await?;
+        let pins = uploads.iter().map(|upload| (upload.name.clone(), upload.image.reference.clone()));
+        build::pin(&mut body, &pins.collect());
+    }
+    let told = client.post(&route, &[], Some(&body)).await.map_err(|error| explained(places, error))?;
+    // Names move last, so that a rejected deploy leaves them as they were.
+    for upload in &uploads {
+        cluster::publish(client, &upload.image).await.map_err(|error| {
+            let message = format!("the stack is deployed, but {} does not name the new image: {error}", upload.name);
+            CliError::hinted(message, "deploy with --build again")
+        })?;
+    }
     texts(&told, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
     write_out(&lines(&told, false));
     if args.detach {
         return Ok(());
     }
-    converge::wait_all(client, &waited(&told, false), args.quiet, args.timeout).await
+    converge::wait_all(client, &waited(&told, false), args.quiet, args.timeout).await?;
+    let has_routes = stack.services.iter().any(|service| !service.spec.endpoint.routes.is_empty());
+    if has_routes { crate::commands::route::check_proxies(client).await } else { Ok(()) }
 }
 
 impl DeployArgs {
+    /// The request of a dry run. It builds nothing, and stands for a deploy of the last builds.
+    pub(super) async fn planned_body(&self, client: &Client, stack: &Stack) -> Result<Value> {
+        self.body(client, stack, &build::last_built(client, stack, &[], true).await?).await
+    }
+
     /// What is asked for. What must exist already is looked for before, and what exists and stays as it is is told.
-    pub(super) async fn body(&self, client: &Client, stack: &Stack) -> Result<Value> {
+    async fn body(&self, client: &Client, stack: &Stack, built: &Pins) -> Result<Value> {
         // Whoever deploys the same stack from here on is not overwritten.
         let version = match client.get(&path(&stack.name, "")).await {
             Ok(found) => int(&found, "/Version/Index"),
@@ -123,7 +170,8 @@ impl DeployArgs {
         existing::tell_networks(client, stack).await?;
         existing::tell_volumes(client, stack).await?;
         let mut body = body::of(stack)?;
-        self.images.resolve(client, &stack.name, &mut body).await?;
+        self.images.resolve(client, &stack.name, &mut body, built).await?;
+        build::pin(&mut body, built);
         set(&mut body, "/Author", author());
         set(&mut body, "/Prune", self.prune);
         set(&mut body, "/Version", version);

@@ -40,7 +40,7 @@ pub async fn run(context: &Context, args: DiffArgs) -> Result<()> {
     let args = DeployArgs::planned(files, prune, images, stack);
     let (stack, places) = args.load()?;
     let client = &context.client().await?;
-    let body = args.body(client, &stack).await?;
+    let body = args.planned_body(client, &stack).await?;
     let told = client
         .post(&path(&stack.name, "/deploy"), &[("dryRun", Some("objects"))], Some(&body))
         .await

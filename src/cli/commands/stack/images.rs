@@ -1,5 +1,6 @@
 //! Digests of a stack's images, so that all tasks of a service run the same content.
 
+use super::build::Pins;
 use super::of_stack;
 use crate::client::Client;
 use crate::client::filter;
@@ -35,14 +36,15 @@ pub struct ImageArgs {
 
 impl ImageArgs {
     /// Puts what the registries say into the services of `body`. Where one does not answer the name stands alone, and the
-    /// user is told.
-    pub async fn resolve(self, client: &Client, stack: &str, body: &mut Value) -> Result<()> {
+    /// user is told. The images of `built` are not asked for.
+    pub async fn resolve(self, client: &Client, stack: &str, body: &mut Value, built: &Pins) -> Result<()> {
         let known = match self.resolve_image {
             ResolveImage::Never => return Ok(()),
             ResolveImage::Changed => present(client, stack).await?,
             ResolveImage::Always => BTreeMap::new(),
         };
-        let images: BTreeSet<String> = list(body, "/Services").iter().filter_map(|spec| wanted(spec, &known)).collect();
+        let images = list(body, "/Services").iter().filter_map(|spec| wanted(spec, &known));
+        let images: BTreeSet<String> = images.filter(|image| !built.contains_key(image)).collect();
         let ask = |image: String| async move { pin::ask(client, &image).await.map(|pinned| (image, pinned)) };
         let found = futures_util::future::join_all(images.into_iter().map(ask)).await;
         let found: BTreeMap<String, Pinned> = found.into_iter().flatten().collect();

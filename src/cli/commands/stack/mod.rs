@@ -1,10 +1,11 @@
 //! `swarm stack`.
 
 mod body;
+pub(super) mod build;
 mod deploy;
 mod diff;
 mod existing;
-mod files;
+pub(super) mod files;
 mod history;
 mod images;
 mod list;

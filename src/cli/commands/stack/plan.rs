@@ -30,7 +30,7 @@ pub async fn run(context: &Context, args: PlanArgs) -> Result<()> {
     let args = DeployArgs::planned(files, prune, images, stack);
     let (stack, places) = args.load()?;
     let client = &context.client().await?;
-    let body = args.body(client, &stack).await?;
+    let body = args.planned_body(client, &stack).await?;
     end.print(
         &client
             .post(&path(&stack.name, "/deploy"), &[DRY_RUN], Some(&body))

@@ -1,0 +1,281 @@
+//! Finds a working builder on this machine, and has it write one platform's image to an archive.
+
+use super::arguments::{Arguments, csv_field};
+use super::{platforms, process};
+use crate::error::{CliError, Result};
+use clap::ValueEnum;
+use std::fmt;
+use std::fs::File;
+use std::io::Seek as _;
+use std::os::fd::AsFd as _;
+use std::path::Path;
+use std::process::Stdio;
+use swarm_core::constraint::architecture;
+use swarm_core::platform::ImagePlatform;
+use tokio::process::Command;
+
+/// Names the builder when `--builder` does not.
+const BUILDER_VARIABLE: &str = "SWARM_BUILDER";
+/// What makes the docker CLI use another daemon than that of its current context.
+const DOCKER_HOST_VARIABLES: [&str; 4] = ["DOCKER_HOST", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Tool {
+    #[value(alias = "docker")]
+    Buildx,
+    Podman,
+    Buildah,
+}
+
+impl fmt::Display for Tool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Buildx => "docker buildx",
+            Self::Podman => "podman",
+            Self::Buildah => "buildah",
+        })
+    }
+}
+
+/// The daemon that the docker CLI talks to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Daemon {
+    Inherited,
+    CurrentContext,
+    DefaultContext,
+}
+
+/// What `docker buildx inspect` describes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Driver {
+    /// Docker's own BuildKit with the classic image store, which cannot export an archive.
+    Classic,
+    Exporting,
+    /// The daemon has no BuildKit, as ours has none, so buildx would start a privileged container on it unasked.
+    Implicit,
+}
+
+impl Driver {
+    fn parse(description: &str) -> std::result::Result<Self, String> {
+        let field = |name: &str| description.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+        if let Some(error) = field("Error:") {
+            return Err(error.to_owned());
+        }
+        match field("Driver:").ok_or("the docker command has no buildx plugin")? {
+            "docker" if !description.contains("org.mobyproject.buildkit.worker.snapshotter") => Ok(Self::Classic),
+            "docker-container" if field("Name:") == field("Endpoint:") => Ok(Self::Implicit),
+            _ => Ok(Self::Exporting),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Builder {
+    pub tool: Tool,
+    daemon: Daemon,
+    /// Only for buildx.
+    driver: Option<Driver>,
+}
+
+/// One run of a builder.
+pub struct Request<'a> {
+    pub arguments: &'a Arguments,
+    pub context: &'a str,
+    pub platform: &'a ImagePlatform,
+    /// The Dockerfile or the context.
+    pub stdin: Option<&'a File>,
+    /// Takes the builder's output in place of standard error.
+    pub log: Option<&'a File>,
+    pub progress: Option<&'a str>,
+    /// Where the image is written.
+    pub archive: &'a Path,
+}
+
+impl Builder {
+    /// The builder that is named, else the first that works.
+    pub async fn find(named: Option<Tool>) -> Result<Self> {
+        let named = match (named, std::env::var(BUILDER_VARIABLE)) {
+            (None, Ok(name)) if !name.is_empty() => Some(Tool::from_str(&name, true).map_err(|_| {
+                CliError::usage(format!("{BUILDER_VARIABLE} must be buildx, podman or buildah, got \"{name}\""))
+            })?),
+            _ => named,
+        };
+        let (mut reasons, mut last_resort) = (String::new(), None);
+        for &tool in Tool::value_variants().iter().filter(|tool| named.is_none_or(|named| named == **tool)) {
+            match Self::probe(tool, Daemon::Inherited).await {
+                Ok(found) if found.is_implicit() => {
+                    for daemon in [Daemon::CurrentContext, Daemon::DefaultContext] {
+                        if let Some(local) = Self::probe(tool, daemon).await.ok().filter(|local| !local.is_implicit()) {
+                            return Ok(local);
+                        }
+                    }
+                    last_resort = Some(found);
+                }
+                Ok(found) => return Ok(found),
+                Err(why) => reasons += &format!("\n  {tool}: {why}"),
+            }
+        }
+        if let Some(found) = last_resort {
+            eprintln!(
+                "warning: this machine has no other builder, so buildx runs BuildKit in a privileged container on the daemon's host"
+            );
+            return Ok(found);
+        }
+        Err(CliError::hinted(
+            format!("cannot build: no working builder on this machine{reasons}"),
+            match named {
+                Some(tool) => format!("install or repair {tool}, or choose another builder with --builder"),
+                None => {
+                    "install Docker with its buildx plugin, Podman or Buildah, for example with \"apt install buildah\""
+                        .to_owned()
+                }
+            },
+        ))
+    }
+
+    async fn probe(tool: Tool, daemon: Daemon) -> std::result::Result<Self, String> {
+        let mut builder = Self { tool, daemon, driver: None };
+        if tool == Tool::Buildx {
+            builder.driver = Some(Driver::parse(&process::query(&mut builder.command(&["buildx", "inspect"])).await?)?);
+        } else {
+            process::query(&mut builder.command(&["info"])).await?;
+        }
+        Ok(builder)
+    }
+
+    fn is_implicit(&self) -> bool {
+        self.driver == Some(Driver::Implicit)
+    }
+
+    fn command(&self, words: &[&str]) -> Command {
+        let mut command = Command::new(match self.tool {
+            Tool::Buildx => "docker",
+            Tool::Podman => "podman",
+            Tool::Buildah => "buildah",
+        });
+        command.args(words).env_remove("SWARM_TOKEN");
+        if self.daemon != Daemon::Inherited {
+            DOCKER_HOST_VARIABLES.iter().for_each(|name| _ = command.env_remove(name));
+        }
+        if self.daemon == Daemon::DefaultContext {
+            command.env("DOCKER_CONTEXT", "default");
+        }
+        command
+    }
+
+    /// Builds an image and writes it to the archive. The error says why not.
+    pub async fn build(&self, request: &Request<'_>) -> std::result::Result<(), String> {
+        let archive = request.archive.to_str().ok_or("the temporary directory's name is not valid UTF-8")?;
+        let epoch = std::env::var("SOURCE_DATE_EPOCH").ok().filter(|epoch| !epoch.is_empty());
+        let id = match self.driver {
+            Some(Driver::Exporting | Driver::Implicit) => {
+                let rewrite = if epoch.is_some() { ",rewrite-timestamp=true" } else { "" };
+                let output = format!("--output=type=oci,{}{rewrite}", csv_field(&format!("dest={archive}")));
+                return self.run_build(request, &[output]).await;
+            }
+            Some(Driver::Classic) => self.build_in_store(request, vec!["--load".to_owned()]).await?,
+            None => self.build_with_buildah(request, epoch).await?,
+        };
+        let mut export = match self.tool {
+            Tool::Buildx => self.command(&["save", "--output", archive, &id]),
+            Tool::Podman => self.command(&["save", "--quiet", "--format=docker-archive", "--output", archive, &id]),
+            Tool::Buildah => self.command(&["push", "--quiet", &id, &format!("docker-archive:{archive}")]),
+        };
+        self.run(export.stdin(Stdio::null()), request).await.map_err(|why| format!("cannot export the image: {why}"))
+    }
+
+    async fn build_with_buildah(
+        &self,
+        request: &Request<'_>,
+        epoch: Option<String>,
+    ) -> std::result::Result<String, String> {
+        let timestamp = |seconds: &str| format!("--timestamp={seconds}");
+        let id = self.build_in_store(request, epoch.as_deref().map(timestamp).into_iter().collect()).await?;
+        let (found, created) = self.inspect(&id).await?;
+        if found == request.platform.architecture {
+            return Ok(id);
+        }
+        // Buildah 1.28 answers `FROM scratch` from the cache of any platform. The cached image's time stays the same
+        // until the sources change, which makes a build that bypasses the cache reproducible.
+        let id = self.build_in_store(request, vec!["--layers=false".to_owned(), timestamp(&created)]).await?;
+        match self.inspect(&id).await?.0 {
+            found if found == request.platform.architecture => Ok(id),
+            found => Err(format!("{} made an image for {found}; the base image may lack this platform", self.tool)),
+        }
+    }
+
+    /// An image's architecture, and its creation time in seconds.
+    async fn inspect(&self, id: &str) -> std::result::Result<(String, String), String> {
+        let format = match self.tool {
+            Tool::Buildah => "--format={{.OCIv1.Architecture}} {{.OCIv1.Created.Unix}}",
+            Tool::Podman | Tool::Buildx => "--format={{.Architecture}} {{.Created.Unix}}",
+        };
+        let text = process::query(&mut self.command(&["inspect", "--type=image", format, id])).await?;
+        let (found, created) = text.trim().split_once(' ').ok_or_else(|| format!("cannot inspect the image {id}"))?;
+        Ok((architecture(found), created.to_owned()))
+    }
+
+    /// Builds into the builder's own store, and returns the image ID. No name is set there, so concurrent builds
+    /// cannot be confused.
+    async fn build_in_store(
+        &self,
+        request: &Request<'_>,
+        mut flags: Vec<String>,
+    ) -> std::result::Result<String, String> {
+        let file = request.archive.with_extension("id");
+        flags.push(format!("--iidfile={}", file.display()));
+        self.run_build(request, &flags).await?;
+        let id = std::fs::read_to_string(&file).unwrap_or_default();
+        let id = id.trim().trim_start_matches("sha256:");
+        match !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            true => Ok(id.to_owned()),
+            false => Err(format!("{} reported no image ID", self.tool)),
+        }
+    }
+
+    async fn run_build(&self, request: &Request<'_>, flags: &[String]) -> std::result::Result<(), String> {
+        let mut command = self.command(if self.tool == Tool::Buildx { &["buildx", "build"] } else { &["build"] });
+        command.args(&request.arguments.flags).args(flags);
+        command.arg(format!("--platform={}", platforms::name(request.platform))).args(["--", request.context]);
+        command.envs(request.arguments.env.iter().map(|(name, value)| (name, value.expose())));
+        // An attestation records the time of the build, so the result would differ each time.
+        command
+            .env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1")
+            .envs(request.progress.map(|mode| ("BUILDKIT_PROGRESS", mode)));
+        let rewound = |mut file: &File| file.rewind().and_then(|()| file.try_clone());
+        let stdin = request.stdin.map(rewound).transpose().map_err(|error| error.to_string())?;
+        self.run(command.stdin(stdin.map_or_else(Stdio::null, Stdio::from)), request).await
+    }
+
+    /// Runs a command with all its output in the log or on standard error: standard output is for our result.
+    async fn run(&self, command: &mut Command, request: &Request<'_>) -> std::result::Result<(), String> {
+        let output = || {
+            request.log.map_or_else(|| std::io::stderr().as_fd().try_clone_to_owned().map(File::from), File::try_clone)
+        };
+        let status = async { process::run(command.stdout(output()?).stderr(output()?)).await };
+        match status.await {
+            Ok(status) if status.success() => Ok(()),
+            Ok(status) => Err(format!("{} failed ({status})", self.tool)),
+            Err(error) => Err(format!("cannot run {}: {error}", self.tool)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_driver_is_read_from_what_buildx_prints() {
+        let driver = |name: &str, driver: &str, more: &str| {
+            Driver::parse(&format!("Name:   {name}\nDriver: {driver}\n\nNodes:\nName:     n\nEndpoint: prod\n{more}"))
+        };
+        assert_eq!(driver("prod", "docker", ""), Ok(Driver::Classic));
+        let containerd = "Labels:\n org.mobyproject.buildkit.worker.snapshotter: overlayfs\n";
+        assert_eq!(driver("prod", "docker", containerd), Ok(Driver::Exporting));
+        assert_eq!(driver("prod", "docker-container", ""), Ok(Driver::Implicit));
+        assert_eq!(driver("mine", "docker-container", ""), Ok(Driver::Exporting));
+        assert_eq!(driver("prod", "", "Error:  Cannot connect\n"), Err("Cannot connect".to_owned()));
+        assert!(Driver::parse("Usage: docker\n").is_err());
+    }
+}

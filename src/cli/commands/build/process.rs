@@ -1,0 +1,95 @@
+//! Child processes and temporary files that do not outlive an interrupted command.
+
+use crate::error::{CliError, Result};
+use futures_util::future::select_all;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use std::fs::File;
+use std::io::IsTerminal as _;
+use std::path::PathBuf;
+use std::process::{ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+use tokio::process::{Child, Command};
+use tokio::signal::unix::{SignalKind, signal};
+
+/// How long an interrupted builder may take to clean up before it is killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a program may take to answer a question. It may have to connect over SSH.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Runs `work`, and drops it when a signal ends the command, so that its destructors run.
+///
+/// Signal handlers stay installed for the life of the process, so `work` must be all that is left to do.
+pub async fn interruptible(work: impl Future<Output = Result<()>>) -> Result<()> {
+    let mut numbers = vec![libc::SIGINT, libc::SIGTERM];
+    // Under nohup, SIGHUP must stay ignored.
+    numbers.extend(std::io::stderr().is_terminal().then_some(libc::SIGHUP));
+    let mut signals = Vec::new();
+    for number in numbers {
+        let mut stream = signal(SignalKind::from_raw(number))
+            .map_err(|error| CliError::usage(format!("cannot install signal handlers: {error}")))?;
+        signals.push(Box::pin(async move { stream.recv().await.map(|()| number) }));
+    }
+    tokio::select! {
+        biased;
+        (number, ..) = select_all(signals) => Err(CliError::exit(i64::from(128 + number.unwrap_or(0)))),
+        done = work => done,
+    }
+}
+
+/// A child that is stopped and waited for when it is dropped, before the files that it writes are removed.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let Some(pid) = self.0.id().and_then(|pid| i32::try_from(pid).ok()) else { return };
+        let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        while matches!(self.0.try_wait(), Ok(None)) && Instant::now() < deadline {
+            std::thread::sleep(STOP_POLL_INTERVAL);
+        }
+        let _ = self.0.start_kill();
+    }
+}
+
+pub async fn run(command: &mut Command) -> std::io::Result<ExitStatus> {
+    Running(command.spawn()?).0.wait().await
+}
+
+/// The standard output of a short command, or why it failed.
+pub async fn query(command: &mut Command) -> std::result::Result<String, String> {
+    let output = tokio::time::timeout(QUERY_TIMEOUT, command.stdin(Stdio::null()).kill_on_drop(true).output()).await;
+    match output {
+        Err(_) => Err(format!("no response within {} s", QUERY_TIMEOUT.as_secs())),
+        Ok(Err(error)) if error.kind() == std::io::ErrorKind::NotFound => Err("not installed".to_owned()),
+        Ok(Err(error)) => Err(error.to_string()),
+        Ok(Ok(output)) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
+        Ok(Ok(output)) => {
+            let errors = String::from_utf8_lossy(&output.stderr);
+            Err(errors.lines().find(|line| !line.is_empty()).map_or(output.status.to_string(), str::to_owned))
+        }
+    }
+}
+
+/// `$TMPDIR`, else `/var/tmp`: images are large, and `/tmp` is often in memory.
+fn scratch_root() -> PathBuf {
+    let named = std::env::var_os("TMPDIR").and_then(|path| std::path::absolute(path).ok());
+    named.or_else(|| Some(PathBuf::from("/var/tmp")).filter(|path| path.is_dir())).unwrap_or_else(std::env::temp_dir)
+}
+
+fn no_scratch(error: std::io::Error) -> CliError {
+    CliError::hinted(format!("cannot create a temporary file: {error}"), "set TMPDIR to a writable directory")
+}
+
+/// A directory that only this user can read.
+pub fn scratch_directory() -> Result<TempDir> {
+    let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+    tempfile::Builder::new().prefix("swarm-build-").permissions(private).tempdir_in(scratch_root()).map_err(no_scratch)
+}
+
+/// A file without a name.
+pub fn scratch_file() -> Result<File> {
+    tempfile::tempfile_in(scratch_root()).map_err(no_scratch)
+}
