@@ -33,7 +33,7 @@ const CLIENTS_MAX: usize = 128;
 
 /// What a job has to say.
 enum Done {
-    Made(String, Box<Result<Record, Refused>>),
+    Made(String, Box<Record>, Result<(), Refused>),
     Started(String, Result<(), NotStarted>),
     Ended(String, Exit),
     Removed(String, Result<(), Refused>),
@@ -42,7 +42,7 @@ enum Done {
 
 impl Done {
     fn container(&self) -> &str {
-        let (Self::Made(id, _)
+        let (Self::Made(id, ..)
         | Self::Started(id, _)
         | Self::Ended(id, _)
         | Self::Removed(id, _)
@@ -366,7 +366,7 @@ impl Keeper {
 
     async fn carry_out(&mut self, done: Done) {
         match done {
-            Done::Made(id, made) => self.made(&id, *made).await,
+            Done::Made(id, record, made) => self.made(&id, *record, made).await,
             Done::Started(id, started) => self.started(&id, started).await,
             Done::Ended(id, exit) => self.ended(&id, exit).await,
             Done::Rewired(id, rewired) => self.rewired(&id, *rewired).await,
@@ -396,12 +396,12 @@ impl Keeper {
         }
     }
 
-    async fn made(&mut self, id: &str, made: Result<Record, Refused>) {
+    async fn made(&mut self, id: &str, record: Record, made: Result<(), Refused>) {
         let Some(entry) = self.entries.get_mut(id) else { return };
         entry.busy = false;
         let answer = entry.creating.take();
         let told = match made {
-            Ok(record) => {
+            Ok(()) => {
                 entry.record = record;
                 self.save(id).await;
                 self.publish();
@@ -409,6 +409,7 @@ impl Keeper {
                 Ok(id.to_owned())
             }
             Err(refused) => {
+                entry.record.volumes = record.volumes;
                 self.remove(id, true);
                 Err(refused)
             }

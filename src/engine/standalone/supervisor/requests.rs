@@ -151,8 +151,8 @@ impl Keeper {
         self.entries.insert(id.clone(), entry);
         let (maker, done) = (self.maker.clone(), self.done.clone());
         tokio::spawn(async move {
-            let made = maker.make(&mut record).await.map(|()| record);
-            let _ = done.send(Done::Made(id, Box::new(made))).await;
+            let made = maker.make(&mut record).await;
+            let _ = done.send(Done::Made(id, Box::new(record), made)).await;
         });
     }
 
