@@ -8,12 +8,16 @@ fn reject(message: &str) -> Outcome {
     Err(ApiError::new(StatusCode::NOT_IMPLEMENTED, message))
 }
 
+/// buildx needs none of the build routes: when `/grpc` is rejected, it starts BuildKit in a container.
+const HOW_TO_BUILD: &str = "run \"swarm build -t NAME .\", which builds on your machine with docker buildx, podman or \
+    buildah; or run \"docker buildx build --load -t NAME .\", which starts BuildKit in a container on this host";
+
 pub async fn build() -> Outcome {
-    reject("building images is not supported: build with docker buildx, then push or load the image")
+    reject(&format!("building images is not supported by the daemon: {HOW_TO_BUILD}"))
 }
 
 pub async fn build_session() -> Outcome {
-    reject("build sessions are not supported: build with docker buildx, then push or load the image")
+    reject(&format!("build sessions are not supported by the daemon: {HOW_TO_BUILD}"))
 }
 
 pub async fn search() -> Outcome {
