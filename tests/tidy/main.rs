@@ -175,7 +175,7 @@ const CORE_BASE: [&str; 4] = ["sensitive", "time", "ids", "model"];
 
 /// Every other module of core, and what it may use beside [`CORE_BASE`].
 const CORE_IMPORTS: &[(&str, &[&str])] = &[
-    ("access", &["store"]),
+    ("access", &["feature", "image", "store"]),
     ("allocator", &["dependency", "store"]),
     ("audit", &["plan", "scheduler", "store", "volume"]),
     ("autoscale", &["store"]),
@@ -184,6 +184,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("control", &["allocator", "feature", "schedule", "scheduler", "spec", "store", "trust", "volume"]),
     ("dependency", &["store"]),
     ("dispatch", &["fabric", "lease", "store"]),
+    ("distribution", &["access", "feature", "image", "store"]),
     ("dns", &["fabric"]),
     ("error", &[]),
     ("fabric", &["spec", "store", "template"]),
