@@ -77,7 +77,9 @@ pub(crate) fn parse(text: &str, file: usize, report: &mut Report) -> Option<Node
             Ok(event) => event,
             Err(error) => {
                 let pos = builder.pos(error.marker());
-                builder.report.error(pos, "", format!("not valid YAML: {}", error.info()));
+                let is_alias = error.info().contains("unknown anchor");
+                let hint = if is_alias { "; if this is text such as *.shop.example, put it in quotes" } else { "" };
+                builder.report.error(pos, "", format!("not valid YAML: {}{hint}", error.info()));
                 return None;
             }
         };

@@ -59,6 +59,8 @@ fn errors_name_the_line_and_the_key() {
         ("network_mode: host\nx-routes: [{host: a.example, port: 80}]", "x-routes: the proxy cannot reach"),
         ("deploy: {x-routes: []}", "set it on the service"),
         ("deploy: {update_config: {x-canary: 1, x-canary-weight: 5}}", "x-canary-weight: applies only to HTTP routes"),
+        ("deploy: {update_config: {x-canary: 1, x-canary-weight: 0}}", "must be a percentage from 1 to 99"),
+        ("x-routes: [{host: *.a.example}]", "put it in quotes"),
         ("routes: []", "did you mean x-routes?"),
     ] {
         let errors = errors(&service(lines));
