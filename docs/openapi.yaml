@@ -921,6 +921,7 @@ definitions:
         type: object
         required: [Nodes, Errors]
         properties:
+          Starting: {type: boolean, description: "The first routes are so new that nodes may not have reported their errors"}
           Nodes: {type: integer, description: The number of nodes that are not down}
           Errors:
             type: array

@@ -2,7 +2,6 @@
 
 use crate::check::{Checks, RUNS_KEPT, RUNS_ONCE};
 use std::collections::BTreeSet;
-use std::time::Duration;
 use swarm_core::model::Service;
 use swarm_core::schedule::Calendar;
 use swarm_core::store::{Change, Txn};
@@ -48,11 +47,13 @@ pub fn forget_runs(txns: &mut [Txn]) {
     }
 }
 
-/// A leader that is late passes over what was due.
+/// After an outage, the leader counts the earlier due times as skipped, and does not start the last.
 pub fn drop_late_runs(txns: &mut [Txn]) {
     for change in txns.iter_mut().flat_map(|txn| &mut txn.changes) {
-        if let Change::ServiceRuns { runs, .. } = change {
-            runs.active.retain(|run| run.due.is_none_or(|due| run.started.since(due) < Duration::from_millis(500)));
+        if let Change::ServiceRuns { runs, .. } = change
+            && runs.skipped > 0
+        {
+            runs.active.clear();
         }
     }
 }

@@ -11,6 +11,7 @@ const STACK: &str = r#"
 services:
   web:
     image: app:1
+    pull_policy: never
     command: [sh, -c, "sleep 1; exec httpd -f -p 8080 -h /www"]
     stop_signal: SIGKILL
     x-routes: [{host: shop.test, port: 8080, tls: "off"}]

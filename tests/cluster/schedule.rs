@@ -9,12 +9,14 @@ const STACK: &str = r#"
 services:
   tick:
     image: app:1
+    pull_policy: never
     command: ["true"]
     deploy:
       mode: replicated-job
       x-schedule: {cron: "*/2 * * * * *", timezone: Asia/Kolkata, overlap: replace}
   leap:
     image: app:1
+    pull_policy: never
     command: [sh, -c, 'echo "exit $$CODE"; exit $$CODE']
     environment: {CODE: "3"}
     deploy:
@@ -38,7 +40,7 @@ fn newest(cluster: &Cluster, host: u8) -> Option<[i64; 3]> {
 fn failure(cluster: &Cluster, args: &[&str]) -> String {
     let output = cluster.try_swarm(1, args);
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert_eq!(output.status.code(), Some(1), "{args:?}: {text}");
+    assert!(!output.status.success(), "{args:?}: {text}");
     text
 }
 

@@ -302,3 +302,23 @@ async fn only_full_access_reaches_the_content_of_volumes() {
     let full = guarded.token("admin", false, &[]).await;
     assert_eq!(guarded.get(&full, "/volume-data").await.1, "page not found", "it is for managers only");
 }
+
+#[tokio::test]
+async fn a_job_is_run_only_with_a_token_that_may_change_its_stack() {
+    let guarded = Guarded::new().await;
+    let mut job = spec("shop_backup", "shop");
+    (job["Mode"], job["Swarm"]) = (json!({ "GlobalJob": {} }), json!({ "Schedule": { "Cron": "@daily" } }));
+    guarded.world.create("/services/create", job).await;
+    for (name, read_only, stack, expected) in [
+        ("reader", true, "shop", StatusCode::FORBIDDEN),
+        ("other", false, "blog", StatusCode::FORBIDDEN),
+        ("owner", false, "shop", StatusCode::OK),
+        ("overlapping", false, "shop", StatusCode::CONFLICT),
+    ] {
+        let token = guarded.token(name, read_only, &[stack]).await;
+        let (status, body) = guarded.ask(&token, Method::POST, "/services/shop_backup/run", Value::Null).await;
+        assert_eq!(status, expected, "{name}: {body}");
+    }
+    let job = guarded.world.get("/services/shop_backup").await.json();
+    assert_eq!(job["ScheduleStatus"]["Active"][0]["Iteration"], 1);
+}

@@ -1,5 +1,6 @@
 //! Assesses a cluster for `swarm status`: quorum, and everything that needs an operator's attention.
 
+use crate::certificate::{self, expires_in};
 use crate::dispatch::conditions::has_dead_ports;
 use crate::model::*;
 use crate::plan::{service_reason, waiting_reason};
@@ -135,7 +136,7 @@ pub fn assess(view: &View, confirmed: bool, measured: &Measurements, now: WallTi
             report(Kind::Certificate, name, message);
         }
     }
-    for (host, message) in crate::certificate::problems(view, now) {
+    for (host, message) in certificate::problems(view, now) {
         report(Kind::Certificate, host, message);
     }
     if measured.store_bytes * 100 > measured.quota_bytes * STORE_PERCENT {
@@ -219,14 +220,6 @@ fn expiry(certificate: &Certificate, now: WallTime) -> Option<String> {
     };
     let left = not_after.since(now);
     (left < notice).then(|| format!("{what} {}; {remedy}", expires_in(left)))
-}
-
-pub(crate) fn expires_in(left: Duration) -> String {
-    match left.as_secs() / 3600 {
-        _ if left.is_zero() => "has expired".to_owned(),
-        hours @ ..48 => format!("expires in less than {} h", hours + 1),
-        hours => format!("expires in {} days", hours / 24),
-    }
 }
 
 #[cfg(test)]

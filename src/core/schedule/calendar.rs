@@ -3,6 +3,7 @@
 use crate::WallTime;
 use crate::model::Schedule;
 use croner::Cron;
+use croner::errors::CronError;
 use croner::parser::{CronParser, FixedTimeRule, Year};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ZonedDateTime};
@@ -53,11 +54,13 @@ impl Calendar {
         }
         let parser = CronParser::builder().year(Year::Disallowed).sloppy_ranges(true);
         let parsed = parser.fixed_time_rule(FixedTimeRule::NoWildcard).build().parse(cron);
-        let cron = parsed.map_err(|error| match fields {
-            1 => syntax("unsupported name"),
-            _ => {
-                syntax(&error.to_string().trim_start_matches("Component error: ").trim_end_matches('.').to_lowercase())
+        let cron = parsed.map_err(|error| match error {
+            _ if fields == 1 => syntax("unsupported name"),
+            CronError::IllegalCharacters(_) => syntax("a field has an unknown name or character"),
+            CronError::ComponentError(reason) | CronError::InvalidPattern(reason) => {
+                syntax(&reason.trim_end_matches('.').to_lowercase())
             }
+            other => syntax(&other.to_string()),
         })?;
         let zone = match timezone.as_str() {
             "" => Some(TimeZone::UTC),

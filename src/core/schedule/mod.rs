@@ -151,11 +151,14 @@ pub(crate) fn respecified(
     now: WallTime,
 ) -> (Option<JobStatus>, Runs) {
     let Some(job) = old.job else { return (None, Runs::default()) };
+    let tasks = || view.tasks_of_service(old.id).filter(|task| task.job_iteration == Some(job.iteration));
+    // A scheduled job may have been updated since its last run.
+    let reruns = reruns || old.spec.schedule.is_some() && tasks().any(|task| task.spec_version != old.spec_version);
     match (&old.spec.schedule, &spec.schedule) {
         (Some(_), Some(_)) => (old.job, old.runs.clone()),
         // What it was doing becomes its first run.
         (None, Some(_)) => {
-            let has_begun = view.tasks_of_service(old.id).any(|task| task.job_iteration == Some(job.iteration));
+            let has_begun = tasks().next().is_some();
             (old.job, Runs { active: Vec::from_iter(has_begun.then(|| running(job, None))), ..Runs::default() })
         }
         (_, None) if reruns => (Some(JobStatus { iteration: job.iteration + 1, last_execution: now }), Runs::default()),

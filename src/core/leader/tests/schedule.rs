@@ -266,3 +266,17 @@ fn a_schedule_needs_a_job_a_valid_expression_and_feature_level_2() {
     let schedule = Some(Schedule::default());
     assert!(refused(&world(1), ServiceSpec { schedule, ..good }).starts_with("Swarm.Schedule: invalid cron"));
 }
+
+#[test]
+fn without_its_schedule_a_job_runs_unless_its_present_task_has_completed() {
+    for (is_updated, iteration) in [(false, 1), (true, 2)] {
+        let mut world = world(1);
+        let id = world.create(hourly("work", Overlap::Forbid));
+        until(&mut world, 1, 30);
+        world.update(id, |spec| spec.task.force_update += u64::from(is_updated));
+        world.update(id, |spec| spec.schedule = None);
+        until(&mut world, 3, 0);
+        let tasks: Vec<_> = world.tasks(id).iter().map(|task| (task.job_iteration, task.status.state)).collect();
+        assert_eq!(tasks, [(Some(iteration), TaskState::Complete)]);
+    }
+}
