@@ -9,8 +9,7 @@ use swarm_core::model::{RouteProtocol, RouteTls};
 use swarm_core::route::{Entry, entries};
 use swarm_core::{NodeId, ServiceId};
 
-const OFFLINE: &str =
-    "the service has no running task, and none can be started while the cluster has no reachable leader";
+const OFFLINE: &str = "this node cannot reach a leader of the cluster";
 
 /// Routes by service. An update costs only the services that changed.
 #[derive(Default)]
