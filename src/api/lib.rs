@@ -17,6 +17,7 @@ mod server;
 pub use axum::serve::Listener;
 /// The former name of [`backend`].
 pub use backend as ports;
+pub use handlers::cluster_images::keeper::run as run_image_keeper;
 pub use handlers::volumes::mover::run as run_volume_mover;
 pub use server::auth::Caller;
 pub use server::error::ApiError;

@@ -1,9 +1,10 @@
 //! Images of this host, and what registries say of them.
 
-use super::{Answer, Archive, Failure};
+use super::{Answer, Archive, Failure, ImageData};
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use swarm_core::Sensitive;
 
 /// An image of this host.
@@ -170,6 +171,9 @@ pub trait Images: Send + Sync + 'static {
     /// Removes those of the images `ids` that no container uses: without a tag, or with `all` every one. With the bytes
     /// that came free.
     fn prune_images(&self, all: bool, ids: BTreeSet<String>) -> Answer<'_, (Vec<ImageRemoval>, u64)>;
+
+    /// The cluster images of this host.
+    fn image_data(&self) -> Result<Arc<dyn ImageData>, Failure>;
 
     /// Asks the registry what a reference names.
     fn distribution<'a>(&'a self, reference: &'a str, auth: Option<RegistryAuth>) -> Answer<'a, DistributionInfo>;

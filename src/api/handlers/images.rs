@@ -281,7 +281,10 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
 }
 
 pub async fn distribution(call: Call, name: &str) -> Outcome {
-    let info = call.ports.local.distribution(name, auth(&call)).await?;
+    let info = match super::cluster_images::distribution(&call, name).await {
+        Some(info) => info,
+        None => call.ports.local.distribution(name, auth(&call)).await?,
+    };
     let platforms = info.platforms.iter().map(|(os, architecture, variant)| {
         Value::from(
             Fields::new()

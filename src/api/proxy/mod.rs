@@ -86,6 +86,11 @@ impl Elsewhere {
         Self { node, name, path: "/overlay".to_owned() }
     }
 
+    /// The cluster images on a node.
+    pub fn image_data(node: NodeId, name: String) -> Self {
+        Self { node, name, path: "/image-data".to_owned() }
+    }
+
     /// The content of a node's volumes.
     pub fn volume_data(node: NodeId, name: String) -> Self {
         Self { node, name, path: "/volume-data".to_owned() }

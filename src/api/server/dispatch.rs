@@ -59,6 +59,7 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>) -> O
     let server = &entry.server;
     let mut call = Call {
         ports: server.ports.clone(),
+        unscoped: whole.clone(),
         scope: entry.scope,
         version,
         origin,

@@ -94,6 +94,8 @@ impl Query {
 pub struct Call {
     /// As far as the caller's scope goes.
     pub ports: Ports,
+    /// Not narrowed to the scope: for the daemon's own work on a request, never for what the caller reads or writes.
+    pub unscoped: Ports,
     pub scope: Scope,
     pub version: ApiVersion,
     pub origin: Origin,

@@ -134,6 +134,10 @@ impl Images for FakeLocal {
     }
 
     /// The registry has what is here.
+    fn image_data(&self) -> Result<Arc<dyn ImageData>, Failure> {
+        Err(Failure::NotImplemented("storing cluster images"))
+    }
+
     fn distribution<'a>(&'a self, reference: &'a str, _: Option<RegistryAuth>) -> Answer<'a, DistributionInfo> {
         let known = self.images.lock().unwrap().iter().any(|image| image.repo_tags.iter().any(|tag| tag == reference));
         let info = DistributionInfo { digest: format!("sha256:{}", "d".repeat(64)), ..DistributionInfo::default() };

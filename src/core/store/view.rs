@@ -109,7 +109,7 @@ impl View {
         self.issuers.as_ref()
     }
 
-    /// Whether nothing that [`crate::certificate::plan`] reads was written between the two views. O(1).
+    /// Whether nothing that `certificate::plan` reads was written between the two views. O(1).
     pub fn has_same_certificate_inputs(&self, other: &View) -> bool {
         [ObjectRef::Cluster, ObjectRef::Issuers].iter().all(|object| self.meta(*object) == other.meta(*object))
             && self.services.ptr_eq(&other.services)

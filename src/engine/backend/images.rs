@@ -31,7 +31,9 @@ pub fn failure(error: ImageError) -> Failure {
         // Clients match on Docker's wording.
         ImageError::NotFound { name } => Failure::NotFound(format!("No such image: {name}")),
         ImageError::NotInRegistry { .. } | ImageError::PlatformMissing { .. } => Failure::NotFound(words),
-        ImageError::InUse { .. } | ImageError::SeveralNames { .. } => Failure::Conflict(words),
+        ImageError::Held { .. } | ImageError::InUse { .. } | ImageError::SeveralNames { .. } => {
+            Failure::Conflict(words)
+        }
         ImageError::BadReference { .. } | ImageError::BadChange { .. } | ImageError::NotFetched { .. } => {
             Failure::Invalid(words)
         }
@@ -254,6 +256,10 @@ pub fn reader(archive: Upload) -> SyncIoBridge<StreamReader<Upload, bytes::Bytes
 }
 
 impl Images for BoundLocal {
+    fn image_data(&self) -> Result<Arc<dyn api::backend::ImageData>, Failure> {
+        Ok(Arc::new(self.clone()))
+    }
+
     fn images(&self) -> Answer<'_, Vec<ImageRecord>> {
         Box::pin(async {
             let engine = self.engine.clone();

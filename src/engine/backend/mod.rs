@@ -1,6 +1,7 @@
 //! Implements the API's [`Local`](api::backend::Local) backend: the containers, images, volumes and networks of this host.
 
 pub(crate) mod containers;
+mod image_data;
 mod images;
 mod local;
 mod networks;

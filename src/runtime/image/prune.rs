@@ -22,7 +22,8 @@ impl ImageStore {
             let mut unused: Vec<Digest> = Vec::new();
             for id in state.catalog.images.keys() {
                 let named = !state.catalog.tags_of(id).is_empty();
-                if (all || !named) && state.containers_of(id).is_empty() && wanted(&state.image(id)?) {
+                let is_used = state.usage.is_held(id) || !state.containers_of(id).is_empty();
+                if (all || !named) && !is_used && wanted(&state.image(id)?) {
                     unused.push(id.clone());
                 }
             }

@@ -9,6 +9,7 @@ use runtime::image::RegistrySettings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
+use swarm_core::image::collect::Policy;
 use swarm_core::model::Resources;
 
 pub(super) const DATA_DIR: &str = "/var/lib/swarm";
@@ -58,6 +59,15 @@ pub struct DaemonArgs {
     /// Try this mirror before Docker Hub (repeatable)
     #[arg(long = "registry-mirror", value_name = "URL")]
     pub registry_mirrors: Vec<String>,
+    /// Remove unused images when their disk is this full, in percent; 100 turns it off
+    #[arg(long, value_name = "PERCENT", default_value_t = Policy::default().high)]
+    pub image_gc_high_threshold: u8,
+    /// Stop removing unused images when their disk is this full, in percent [default: 10 below the high threshold]
+    #[arg(long, value_name = "PERCENT")]
+    pub image_gc_low_threshold: Option<u8>,
+    /// Keep images that were used within this time
+    #[arg(long, value_name = "DURATION", default_value = "1h")]
+    pub image_gc_min_age: String,
     /// Set an engine label on this node (repeatable)
     #[arg(long = "label", value_name = "KEY=VALUE")]
     pub labels: Vec<String>,
@@ -136,11 +146,24 @@ impl DaemonArgs {
         RegistrySettings::lenient(&self.insecure_registries, &self.registry_mirrors).map_err(|error| error.to_string())
     }
 
+    pub(super) fn gc_policy(&self) -> Result<Policy, String> {
+        let high = self.image_gc_high_threshold;
+        let low = self.image_gc_low_threshold.unwrap_or(high.saturating_sub(10));
+        if low >= high || high > 100 {
+            return Err(format!(
+                "image-gc-high-threshold ({high}) must be from 1 to 100, and above image-gc-low-threshold ({low})"
+            ));
+        }
+        let min_age = swarm_core::units::parse_duration(&self.image_gc_min_age);
+        Ok(Policy { high, low, min_age: min_age.ok_or("image-gc-min-age must be a duration such as 30m or 24h")? })
+    }
+
     /// Checks every setting that can be checked without changing the host.
     pub(super) fn check(&self) -> Result<(), String> {
         self.addresses()?;
         RegistrySettings::parse(&[], &self.registry_mirrors).map_err(|error| error.to_string())?;
         self.engine_labels()?;
+        self.gc_policy()?;
         self.add_generic_resources(&mut Resources::default())?;
         Group::find(self.group.as_deref())?;
         self.tls.given()?;

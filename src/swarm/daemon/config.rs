@@ -60,6 +60,9 @@ struct File {
     tls_san: Option<Vec<String>>,
     insecure_registries: Option<Vec<String>>,
     registry_mirrors: Option<Vec<String>>,
+    image_gc_high_threshold: Option<u8>,
+    image_gc_low_threshold: Option<u8>,
+    image_gc_min_age: Option<String>,
     labels: Option<Vec<String>>,
     node_generic_resources: Option<Vec<String>>,
     data_path_shards: Option<u8>,
@@ -123,6 +126,9 @@ fn merge(flags: &DaemonArgs, file: File) -> DaemonArgs {
     }
     fill(flags, "insecure_registries", &mut args.insecure_registries, file.insecure_registries);
     fill(flags, "registry_mirrors", &mut args.registry_mirrors, file.registry_mirrors);
+    fill(flags, "image_gc_high_threshold", &mut args.image_gc_high_threshold, file.image_gc_high_threshold);
+    fill(flags, "image_gc_low_threshold", &mut args.image_gc_low_threshold, file.image_gc_low_threshold.map(Some));
+    fill(flags, "image_gc_min_age", &mut args.image_gc_min_age, file.image_gc_min_age);
     fill(flags, "labels", &mut args.labels, file.labels);
     fill(flags, "generic_resources", &mut args.generic_resources, file.node_generic_resources);
     fill(flags, "data_path_shards", &mut args.data_path_shards, file.data_path_shards.map(Some));

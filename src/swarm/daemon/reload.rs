@@ -1,4 +1,5 @@
-//! SIGHUP: reads the configuration file again and applies the log level and the registry settings.
+//! SIGHUP: reads the configuration file again and applies the log level and the settings of registries and
+//! garbage collection.
 
 use super::{DaemonArgs, config, log};
 use runtime::image::ImageStore;
@@ -35,6 +36,7 @@ impl Reloader {
         self.log.reload(log::filter(&args.log_level)?).map_err(|error| error.to_string())?;
         let pending = config::changes_that_need_a_restart(&self.started, &args);
         images.set_registry_settings(args.registries()?);
+        images.set_gc_policy(args.gc_policy()?);
         tracing::info!(level = args.log_level, "reloaded the configuration");
         if !pending.is_empty() {
             tracing::warn!(keys = pending.join(", "), "restart the daemon to apply these changes");

@@ -112,22 +112,22 @@ pub async fn not_found(mut call: Call) -> Outcome {
     Err(ApiError::page_not_found())
 }
 
-fn to_json(value: &impl Serialize) -> Result<Value, Failure> {
+pub fn to_json(value: &impl Serialize) -> Result<Value, Failure> {
     serde_json::to_value(value).map_err(|error| Failure::Internal(error.to_string()))
 }
 
-fn from_json<T: DeserializeOwned>(value: Value) -> Result<T, ApiError> {
+pub fn from_json<T: DeserializeOwned>(value: Value) -> Result<T, ApiError> {
     serde_json::from_value(value).map_err(|error| ApiError::bad(error.to_string()))
 }
 
 /// The client side.
-struct Peer {
-    cluster: Arc<dyn Cluster>,
-    there: Elsewhere,
+pub struct Peer {
+    pub cluster: Arc<dyn Cluster>,
+    pub there: Elsewhere,
 }
 
 impl Peer {
-    async fn request(&self, method: Method, path: String, body: Body) -> Result<Response, Failure> {
+    pub async fn request(&self, method: Method, path: String, body: Body) -> Result<Response, Failure> {
         let request = |version| {
             let uri = format!("/v{version}{}{path}", self.there.path());
             Request::builder().method(method).uri(uri).header(HOST, "node").body(body)
@@ -145,14 +145,15 @@ impl Peer {
             StatusCode::CONFLICT => Failure::Conflict(message),
             StatusCode::SERVICE_UNAVAILABLE => Failure::Unavailable(message),
             // What a node answers to a route that it does not serve to managers.
-            StatusCode::FORBIDDEN => {
-                Failure::Conflict(format!("node {} cannot transfer volumes: upgrade it first", self.there.name))
-            }
+            StatusCode::FORBIDDEN => Failure::Conflict(format!(
+                "node {} cannot transfer volumes or images: upgrade it first",
+                self.there.name
+            )),
             _ => Failure::Internal(message),
         })
     }
 
-    async fn json<T: DeserializeOwned>(&self, response: Response) -> Result<T, Failure> {
+    pub async fn json<T: DeserializeOwned>(&self, response: Response) -> Result<T, Failure> {
         let name = &self.there.name;
         let bytes = axum::body::to_bytes(response.into_body(), RESPONSE_BYTES_MAX).await;
         let bytes = bytes.map_err(|error| Failure::Unavailable(format!("no response from node {name}: {error}")))?;
@@ -161,7 +162,7 @@ impl Peer {
     }
 }
 
-fn escape(text: &str) -> String {
+pub fn escape(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
@@ -169,7 +170,7 @@ fn query(arrival: &Arrival) -> String {
     format!("move={}&replace={}", escape(&arrival.move_id), arrival.replace)
 }
 
-fn download(response: Response) -> Archive {
+pub fn download(response: Response) -> Archive {
     response.into_body().into_data_stream().map(|chunk| chunk.map_err(std::io::Error::other)).boxed()
 }
 

@@ -28,6 +28,9 @@ pub struct LsArgs {
     /// Show each image's platforms as a tree
     #[arg(long)]
     tree: bool,
+    /// List the cluster's images; with --all, also their unused earlier versions
+    #[arg(long, conflicts_with_all = ["tree", "filters"])]
+    cluster: bool,
     /// Show only images with this name and, if given, tag
     #[arg(value_name = "REPOSITORY[:TAG]")]
     pub(super) name: Option<String>,
@@ -62,6 +65,9 @@ const WITH_DIGESTS: Table = Table {
 pub(super) const NONE: &str = "<none>";
 
 pub async fn run(context: &Context, args: LsArgs) -> Result<()> {
+    if args.cluster {
+        return super::cluster::manage::ls(&context.client().await?, &args).await;
+    }
     if args.tree {
         tree::check(&args)?;
         return tree::run(&context.client().await?, &args).await;

@@ -15,12 +15,26 @@ pub struct PruneArgs {
     /// Remove only what matches a filter, KEY=VALUE (repeatable)
     #[arg(long = "filter", value_name = "FILTER")]
     filters: Vec<String>,
+    /// Collect garbage on all nodes now, and remove unused earlier versions of cluster images
+    #[arg(long, conflicts_with = "filters")]
+    cluster: bool,
+    /// With --cluster: only show what would be removed
+    #[arg(long, requires = "cluster")]
+    dry_run: bool,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     force: bool,
 }
 
 pub async fn run(context: &Context, args: PruneArgs) -> Result<()> {
+    if args.cluster {
+        let question = "This removes unused earlier versions of cluster images, and on every node the unused images \
+                        that a registry or two other nodes have. Continue?";
+        if args.dry_run || args.force || confirm(question)? {
+            super::cluster::manage::prune(&context.client().await?, args.dry_run).await?;
+        }
+        return Ok(());
+    }
     filter::encode(&args.filters)?;
     let question = match args.all {
         true => "This removes all images that no container uses. Continue?",

@@ -1,5 +1,6 @@
 //! Images to and from elsewhere: `swarm image pull`, `push`, `load`, `import`.
 
+use super::cluster::{self, ClusterArgs};
 use super::name_and_tag;
 use crate::client::registry_auth;
 use crate::client::{Client, Upload, image_segment};
@@ -39,11 +40,13 @@ pub struct PullArgs {
 
 #[derive(Debug, Args)]
 pub struct PushArgs {
+    #[command(flatten)]
+    cluster: ClusterArgs,
     /// Push every tag of the repository
-    #[arg(short, long)]
+    #[arg(short, long, conflicts_with = "cluster")]
     all_tags: bool,
     /// Push the image only if it is for this platform, such as linux/arm64
-    #[arg(long, value_name = "PLATFORM")]
+    #[arg(long, value_name = "PLATFORM", conflicts_with = "cluster")]
     platform: Option<String>,
     /// Print only the image name
     #[arg(short, long)]
@@ -54,33 +57,47 @@ pub struct PushArgs {
 
 #[derive(Debug, Args)]
 pub struct LoadArgs {
+    #[command(flatten)]
+    pub(super) cluster: ClusterArgs,
+    /// With --cluster: store the image under this name instead of those in the archive
+    #[arg(short, long, value_name = "NAME[:TAG]", requires = "cluster")]
+    pub(super) tag: Option<String>,
     /// Read the archive from this file [default: standard input]
     #[arg(short, long, value_name = "FILE")]
-    input: Option<PathBuf>,
+    pub(super) input: Option<PathBuf>,
     /// Load only this platform, such as linux/arm64
     #[arg(long, value_name = "PLATFORM")]
-    platform: Option<String>,
+    pub(super) platform: Option<String>,
     /// Print only the loaded images
     #[arg(short, long)]
-    quiet: bool,
+    pub(super) quiet: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct ImportArgs {
+    #[command(flatten)]
+    pub(super) cluster: ClusterArgs,
     /// Dockerfile instruction to apply to the new image, such as "ENV A=b" (repeatable)
     #[arg(short, long = "change", value_name = "CHANGE")]
-    changes: Vec<String>,
+    pub(super) changes: Vec<String>,
     /// Comment to record in the image's history
     #[arg(short, long, value_name = "MESSAGE")]
-    message: Option<String>,
+    pub(super) message: Option<String>,
     /// Image platform, such as linux/arm64
     #[arg(long, value_name = "PLATFORM")]
-    platform: Option<String>,
+    pub(super) platform: Option<String>,
     /// Archive file, - for standard input, or an HTTP(S) URL that the daemon downloads
     #[arg(value_name = "FILE")]
-    file: PathBuf,
+    pub(super) file: PathBuf,
     #[arg(value_name = "NAME[:TAG]")]
-    name: Option<String>,
+    pub(super) name: Option<String>,
+}
+
+impl ImportArgs {
+    /// The URL, if the daemon is to download the archive.
+    pub(super) fn address(&self) -> Option<&str> {
+        self.file.to_str().filter(|file| file.starts_with("http://") || file.starts_with("https://"))
+    }
 }
 
 /// Name, and tag or digest; what has neither is the latest.
@@ -133,6 +150,9 @@ pub async fn pull(client: &Client, args: PullArgs) -> Result<()> {
 }
 
 pub async fn push(client: &Client, args: PushArgs) -> Result<()> {
+    if args.cluster.cluster {
+        return cluster::push(client, &args.image, &args.cluster, args.quiet).await;
+    }
     let (name, tag) = name_and_tag(&args.image);
     let tag = match (args.all_tags, tag) {
         (true, Some(_)) => return Err(CliError::usage("tag can't be used with --all-tags/-a")),
@@ -212,7 +232,12 @@ async fn show(mut lines: BoxStream<'static, Result<Value>>, quiet: bool) -> Resu
 
 /// A file, or standard input for `-` and none, as a body.
 pub fn upload(path: Option<&Path>) -> Result<Upload> {
-    let file = match path {
+    Ok(ReaderStream::with_capacity(tokio::fs::File::from_std(open_archive(path)?), CHUNK_BYTES).boxed())
+}
+
+/// A file, or standard input for `-` and none.
+pub(super) fn open_archive(path: Option<&Path>) -> Result<File> {
+    Ok(match path {
         Some(path) if path != Path::new("-") => {
             let file = File::open(path).map_err(|error| CliError::file("open", path, &error))?;
             // It opens, and the fault would look like one of the connection.
@@ -231,11 +256,13 @@ pub fn upload(path: Option<&Path>) -> Result<Upload> {
             let owned = std::io::stdin().as_fd().try_clone_to_owned();
             File::from(owned.map_err(|error| CliError::usage(format!("cannot read standard input: {error}")))?)
         }
-    };
-    Ok(ReaderStream::with_capacity(tokio::fs::File::from_std(file), CHUNK_BYTES).boxed())
+    })
 }
 
 pub async fn load(client: &Client, args: LoadArgs) -> Result<()> {
+    if args.cluster.cluster {
+        return cluster::load(client, &args).await;
+    }
     let body = upload(args.input.as_deref())?;
     let headers = [("content-type", "application/x-tar".to_owned())];
     let platform = platform(args.platform.as_deref())?;
@@ -248,7 +275,10 @@ pub async fn load(client: &Client, args: LoadArgs) -> Result<()> {
 }
 
 pub async fn import(client: &Client, args: ImportArgs) -> Result<()> {
-    let address = args.file.to_str().filter(|file| file.starts_with("http://") || file.starts_with("https://"));
+    if args.cluster.cluster {
+        return cluster::import(client, &args).await;
+    }
+    let address = args.address();
     let body = if address.is_some() { None } else { Some(upload(Some(&args.file))?) };
     let mut query: Vec<(&str, Option<&str>)> = Vec::new();
     query.extend(args.changes.iter().map(|change| ("changes", Some(change.as_str()))));

@@ -27,12 +27,12 @@ struct SavedImage {
 }
 
 /// An image found in an archive: where its parts are.
-struct Source {
-    config: Vec<u8>,
+pub(super) struct Source {
+    pub config: Vec<u8>,
     /// The digest the archive promises for the configuration, if it does.
-    config_digest: Option<Digest>,
+    pub config_digest: Option<Digest>,
     /// Names in the archive with the digest promised for the compressed layer, if any.
-    layers: Vec<(String, Option<Digest>)>,
+    pub layers: Vec<(String, Option<Digest>)>,
     manifest: Option<(Digest, Vec<u8>)>,
     names: Vec<Reference>,
 }
@@ -88,7 +88,12 @@ impl ImageStore {
         if result.is_err() {
             self.inner.collect_layers()?;
         }
-        Ok(Loaded { image: result?, names: source.names.iter().map(Reference::familiar).collect() })
+        let image = result?;
+        // A digest in the archive's name does not mean that a registry can be reached.
+        let mut state = self.inner.state();
+        state.usage.arrived(&image.id, false, false);
+        self.inner.save_usage(&mut state);
+        Ok(Loaded { image, names: source.names.iter().map(Reference::familiar).collect() })
     }
 
     /// Unpacks what is not here yet and gives the size of all.
@@ -119,7 +124,7 @@ impl ImageStore {
     }
 }
 
-fn check_digest(what: &str, expected: &Digest, bytes: &[u8]) -> Result<()> {
+pub(super) fn check_digest(what: &str, expected: &Digest, bytes: &[u8]) -> Result<()> {
     let actual = digest_like(expected, bytes);
     if actual == *expected {
         return Ok(());
@@ -140,7 +145,7 @@ fn check_file(what: &str, expected: &Digest, file: &Found<'_>) -> Result<()> {
     Err(ImageError::DigestMismatch { what: what.to_owned(), expected, actual })
 }
 
-fn saved_images(spool: &Spool) -> Result<Vec<Source>> {
+pub(super) fn saved_images(spool: &Spool) -> Result<Vec<Source>> {
     let bytes = spool.small("manifest.json", MANIFEST_BYTES_MAX)?;
     let saved: Vec<SavedImage> =
         serde_json::from_slice(&bytes).map_err(|e| bad(format!("cannot parse manifest.json: {e}")))?;

@@ -5,11 +5,13 @@ mod changes;
 mod commit;
 mod import;
 mod load;
+mod partial;
 mod save;
 mod spool;
 
 pub use commit::CommitOptions;
 pub use import::ImportOptions;
+pub use partial::Intake;
 
 use super::digest::Digest;
 use super::error::{ImageError, Result};

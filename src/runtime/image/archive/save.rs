@@ -34,6 +34,8 @@ struct Export {
 /// An image that was asked for: its id, its layers' chain ids, and under which names.
 type Wanted = (Digest, Vec<Digest>, BTreeSet<Reference>);
 
+type Writer = Box<dyn FnOnce(&mut Pieces) -> io::Result<()> + Send>;
+
 impl ImageStore {
     /// The archive of some images (Docker API `GET /images/get`), which loads with the same ids. By id an image has no
     /// name in it; by a name without a tag it has all its tags. Blocks until the layers are read and found to be as
@@ -46,11 +48,25 @@ impl ImageStore {
             let reason = format!("an archive must contain 1 to {NAMES_MAX} images, not {}", names.len());
             return Err(ImageError::BadArchive { reason });
         }
-        let export = self.inner.export(names, platforms)?;
+        let export = self.inner.export(names, platforms, &[])?;
+        self.stream(Box::new(move |out| export.write(out)))
+    }
+
+    /// The compressed archive of one image without the layers `except`, by diff ID, for [`ImageStore::receive`].
+    pub fn save_without(&self, id: &Digest, except: &[String]) -> Result<Archive> {
+        let export = self.inner.export(&[id.to_string()], &[], except)?;
+        self.stream(Box::new(move |out| {
+            let mut encoder = zstd::Encoder::new(out, 1)?;
+            export.write(&mut encoder)?;
+            encoder.finish().map(drop)
+        }))
+    }
+
+    fn stream(&self, write: Writer) -> Result<Archive> {
         let (pieces, archive) = Pieces::new();
         // Waits for its reader, as long as that likes.
         let thread = std::thread::Builder::new().name("image-save".to_owned());
-        let spawned = thread.spawn(move || pieces.fill(|out| export.write(out)));
+        let spawned = thread.spawn(move || pieces.fill(write));
         spawned.map_err(|e| ImageError::io("cannot start a thread to save images from", &self.inner.dir, e))?;
         Ok(archive)
     }
@@ -87,7 +103,7 @@ fn wanted(catalog: &Catalog, names: &[String]) -> Result<Vec<Wanted>> {
 }
 
 impl Inner {
-    fn export(self: &Arc<Self>, names: &[String], platforms: &[Platform]) -> Result<Export> {
+    fn export(self: &Arc<Self>, names: &[String], platforms: &[Platform], except: &[String]) -> Result<Export> {
         let wanted = wanted(&self.state().catalog, names)?;
         let needed = wanted.iter().flat_map(|(id, chain_ids, _)| chain_ids.iter().chain([id]));
         let pins = self.pin(needed.cloned().collect());
@@ -100,7 +116,7 @@ impl Inner {
             let shown = references.first().map_or_else(|| image.id.short().to_owned(), Reference::familiar);
             check_platform(&image.config.platform(), platforms, &shown)?;
             for (diff_id, chain_id) in image.diff_ids.iter().zip(&chain_ids) {
-                if !layers.contains_key(diff_id) {
+                if !layers.contains_key(diff_id) && !except.iter().any(|layer| layer == diff_id.as_str()) {
                     layers.insert(diff_id.clone(), (chain_id.clone(), self.verify_layer(chain_id, &shown)?));
                 }
             }
@@ -133,7 +149,7 @@ impl Inner {
 }
 
 impl Export {
-    fn write(self, out: &mut impl Write) -> io::Result<()> {
+    fn write(self, out: &mut dyn Write) -> io::Result<()> {
         let mut tar = Builder::new(out);
         let mut directories = BTreeSet::new();
         let blobs = self.layers.iter().map(|(digest, layer)| (blob_name(digest), Some((digest, layer))));

@@ -140,6 +140,7 @@ impl ImageStore {
         let forgotten = {
             let mut state = self.inner.state();
             let meta = state.snapshots.remove(container_id);
+            meta.iter().for_each(|meta| state.usage.touch(&meta.image));
             let damaged = state.damaged_roots.remove(container_id).is_some();
             damaged || meta.is_some_and(|m| !state.catalog.images.contains_key(&m.image))
         };

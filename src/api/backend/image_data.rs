@@ -1,0 +1,78 @@
+//! The content of cluster images on one node, and its garbage collection. Managers reach it on every node.
+
+use super::{Answer, Archive, Upload};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use swarm_core::image::collect::{Disk, Policy, Stored};
+use swarm_core::model::PlatformImage;
+
+/// What a node is to hold.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Holdings {
+    /// Empty if the node is in none.
+    pub cluster: String,
+    /// Log index of the state that this was read from.
+    pub index: u64,
+    /// Image IDs.
+    pub held: BTreeSet<String>,
+    /// Images that were just removed from the cluster. Other holds end only some time after they were last listed.
+    pub released: BTreeSet<String>,
+    /// Whether the report is to have all images.
+    pub inventory: bool,
+}
+
+/// A node's response to [`Holdings`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct ImageReport {
+    /// What it should hold and does not have.
+    pub missing: Vec<String>,
+    pub disk: Disk,
+    pub policy: Policy,
+    pub images: Vec<Stored>,
+}
+
+/// What a node accepts as a cluster image.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct ImageIntake {
+    pub name: String,
+    /// The only image that may arrive.
+    pub id: Option<String>,
+    /// The diff IDs that may be left out; `None`: any that the node has.
+    pub reusable: Option<BTreeSet<String>>,
+}
+
+/// Images to remove, in this order.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Garbage {
+    pub images: Vec<Stored>,
+    /// Stops at the node's low threshold.
+    pub for_space: bool,
+}
+
+/// What was removed of [`Garbage`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Collected {
+    pub images: Vec<Stored>,
+    pub bytes: u64,
+}
+
+/// The cluster images of one node. Images are named by their IDs, and layers by their diff IDs.
+pub trait ImageData: Send + Sync + 'static {
+    /// Sets what the node holds, and reports.
+    fn sync(&self, holdings: Holdings) -> Answer<'_, ImageReport>;
+
+    /// Holds an image that the node has; `NotFound` otherwise. With `only_as`, it was made for that cluster image alone.
+    fn hold<'a>(&'a self, id: &'a str, only_as: Option<&'a str>) -> Answer<'a, PlatformImage>;
+
+    /// Those of the layers that an archive may leave out.
+    fn reusable(&self, layers: Vec<String>) -> Answer<'_, Vec<String>>;
+
+    /// A compressed `docker save` archive of the image, without the layers `except`.
+    fn export<'a>(&'a self, id: &'a str, except: Vec<String>) -> Answer<'a, Archive>;
+
+    /// Stores and holds the images of such an archive; `Conflict` if a layer was left out that is needed.
+    fn receive(&self, intake: ImageIntake, archive: Upload) -> Answer<'_, Vec<PlatformImage>>;
+
+    /// Removes those of the images that have not been used since they were reported.
+    fn collect(&self, garbage: Garbage) -> Answer<'_, Collected>;
+}

@@ -1,0 +1,145 @@
+//! Garbage collection: which images a node may remove.
+//!
+//! Several collections may run at once and on old reports, so the last copies are not protected by counting. Each rule
+//! names the copies that stay, and no rule ever removes those:
+//!
+//! - A cluster image stays on its holders. Another node removes its copy only if two holders have confirmed theirs.
+//! - An image that no registry has stays on the two nodes with the lowest IDs. A node removes its copy only if two nodes
+//!   with lower IDs have confirmed theirs, which those two can never find.
+
+use super::copies::COPIES;
+use super::{Named, Parts};
+use crate::NodeId;
+use crate::store::View;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// When a node collects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Policy {
+    /// Percentage of the disk in use at which collection starts; 100 turns it off.
+    pub high: u8,
+    /// Percentage at which it stops.
+    pub low: u8,
+    /// An image that was used more recently stays.
+    pub min_age: Duration,
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        Self { high: 85, low: 75, min_age: Duration::from_secs(3600) }
+    }
+}
+
+/// The file system of a node's images, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Disk {
+    pub used: u64,
+    pub available: u64,
+}
+
+impl Disk {
+    /// As `df` shows it: rounded up, and without the blocks reserved for root.
+    pub fn percent(self) -> u8 {
+        let (used, total) = (u128::from(self.used), u128::from(self.used) + u128::from(self.available));
+        u8::try_from((used * 100).div_ceil(total.max(1))).unwrap_or(100)
+    }
+}
+
+impl Policy {
+    /// Whether a collection is due.
+    pub fn starts(&self, disk: Disk) -> bool {
+        self.high < 100 && disk.percent() >= self.high
+    }
+
+    /// Whether a collection has freed enough.
+    pub fn stops(&self, disk: Disk) -> bool {
+        disk.percent() <= self.low
+    }
+}
+
+/// An image on a node, as the node reports it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stored {
+    pub id: String,
+    /// Tags and digest references.
+    pub names: Vec<String>,
+    pub size: u64,
+    /// When it was last used, in milliseconds on the node's clock.
+    pub last_used: i64,
+    /// Time since then.
+    pub idle: Duration,
+    /// It has only ever arrived by digest, from a registry or as a cluster image.
+    pub fetched: bool,
+    /// The node keeps it for the cluster.
+    pub held: bool,
+    pub has_containers: bool,
+}
+
+impl Stored {
+    fn tags(&self) -> impl Iterator<Item = &String> {
+        self.names.iter().filter(|name| !name.contains('@'))
+    }
+
+    /// Whether it can be fetched again under all its names. A tag given on the node exists nowhere else.
+    pub fn is_replaceable(&self) -> bool {
+        let pulled = || self.names.iter().map(|name| Parts::of(name)).filter(|parts| parts.digest.is_some());
+        self.fetched && self.tags().all(|tag| pulled().any(|parts| parts.repository == Parts::of(tag).repository))
+    }
+}
+
+/// The rules, for one state of the store and the reports of the nodes that responded.
+#[derive(Debug)]
+pub struct Collector<'a> {
+    named: Named<'a>,
+    /// By the IDs of cluster images.
+    holders: BTreeMap<&'a str, BTreeSet<NodeId>>,
+    copies: BTreeMap<&'a str, BTreeMap<NodeId, &'a Stored>>,
+    reports: &'a BTreeMap<NodeId, Vec<Stored>>,
+}
+
+impl<'a> Collector<'a> {
+    /// `view` must have been read from a leader, and after the reports were made.
+    pub fn new(view: &'a View, reports: &'a BTreeMap<NodeId, Vec<Stored>>) -> Self {
+        let mut holders: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
+        for image in view.images().flat_map(|image| image.contents()) {
+            holders.entry(&image.id).or_default().extend(&image.holders);
+        }
+        let mut copies: BTreeMap<&str, BTreeMap<NodeId, &Stored>> = BTreeMap::new();
+        for (node, images) in reports.iter().filter(|(node, _)| view.node(**node).is_some()) {
+            for image in images {
+                copies.entry(&image.id).or_default().insert(*node, image);
+            }
+        }
+        Self { named: Named::in_view(view), holders, copies, reports }
+    }
+
+    /// What `node` may remove of the images that were idle for `min_age`, least recently used first.
+    pub fn removable(&self, node: NodeId, min_age: Duration) -> Vec<&'a Stored> {
+        let is_unused = |image: &Stored| {
+            !image.held
+                && !image.has_containers
+                && image.idle >= min_age
+                && !self.named.has_image(&image.id, &image.names)
+        };
+        let images = self.reports.get(&node).into_iter().flatten();
+        let mut images: Vec<_> = images.filter(|image| is_unused(image) && self.is_spare(node, image)).collect();
+        images.sort_by_key(|image| image.last_used);
+        images
+    }
+
+    fn is_spare(&self, node: NodeId, image: &Stored) -> bool {
+        let copies = self.copies.get(image.id.as_str()).into_iter().flatten();
+        if let Some(holders) = self.holders.get(image.id.as_str()) {
+            let confirmed = copies.clone().filter(|(other, copy)| copy.held && holders.contains(other));
+            if holders.contains(&node) || confirmed.take(COPIES).count() < COPIES {
+                return false;
+            }
+        }
+        // A replaceable copy may go at any time, and one under other names would not keep this one's.
+        let stays = |copy: &Stored| !copy.is_replaceable() && image.tags().all(|tag| copy.names.contains(tag));
+        let lower = copies.take_while(|(other, _)| **other < node).filter(|(_, copy)| stays(copy));
+        image.is_replaceable() || lower.take(COPIES).count() == COPIES
+    }
+}

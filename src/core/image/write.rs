@@ -1,0 +1,179 @@
+//! Transactions on cluster images. An upload first adds a version, and moves the name only when it has its copies.
+
+use super::{Named, Parts, users};
+use crate::model::{Image, ImageVersion, Meta, PlatformImage};
+use crate::spec::{self, Refusal};
+use crate::store::{Change, Conflict, Object, ObjectRef, Precondition, Txn, View};
+use crate::{ImageNameId, NodeId, WallTime, feature};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Earlier versions of a name that are kept although nothing uses them.
+const UNUSED_VERSIONS_MAX: usize = 10;
+/// Time for which an upload waits to be published or deployed.
+const STAGED_TIME_MAX: Duration = Duration::from_secs(3600);
+/// Estimated bytes of one record, which is written as a whole.
+const RECORD_BYTES_MAX: usize = 1 << 20;
+/// Estimated bytes of all records, which are in every snapshot.
+const RECORDS_BYTES_MAX: usize = 8 << 20;
+
+/// Content that has arrived on a node.
+#[derive(Clone, Debug)]
+pub struct Upload {
+    /// From [`super::parse_name`].
+    pub name: String,
+    pub stack: Option<String>,
+    /// See [`ImageVersion::restricted`].
+    pub restricted: bool,
+    pub platforms: Vec<PlatformImage>,
+}
+
+fn find<'a>(view: &'a View, name: &str) -> Result<&'a Arc<Image>, Refusal> {
+    view.image(ImageNameId::of(name)).ok_or_else(|| Refusal::NotFound(format!("No such cluster image: {name}")))
+}
+
+/// Writes `new` over `old`; a record without versions is deleted.
+fn replace(old: &Image, new: Image, now: WallTime) -> Txn {
+    let object = ObjectRef::Image(old.id);
+    let change = match new {
+        new if new == *old => return Txn::default(),
+        new if new.versions.is_empty() => Change::Delete(object),
+        new => Change::Replace(Object::Image(Arc::new(new))),
+    };
+    let preconditions = vec![Precondition::Version(object, old.meta.version)];
+    Txn { term: None, wall: now, preconditions, changes: vec![change] }
+}
+
+/// Adds an upload as a version of its name, which does not move yet.
+pub fn stage(view: &View, upload: Upload, now: WallTime) -> Result<Txn, Refusal> {
+    feature::require(view, "a cluster image")?;
+    let Upload { name, stack, mut restricted, mut platforms } = upload;
+    stack.as_deref().map(spec::stack_name).transpose()?;
+    platforms.sort_by(|a, b| (&a.platform, &a.variant).cmp(&(&b.platform, &b.variant)));
+    if let Some(pair) = platforms.windows(2).find(|pair| pair[0].platform_name() == pair[1].platform_name()) {
+        return Err(Refusal::Invalid(format!("{name} has two images for {}", pair[0].platform_name())));
+    }
+    let digest = ImageVersion::digest_of(platforms.iter().map(|image| image.id.as_str()).collect());
+    let old = view.image(ImageNameId::of(&name));
+    let same = old.and_then(|old| old.version(&digest));
+    if let Some(same) = same {
+        restricted &= same.restricted;
+        for (image, known) in platforms.iter_mut().zip(&same.platforms) {
+            let added = std::mem::replace(&mut image.holders, known.holders.clone());
+            image.holders.extend(added.into_iter().filter(|node| !known.holders.contains(node)));
+        }
+    }
+    let published = same.is_some_and(|same| same.published);
+    let version = ImageVersion { digest, uploaded: now, published, restricted, platforms };
+    let Some(old) = old else {
+        let (id, stacks) = (ImageNameId::of(&name), stack.into_iter().collect());
+        let image = Image { id, meta: Meta::default(), name, stacks, current: String::new(), versions: vec![version] };
+        return Ok(Txn { wall: now, changes: vec![Change::Create(Object::Image(Arc::new(image)))], ..Txn::default() });
+    };
+    let mut new = (**old).clone();
+    new.stacks.extend(stack.filter(|stack| !old.stacks.is_empty() && !old.stacks.contains(stack)));
+    let (named, mut unused) = (Named::in_view(view), 0);
+    new.versions.retain(|earlier| {
+        if earlier.digest == version.digest {
+            return false;
+        }
+        let is_used = earlier.digest == old.current || named.has_version(old, earlier);
+        unused += usize::from(!is_used);
+        is_used || unused <= UNUSED_VERSIONS_MAX
+    });
+    new.versions.insert(0, version);
+    Ok(replace(old, new, now))
+}
+
+/// Points the name at one of its versions.
+pub fn publish(view: &View, name: &str, digest: &str, now: WallTime) -> Result<Txn, Refusal> {
+    let old = find(view, name)?;
+    let mut new = Image { current: digest.to_owned(), ..(**old).clone() };
+    let version = new.versions.iter_mut().find(|version| version.digest == digest);
+    let missing = || Refusal::NotFound(format!("cluster image {name} has no version {digest}: upload it again"));
+    version.ok_or_else(missing)?.published = true;
+    Ok(replace(old, new, now))
+}
+
+/// Changes the holders of the image `id` in all versions of a name.
+pub fn set_holders(view: &View, name: &str, id: &str, change: &dyn Fn(&mut Vec<NodeId>), now: WallTime) -> Txn {
+    let Ok(old) = find(view, name) else { return Txn::default() };
+    let mut new = (**old).clone();
+    let contents = new.versions.iter_mut().flat_map(|version| &mut version.platforms);
+    contents.filter(|image| image.id == id).for_each(|image| change(&mut image.holders));
+    replace(old, new, now)
+}
+
+/// Removes a name, or one version if `reference` has a digest. Content that a kept revision or a task names stays, without
+/// the name. So does that of a present service, which takes `force`.
+pub fn remove(view: &View, reference: &str, force: bool, now: WallTime) -> Result<Txn, Refusal> {
+    let parts = Parts::of(reference);
+    let old = match parts.digest {
+        None => find(view, &parts.name())?,
+        Some(_) => super::resolve(view, reference).map_or_else(|| find(view, reference), |(image, _)| Ok(image))?,
+    };
+    let is_meant = |version: &ImageVersion| parts.digest.is_none_or(|digest| digest == version.digest);
+    let meant: Vec<String> = old.versions.iter().filter(|one| is_meant(one)).map(|one| old.reference(one)).collect();
+    if let Some((_, service)) = users(view).find(|(pinned, _)| !force && meant.contains(pinned)) {
+        return Err(Refusal::Exists(format!(
+            "cluster image {} is in use by service {}: remove the service first, or use --force to remove only the name",
+            old.name, service.spec.name
+        )));
+    }
+    let named = Named::in_view(view);
+    let mut new = (**old).clone();
+    new.versions.retain(|version| !is_meant(version) || named.has_version(old, version));
+    if old.version(&old.current).is_some_and(is_meant) {
+        new.current.clear();
+    }
+    if new == **old {
+        return Err(Refusal::Exists(format!(
+            "cluster image {reference} is kept for a task, a service or a rollback, and cannot be removed before them"
+        )));
+    }
+    Ok(replace(old, new, now))
+}
+
+/// Drops the versions that have no name and that nothing uses, one transaction for each record. Recent uploads that wait
+/// to be published stay. Without `earlier`, so do the versions that a name stood for before it moved.
+pub fn drop_unused(view: &View, earlier: bool, now: WallTime) -> Vec<Txn> {
+    let may_go = |image: &Image, version: &ImageVersion| match version.published {
+        true => version.digest != image.current && (earlier || image.current.is_empty()),
+        false => now.since(version.uploaded) > STAGED_TIME_MAX,
+    };
+    let mut named = None;
+    let mut txns = Vec::new();
+    for old in view.images().filter(|image| image.versions.iter().any(|version| may_go(image, version))) {
+        let named = named.get_or_insert_with(|| Named::in_view(view));
+        let mut new = (**old).clone();
+        new.versions.retain(|version| !may_go(old, version) || named.has_version(old, version));
+        txns.extend(Some(replace(old, new, now)).filter(|txn| !txn.changes.is_empty()));
+    }
+    txns
+}
+
+fn record_bytes(image: &Image) -> usize {
+    image.name.len() + image.contents().map(|content| 300 + 75 * content.layers.len()).sum::<usize>()
+}
+
+/// What the store checks when it applies the write, since a service may have been pinned after the writer looked.
+pub(crate) fn check_write(view: &View, id: ImageNameId, new: Option<&Image>) -> Result<(), Conflict> {
+    let old = view.image(id);
+    if let Some(old) = old {
+        let is_dropped = |version: &&ImageVersion| new.is_none_or(|new| new.version(&version.digest).is_none());
+        let mut named = None;
+        for version in old.versions.iter().filter(is_dropped) {
+            if named.get_or_insert_with(|| Named::in_view(view)).has_version(old, version) {
+                let (name, user) = (old.reference(version), "a service or one of its revisions".to_owned());
+                return Err(Conflict::InUse { kind: "cluster image", name, user });
+            }
+        }
+    }
+    let (before, after) = (old.map_or(0, |old| record_bytes(old)), new.map_or(0, record_bytes));
+    let others = || view.images().map(|image| record_bytes(image)).sum::<usize>() - before;
+    if after > before && (after > RECORD_BYTES_MAX || others() + after > RECORDS_BYTES_MAX) {
+        let message = "there are too many cluster images: remove some, or run \"swarm image prune --cluster\"";
+        return Err(Conflict::Refused(Refusal::NotNow(message.to_owned())));
+    }
+    Ok(())
+}
