@@ -217,7 +217,7 @@ for part in "$@"; do
         bench) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
             take_peer ;;
-        bench-proxy) packages cc=gcc nft=nftables ip=iproute2 python3=python3 wrk=wrk openssl=openssl curl=curl
+        bench-proxy) packages cc=gcc nft=nftables ip=iproute2 python3=python3 wrk=wrk openssl=openssl curl=curl pgrep=procps
             take_out nginx nginx
             for package in traefik=3 caddy=2; do
                 take_conda "${package%=*}" $package || die "cannot get ${package%=*} without micromamba; put it into PATH"
