@@ -52,7 +52,8 @@ fn every_host_serves_one_certificate_although_the_leader_dies_during_the_order()
     swarm(&format!("secret create tls {}", first.display()));
     swarm(
         "service create --detach --no-resolve-image --name web --mode global --route shop.example:8080 \
-         --route host=db.internal,port=8080,tls=internal --route host=own.example,port=8080,certificate=tls,key=tls app:1",
+         --route host=db.internal,port=8080,tls=internal \
+         --route host=own.example,port=8080,certificate=tls,key=tls app:1",
     );
     wait_problem(&cluster, others[0], "shop.example", "--acme-ca");
     wait_served(&cluster, &pebble, &first_root, "own.example", &all);

@@ -81,7 +81,7 @@ pub fn problems(view: &View, now: WallTime) -> Vec<(String, String)> {
         };
         let left = issued.certified.not_after.since(now);
         let life = issued.certified.not_after.since(issued.certified.not_before);
-        let when = crate::health::expires_in(left);
+        let when = expires_in(left);
         let message = match (error, source) {
             (Some(error), _) => format!("its certificate {when} and could not be replaced: {error}"),
             (None, Source::Secrets { certificate, .. }) if left <= NOTICE_MAX.min(life / 4) => {
@@ -96,4 +96,12 @@ pub fn problems(view: &View, now: WallTime) -> Vec<(String, String)> {
         Some((host.to_owned(), message))
     };
     wanted(view).into_iter().filter_map(problem).collect()
+}
+
+pub(crate) fn expires_in(left: Duration) -> String {
+    match left.as_secs() / 3600 {
+        _ if left.is_zero() => "has expired".to_owned(),
+        hours @ ..48 => format!("expires in less than {} h", hours + 1),
+        hours => format!("expires in {} days", hours / 24),
+    }
 }

@@ -97,7 +97,7 @@ pub struct CertifiedKey {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IssuedCertificate {
     pub certified: CertifiedKey,
-    /// See [`crate::certificate::Source::origin`].
+    /// See `certificate::Source::origin`.
     pub origin: String,
     pub obtained: WallTime,
     /// `None` for one from secrets.

@@ -217,8 +217,8 @@ impl<'a> Client<'a> {
         let host = self.host;
         let message = match problem {
             Some(problem) => format!(
-                "the CA could not validate {host}: {}; point its DNS records at the nodes and open their port 80 to the \
-                 CA{remark}, then run \"swarm route renew {host}\"",
+                "the CA could not validate {host}: {}; point its DNS records at the nodes and open their port 80 to \
+                 the CA{remark}, then run \"swarm route renew {host}\"",
                 detail(&problem)
             ),
             None => format!("the order has expired; run \"swarm route renew {host}\" to place a new one now"),
