@@ -117,7 +117,7 @@ impl Builder {
         }
         if let Some(found) = last_resort {
             eprintln!(
-                "warning: this machine has no other builder, so buildx runs BuildKit in a privileged container on the daemon's host"
+                "warning: no Docker daemon was found, so buildx runs BuildKit in a privileged container on the swarm host"
             );
             return Ok(found);
         }
@@ -181,6 +181,10 @@ impl Builder {
             Tool::Podman => self.command(&["save", "--quiet", "--format=docker-archive", "--output", archive, &id]),
             Tool::Buildah => self.command(&["push", "--quiet", &id, &format!("docker-archive:{archive}")]),
         };
+        if self.tool == Tool::Buildah {
+            // It needs no credentials here, but fails if these name a file that does not exist.
+            export.env_remove("DOCKER_CONFIG").env_remove("REGISTRY_AUTH_FILE");
+        }
         self.run(export.stdin(Stdio::null()), request).await.map_err(|why| format!("cannot export the image: {why}"))
     }
 

@@ -1,8 +1,8 @@
 //! Builds a set of images and uploads them. No name in the cluster moves until the caller publishes them.
 
 use super::arguments::Arguments;
-use super::builder::{Builder, Request};
-use super::{BuildOptions, STDIN, platforms, process};
+use super::builder::{Builder, Request, Tool};
+use super::{BuildOptions, STDIN, platforms, process, reproducible};
 use crate::client::Client;
 use crate::commands::image::cluster::{self, Uploaded};
 use crate::error::{CliError, Result};
@@ -72,10 +72,14 @@ pub async fn build_and_upload(client: &Client, jobs: &[Job], settings: &Settings
         archives.push(own);
     }
 
+    let edit_config: fn(&mut Vec<u8>) = match builder.tool {
+        Tool::Buildx => |_| (),
+        Tool::Podman | Tool::Buildah => reproducible::strip_build_names,
+    };
     let mut uploads = Vec::new();
     for (job, archives) in jobs.iter().zip(&archives) {
         for name in &job.names {
-            let image = cluster::upload(client, archives, name, settings.stack).await?;
+            let image = cluster::upload(client, archives, name, settings.stack, edit_config).await?;
             if !settings.quiet {
                 eprintln!("{}: {}", image.name, image.summary());
             }

@@ -7,6 +7,7 @@ mod builder;
 pub(super) mod images;
 pub(super) mod platforms;
 pub(super) mod process;
+mod reproducible;
 
 use super::stack::build as stack;
 use super::stack::files::FileArgs;
