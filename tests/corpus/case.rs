@@ -224,6 +224,8 @@ fn missing(written: &Value, printed: &Value, at: &str, out: &mut Vec<String>) {
             Some(inner) => missing(value, inner, &path, out),
             None if empty || moved(key) || key.starts_with("x-") && at.is_empty() => {}
             None if is_carried_out(at, key, value) => {}
+            // A warning may name each of its keys instead.
+            None if value.is_object() => missing(value, &Value::Object(serde_json::Map::new()), &path, out),
             None => out.push(path),
         }
     }
