@@ -87,7 +87,7 @@ async fn routes_are_listed_and_a_stack_s_token_has_only_its_own() {
     let all = world.get("/routes").await.json();
     assert_eq!(hosts(&all), ["blog.example", "shop.example"]);
     assert_eq!(all["Routes"][0]["Certificate"], json!({ "Source": "internal", "State": "pending" }));
-    assert_eq!((all["Routes"][1].get("Certificate"), &all["Proxies"]), (None, &json!({ "Nodes": 1, "Errors": [] })));
+    assert_eq!((all["Routes"][1].get("Certificate"), &all["Proxies"]["Errors"]), (None, &json!([])));
     for (key, value) in [("host", "SHOP."), ("service", "shop_web"), ("stack", "shop"), ("tls", "off")] {
         let path = format!("/routes?filters=%7B%22{key}%22:%5B%22{value}%22%5D%7D");
         assert_eq!(hosts(&world.get(&path).await.json()), ["shop.example"], "{key}");

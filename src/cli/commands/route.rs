@@ -12,10 +12,14 @@ use crate::output::table::Table;
 use crate::units::{human_duration, parse_time};
 use clap::Subcommand;
 use serde_json::{Value, json};
+use std::time::{Duration, Instant};
 use time::OffsetDateTime;
 
 /// Nodes that are named in one message.
 const NAMED_MAX: usize = 5;
+/// Bounds the wait for the nodes' first reports, whatever the managers' clocks say.
+const STARTING_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 const ROUTES: Table = Table {
     headers: &[
@@ -124,8 +128,15 @@ fn warn(proxy_errors: &[Value]) {
 
 /// After a deployment with routes: warns of nodes that cannot serve them, and fails if none can.
 pub async fn check_proxies(client: &Client) -> Result<()> {
-    // The deployment has succeeded, so a failure to ask is not reported as its own.
-    let Ok(response) = client.get("/routes").await else { return Ok(()) };
+    let deadline = Instant::now() + STARTING_TIMEOUT;
+    let response = loop {
+        // The deployment has succeeded, so a failure to ask is not reported as its own.
+        let Ok(response) = client.get("/routes").await else { return Ok(()) };
+        if !flag(&response, "/Proxies/Starting") || Instant::now() >= deadline {
+            break response;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    };
     match list(&response, "/Proxies/Errors") {
         errors @ [first, ..] if i64::try_from(errors.len()) == Ok(int(&response, "/Proxies/Nodes")) => {
             Err(CliError::hinted(
