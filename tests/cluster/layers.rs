@@ -119,7 +119,7 @@ fn five_nodes_download_each_layer_once_and_images_travel_without_a_registry() {
     test.cluster.swarm(1, &["service", "rm", "pinned", "tagged"]);
     a_damaged_source_is_named_and_the_next_one_is_used(&test);
     a_tag_that_nodes_disagree_on_is_refused(&test);
-    a_stack_token_gets_only_public_images(&test);
+    a_stack_token_gets_no_private_image_by_id(&test);
 }
 
 fn each_layer_is_downloaded_once(test: &Test) {
@@ -189,7 +189,7 @@ fn a_tag_that_nodes_disagree_on_is_refused(test: &Test) {
     cluster.swarm(1, &["service", "rm", "first", "second", "by-id", "ambiguous"]);
 }
 
-fn a_stack_token_gets_only_public_images(test: &Test) {
+fn a_stack_token_gets_no_private_image_by_id(test: &Test) {
     let (cluster, name) = (&test.cluster, "127.0.0.1:1/private:1");
     test.commit(2, "private", name);
     let id = cluster.swarm(2, &["image", "inspect", "--format", "{{.Id}}", name]);
@@ -217,10 +217,13 @@ fn a_stack_token_gets_only_public_images(test: &Test) {
         assert_success("service create with a stack token", &command.output().expect("the binary runs"));
     };
     // Host 2 has it in its cache, and host 3 would fetch it from there.
-    for (service, host, image) in [("a", 2, name), ("b", 3, name), ("c", 2, id.trim()), ("d", 3, id.trim())] {
+    for (service, host, image) in [("a", 2, id.trim()), ("b", 3, id.trim())] {
         create(service, host, image);
         test.wait_for_error(service, &["a stack token can use only"]);
     }
-    create("public", 3, &format!("{}:two", test.name));
-    cluster.wait_running(1, "public", 1, SOON);
+    for (service, host, image) in [("public", 3, &*format!("{}:two", test.name)), ("here", 2, name), ("there", 3, name)]
+    {
+        create(service, host, image);
+        cluster.wait_running(1, service, 1, SOON);
+    }
 }

@@ -35,6 +35,13 @@ pub struct NodeImage {
     pub stacks: Vec<String>,
 }
 
+impl NodeImage {
+    /// Whether an administrator gave this tag to an image that came from no registry. Every stack may use it by that tag.
+    fn was_loaded_as(&self, tag: &String) -> bool {
+        self.names.contains(tag) && !self.copied_tags.contains(tag) && !self.names.iter().any(|name| name.contains('@'))
+    }
+}
+
 /// The image that a task needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Need {

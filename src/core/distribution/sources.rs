@@ -97,6 +97,7 @@ impl<'a> Search<'a> {
 
     fn may_use(&self, image: &NodeImage) -> bool {
         self.query.need.may_use(image.public, &image.stacks)
+            || matches!(&self.key, Key::Tag(tag) if image.was_loaded_as(tag))
     }
 
     /// Whether the holder's own report ties its image to what the task names.
@@ -124,22 +125,32 @@ impl<'a> Search<'a> {
             ));
         }
         if let Key::Tag(tag) = &self.key {
-            let id = self.meaning(tag, &copies)?;
+            let own = inventory.copies(tag).find(|(node, image)| *node == self.node && self.may_use(image));
+            let id = self.meaning(tag, &copies, own.map(|(_, image)| image))?;
             copies.retain(|(_, image)| Some(image.id.as_str()) == id);
         }
         let fresh = copies.into_iter().filter(|(node, _)| self.is_fresh(*node));
         Ok(fresh.map(|(node, image)| Candidate { node, image: &image.id, public: image.public, layers: 0 }).collect())
     }
 
-    /// The image ID that a tag stands for. Nodes that copied the tag count only if no other has it. If nodes disagree,
-    /// the image that the service already runs is taken; failing that, none is.
-    fn meaning(&self, tag: &String, copies: &[(NodeId, &'a NodeImage)]) -> Result<Option<&'a str>, String> {
+    /// The image ID that a tag stands for. Nodes that copied the tag count only if no other has it, and never against the
+    /// node's `own` image, which may be newer. If nodes disagree, the image that the service already runs is taken;
+    /// failing that, none is.
+    fn meaning(
+        &self,
+        tag: &String,
+        copies: &[(NodeId, &'a NodeImage)],
+        own: Option<&'a NodeImage>,
+    ) -> Result<Option<&'a str>, String> {
         let ids = |counts: &dyn Fn(NodeId, &NodeImage) -> bool| -> BTreeMap<&'a str, NodeId> {
             let counted = copies.iter().filter(|(node, image)| counts(*node, image));
             counted.map(|(node, image)| (image.id.as_str(), *node)).collect()
         };
         let mut claimed = ids(&|_, image| !image.copied_tags.contains(tag));
         if claimed.is_empty() {
+            if let Some(own) = own {
+                return Ok(Some(&own.id));
+            }
             claimed = ids(&|_, _| true);
         }
         if claimed.len() <= 1 {

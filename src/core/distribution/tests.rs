@@ -184,6 +184,14 @@ fn a_new_leader_waits_briefly_for_reports() {
 }
 
 #[test]
+fn a_new_leader_waits_briefly_for_a_task_that_it_does_not_know() {
+    let mut world = World::new(1, PINNED, false);
+    let query = Query { need: Need { image: "next:1".to_owned(), ..world.need.clone() }, ..world.query(&[]) };
+    assert_eq!(world.send(Mono(1), 1, &query), "waiting for the new leader");
+    assert_eq!(world.send(Mono(0) + WARM_UP, 1, &query), "no task of this node needs the image");
+}
+
+#[test]
 fn a_node_gets_only_what_its_tasks_need_and_only_from_the_named_source() {
     let mut world = World::new(3, PINNED, true);
     let public = |name| NodeImage { public: true, ..image("i", name, &["a"]) };
@@ -210,13 +218,26 @@ fn a_restricted_task_gets_no_private_image_by_name_digest_id_or_layer() {
     for name in ["web:1", PINNED, id.as_str()] {
         for (restricted, stack, served) in [(true, "blog", false), (true, "shop", true), (false, "blog", true)] {
             let mut world = World::new(2, name, restricted);
-            world.tracker.report(NodeId(1), vec![NodeImage { stacks: strings(&[stack]), ..image(&id, name, &["a"]) }]);
+            let (stacks, names) = (strings(&[stack]), strings(&[name, PINNED]));
+            world.tracker.report(NodeId(1), vec![NodeImage { stacks, names, ..image(&id, name, &["a"]) }]);
             assert_eq!(
                 [world.ask(2, &[]), world.ask(2, &["a"])].map(|it| it.starts_with("n1 ")),
                 [served; 2],
                 "{name}"
             );
         }
+    }
+}
+
+#[test]
+fn a_restricted_task_gets_a_loaded_image_by_its_tag_only() {
+    let id = format!("sha256:{}", "a".repeat(64));
+    for (name, copied, served) in [("web:1", &[][..], true), ("web:1", &["web:1"], false), (&id, &[], false)] {
+        let mut world = World::new(2, name, true);
+        world
+            .tracker
+            .report(NodeId(1), vec![NodeImage { copied_tags: strings(copied), ..image(&id, "web:1", &["a"]) }]);
+        assert_eq!([world.ask(2, &[]), world.ask(2, &["a"])].map(|it| it.starts_with("n1 ")), [served; 2], "{name}");
     }
 }
 
@@ -245,6 +266,17 @@ fn a_tag_means_the_image_that_nodes_agree_on_or_that_the_service_runs() {
     assert_eq!(world.ask(4, &[]), "n3 other []");
     let resolved = Query { digest: Some("sha256:d".to_owned()), ..world.query(&[]) };
     assert_eq!(world.send(NOW, 4, &resolved), "registry");
+}
+
+#[test]
+fn a_copied_tag_is_replaced_only_by_an_original() {
+    let mut world = World::new(3, "web:1", false);
+    let copied = |id| vec![NodeImage { copied_tags: strings(&["web:1"]), ..image(id, "web:1", &[]) }];
+    world.tracker.report(NodeId(1), copied("new"));
+    world.tracker.report(NodeId(2), copied("old"));
+    assert_eq!(world.ask(1, &[]), "registry");
+    world.tracker.report(NodeId(3), vec![image("newest", "web:1", &[])]);
+    assert_eq!(world.ask(1, &[]), "n3 newest []");
 }
 
 #[test]

@@ -99,9 +99,14 @@ impl Tracker {
         if query.layers.len() > LAYERS_MAX {
             return Err(format!("an image cannot have more than {LAYERS_MAX} layers"));
         }
-        let search = Search::new(view, download.node, query)?;
+        let is_new = now.since(self.started) < WARM_UP;
+        let search = match Search::new(view, download.node, query) {
+            // A new leader may not have applied the log up to the task yet.
+            Err(_) if is_new => return Ok(Answer::Wait("waiting for the new leader".to_owned())),
+            search => search?,
+        };
         let mut ready = view.nodes().filter(|node| node.status.state == NodeState::Ready && node.id != download.node);
-        if now.since(self.started) < WARM_UP && ready.any(|node| !self.inventory.has_reported(node.id)) {
+        if is_new && ready.any(|node| !self.inventory.has_reported(node.id)) {
             return Ok(Answer::Wait("waiting for the nodes to report their images to the new leader".to_owned()));
         }
         if self.downloads.values().filter(|other| other.node == download.node).count() >= DOWNLOADS_MAX {

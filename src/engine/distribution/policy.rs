@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// It is added to every failure of a restricted task, so it does not reveal whether the cluster has the image.
 const RESTRICTED_HINT: &str = "; a stack token can use only images that a registry serves to it, cluster images of its \
-    stack, and images that an administrator has deployed in its stack";
+    stack, loaded images by their tag, and images that an administrator has deployed in its stack";
 
 impl Distribution {
     /// Makes the task's image available on this node.
@@ -54,7 +54,7 @@ impl Distribution {
 
     /// Gets the image of a task that will follow its volume to this node, unless it is here.
     pub async fn ensure(&self, need: Need, policy: PullPolicy, auth: Option<Sensitive<String>>) -> Result<(), String> {
-        if self.0.images.usable(&need.image, &need).is_some() {
+        if self.0.images.local_for(&need, policy).is_some() {
             return Ok(());
         }
         self.resolve(need, policy, auth.as_ref(), "", &mpsc::channel(1).0).await.map(drop)
@@ -71,7 +71,7 @@ impl Distribution {
     ) -> Result<Image, String> {
         let (name, images) = (&need.image.clone(), &self.0.images);
         images.touch(name);
-        let local = images.usable(name, &need);
+        let local = images.local_for(&need, policy);
         let reference = (!is_image_id(name)).then(|| Reference::parse(name)).transpose().map_err(|e| e.one_line())?;
         let tag = reference.clone().filter(|reference| reference.digest().is_none());
         match (&local, policy) {

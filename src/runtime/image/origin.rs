@@ -8,7 +8,8 @@ use super::reference::Reference;
 use super::store::{Image, ImageStore};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashSet};
-use swarm_core::distribution::{Need, NodeImage};
+use swarm_core::distribution::{Need, NodeImage, is_image_id};
+use swarm_core::model::PullPolicy;
 use tokio::sync::watch;
 
 /// Indexes and manifests kept for one image, the newest.
@@ -83,16 +84,26 @@ impl Catalog {
         self.origins.images.get(id).is_some_and(|origin| need.is_open(origin.public, &origin.stacks))
     }
 
+    /// Whether an administrator gave this tag to an image that came from no registry. Every stack may use it by that tag.
+    fn was_loaded_as(&self, tag: &Reference) -> bool {
+        !self.origins.copied_tags.contains_key(tag)
+            && self.tags.get(tag).is_some_and(|id| self.digests_of(id).is_empty())
+    }
+
     /// The layers of the images that are public or the stack's own.
     pub(super) fn open_layers(&self, need: &Need) -> HashSet<Digest> {
         let open = self.images.values().filter(|record| self.is_open(&record.id, need));
         open.flat_map(|record| record.chain_ids.iter().cloned()).collect()
     }
 
-    /// A restricted task sets the node's tag only to what anybody would pull, and never over a loaded image.
+    /// A restricted task sets the node's tag only to what anybody would pull or copy, and never over a loaded image.
     pub(super) fn put_tag(&mut self, NewTag { tag, need, source }: NewTag, id: &Digest) {
         let was_pulled = |old: &Digest| self.digests_of(old).iter().any(|pinned| pinned.name() == tag.name());
-        let is_harmless = source == TagSource::AnonymousRegistry && self.tags.get(&tag).is_none_or(was_pulled);
+        let is_harmless = match source {
+            TagSource::AnonymousRegistry => self.tags.get(&tag).is_none_or(was_pulled),
+            TagSource::AuthenticatedRegistry => false,
+            TagSource::Cluster => !self.tags.contains_key(&tag) || self.origins.copied_tags.contains_key(&tag),
+        };
         let of_stack = self.origins.stack_tags.entry(need.stack).or_default();
         if need.restricted && !is_harmless {
             of_stack.insert(tag, id.clone());
@@ -115,9 +126,23 @@ impl ImageStore {
         let of_stack = catalog.origins.stack_tags.get(&need.stack).filter(|_| need.restricted);
         let of_stack = of_stack.and_then(|tags| tags.get(reference.as_ref()?));
         let id = of_stack.or_else(|| Some(&catalog.find(name).ok()?.id))?;
-        let is_copied =
-            of_stack.is_none() && reference.is_some_and(|tag| catalog.origins.copied_tags.contains_key(&tag));
-        (!need.restricted || catalog.is_open(id, need)).then_some(Usable { image: state.image(id).ok()?, is_copied })
+        let shared_tag = reference.filter(|_| of_stack.is_none());
+        let is_copied = shared_tag.as_ref().is_some_and(|tag| catalog.origins.copied_tags.contains_key(tag));
+        let is_loaded = || shared_tag.is_some_and(|tag| catalog.was_loaded_as(&tag));
+        (!need.restricted || catalog.is_open(id, need) || is_loaded())
+            .then_some(Usable { image: state.image(id).ok()?, is_copied })
+    }
+
+    /// [`ImageStore::usable`] for the task's own image. A name such as `db` is taken for the start of an image ID only if
+    /// the task pulls nothing.
+    pub fn local_for(&self, need: &Need, policy: PullPolicy) -> Option<Usable> {
+        let is_name = |name: Reference| {
+            let catalog = &self.inner.state().catalog;
+            let of_stack = catalog.origins.stack_tags.get(&need.stack).filter(|_| need.restricted);
+            catalog.id_of(&name).is_some() || of_stack.is_some_and(|tags| tags.contains_key(&name))
+        };
+        let is_exact = is_image_id(&need.image) || Reference::parse(&need.image).is_ok_and(is_name);
+        self.usable(&need.image, need).filter(|_| is_exact || policy == PullPolicy::Never)
     }
 
     /// Points a tag at an image that is here. Blocks.

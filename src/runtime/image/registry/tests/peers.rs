@@ -5,6 +5,7 @@ use super::*;
 use crate::image::testing::{gzip, store};
 use crate::image::{Digest, Expected, Image, Incoming, Naming, NewTag, Piece, Platform, RegistryAuth, TagSource};
 use swarm_core::distribution::{Grant, Need};
+use swarm_core::model::PullPolicy;
 
 fn sent(source: &ImageStore, id: &Digest, layers: &[Digest]) -> Vec<Piece> {
     let (grant, mut pieces) =
@@ -139,9 +140,28 @@ fn a_restricted_task_moves_no_tag_for_others_and_a_copied_tag_is_marked() {
     set("x:1", restricted("shop"), TagSource::AnonymousRegistry);
     set("x:2", restricted("shop"), TagSource::AuthenticatedRegistry);
     assert_eq!([found("x:1", Need::default()), found("x:2", Need::default())], [Some((loaded.id(), false)), None]);
-    assert_eq!([found("x:1", restricted("shop")), found("x:1", restricted("blog"))], [Some((own.id(), false)), None]);
+    assert_eq!(
+        [found("x:1", restricted("shop")), found("x:1", restricted("blog"))],
+        [own.id(), loaded.id()].map(|id| Some((id, false)))
+    );
+    assert!(store.usable(&loaded.id().to_string(), &restricted("blog")).is_none());
+    let collected = store.gc_report().into_iter().find(|stored| stored.id == own.id().as_str());
+    assert_eq!(collected.expect("it is reported").names, ["x:1", "x:2"], "a service that names them keeps the image");
+    assert!(store.local_for(&Need { image: "x:2".to_owned(), ..restricted("shop") }, PullPolicy::Missing).is_some());
     set("x:3", Need::default(), TagSource::Cluster);
     assert_eq!(found("x:3", Need::default()), Some((own.id(), true)));
     store.tag("x:3", &reference("x:3")).expect("tags");
     assert_eq!(found("x:3", Need::default()), Some((own.id(), false)));
+}
+
+#[test]
+fn a_name_of_hex_digits_is_not_the_start_of_an_id_for_a_task_that_pulls() {
+    let (image, (_dir, store)) = (image(), store());
+    store.load(&image.docker_save(&["x:1"])[..]).expect("loads");
+    let (id, name) = (image.id().to_string(), image.id().hex()[..2].to_owned());
+    let finds =
+        |name: &str, policy| store.local_for(&Need { image: name.to_owned(), ..Need::default() }, policy).is_some();
+    assert!(!finds(&name, PullPolicy::Missing) && finds(&name, PullPolicy::Never) && finds(&id, PullPolicy::Missing));
+    store.tag("x:1", &reference(&name)).expect("tags");
+    assert!(finds(&name, PullPolicy::Missing));
 }
