@@ -171,7 +171,7 @@ fn every_crate_of_src_is_in_the_import_table() {
 }
 
 /// The lowest modules of core, in order. Each may use those before it, and every other module may use them all.
-const CORE_BASE: [&str; 4] = ["sensitive", "time", "ids", "model"];
+const CORE_BASE: [&str; 5] = ["sensitive", "time", "ids", "platform", "model"];
 
 /// Every other module of core, and what it may use beside [`CORE_BASE`].
 const CORE_IMPORTS: &[(&str, &[&str])] = &[
@@ -182,7 +182,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("certificate", &["spec", "store"]),
     ("consensus", &[]),
     ("constraint", &[]),
-    ("control", &["allocator", "feature", "schedule", "scheduler", "spec", "store", "trust", "volume"]),
+    ("control", &["allocator", "feature", "image", "schedule", "scheduler", "spec", "store", "trust", "volume"]),
     ("dependency", &["store"]),
     ("dispatch", &["fabric", "lease", "store"]),
     ("distribution", &["access", "feature", "image", "store"]),
@@ -191,11 +191,11 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("fabric", &["spec", "store", "template"]),
     ("feature", &["spec", "store"]),
     ("health", &["certificate", "dispatch", "plan", "schedule", "store", "trust"]),
+    ("image", &["access", "feature", "spec", "store"]),
     ("leader", &["allocator", "consensus", "dependency", "feature", "plan", "scheduler", "store", "trust", "volume"]),
     ("lease", &[]),
     ("membership", &[]),
     ("plan", &["dependency", "dispatch", "feature", "lease", "schedule", "scheduler", "spec", "store", "volume"]),
-    ("platform", &[]),
     ("rehearsal", &["leader", "store"]),
     ("restore", &["feature", "plan", "schedule", "scheduler", "spec", "store", "trust", "volume"]),
     ("route", &["fabric", "store"]),

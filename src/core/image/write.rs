@@ -3,7 +3,7 @@
 use super::{Named, Parts, users};
 use crate::model::{Image, ImageVersion, Meta, PlatformImage};
 use crate::spec::{self, Refusal};
-use crate::store::{Change, Conflict, Object, ObjectRef, Precondition, Txn, View};
+use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View};
 use crate::{ImageNameId, NodeId, WallTime, feature};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,11 +12,6 @@ use std::time::Duration;
 const UNUSED_VERSIONS_MAX: usize = 10;
 /// Time for which an upload waits to be published or deployed.
 const STAGED_TIME_MAX: Duration = Duration::from_secs(3600);
-/// Estimated bytes of one record, which is written as a whole.
-const RECORD_BYTES_MAX: usize = 1 << 20;
-/// Estimated bytes of all records, which are in every snapshot.
-const RECORDS_BYTES_MAX: usize = 8 << 20;
-
 /// Content that has arrived on a node.
 #[derive(Clone, Debug)]
 pub struct Upload {
@@ -150,30 +145,4 @@ pub fn drop_unused(view: &View, earlier: bool, now: WallTime) -> Vec<Txn> {
         txns.extend(Some(replace(old, new, now)).filter(|txn| !txn.changes.is_empty()));
     }
     txns
-}
-
-fn record_bytes(image: &Image) -> usize {
-    image.name.len() + image.contents().map(|content| 300 + 75 * content.layers.len()).sum::<usize>()
-}
-
-/// What the store checks when it applies the write, since a service may have been pinned after the writer looked.
-pub(crate) fn check_write(view: &View, id: ImageNameId, new: Option<&Image>) -> Result<(), Conflict> {
-    let old = view.image(id);
-    if let Some(old) = old {
-        let is_dropped = |version: &&ImageVersion| new.is_none_or(|new| new.version(&version.digest).is_none());
-        let mut named = None;
-        for version in old.versions.iter().filter(is_dropped) {
-            if named.get_or_insert_with(|| Named::in_view(view)).has_version(old, version) {
-                let (name, user) = (old.reference(version), "a service or one of its revisions".to_owned());
-                return Err(Conflict::InUse { kind: "cluster image", name, user });
-            }
-        }
-    }
-    let (before, after) = (old.map_or(0, |old| record_bytes(old)), new.map_or(0, record_bytes));
-    let others = || view.images().map(|image| record_bytes(image)).sum::<usize>() - before;
-    if after > before && (after > RECORD_BYTES_MAX || others() + after > RECORDS_BYTES_MAX) {
-        let message = "there are too many cluster images: remove some, or run \"swarm image prune --cluster\"";
-        return Err(Conflict::Refused(Refusal::NotNow(message.to_owned())));
-    }
-    Ok(())
 }

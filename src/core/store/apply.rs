@@ -488,7 +488,7 @@ fn check_references(view: &View, object: &Object) -> Result<(), Conflict> {
             references(&service.spec.task).try_for_each(|reference| check(view, Precondition::Present(reference)))
         }
         Object::Service(service) => check_task_references(view, &service.spec.task),
-        Object::Image(image) => crate::image::check_write(view, image.id, Some(image)),
+        Object::Image(image) => super::images::check_write(view, image.id, Some(image)),
         Object::Attachment(attachment) => {
             let mut networks = attachment.networks.iter().map(|target| target.target);
             networks.try_for_each(|id| match view.network(id).filter(|network| !network.removing) {
@@ -527,7 +527,7 @@ fn check_task_references(view: &View, task: &TaskSpec) -> Result<(), Conflict> {
 
 fn check_unused(view: &View, object: &Object) -> Result<(), Conflict> {
     if let Object::Image(image) = object {
-        return crate::image::check_write(view, image.id, None);
+        return super::images::check_write(view, image.id, None);
     }
     if let Object::Network(network) = object
         && let Some(task) = view.tasks_on_network(network.id).next()

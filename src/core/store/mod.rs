@@ -9,6 +9,7 @@ mod apply;
 mod contents;
 mod delta;
 pub mod fits;
+pub(crate) mod images;
 mod index;
 mod routes;
 mod txn;
