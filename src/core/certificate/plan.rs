@@ -107,7 +107,7 @@ pub fn plan(view: &View, running: &BTreeMap<ObjectRef, Job>, now: WallTime) -> P
     let mut due = Vec::new();
     for (host, source) in wanted {
         let record = view.certificate(CertificateId::of(host)).map(|record| &**record);
-        let steps = [next(record, &source, &issuers), next_contact(&source, &issuers)];
+        let steps = [next(record, &source, &issuers, now), next_contact(&source, &issuers, now)];
         for (at, work) in steps.into_iter().flatten() {
             if plan.is_due(at, now) {
                 due.push(Job { host: host.to_owned(), source: source.clone(), work });
@@ -136,18 +136,25 @@ fn account<'a>(source: &Source, issuers: &'a Issuers) -> Option<&'a AcmeAccount>
 }
 
 /// A changed contact is sent by itself, so that a CA that rejects it still renews.
-fn next_contact(source: &Source, issuers: &Issuers) -> Option<(WallTime, Work)> {
+fn next_contact(source: &Source, issuers: &Issuers, now: WallTime) -> Option<(WallTime, Work)> {
     let (Source::Acme(settings), account) = (source, account(source, issuers)?) else { return None };
     (!account.url.is_empty() && account.email != settings.email).then(|| {
-        let at = source.failed(&issuers.failure).map_or(AT_ONCE, |failure| failure.retry_at);
+        let at = source.failed(&issuers.failure, now).map_or(AT_ONCE, |failure| failure.retry_at);
         (at, Work::Register(account.clone()))
     })
 }
 
 /// A host's next step and its time.
-fn next(record: Option<&RouteCertificate>, source: &Source, issuers: &Issuers) -> Option<(WallTime, Work)> {
+fn next(
+    record: Option<&RouteCertificate>,
+    source: &Source,
+    issuers: &Issuers,
+    now: WallTime,
+) -> Option<(WallTime, Work)> {
     let origin = source.origin();
     let current = record.and_then(|record| record.issued.as_ref()).filter(|issued| issued.origin == origin);
+    // Clients reject what a leader signed while its clock was ahead. An ACME CA has a clock of its own.
+    let current = current.filter(|issued| *source != Source::Internal || issued.certified.not_before <= now);
     let account = account(source, issuers);
     let order = record.and_then(|record| record.order.as_ref());
     let order = order.filter(|order| account.is_some_and(|account| account.url == order.account));
@@ -155,7 +162,7 @@ fn next(record: Option<&RouteCertificate>, source: &Source, issuers: &Issuers) -
         Some(issued) if order.is_none() && record.is_some_and(|record| !record.forced) => issued.renew_at?,
         Some(_) | None => AT_ONCE,
     };
-    let after = |failure| source.failed(failure).map_or(needed_at, |failure| failure.retry_at.max(needed_at));
+    let after = |failure| source.failed(failure, now).map_or(needed_at, |failure| failure.retry_at.max(needed_at));
     let (at, issuers_at) = (record.map_or(needed_at, |record| after(&record.failure)), after(&issuers.failure));
     Some(match (source, &issuers.ca, account) {
         (Source::Secrets { .. }, ..) => (at, Work::Load),

@@ -16,7 +16,7 @@ const OUTAGE_BACKOFF: (Duration, Duration) = (Duration::from_secs(5), MINUTE.sat
 /// Minutes of back-off after each rejection. Let's Encrypt allows five failed validations of a name in an hour.
 const REJECTION_BACKOFF: [u32; 6] = [2, 10, 30, 60, 180, 360];
 /// The longest `Retry-After` that is believed.
-const RETRY_AFTER_MAX: Duration = DAY.saturating_mul(7);
+pub(super) const RETRY_AFTER_MAX: Duration = DAY.saturating_mul(7);
 /// No certificate is renewed sooner, whatever its dates.
 const RENEW_AFTER_MIN: Duration = Duration::from_secs(10);
 /// Between requests for renewal information, if the CA names no interval.
@@ -146,7 +146,7 @@ fn advised(issued: &IssuedCertificate, (start, end): (WallTime, WallTime), id: C
 }
 
 fn back_off(last: &Option<IssueFailure>, source: &Source, fault: &Fault, now: WallTime) -> IssueFailure {
-    let (mut outages, mut rejections) = source.failed(last).map_or((0, 0), |last| (last.outages, last.rejections));
+    let (mut outages, mut rejections) = source.failed(last, now).map_or((0, 0), |last| (last.outages, last.rejections));
     let delay = match fault.kind {
         FaultKind::Outage | FaultKind::AccountGone => {
             outages = outages.saturating_add(1);
@@ -175,9 +175,8 @@ pub fn renew(view: &View, host: &str, force: bool, now: WallTime) -> Result<Txn,
     let old = view.certificate(CertificateId::of(host));
     let mut new = old.map_or_else(|| RouteCertificate::new(host), |old| (**old).clone());
     let end_backoff = |failure: &mut Option<IssueFailure>| {
-        let Some(failure) = failure.as_mut().filter(|failure| failure.attempt == source.attempt()) else {
-            return Ok(false);
-        };
+        let is_in_force = source.failed(failure, now).is_some();
+        let Some(failure) = failure.as_mut().filter(|_| is_in_force) else { return Ok(false) };
         if let Some(not_before) = failure.not_before.filter(|not_before| *not_before > now) {
             let minutes = not_before.since(now).as_secs().div_ceil(60);
             return Err(Refusal::NotNow(format!(

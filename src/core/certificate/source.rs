@@ -1,5 +1,7 @@
 //! Where a host name's certificate comes from.
 
+use super::record::RETRY_AFTER_MAX;
+use crate::WallTime;
 use crate::model::{AcmeSettings, IssueFailure, RouteTls, Secret};
 use crate::store::View;
 use sha2::{Digest, Sha256};
@@ -74,9 +76,10 @@ impl Source {
         format!("{} {:.16x}", self.origin(), digest.finalize())
     }
 
-    /// The failure, unless it was of another source or other settings.
-    pub(super) fn failed<'a>(&self, failure: &'a Option<IssueFailure>) -> Option<&'a IssueFailure> {
-        failure.as_ref().filter(|failure| failure.attempt == self.attempt())
+    /// The failure, unless it was of another source or other settings, or was dated by a clock that was ahead.
+    pub(super) fn failed<'a>(&self, failure: &'a Option<IssueFailure>, now: WallTime) -> Option<&'a IssueFailure> {
+        let failure = failure.as_ref().filter(|failure| failure.retry_at.since(now) <= RETRY_AFTER_MAX);
+        failure.filter(|failure| failure.attempt == self.attempt())
     }
 }
 

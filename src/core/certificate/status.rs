@@ -54,8 +54,8 @@ pub fn status(view: &View, host: &str, tls: &RouteTls, now: WallTime) -> Option<
 fn describe(view: &View, host: &str, source: &Source, now: WallTime) -> Status {
     let record = view.certificate(CertificateId::of(host));
     let issued = record.and_then(|record| record.issued.as_ref());
-    let own = record.and_then(|record| source.failed(&record.failure));
-    let failure = view.issuers().and_then(|issuers| source.failed(&issuers.failure)).or(own);
+    let own = record.and_then(|record| source.failed(&record.failure, now));
+    let failure = view.issuers().and_then(|issuers| source.failed(&issuers.failure, now)).or(own);
     let renewal = issued.filter(|issued| issued.origin == source.origin()).and_then(|issued| issued.renew_at);
     Status {
         source: source.name(),

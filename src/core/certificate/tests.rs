@@ -237,6 +237,20 @@ fn an_unreachable_ca_is_retried_soon_and_retry_after_binds_users_too() {
 }
 
 #[test]
+fn a_clock_that_was_ahead_leaves_no_unusable_certificate_and_no_back_off() {
+    for (tls, fault) in [(RouteTls::Internal, None), (RouteTls::Acme, Some(Fault::new(FaultKind::Outage, "expired")))] {
+        let mut world = World::new(tls);
+        world.settle();
+        let start = world.now;
+        world.fault = fault;
+        world.advance(DAY * 365);
+        (world.now, world.fault) = (start + DAY * 61, None);
+        world.settle();
+        assert_eq!((world.status().expires, world.status().error), (Some(world.now + DAY * 90), None));
+    }
+}
+
+#[test]
 fn the_cas_window_decides_within_bounds() {
     let renewal = |from: u32, to: u32| {
         let mut world = World::new(RouteTls::Acme);

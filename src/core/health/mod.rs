@@ -125,8 +125,8 @@ pub fn assess(view: &View, confirmed: bool, measured: &Measurements, now: WallTi
         };
         problem.into_iter().for_each(|message| report(Kind::Service, service.spec.name.clone(), message));
     }
-    for job in view.services().filter(|service| !service.removing) {
-        if let Some(message) = crate::schedule::problem(job) {
+    for job in view.services().filter(|service| !service.removing && service.spec.schedule.is_some()) {
+        if let Some(message) = blocked_run(view, job, now).or_else(|| crate::schedule::problem(job)) {
             report(Kind::Service, job.spec.name.clone(), message);
         }
     }
@@ -182,6 +182,15 @@ fn replicas(view: &View, service: &Service) -> (u64, u64) {
 
 fn down_node<'a>(view: &'a View, task: &Task) -> Option<&'a Arc<Node>> {
     view.node(task.node?).filter(|node| node.status.state == NodeState::Down)
+}
+
+/// Why a run of a scheduled job has no node to run on. Otherwise nobody would know before the next one is due.
+fn blocked_run(view: &View, job: &Service, now: WallTime) -> Option<String> {
+    view.tasks_of_service(job.id).find_map(|task| {
+        let is_unplaced = task.status.state == TaskState::Pending && !task.status.err.is_empty();
+        let run = task.job_iteration.filter(|_| is_unplaced || down_node(view, task).is_some())?;
+        Some(format!("run {run} is blocked: {}", waiting_reason(view, task, now)?))
+    })
 }
 
 fn reasons(view: &View, service: &Service, now: WallTime) -> String {

@@ -178,7 +178,7 @@ pub(crate) fn restored(service: &Service, now: WallTime) -> Option<Change> {
     edit.change()
 }
 
-/// What is wrong with a scheduled job: it cannot run, its last run failed, or its last due time was skipped.
+/// What is wrong with a scheduled job: it cannot run, its last run did not succeed, or its last due time was skipped.
 pub fn problem(service: &Service) -> Option<String> {
     if let Err(error) = Calendar::of(service.spec.schedule.as_ref()?) {
         return Some(error.to_string());
@@ -187,6 +187,9 @@ pub fn problem(service: &Service) -> Option<String> {
     let last = runs.ended.first();
     if let Some(Run { iteration, error, .. }) = last.filter(|run| run.state == RunState::Failed) {
         return Some(format!("run {iteration} failed: {error}; run \"swarm service run {name}\" to try again"));
+    }
+    if let Some(Run { iteration, .. }) = last.filter(|run| run.state == RunState::Replaced) {
+        return Some(format!("run {iteration} had not ended when a later run replaced it"));
     }
     let since = runs.active.iter().map(|run| run.started).chain(last.and_then(|run| run.ended)).max();
     let skipped = runs.last_skipped.as_ref().filter(|skipped| Some(skipped.due) > since)?;

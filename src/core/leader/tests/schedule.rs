@@ -91,10 +91,10 @@ fn the_overlap_policy_decides_about_a_run_that_is_due_during_another() {
         assert_eq!(world.running(id).is_empty(), overlap == Overlap::Replace, "the old run stops first");
         until(&mut world, 2, 10);
         assert_eq!((runs(&world, id), world.running(id).len()), (expected, running));
-        assert_eq!((world.service(id).runs.skipped, problems(&world).len() as u64), (skipped, skipped));
+        assert_eq!((world.service(id).runs.skipped, problems(&world).is_empty()), (skipped, overlap == Overlap::Allow));
         until(&mut world, 2, 40);
         assert_eq!(runs(&world, id)[0].1 == "succeeded", overlap != Overlap::Replace);
-        assert_eq!(problems(&world), [""; 0]);
+        assert_eq!(problems(&world).is_empty(), overlap != Overlap::Replace);
     }
 }
 
@@ -120,8 +120,10 @@ fn an_update_leaves_a_running_task_alone_and_frees_a_pending_one() {
     spec.task.placement.constraints = vec!["node.hostname==typo".into()];
     let id = world.create(spec);
     until(&mut world, 1, 1);
+    assert!(problems(&world).concat().starts_with("run 1 is blocked: no node fits"), "{:?}", problems(&world));
     world.update(id, |spec| spec.task.placement.constraints.clear());
     world.settle();
+    assert_eq!(problems(&world), [""; 0]);
     let task = world.only(id);
     assert_eq!(task.status.state, TaskState::Running);
     world.update(id, |spec| spec.task.container.image = "work".into());
