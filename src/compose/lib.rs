@@ -128,11 +128,31 @@ pub fn load(
     env: &BTreeMap<String, String>,
     reader: &dyn Files,
 ) -> Result<Loaded, Vec<ComposeError>> {
+    read_stack(name, files, env, reader, Some(reader))
+}
+
+/// As [`load`], but the stack's secrets and configs are left out: a machine that only builds need not have them.
+pub fn load_for_build(
+    name: Option<&str>,
+    files: &[SourceFile],
+    env: &BTreeMap<String, String>,
+    reader: &dyn Files,
+) -> Result<Loaded, Vec<ComposeError>> {
+    read_stack(name, files, env, reader, None)
+}
+
+fn read_stack(
+    name: Option<&str>,
+    files: &[SourceFile],
+    env: &BTreeMap<String, String>,
+    reader: &dyn Files,
+    contents: Option<&dyn Files>,
+) -> Result<Loaded, Vec<ComposeError>> {
     let mut report = Report::default();
     let env = &*project::with_name(name, files, env);
     let name = name.or_else(|| project::name(env));
     let stack = document(files, env, reader, true, &mut report)
-        .and_then(|(root, origins)| Some((stack::build(&root, name, &origins, reader, &mut report)?, root)));
+        .and_then(|(root, origins)| Some((stack::build(&root, name, &origins, contents, &mut report)?, root)));
     let names = report.files.clone();
     let warnings = report.finish()?;
     // A reader that gave up without a word would be a bug of ours; say so instead of panicking.

@@ -153,12 +153,13 @@ fn stack_name<'a>(root: &'a Node, given: Option<&'a str>, report: &mut Report) -
     Some(name)
 }
 
-/// Makes the stack of the merged tree. `None`, or errors in `report`: do not use it.
+/// Makes the stack of the merged tree. `None`, or errors in `report`: do not use it. Without `files`, it has no
+/// secrets and configs.
 pub(crate) fn build(
     root: &Node,
     given: Option<&str>,
     origins: &Origins,
-    files: &dyn Files,
+    files: Option<&dyn Files>,
     report: &mut Report,
 ) -> Option<Stack> {
     let name = stack_name(root, given, report)?;
@@ -199,6 +200,7 @@ pub(crate) fn build(
     };
     declared_networks(&mut context, &mut stack);
     unused::warn(&mut context);
+    let Some(files) = files else { return Some(stack) };
     contents(&mut context, &mut stack, origins, files);
     // A closer look is only worth it, and only possible, when each part is right by itself.
     if !context.report.failed() {

@@ -169,7 +169,8 @@ fn buildah_builds_a_stack_and_failures_leave_it_untouched() {
     assert_eq!(shop.state(), before, "no name has moved");
 
     // A build alone changes no service; the next deploy takes it, and a rollback returns to the image before.
-    shop.run("build -c stack.yml --service web shop");
+    let quiet = shop.run("build --quiet -c stack.yml --service web shop");
+    assert!(!quiet.contains("sent") && !quiet.contains("already in the cluster"), "{quiet}");
     assert_eq!(shop.state(), before);
     shop.run("stack deploy -c stack.yml shop");
     shop.wait_for_page("/", "three");

@@ -145,6 +145,9 @@ fn a_bad_archive_changes_nothing(test: &Test) {
         std::fs::write(&path, content).expect("the directory is writable");
         assert_refused(&test.cluster.try_swarm(1, &["load", "--cluster", "-i", &path]), reason);
     }
+    std::fs::write(&path, "").expect("the directory is writable");
+    assert_refused(&test.cluster.try_swarm(1, &["import", "--cluster", &path, "app:1"]), "it is empty");
+    assert_refused(&test.cluster.try_swarm(1, &["push", "--cluster", "absent"]), "swarm load --cluster");
     assert_eq!(test.column("app", "Reference"), before);
 }
 

@@ -12,6 +12,7 @@ use crate::output::table::Table;
 use crate::units::{human_duration, parse_time};
 use clap::Subcommand;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use time::OffsetDateTime;
 
@@ -126,8 +127,18 @@ fn warn(proxy_errors: &[Value]) {
     }
 }
 
-/// After a deployment with routes: warns of nodes that cannot serve them, and fails if none can.
-pub async fn check_proxies(client: &Client) -> Result<()> {
+/// The certificate errors of the routes whose `field` is `owner`, one for each host name.
+fn certificate_errors(routes: &[Value], field: &str, owner: &str) -> BTreeSet<String> {
+    let failed =
+        routes.iter().filter(|route| text(route, field) == owner && !text(route, "/Certificate/Error").is_empty());
+    failed
+        .map(|route| format!("certificate of {}: {}", text(route, "/Host"), text(route, "/Certificate/Error")))
+        .collect()
+}
+
+/// After a deployment with routes: warns of nodes that cannot serve them, and fails if none can. Also warns of the
+/// certificate errors of the routes whose `field` is `owner`.
+pub async fn check_proxies(client: &Client, field: &str, owner: &str) -> Result<()> {
     let deadline = Instant::now() + STARTING_TIMEOUT;
     let response = loop {
         // The deployment has succeeded, so a failure to ask is not reported as its own.
@@ -137,6 +148,9 @@ pub async fn check_proxies(client: &Client) -> Result<()> {
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };
+    for error in certificate_errors(list(&response, "/Routes"), field, owner) {
+        eprintln!("warning: {}", escape::line(&error));
+    }
     match list(&response, "/Proxies/Errors") {
         errors @ [first, ..] if i64::try_from(errors.len()) == Ok(int(&response, "/Proxies/Nodes")) => {
             Err(CliError::hinted(
@@ -154,6 +168,14 @@ pub async fn check_proxies(client: &Client) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_deploy_warns_once_of_each_of_its_own_failed_certificates() {
+        let routes = [("a", "shop", "CA is down"), ("a", "shop", "CA is down"), ("b", "shop", ""), ("c", "blog", "no")];
+        let routes =
+            routes.map(|(host, stack, error)| json!({"Host": host, "Stack": stack, "Certificate": {"Error": error}}));
+        assert_eq!(Vec::from_iter(certificate_errors(&routes, "/Stack", "shop")), ["certificate of a: CA is down"]);
+    }
 
     #[test]
     fn a_row_has_the_expiry_and_all_errors() {

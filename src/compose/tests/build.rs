@@ -112,6 +112,14 @@ fn a_secret_that_only_builds_use_is_neither_read_nor_stored() {
 }
 
 #[test]
+fn a_build_does_not_need_the_secrets_of_the_containers() {
+    let text = service("build: .\nsecrets: [db, key]") + "secrets: {db: {environment: NOT_SET}, key: {file: absent}}";
+    assert_eq!(errors(&text).len(), 2);
+    let stack = load_for_build(Some("shop"), &sources(&[&text]), &environment(), &memory()).unwrap().stack;
+    assert!(stack.services[0].build.is_some() && stack.secrets.is_empty());
+}
+
+#[test]
 fn what_cannot_be_built_can_still_be_deployed() {
     for (lines, problem) in [
         ("build: {secrets: [none]}", "stack.yml:4:23: services.web.build.secrets: secret none: it is not declared"),

@@ -79,7 +79,7 @@ pub async fn build_and_upload(client: &Client, jobs: &[Job], settings: &Settings
     let mut uploads = Vec::new();
     for (job, archives) in jobs.iter().zip(&archives) {
         for name in &job.names {
-            let image = cluster::upload(client, archives, name, settings.stack, edit_config).await?;
+            let image = cluster::upload(client, archives, name, settings.stack, edit_config, settings.quiet).await?;
             if !settings.quiet {
                 eprintln!("{}: {}", image.name, image.summary());
             }

@@ -173,7 +173,10 @@ pub async fn run(context: &Context, args: BuildArgs) -> Result<()> {
 impl ImageFlags {
     fn job(self, context: &str) -> Result<Job> {
         if self.tags.is_empty() {
-            return Err(CliError::hinted("the image has no name", "name it with -t NAME[:TAG]"));
+            return Err(CliError::hinted(
+                "the image has no name",
+                "name it with -t NAME[:TAG], or build a stack's images with -c FILE STACK",
+            ));
         }
         let is_local = context != STDIN && !is_remote_context(context);
         let dockerfile = match self.file.as_deref() {

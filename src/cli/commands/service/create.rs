@@ -117,7 +117,11 @@ pub async fn run(client: &Client, args: CreateArgs) -> Result<()> {
     let id = text(&created, "/ID");
     write_out(&format!("{id}\n"));
     converge::wait(client, id, args.options.wait).await?;
-    if args.routes.is_empty() || args.options.wait.detach { Ok(()) } else { check_proxies(client).await }
+    if args.routes.is_empty() || args.options.wait.detach {
+        Ok(())
+    } else {
+        check_proxies(client, "/ServiceID", id).await
+    }
 }
 
 fn spec(args: &CreateArgs) -> Result<Value> {

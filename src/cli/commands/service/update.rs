@@ -107,7 +107,11 @@ pub async fn run(client: &Client, args: UpdateArgs) -> Result<()> {
     let id = modify(client, &args.service, &credentials, change).await?;
     write_out(&format!("{}\n", args.service));
     converge::wait(client, &id, args.options.wait).await?;
-    if args.routes.adds() && !args.options.wait.detach { check_proxies(client).await } else { Ok(()) }
+    if args.routes.adds() && !args.options.wait.detach {
+        check_proxies(client, "/ServiceID", &id).await
+    } else {
+        Ok(())
+    }
 }
 
 /// Reads, changes and writes a service; once more when somebody else wrote it in between. Its id.

@@ -1,7 +1,6 @@
 //! The images of a stack that come from `build:`: builds them, or finds the last build, and pins the services to them.
 
-use super::deploy::loaded;
-use super::files::{FileArgs, warn};
+use super::files::{FileArgs, failure, warn};
 use crate::Context;
 use crate::client::Client;
 use crate::commands::build::images::{self, Job, Settings, Upload};
@@ -31,7 +30,8 @@ pub async fn run(
     options: &BuildOptions,
     quiet: bool,
 ) -> Result<()> {
-    let loaded = loaded(&files.read()?, name)?;
+    let sources = files.read()?;
+    let loaded = compose::load_for_build(name, &sources.files, &sources.env, &sources.disk).map_err(failure)?;
     warn(&loaded.warnings);
     let stack = &loaded.stack;
     let mut services = to_build(stack, true);

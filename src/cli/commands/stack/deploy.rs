@@ -149,7 +149,7 @@ async fn deploy(
     }
     converge::wait_all(client, &waited(&told, false), args.quiet, args.timeout).await?;
     let has_routes = stack.services.iter().any(|service| !service.spec.endpoint.routes.is_empty());
-    if has_routes { crate::commands::route::check_proxies(client).await } else { Ok(()) }
+    if has_routes { crate::commands::route::check_proxies(client, "/Stack", &stack.name).await } else { Ok(()) }
 }
 
 impl DeployArgs {

@@ -158,13 +158,14 @@ pub async fn upload(
     name: &str,
     stack: Option<&str>,
     edit_config: fn(&mut Vec<u8>),
+    quiet: bool,
 ) -> Result<Uploaded> {
     let mut images = Vec::new();
     for path in archives {
         images.extend(read_archive(Some(path)).await?);
     }
     images.iter_mut().for_each(|image| edit_config(&mut image.config));
-    send(client, images, name, stack, false).await
+    send(client, images, name, stack, quiet).await
 }
 
 /// Points the name at the upload, and returns the reference that pins a service to it.
@@ -246,6 +247,10 @@ pub(super) async fn push(client: &Client, name: &str, args: &ClusterArgs, quiet:
         CliError::Daemon { message, .. } if message.contains("Worker nodes can't") => CliError::hinted(
             "a worker cannot add cluster images",
             "pipe \"swarm save IMAGE\" on this node to \"swarm load --cluster\" on a manager",
+        ),
+        CliError::Daemon { status: 404, message } if message.starts_with("No such image") => CliError::hinted(
+            format!("the node that you are connected to has no image {name}"),
+            "for an image on this machine, pipe \"docker save IMAGE\" to \"swarm load --cluster\"",
         ),
         other => other,
     })?;

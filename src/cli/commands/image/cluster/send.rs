@@ -65,6 +65,10 @@ fn body(compress: bool, write: Writer) -> (Upload, Counter) {
 pub fn root_file_system(mut file: std::fs::File) -> io::Result<(Upload, Counter)> {
     let mut start = Vec::new();
     (&mut file).take(512).read_to_end(&mut start)?;
+    // What a failed command leaves in a pipe must not replace an image.
+    if start.is_empty() {
+        return Err(io::Error::other("it is empty"));
+    }
     let is_plain = start.get(257..262) == Some(b"ustar");
     Ok(body(is_plain, Box::new(move |out, _| io::copy(&mut start.as_slice().chain(file), out).map(drop))))
 }
