@@ -38,7 +38,9 @@ pub struct NodeImage {
 impl NodeImage {
     /// Whether an administrator gave this tag to an image that came from no registry. Every stack may use it by that tag.
     fn was_loaded_as(&self, tag: &String) -> bool {
-        self.names.contains(tag) && !self.copied_tags.contains(tag) && !self.names.iter().any(|name| name.contains('@'))
+        // An upload to the cluster names an image by its own ID.
+        let is_pulled = |name: &String| name.split_once('@').is_some_and(|(_, digest)| digest != self.id);
+        self.names.contains(tag) && !self.copied_tags.contains(tag) && !self.names.iter().any(is_pulled)
     }
 }
 

@@ -234,9 +234,9 @@ fn a_restricted_task_gets_a_loaded_image_by_its_tag_only() {
     let id = format!("sha256:{}", "a".repeat(64));
     for (name, copied, served) in [("web:1", &[][..], true), ("web:1", &["web:1"], false), (&id, &[], false)] {
         let mut world = World::new(2, name, true);
-        world
-            .tracker
-            .report(NodeId(1), vec![NodeImage { copied_tags: strings(copied), ..image(&id, "web:1", &["a"]) }]);
+        // It is a cluster image as well.
+        let (names, copied_tags) = (strings(&["web:1", &format!("other@{id}")]), strings(copied));
+        world.tracker.report(NodeId(1), vec![NodeImage { names, copied_tags, ..image(&id, "", &["a"]) }]);
         assert_eq!([world.ask(2, &[]), world.ask(2, &["a"])].map(|it| it.starts_with("n1 ")), [served; 2], "{name}");
     }
 }

@@ -86,8 +86,9 @@ impl Catalog {
 
     /// Whether an administrator gave this tag to an image that came from no registry. Every stack may use it by that tag.
     fn was_loaded_as(&self, tag: &Reference) -> bool {
-        !self.origins.copied_tags.contains_key(tag)
-            && self.tags.get(tag).is_some_and(|id| self.digests_of(id).is_empty())
+        // An upload to the cluster names an image by its own ID.
+        let is_loaded = |id: &Digest| self.digests_of(id).iter().all(|name| name.digest() == Some(id));
+        !self.origins.copied_tags.contains_key(tag) && self.tags.get(tag).is_some_and(is_loaded)
     }
 
     /// The layers of the images that are public or the stack's own.

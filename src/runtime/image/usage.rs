@@ -167,7 +167,8 @@ impl ImageStore {
     pub fn gc_report(&self) -> Vec<Stored> {
         let (state, now) = (self.inner.state(), now_ms());
         let mut names: BTreeMap<&Digest, Vec<String>> = BTreeMap::new();
-        for (name, id) in state.catalog.tags.iter().chain(&state.catalog.digests) {
+        let of_stacks = state.catalog.origins.stack_tags.values().flatten();
+        for (name, id) in state.catalog.tags.iter().chain(of_stacks).chain(&state.catalog.digests) {
             names.entry(id).or_default().push(name.familiar());
         }
         let mounted: BTreeSet<&Digest> = state.snapshots.values().map(|root| &root.image).collect();

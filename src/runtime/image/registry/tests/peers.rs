@@ -132,6 +132,7 @@ fn a_restricted_task_moves_no_tag_for_others_and_a_copied_tag_is_marked() {
     let [(_a, source), (_b, store)] = [store(), store()];
     let (loaded, own) = (image(), TestImage::new(Vec::new(), ""));
     store.load(&loaded.docker_save(&["x:1"])[..]).expect("loads");
+    store.hold(&loaded.id(), Some(&reference("uploaded:1"))).expect("it is a cluster image as well");
     source.load(&own.docker_save(&[])[..]).expect("loads");
     let incoming = describe(&store, Expected::Id(own.id()), sent(&source, &own.id(), &[])).expect("a description");
     incoming.commit(Naming { public: true, ..Naming::default() }).expect("commits");
