@@ -87,9 +87,10 @@ fn remove_hop_by_hop(headers: &mut HeaderMap, also: fn(&str) -> bool) {
 
 /// Whether a client must not be able to send this header to a backend.
 fn is_reserved(name: &str) -> bool {
-    // CGI and its descendants do not distinguish `_` from `-`, and pass `Proxy` on as HTTP_PROXY.
-    if name.contains('_') {
-        let name = name.replace('_', "-");
+    // CGI and its descendants pass `Proxy` on as HTTP_PROXY, and may read any punctuation like `-`.
+    let is_like_hyphen = |c: char| !c.is_ascii_alphanumeric() && c != '-';
+    if name.contains(is_like_hyphen) {
+        let name = name.replace(is_like_hyphen, "-");
         return is_reserved(&name) || matches!(name.as_str(), "content-length" | "transfer-encoding");
     }
     name.starts_with("x-forwarded-") || matches!(name, "forwarded" | "x-real-ip" | "proxy" | "expect")

@@ -31,13 +31,20 @@ impl Prefix {
             }
             // Up to its first delimiter, all backends read the segment alike.
             return match segment.split(is_delimiter).next() {
-                Some(start) if start.is_empty() || start == own => {
+                Some(start) if (start.is_empty() || start == own) && self.occurs_in(path) => {
                     Err(Rejection::Malformed("the route of this path depends on how %2F, \\ or ; is read"))
                 }
                 _ => Ok(false),
             };
         }
         Ok(true)
+    }
+
+    /// Whether `path` has all the segments in order, between any delimiters. Otherwise no reading of it matches.
+    fn occurs_in(&self, path: &str) -> bool {
+        let path = decode(path);
+        let mut pieces = path.split(is_delimiter);
+        self.0.iter().all(|own| pieces.any(|piece| piece == own))
     }
 }
 
@@ -87,6 +94,8 @@ mod tests {
             assert_eq!(route(path), Some("/"), "{path}");
         }
         assert_eq!(route("/api//admin"), Some("/api/admin/"));
+        // Java servers add this to links until the client returns a cookie.
+        assert_eq!(["/;jsessionid=1", "/api/;jsessionid=1"].map(route), [Some("/"), Some("/api")]);
     }
 
     #[test]

@@ -262,8 +262,15 @@ fn the_proxy_waits_for_its_ports_and_outlives_the_daemon() {
     finish_slow(&cluster, slow);
     wait_until("the first proxy exits", SOON, || start_time(first).is_none());
     assert_no_failures(requests);
-    kill_process(only_proxy(&cluster, 2));
+    let oom_score = |pid| format!("/proc/{pid}/oom_score_adj");
+    let second = only_proxy(&cluster, 2);
+    let status = std::fs::read_to_string(format!("/proc/{second}/status")).unwrap();
+    let daemon: u32 = status.lines().find_map(|line| line.strip_prefix("PPid:")?.trim().parse().ok()).unwrap();
+    // The unit's negative value would need a capability that a test machine may lack.
+    std::fs::write(oom_score(daemon), "600").unwrap();
+    kill_process(second);
     get(&cluster, 2, "/").unwrap();
+    assert_ne!(std::fs::read_to_string(oom_score(only_proxy(&cluster, 2))).unwrap().trim(), "600");
 
     // A reboot while no manager is reachable.
     cluster.power_off(3);

@@ -48,6 +48,10 @@ fn run(run_dir: &Path, root: &Path, netns: &Path) -> Result<(), String> {
     let listeners: Vec<TcpListener> = sockets.map(TcpListener::from).collect();
     let _lock = lock(&run_dir.join(LOCK)).map_err(failed("lock the run directory"))?;
 
+    // Clients decide how much memory this process uses, so it must not inherit the daemon's protection: the kernel
+    // would kill containers first. Raising the value needs no privilege, and a higher one stays if lowering it fails.
+    let _ = std::fs::write("/proc/self/oom_score_adj", "0");
+
     let netns = File::open(netns).map_err(failed("open the ingress network's namespace"))?;
     setns(netns, CloneFlags::CLONE_NEWNET).map_err(failed("enter the ingress network's namespace"))?;
     chroot(root).and_then(|()| chdir("/")).map_err(failed("change the root directory"))?;

@@ -106,7 +106,8 @@ impl Pool {
     /// An HTTP/2 connection with a free stream, which may have yet to be opened, and whether it was open.
     fn share(&self, task: &Arc<Task>, reuse: Reuse) -> (Rc<http2::Connection>, bool) {
         let connections = &mut self.of(task).http2;
-        connections.retain(|connection| !connection.has_failed());
+        // A new connection replaces the unused ones, or each stream that the backend resets would leave one behind.
+        connections.retain(|it| !it.has_failed() && (reuse != Reuse::None || Rc::strong_count(it) > 1));
         let free = connections.iter().find(|connection| Rc::strong_count(connection) <= http2::STREAMS);
         let connection = free.filter(|_| reuse != Reuse::None).cloned().unwrap_or_else(|| {
             let new = Rc::new(http2::Connection::new());

@@ -36,7 +36,8 @@ async fn headers_are_rewritten_and_the_request_is_logged() {
         .send(
             "GET /a\"b?secret HTTP/1.1\r\nHost: a.test:80\r\nAuthorization: secret\r\nUser-Agent: x\"y\r\n\
              Connection: x-hop, host, x-real-ip, upgrade\r\nX-Hop: 1\r\nKeep-Alive: 1\r\nUpgrade: h2c\r\nProxy: 1\r\n\
-             X-Forwarded-For: 1\r\nX_Forwarded_For: 1\r\nX-Forwarded-Port: 1\r\nX-Real-IP: 1\r\nForwarded: 1\r\n\r\n",
+             X-Forwarded-For: 1\r\nX_Forwarded_For: 1\r\nX-Forwarded-Port: 1\r\nX-Real-IP: 1\r\nForwarded: 1\r\n\
+             X.Forwarded.For: 1\r\nX~Real-IP: 1\r\n\r\n",
         )
         .await;
     let response = "HTTP/1.1 201 Created\r\nConnection: x-hop\r\nX-Hop: 1\r\nSet-Cookie: a\r\nSet-Cookie: b\r\nContent-Length: 2\r\n\r\nok";

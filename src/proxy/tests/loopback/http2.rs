@@ -146,6 +146,23 @@ async fn long_streams_do_not_starve_others_of_backend_streams() {
 }
 
 #[tokio::test]
+async fn streams_that_a_backend_resets_leave_no_connections_behind() {
+    let backend = Backend::new().await;
+    let proxy = Proxy::start(limits(), vec![Route { h2c: true, ..route(&[backend.address]) }]).await;
+    let mut client = proxy.connect().await;
+    let mut connections = Vec::new();
+    for _ in 0..3 {
+        // After the first, each request fails on the pooled connection and is repeated on a new one.
+        client.send(GET).await;
+        let reset = hyper::service::service_fn(|_| async { Err::<Response<Body>, _>("reset") });
+        let builder = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+        connections.push(tokio::spawn(builder.serve_connection(TokioIo::new(backend.accept().await.0), reset)));
+        assert_eq!(client.message().await.status(), 502);
+    }
+    until(async || connections[..2].iter().all(|connection| connection.is_finished())).await;
+}
+
+#[tokio::test]
 async fn a_reset_upload_does_not_look_complete() {
     let (proxy, backend) = Proxy::with_backend(limits()).await;
     let mut client = proxy.send(PREFACE).await;
