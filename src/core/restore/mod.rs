@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 /// The restored log starts this far after the backup's index. Object versions are log indexes, so none that a client
 /// or a node saw in the lost cluster is used again.
-const INDEX_GAP: u64 = 1_000_000_000;
+pub const INDEX_GAP: u64 = 1_000_000_000;
 
 /// A node that outlived the managers, as it describes itself.
 #[derive(Clone, Debug)]

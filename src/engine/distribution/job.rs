@@ -355,7 +355,8 @@ impl Job {
                 say(&status, text);
             }
         };
-        let work = self.inner.images.pull_layers(&reference, self.wanted.auth.as_ref(), (incoming, layers), progress);
+        let Wanted { auth, need, .. } = &self.wanted;
+        let work = self.inner.images.pull_layers(&reference, auth.as_ref(), (incoming, layers), need, progress);
         Self::transfer(&mut self.stream, &self.activity, work).await.map_err(|error| error.one_line())
     }
 }

@@ -23,7 +23,9 @@ pub(super) async fn survey(
     released: &BTreeSet<String>,
     inventory: bool,
 ) -> BTreeMap<NodeId, ImageReport> {
-    let Some(cluster) = view.cluster().map(|cluster| cluster.id.to_string()) else { return BTreeMap::new() };
+    let Some(cluster) = view.cluster() else { return BTreeMap::new() };
+    // A restored store lacks the newest uploads. To the nodes it is another cluster, so they keep those as last copies.
+    let cluster = format!("{}/{}", cluster.id, view.index() / swarm_core::restore::INDEX_GAP);
     let mut held = copies::held(view);
     let ready: Vec<NodeId> = view.nodes().map(|node| node.id).filter(|node| copies::is_ready(view, *node)).collect();
     let requests = stream::iter(ready).map(|node| {

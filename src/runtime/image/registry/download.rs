@@ -85,6 +85,8 @@ pub(super) struct Download<'a> {
     pub blob: &'a Descriptor,
     /// Names it in errors: `layer 2 of web:1`.
     pub what: &'a str,
+    /// Whether bytes that another pull has left may be used. A restricted task must get them all from its own registry.
+    pub resume: bool,
     pub reporter: &'a Reporter,
     pub policy: &'a RetryPolicy,
 }
@@ -105,7 +107,9 @@ impl Download<'_> {
     pub(super) async fn run(&self) -> Result<()> {
         let digest = &self.blob.digest;
         let _turn = self.inner.registries.locks.lock(digest).await;
-        if self.inner.blobs.has(digest) {
+        if !self.resume {
+            disk::remove_file(&self.path())?;
+        } else if self.inner.blobs.has(digest) {
             return Ok(());
         }
         let result = self.download().await;

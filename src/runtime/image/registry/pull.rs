@@ -74,16 +74,6 @@ impl ImageStore {
         self.pull_shared(reference, platform, auth, false, Arc::new(progress)).await
     }
 
-    /// Like [`ImageStore::pull`], but an image that this host can neither run nor emulate is an error.
-    pub async fn pull_to_run(
-        &self,
-        reference: &Reference,
-        auth: Option<&RegistryAuth>,
-        progress: impl Fn(PullProgress) + Send + Sync + 'static,
-    ) -> Result<Image> {
-        self.pull_shared(reference, Platform::host(), auth, true, Arc::new(progress)).await
-    }
-
     async fn pull_shared(
         &self,
         reference: &Reference,
@@ -152,6 +142,8 @@ struct Job {
     diff_id: Digest,
     chain_id: Digest,
     below: Vec<Digest>,
+    /// See [`Download::resume`].
+    resume: bool,
     what: String,
 }
 
@@ -169,7 +161,7 @@ impl Pull {
         let incoming = Arc::new(self.describe(&client, found).await?);
         let missing = incoming.missing(&Need::default());
         let known = missing.is_empty() && self.inner.state().image(&incoming.id).is_ok();
-        let result = match self.layers(client, &incoming, &missing).await {
+        let result = match self.layers(client, &incoming, &missing, &Need::default()).await {
             Ok(()) => self.finish(&incoming, known, public).await,
             Err(error) => Err(error),
         };
@@ -289,6 +281,7 @@ impl Pull {
         client: Arc<RegistryClient>,
         incoming: &Arc<Incoming>,
         missing: &[Digest],
+        need: &Need,
     ) -> Result<()> {
         let (shown, config, chain) = (self.reference.familiar(), &incoming.config, &incoming.chain);
         let mut jobs = Vec::new();
@@ -303,6 +296,7 @@ impl Pull {
                 diff_id: config.rootfs.diff_ids[i].clone(),
                 chain_id: chain[i].clone(),
                 below: config.rootfs.diff_ids[..i].to_vec(),
+                resume: !need.restricted,
                 what: format!("layer {} of {shown} ({})", i + 1, blob.digest.short()),
             });
         }
@@ -377,6 +371,7 @@ async fn download(
         repository: &repository,
         blob: &job.blob,
         what: &job.what,
+        resume: job.resume,
         reporter: &reporter,
         policy: inner.registries.policy(),
     };

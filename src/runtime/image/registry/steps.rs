@@ -10,6 +10,7 @@ use crate::image::platform::Platform;
 use crate::image::reference::Reference;
 use crate::image::store::ImageStore;
 use std::sync::Arc;
+use swarm_core::distribution::Need;
 
 impl ImageStore {
     fn steps(&self, reference: &Reference) -> Pull {
@@ -30,10 +31,11 @@ impl ImageStore {
         reference: &Reference,
         auth: Option<&RegistryAuth>,
         (incoming, layers): (&Arc<Incoming>, &[Digest]),
+        need: &Need,
         progress: impl Fn(PullProgress) + Send + Sync + 'static,
     ) -> Result<()> {
         let pull = &self.steps(reference);
         let _subscription = pull.reporter.subscribe(Arc::new(progress));
-        pull.at_first_endpoint(auth, |client| pull.layers(client, incoming, layers)).await
+        pull.at_first_endpoint(auth, |client| pull.layers(client, incoming, layers, need)).await
     }
 }

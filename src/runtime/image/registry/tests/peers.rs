@@ -117,8 +117,14 @@ async fn a_restricted_task_must_download_what_is_cached_for_others() {
     let missing = incoming.missing(&need);
     assert_eq!((missing.len(), incoming.missing(&Need::default()).len()), (2, 0));
     let forged = reference(&format!("{}/x:1", no_config.host));
-    store.pull_layers(&forged, None, (&incoming, &missing), drop).await.expect_err("no layers");
-    store.pull_layers(&name, None, (&incoming, &missing), drop).await.expect("the layers");
+    // What other pulls have left behind, whole or about to be completed, proves nothing either.
+    for blob in image.for_registry().1.values() {
+        let digest = Digest::sha256(blob);
+        store.inner.blobs.put(&digest, blob).expect("writes");
+        std::fs::write(store.inner.blobs.partial_path(&digest), blob).expect("writes");
+    }
+    store.pull_layers(&forged, None, (&incoming, &missing), &need, drop).await.expect_err("no layers");
+    store.pull_layers(&name, None, (&incoming, &missing), &need, drop).await.expect("the layers");
     assert_eq!(incoming.missing(&need), []);
     incoming.commit(Naming { stack: Some("shop".to_owned()), ..Naming::default() }).expect("commits");
     assert!(
