@@ -85,7 +85,10 @@ fn placeholder() -> Result<Certificate, rcgen::Error> {
 pub(crate) fn config(certificates: watch::Receiver<Certificates>) -> io::Result<Arc<rustls::ServerConfig>> {
     let placeholder = parse(&placeholder().map_err(io::Error::other)?).map_err(io::Error::other)?;
     let resolver = Resolver { certificates, placeholder };
-    let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    // Without P-384: one such handshake takes milliseconds, during which the thread serves no other client.
+    let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1];
+    let provider = rustls::crypto::CryptoProvider { kx_groups, ..ring::default_provider() };
+    let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()
         .map_err(io::Error::other)?
         .with_no_client_auth()

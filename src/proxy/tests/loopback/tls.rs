@@ -103,6 +103,25 @@ async fn a_bad_certificate_leaves_the_previous_one_in_place() {
 }
 
 #[tokio::test]
+async fn a_client_that_prefers_p384_gets_a_cheaper_key_exchange() {
+    use rustls::crypto::ring::{default_provider, kx_group};
+    let mut proxy = Proxy::start(limits(), vec![Route { tls: true, ..route(&[]) }]).await;
+    let certificate = certificate(&["a.test"]);
+    proxy.set_certificates(vec![certificate.clone()]).await;
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_slice(certificate.chain.as_bytes()).unwrap()).unwrap();
+    for version in [&TLS12, &TLS13] {
+        let kx_groups = vec![kx_group::SECP384R1, kx_group::SECP256R1];
+        let provider = Arc::new(rustls::crypto::CryptoProvider { kx_groups, ..default_provider() });
+        let config = ClientConfig::builder_with_provider(provider).with_protocol_versions(&[version]).unwrap();
+        let config = config.with_root_certificates(roots.clone()).with_no_client_auth();
+        let stream = connect_with(&proxy, "a.test", Arc::new(config)).await.unwrap();
+        let group = stream.get_ref().1.negotiated_key_exchange_group().map(|group| group.name());
+        assert_eq!(group, Some(rustls::NamedGroup::secp256r1));
+    }
+}
+
+#[tokio::test]
 async fn both_versions_carry_large_bodies_and_resume_and_close_cleanly() {
     let backend = Backend::new().await;
     let mut proxy = Proxy::start(limits(), vec![Route { tls: true, ..route(&[backend.address]) }]).await;
