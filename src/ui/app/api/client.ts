@@ -1,0 +1,69 @@
+// Requests to the Engine API at the page's own origin.
+import { signal } from "@preact/signals";
+import { load, save } from "../lib/storage";
+import { withQuery, type Query } from "../lib/url";
+
+export { path } from "../lib/url";
+
+export class ApiError extends Error {
+  /** `status` is 0 if there was no response. */
+  constructor(
+    message: string,
+    readonly status: number,
+  ) {
+    super(message);
+  }
+}
+
+export const KEY_NAME = "swarm.session";
+/** Browsers send a cookie to every port of a host, so the server also requires this key, which only our origin has. */
+export const sessionKey = () => load(KEY_NAME);
+export const setSessionKey = (key: string | undefined) => save(KEY_NAME, key);
+
+/** Counts the responses that said that the session is over. */
+export const rejections = signal(0);
+
+export interface Options {
+  query?: Query;
+  /** Sent as JSON. */
+  body?: unknown;
+  headers?: Record<string, string>;
+  signal?: AbortSignal;
+}
+
+/** Resolves once the headers of a successful response have arrived, and otherwise throws an `ApiError`. */
+export async function request(method: string, path: string, options: Options = {}): Promise<Response> {
+  const headers = new Headers(options.headers);
+  const key = sessionKey();
+  if (key) headers.set("X-Swarm-Session", key);
+  const body = options.body === undefined ? undefined : JSON.stringify(options.body);
+  if (body) headers.set("Content-Type", "application/json");
+  let response: Response;
+  try {
+    response = await fetch(withQuery(path, options.query), {
+      method,
+      headers,
+      body,
+      signal: options.signal,
+      cache: "no-store",
+    });
+  } catch {
+    const outcome = method === "GET" ? "" : "; the change may or may not have been made";
+    throw new ApiError(`no response from the manager${outcome}`, 0);
+  }
+  if (response.ok) return response;
+  if (response.status === 401 && !headers.has("Authorization")) rejections.value++;
+  const failure = (await response.json().catch(() => null)) as { message?: string } | null;
+  throw new ApiError(failure?.message ?? `the server responded with status ${response.status}`, response.status);
+}
+
+async function json<T>(method: string, path: string, options?: Options): Promise<T> {
+  const text = await (await request(method, path, options)).text();
+  return (text ? JSON.parse(text) : undefined) as T;
+}
+
+export const api = {
+  get: <T>(path: string, options?: Options) => json<T>("GET", path, options),
+  post: <T = unknown>(path: string, options?: Options) => json<T>("POST", path, options),
+  delete: (path: string, options?: Options) => json<unknown>("DELETE", path, options),
+};

@@ -1,0 +1,167 @@
+// One node, and the actions that change its availability.
+import { Box, LogOut, Pause, Play, SearchX } from "lucide-preact";
+import { api, path } from "../api/client";
+import type { Node } from "../api/types";
+import {
+  ActionButton,
+  ActionDialog,
+  Ago,
+  Card,
+  Empty,
+  Facts,
+  Labels,
+  NodeBadge,
+  Notice,
+  Page,
+  StateBadge,
+  UsageCharts,
+} from "../components";
+import { bytes, plural } from "../lib/format";
+import { hasEnded } from "../lib/status";
+import { href } from "../lib/url";
+import { param, setParams } from "../state/router";
+import { whyNot } from "../state/session";
+import { nodes, problems, tasksOfNode, volumes } from "../state/store";
+import { RoleBadge } from "./nodes";
+import { TaskList } from "./tasks";
+
+const CRUMBS = [["Nodes", href(["nodes"])]] as const;
+
+export function NodePage({ id }: { id: string }) {
+  const node = nodes.find(id);
+  if (!node) {
+    return (
+      <Page title={id} crumbs={CRUMBS}>
+        <Card>
+          <Empty icon={SearchX} title="No such node">
+            It may have been removed from the cluster.
+          </Empty>
+        </Card>
+      </Page>
+    );
+  }
+  const withEnded = param("ended") === "1";
+  const rows = tasksOfNode(node.ID).filter((task) => withEnded || !hasEnded(task));
+  const badges = (
+    <>
+      <NodeBadge node={node} />
+      {node.Availability !== "active" && <StateBadge state={node.Availability} />}
+      <RoleBadge node={node} />
+    </>
+  );
+  const toggle = (
+    <label class="check">
+      <input type="checkbox" checked={withEnded} onChange={() => setParams({ ended: withEnded ? "" : "1" })} />
+      Show ended tasks
+    </label>
+  );
+  return (
+    <Page title={node.Name} crumbs={CRUMBS} badges={badges} actions={<Actions node={node} />}>
+      <Notices node={node} />
+      <Card>
+        <Facts
+          items={[
+            ["Address", node.Addr],
+            [
+              "Capacity",
+              node.MemoryBytes && `${plural((node.NanoCPUs ?? 0) / 1e9, "core")}, ${bytes(node.MemoryBytes)}`,
+            ],
+            ["Platform", node.Platform],
+            ["Version", node.EngineVersion],
+            ["State changed", <Ago time={node.Since} />],
+            ["ID", <code>{node.ID}</code>],
+            ["Labels", node.Labels && <Labels labels={node.Labels} />],
+          ]}
+        />
+      </Card>
+      {!whyNot("cluster read") && <UsageCharts path={path`/nodes/${node.ID}/usage`} />}
+      <Card flush title="Tasks" actions={toggle}>
+        <TaskList ofNode rows={rows} empty={<Empty icon={Box} title="No tasks on this node" />} />
+      </Card>
+    </Page>
+  );
+}
+
+const tasksLeft = (node: Node) => tasksOfNode(node.ID).filter((task) => !hasEnded(task)).length;
+const volumesOn = (node: Node) => volumes.all.filter(({ NodeID }) => NodeID === node.ID);
+
+function Notices({ node }: { node: Node }) {
+  const reported = problems.all.filter(({ Kind, Name }) => Name === node.Name && Kind !== "service");
+  const left = tasksLeft(node);
+  return (
+    <>
+      {reported.map(({ ID, Message }) => (
+        <Notice key={ID} tone="bad">
+          {Message}
+        </Notice>
+      ))}
+      {node.Suspected && node.State === "ready" && (
+        <Notice tone="warn">The manager that serves this page cannot reach this node.</Notice>
+      )}
+      {node.Availability === "drain" && (
+        <Notice tone={left > 0 ? "warn" : "info"} title={left > 0 ? "Draining." : "Drained."}>
+          {left > 0 ? `${plural(left, "task")} still on this node. ` : "It gets no tasks until you activate it. "}
+          {left > 0 && volumesOn(node).length > 0 && (
+            <>
+              A task with a local volume stays until you <a href={href(["volumes"])}>move the volume</a>.
+            </>
+          )}
+        </Notice>
+      )}
+    </>
+  );
+}
+
+async function setAvailability(id: string, Availability: Node["Availability"]) {
+  const { Spec, Version } = await api.get<{ Spec: object; Version: { Index: number } }>(path`/nodes/${id}`);
+  await api.post(path`/nodes/${id}/update`, { query: { version: Version.Index }, body: { ...Spec, Availability } });
+}
+
+function Actions({ node }: { node: Node }) {
+  const { ID, Name, Availability } = node;
+  const ambiguous = Name.startsWith("-") || nodes.all.some((other) => other.Name === Name && other.ID !== ID);
+  const change = (availability: Node["Availability"], verb: string) => ({
+    title: `${verb} ${Name}?`,
+    confirm: verb,
+    command: ["swarm", "node", "update", "--availability", availability, ambiguous ? ID : Name],
+    run: () => setAvailability(ID, availability),
+  });
+  const pinned = volumesOn(node).map((volume) => volume.Name);
+  const alone = !nodes.all.some(
+    (other) => other.ID !== ID && other.Availability === "active" && other.State === "ready",
+  );
+  return (
+    <>
+      {Availability !== "active" && (
+        <ActionButton label="Activate" icon={Play} variant="primary" need="cluster write">
+          <ActionDialog {...change("active", "Activate")} done={`Activated ${Name}`}>
+            <p>The node gets new tasks again. Tasks that have moved away do not return unless you rebalance.</p>
+          </ActionDialog>
+        </ActionButton>
+      )}
+      {Availability === "active" && (
+        <ActionButton label="Pause" icon={Pause} need="cluster write">
+          <ActionDialog {...change("pause", "Pause")} done={`Paused ${Name}`}>
+            <p>The node keeps its tasks, and gets no new ones.</p>
+          </ActionDialog>
+        </ActionButton>
+      )}
+      {Availability !== "drain" && (
+        <ActionButton label="Drain" icon={LogOut} need="cluster write">
+          <ActionDialog {...change("drain", "Drain")} destructive done={`Draining ${Name}`}>
+            <p>
+              The node has {plural(tasksLeft(node), "task")}. Its tasks are stopped and replaced on other nodes, and it
+              gets no new ones.
+            </p>
+            {alone && <Notice tone="warn">No other node is active and ready, so the tasks have nowhere to go.</Notice>}
+            {pinned.length > 0 && (
+              <Notice tone="warn" title="Tasks with local volumes stay.">
+                This node holds {pinned.join(", ")}. To move them too, run the command with <code>--move-volumes</code>.
+              </Notice>
+            )}
+          </ActionDialog>
+        </ActionButton>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,153 @@
+import { Boxes, Upload } from "lucide-preact";
+import type { ComponentChildren } from "preact";
+import { useMemo } from "preact/hooks";
+import type { ClusterUsage, Service } from "../api/types";
+import {
+  Ago,
+  Card,
+  Empty,
+  None,
+  Page,
+  Replicas,
+  SearchFilter,
+  SelectFilter,
+  ServiceBadge,
+  StackLink,
+  Table,
+  type Column,
+} from "../components";
+import { bytes, imageName, percent, plural } from "../lib/format";
+import { distinct, matches, sortBy } from "../lib/list";
+import { serviceStatus, severity } from "../lib/status";
+import { href } from "../lib/url";
+import { useUsage } from "../state/resource";
+import { param } from "../state/router";
+import { whyNot } from "../state/session";
+import { services } from "../state/store";
+
+export function DeployLink() {
+  if (whyNot("stack write")) return null;
+  return (
+    <a class="button primary" href={href(["deploy"])}>
+      <Upload size={15} aria-hidden />
+      Deploy a stack
+    </a>
+  );
+}
+
+export function ServicesPage() {
+  const [query, stack, status] = [param("q"), param("stack"), param("status")];
+  const rows = services.all.filter(
+    (service) =>
+      (!stack || service.Stack === stack) &&
+      (!status || serviceStatus(service).state === status) &&
+      matches(query, service.Name, service.Image),
+  );
+  const usage = useUsage();
+  return (
+    <Page title="Services" actions={<DeployLink />}>
+      <div class="toolbar">
+        <SearchFilter label="Filter services" />
+        <SelectFilter
+          label="Stack"
+          name="stack"
+          all="All stacks"
+          options={distinct(services.all, ({ Stack }) => Stack)}
+        />
+        <SelectFilter
+          label="Status"
+          name="status"
+          all="Any status"
+          options={distinct(services.all, (service) => serviceStatus(service).state)}
+        />
+        <span class="muted total">{plural(rows.length, "service")}</span>
+      </div>
+      <Card flush>
+        <ServiceTable rows={rows} usage={usage} />
+      </Card>
+    </Page>
+  );
+}
+
+function columns(usage: ClusterUsage | undefined): Column<Service>[] {
+  const byId = new Map(usage?.Services.map(({ ID, Usage }) => [ID, Usage]));
+  const load = (title: "CPU" | "Memory", width: string, format: (value: number) => string): Column<Service> => ({
+    title,
+    width,
+    align: "right",
+    hide: "narrow",
+    cell: ({ ID }) => {
+      const used = byId.get(ID);
+      return used ? format(used[title]) : <None />;
+    },
+    sort: ({ ID }) => byId.get(ID)?.[title] ?? -1,
+  });
+  return [
+    {
+      title: "Name",
+      cell: ({ Name }) => (
+        <a href={href(["services", Name])} title={Name}>
+          {Name}
+        </a>
+      ),
+      sort: ({ Name }) => Name,
+    },
+    {
+      title: "Status",
+      width: "140px",
+      cell: (service) => <ServiceBadge service={service} />,
+      sort: (service) => severity(serviceStatus(service).tone),
+    },
+    { title: "Tasks", width: "16%", cell: (service) => <Replicas service={service} />, sort: ({ Desired }) => Desired },
+    {
+      title: "Stack",
+      width: "11%",
+      hide: "narrow",
+      cell: ({ Stack }) => <StackLink name={Stack} />,
+      sort: ({ Stack }) => Stack ?? "",
+    },
+    {
+      title: "Image",
+      hide: "phone",
+      cell: ({ Image }) => <code title={Image}>{imageName(Image)}</code>,
+      sort: ({ Image }) => Image,
+    },
+    ...(usage ? [load("CPU", "76px", percent), load("Memory", "96px", bytes)] : []),
+    {
+      title: "Updated",
+      width: "104px",
+      align: "right",
+      hide: "phone",
+      cell: ({ UpdatedAt }) => <Ago time={UpdatedAt} />,
+      sort: ({ UpdatedAt }) => UpdatedAt,
+    },
+  ];
+}
+
+interface ServiceTableProps {
+  rows: readonly Service[];
+  /** Adds the columns for CPU and memory. */
+  usage?: ClusterUsage;
+  sort?: string;
+  empty?: ComponentChildren;
+}
+
+export function ServiceTable({ rows, usage, sort = "name", empty }: ServiceTableProps) {
+  const byName = useMemo(() => sortBy(rows, ({ Name }) => Name), [rows]);
+  const shown = useMemo(() => columns(usage), [usage]);
+  const none = services.all.length === 0 && (
+    <Empty icon={Boxes} title="No services yet" command={["swarm", "stack", "deploy", "-c", "compose.yml", "app"]}>
+      Deploy a stack file here, or from your terminal.
+    </Empty>
+  );
+  return (
+    <Table
+      label="Services"
+      columns={shown}
+      rows={byName}
+      rowKey={({ ID }) => ID}
+      sort={sort}
+      empty={empty ?? (none || undefined)}
+    />
+  );
+}

@@ -1,0 +1,3 @@
+import type { Route } from "../../state/router";
+
+export const routes: Route[] = [];

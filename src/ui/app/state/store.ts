@@ -1,0 +1,66 @@
+// The cluster as signals. A component that reads one renders again when it changes. stream.ts writes them.
+import { computed, signal } from "@preact/signals";
+import type { EngineEvent, Rows, Task } from "../api/types";
+import { groupBy } from "../lib/list";
+import { NO_TABLES } from "../lib/tables";
+
+export const tables = signal(NO_TABLES);
+/** False until the first snapshot. Views are only rendered after it. */
+export const loaded = computed(() => tables.value !== NO_TABLES);
+
+function table<Name extends keyof Rows>(name: Name) {
+  const byId = computed(() => tables.value[name] as ReadonlyMap<string, Rows[Name]>);
+  const list = computed<readonly Rows[Name][]>(() => [...byId.value.values()]);
+  return {
+    /** In no particular order. The array keeps its identity until a row changes. */
+    get all() {
+      return list.value;
+    },
+    get: (id: string | undefined) => (id === undefined ? undefined : byId.value.get(id)),
+    /** By ID, or else by name. */
+    find: (key: string) => byId.value.get(key) ?? list.value.find((row) => "Name" in row && row.Name === key),
+  };
+}
+
+export const problems = table("Problems");
+export const nodes = table("Nodes");
+export const stacks = table("Stacks");
+export const services = table("Services");
+export const tasks = table("Tasks");
+export const networks = table("Networks");
+export const volumes = table("Volumes");
+export const httpRoutes = table("Routes");
+export const secrets = table("Secrets");
+export const configs = table("Configs");
+const clusters = table("Cluster");
+export const cluster = computed(() => clusters.all[0]);
+
+const NO_TASKS: readonly Task[] = [];
+const byService = computed(() => groupBy(tasks.all, (task) => task.ServiceID));
+const byNode = computed(() => groupBy(tasks.all, (task) => task.NodeID));
+/** These include the ended tasks that the cluster keeps as history. */
+export const tasksOfService = (id: string) => byService.value.get(id) ?? NO_TASKS;
+export const tasksOfNode = (id: string) => byNode.value.get(id) ?? NO_TASKS;
+
+export const nodeName = (id: string | undefined) => nodes.get(id)?.Name ?? id ?? "";
+
+/** "web.3", or "agent.host1" for a global service. */
+export function taskName(task: Task): string {
+  return `${services.get(task.ServiceID)?.Name ?? task.ServiceID}.${task.Slot ?? nodeName(task.NodeID)}`;
+}
+
+/** Newest first. Filled only while a view asks for events. */
+export const events = signal<readonly EngineEvent[]>([]);
+/** Rises when there may be new audit records. */
+export const auditVersion = signal(0);
+/** Rises with each snapshot, after which anything that was fetched may be out of date. */
+export const epoch = signal(0);
+
+/** The manager's clock minus the browser's. */
+export const clockOffset = signal(0);
+const TICK_MS = 5000;
+const tick = signal(Date.now());
+setInterval(() => (tick.value = Date.now()), TICK_MS);
+
+/** The cluster's time in milliseconds. A component that calls this renders again every few seconds. */
+export const now = () => Math.max(tick.value, Date.now()) + clockOffset.peek();
