@@ -27,6 +27,8 @@ export interface Options {
   query?: Query;
   /** Sent as JSON. */
   body?: unknown;
+  /** A body that is already serialised. */
+  json?: string;
   headers?: Record<string, string>;
   signal?: AbortSignal;
 }
@@ -36,7 +38,7 @@ export async function request(method: string, path: string, options: Options = {
   const headers = new Headers(options.headers);
   const key = sessionKey();
   if (key) headers.set("X-Swarm-Session", key);
-  const body = options.body === undefined ? undefined : JSON.stringify(options.body);
+  const body = options.body === undefined ? options.json : JSON.stringify(options.body);
   if (body) headers.set("Content-Type", "application/json");
   let response: Response;
   try {

@@ -1,0 +1,152 @@
+// Secrets and configs. The API never returns a secret's content.
+import { FileText, KeyRound } from "lucide-preact";
+import { api, path } from "../../api/client";
+import type { Content } from "../../api/types";
+import {
+  ActionButton,
+  ActionDialog,
+  Ago,
+  Card,
+  Empty,
+  Facts,
+  Labels,
+  Loaded,
+  None,
+  Page,
+  SearchFilter,
+  ServiceLink,
+  StackLink,
+  Table,
+  type Column,
+} from "../../components";
+import { matches } from "../../lib/list";
+import { href } from "../../lib/url";
+import { useResource } from "../../state/resource";
+import { param } from "../../state/router";
+import { configs, secrets, services } from "../../state/store";
+import { inline, NotFound, ServiceLinks } from "./common";
+import { configText, type ConfigDetails } from "./config-text";
+
+type Kind = "secret" | "config";
+
+function usersOf({ ID }: Content): string[] {
+  return services.all
+    .filter(({ Secrets, Configs }) => !!Secrets?.includes(ID) || Configs?.includes(ID))
+    .map((service) => service.ID);
+}
+
+function Remove({ kind, content }: { kind: Kind; content: Content }) {
+  const { ID, Name, Stack } = content;
+  if (usersOf(content).length > 0) return null;
+  return (
+    <ActionButton label="Remove" small need={{ stack: Stack }}>
+      <ActionDialog
+        title={`Remove ${kind} ${Name}`}
+        command={["swarm", kind, "rm", Name]}
+        confirm="Remove"
+        destructive
+        run={() => api.delete(path`/${kind}s/${ID}`)}
+        done={`Removed ${Name}`}
+      >
+        <p>Its content is deleted, and no service can be rolled back to a version that used it.</p>
+      </ActionDialog>
+    </ActionButton>
+  );
+}
+
+const columns = (kind: Kind): Column<Content>[] => [
+  {
+    title: "Name",
+    sort: ({ Name }) => Name,
+    cell: ({ Name }) => (kind === "config" ? <a href={href(["configs", Name])}>{Name}</a> : Name),
+  },
+  {
+    title: "Stack",
+    width: "16%",
+    hide: "narrow",
+    sort: ({ Stack }) => Stack ?? "",
+    cell: ({ Stack }) => (Stack ? <StackLink name={Stack} /> : <None />),
+  },
+  { title: "Used by", cell: (content) => <ServiceLinks ids={usersOf(content)} /> },
+  { title: "Version", width: "90px", hide: "phone", cell: ({ ContentVersion }) => ContentVersion },
+  {
+    title: "Updated",
+    width: "110px",
+    hide: "phone",
+    sort: ({ UpdatedAt }) => UpdatedAt,
+    cell: ({ UpdatedAt }) => <Ago time={UpdatedAt} />,
+  },
+  { title: "", width: "104px", align: "right", cell: (content) => <Remove kind={kind} content={content} /> },
+];
+
+const KINDS = {
+  secret: {
+    title: "Secrets",
+    table: secrets,
+    icon: KeyRound,
+    subtitle: "Their values are never shown. Only the tasks that mount a secret can read it.",
+  },
+  config: {
+    title: "Configs",
+    table: configs,
+    icon: FileText,
+    subtitle: "Files for services. New content starts a rolling update of those that mount it.",
+  },
+};
+
+export function ContentsPage({ kind }: { kind: Kind }) {
+  const { title, table, icon, subtitle } = KINDS[kind];
+  const empty = <Empty icon={icon} title={`No ${kind}s`} command={["swarm", kind, "create", "NAME", "FILE"]} />;
+  return (
+    <Page title={title} subtitle={subtitle}>
+      <div class="toolbar">
+        <SearchFilter label={`Filter ${kind}s`} />
+      </div>
+      <Card flush>
+        <Table
+          label={title}
+          columns={columns(kind)}
+          rows={table.all.filter(({ Name, Stack }) => matches(param("q"), Name, Stack))}
+          rowKey={({ ID }) => ID}
+          sort="name"
+          empty={table.all.length === 0 ? empty : undefined}
+        />
+      </Card>
+    </Page>
+  );
+}
+
+export function ConfigPage({ name }: { name: string }) {
+  const config = configs.find(name);
+  const details = useResource<ConfigDetails>(config && path`/configs/${config.ID}`, { version: config?.Version });
+  if (!config) return <NotFound kind="config" name={name} />;
+  const spec = details.data?.Spec;
+  return (
+    <Page title={config.Name} crumbs={[["Configs", href(["configs"])]]}>
+      <Card title="Details">
+        <Facts
+          items={[
+            ["Stack", config.Stack && <StackLink name={config.Stack} />],
+            ["Used by", inline(usersOf(config).map((id) => <ServiceLink id={id} />)) ?? <None />],
+            ["Version", config.ContentVersion],
+            ["Updated", <Ago time={config.UpdatedAt} />],
+            ["Template driver", spec?.Templating?.Name],
+            ["Labels", <Labels labels={spec?.Labels} />],
+          ]}
+        />
+      </Card>
+      <Card flush title="Content">
+        <Loaded resource={details}>
+          {(data) => {
+            const text = configText(data);
+            return text === undefined ? (
+              <Empty icon={FileText} title="The content is not text" />
+            ) : (
+              <pre class="config-text">{text}</pre>
+            );
+          }}
+        </Loaded>
+      </Card>
+    </Page>
+  );
+}

@@ -1,0 +1,6 @@
+// Case-insensitive search for literal text.
+
+/** Nothing for an empty query. The group makes `String.split` return the matches at its odd positions. */
+export function searchPattern(query: string): RegExp | undefined {
+  return query === "" ? undefined : new RegExp(`(${query.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")})`, "i");
+}

@@ -1,0 +1,94 @@
+// One service: its rollout, tasks, charts, logs, history and spec.
+import { path } from "../../../api/client";
+import type { Service } from "../../../api/types";
+import { Loaded, Notice, Page, ServiceBadge, UsageCharts } from "../../../components";
+import { imageName } from "../../../lib/format";
+import { isJob, serviceStatus } from "../../../lib/status";
+import { href } from "../../../lib/url";
+import { useResource } from "../../../state/resource";
+import { services, tasksOfService } from "../../../state/store";
+import { NotFound, Sections } from "../common";
+import { serviceChanges } from "../diff/changes";
+import { History } from "../diff/history";
+import { networkName, SpecCard } from "../diff/view";
+import { ServiceLogs } from "../logs/sources";
+import type { ServiceDetails, ServiceRevision } from "../types";
+import { Remove, Restart, RollBack, RunNow, Scale } from "./actions";
+import { ServiceOverview } from "./overview";
+import { rolloutOf } from "./rollout";
+import { RolloutCard } from "./rollout-card";
+
+export function ServicePage({ name, tab }: { name: string; tab?: string }) {
+  const service = services.find(name);
+  return service ? (
+    <ServiceView key={service.ID} service={service} tab={tab} />
+  ) : (
+    <NotFound kind="service" name={name} />
+  );
+}
+
+function ServiceView({ service, tab }: { service: Service; tab?: string }) {
+  const { ID, Name, Stack, Reason, UpdateStatus } = service;
+  const details = useResource<ServiceDetails>(path`/services/${ID}`, { version: service.Version });
+  const rollout = rolloutOf(service, tasksOfService(ID));
+  const isFirst = details.data && !details.data.PreviousSpec;
+  const actions = (
+    <>
+      {service.Mode.startsWith("replicated") && <Scale service={service} />}
+      {isJob(service) ? <RunNow service={service} /> : <Restart service={service} />}
+      {!rollout && <RollBack service={service} unavailable={isFirst ? "There is no previous spec" : undefined} />}
+      <Remove service={service} />
+    </>
+  );
+  const sections = {
+    Overview: () => (
+      <>
+        {rollout && <RolloutCard service={service} rollout={rollout} details={details.data} />}
+        {Reason && !rollout && <Notice tone={serviceStatus(service).tone === "bad" ? "bad" : "warn"}>{Reason}</Notice>}
+        {UpdateStatus?.State === "rollback_completed" && (
+          <Notice tone="neutral" title="The last update was rolled back:">
+            {UpdateStatus.Message}
+          </Notice>
+        )}
+        <ServiceOverview service={service} details={details.data} />
+      </>
+    ),
+    Charts: () => <UsageCharts path={path`/services/${ID}/usage`} />,
+    Logs: () => <ServiceLogs service={service} />,
+    History: () => <ServiceHistory service={service} />,
+    Spec: () => <Loaded resource={details}>{({ Spec }) => <SpecCard spec={Spec} />}</Loaded>,
+  };
+  return (
+    <Page
+      title={Name}
+      crumbs={
+        Stack
+          ? [
+              ["Stacks", href(["stacks"])],
+              [Stack, href(["stacks", Stack])],
+            ]
+          : [["Services", href(["services"])]]
+      }
+      badges={<ServiceBadge service={service} />}
+      subtitle={imageName(service.Image)}
+      actions={actions}
+    >
+      <Sections base={["services", Name]} current={tab} sections={sections} />
+    </Page>
+  );
+}
+
+function ServiceHistory({ service }: { service: Service }) {
+  const history = useResource<ServiceRevision[]>(path`/services/${service.ID}/history`, { version: service.Version });
+  return (
+    <Loaded resource={history}>
+      {(revisions) => (
+        <History
+          revisions={revisions}
+          compare={(before, after) => serviceChanges(before, after, networkName)}
+          rollBack={({ Revision }) => <RollBack service={service} to={Revision} />}
+        />
+      )}
+    </Loaded>
+  );
+}

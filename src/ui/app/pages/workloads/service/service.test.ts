@@ -1,0 +1,77 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Service, Task, UpdateStatus } from "../../../api/types";
+import { rolloutOf } from "./rollout";
+import { editService, restart, retryConflicts, scale } from "./spec";
+
+const inspected = (spec: string) => `{"Version":{"Index":7},"Spec":${spec}}`;
+
+test("an edit keeps unknown fields and 64-bit integers", () => {
+  const spec = (replicas: number) =>
+    `{"Mode":{"Replicated":{"Replicas":${replicas}}},"New":[9223372036854775807,-9223372036854775808,0.10000000149011612],` +
+    `"Labels":{"a":"\\" 9223372036854775807 \\\\"}}`;
+  assert.deepEqual(editService(inspected(spec(1)), scale(3)), { version: 7, body: spec(3) });
+});
+
+test("an edit drops the last canary, and keeps the object that says that extensions are known", () => {
+  const { body } = editService(inspected(`{"TaskTemplate":{"ForceUpdate":4},"Swarm":{"Canary":{"Tasks":1}}}`), restart);
+  assert.equal(body, `{"TaskTemplate":{"ForceUpdate":5},"Swarm":{}}`);
+});
+
+test("scaling sets a job's completions and rejects a global service", () => {
+  const { body } = editService(inspected(`{"Mode":{"ReplicatedJob":{"TotalCompletions":1}}}`), scale(0));
+  assert.equal(body, `{"Mode":{"ReplicatedJob":{"TotalCompletions":0}}}`);
+  assert.throws(() => editService(inspected(`{"Mode":{"Global":{}}}`), scale(1)), /global/);
+});
+
+test("only version conflicts are retried, and not for ever", async () => {
+  let calls = 0;
+  const failing = (times: number, message: string) => {
+    calls = 0;
+    return retryConflicts(() => (++calls <= times ? Promise.reject(new Error(message)) : Promise.resolve(calls)));
+  };
+  assert.equal(await failing(2, "update out of sequence"), 3);
+  await assert.rejects(failing(1, "no response from the manager"));
+  assert.equal(calls, 1);
+  await assert.rejects(failing(Infinity, "update out of sequence"));
+  assert.equal(calls, 8);
+});
+
+const service = (status: Partial<UpdateStatus>) =>
+  ({ SpecVersion: 2, UpdateStatus: { StartedAt: new Date(1000).toISOString(), Message: "", ...status } }) as Service;
+const task = (Slot: number, rest: Partial<Task>): Task => {
+  return { ID: "t", ServiceID: "s", Slot, State: "running", Since: 2000, CreatedAt: 0, SpecVersion: 2, ...rest };
+};
+const OLD = { SpecVersion: 1, Outdated: true, Up: true } as const;
+const FAILED = { State: "failed", Desired: "shutdown" };
+
+test("each slot is in one state", () => {
+  const tasks = [
+    [task(10, OLD), task(10, { ...FAILED, SpecVersion: 1 }), task(10, { ...FAILED, Since: 500 })],
+    [task(1, FAILED), task(1, { Up: true })],
+    [task(2, OLD), task(2, { State: "starting" })],
+    [task(3, FAILED), task(3, { State: "ready", Desired: "ready" })],
+    [task(4, { State: "shutdown", Desired: "shutdown" })],
+  ].flat();
+  const slots = rolloutOf(service({ State: "updating" }), tasks)?.slots.map(({ state }) => state);
+  assert.deepEqual(slots, ["updated", "starting", "failed", "old"]);
+});
+
+test("the actions follow the state of the update", () => {
+  const actions = (status: Partial<UpdateStatus>) => {
+    const rollout = rolloutOf(service(status), []);
+    return rollout && [rollout.canPromote, rollout.canRollBack];
+  };
+  assert.deepEqual(actions({ State: "updating" }), [false, true]);
+  assert.deepEqual(actions({ State: "updating", Canary: { Tasks: 1 } }), [true, true]);
+  assert.deepEqual(actions({ State: "paused", Canary: { Tasks: 1 } }), [false, true]);
+  assert.deepEqual(actions({ State: "rollback_started" }), [false, false]);
+  assert.equal(actions({ State: "completed" }), undefined);
+});
+
+test("a canary's message keeps only the time of automatic promotion", () => {
+  const message = (Message: string) =>
+    rolloutOf(service({ State: "updating", Canary: { Tasks: 1 }, Message }), [])?.message;
+  assert.match(message(`canary: 1 of 3 updated; waiting for 1h5m, "swarm service promote web"`) ?? "", /up for 1h5m/);
+  assert.equal(message(`canary: 1 of 3 updated; waiting for "swarm service promote web"`), "");
+});

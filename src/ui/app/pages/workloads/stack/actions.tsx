@@ -1,0 +1,100 @@
+// Rolling a stack back, and removing it.
+import { Trash2, Undo2 } from "lucide-preact";
+import { api, ApiError, path } from "../../../api/client";
+import type { Stack } from "../../../api/types";
+import { ActionButton, ActionDialog, Facts } from "../../../components";
+import { errorMessage } from "../../../lib/format";
+import { href } from "../../../lib/url";
+import { navigate } from "../../../state/router";
+import { session } from "../../../state/session";
+import { configs, networks, secrets, services } from "../../../state/store";
+import { Preview } from "../diff/plan";
+import type { DryRun } from "../types";
+
+/** For a stack's history. */
+export const author = () => [session.value?.Name, "dashboard"].filter(Boolean).join("@");
+
+export function RollBackStack({ stack, to }: { stack: Stack; to?: number }) {
+  const { Name, Version, Revision = 0 } = stack;
+  const target = to === undefined ? "" : ` to revision ${to}`;
+  // With the version, the server refuses if someone has deployed since the dialog opened.
+  const rollBack = (dryRun: boolean) =>
+    api.post<DryRun>(path`/stacks/${Name}/rollback`, { query: { to, dryRun }, body: { Author: author(), Version } });
+  const unavailable = Revision < 2 ? "There is no earlier revision" : undefined;
+  return (
+    <ActionButton
+      label={`Roll back${target || " stack"}`}
+      icon={Undo2}
+      need={{ stack: Name }}
+      unavailable={unavailable}
+    >
+      <ActionDialog
+        title={`Roll back ${Name}${target}`}
+        command={["swarm", "stack", "rollback", ...(to === undefined ? [] : ["--to", String(to)]), Name]}
+        confirm="Roll back"
+        destructive
+        wide
+        run={() => rollBack(false)}
+        done={`Rolling back ${Name}`}
+      >
+        <p>This restores the services and the contents of secrets and configs. Data in volumes is not changed.</p>
+        <Preview dryRun={() => rollBack(true)} />
+      </ActionDialog>
+    </ActionButton>
+  );
+}
+
+/** In the order of removal: services use the others. */
+export function partsOf(stack: string) {
+  const own = (rows: readonly { ID: string; Name: string; Stack?: string }[]) =>
+    rows.filter((row) => row.Stack === stack);
+  return {
+    Services: own(services.all),
+    Secrets: own(secrets.all),
+    Configs: own(configs.all),
+    Networks: own(networks.all),
+  };
+}
+
+/** The leader deletes the history once nothing else is left. */
+async function removeStack(name: string) {
+  const objects = Object.entries(partsOf(name)).flatMap(([kind, rows]) =>
+    rows.map(({ ID, Name }) => ({ url: path`/${kind.toLowerCase()}/${ID}`, name: Name })),
+  );
+  const failures: string[] = [];
+  const remove = (url: string, what: string) =>
+    api.delete(url).catch((error: unknown) => {
+      if (!(error instanceof ApiError && error.status === 404)) failures.push(`${what}: ${errorMessage(error)}`);
+    });
+  for (const object of objects) await remove(object.url, object.name);
+  if (failures.length > 0) throw new Error(`The stack was removed only in part. Not removed: ${failures.join("; ")}`);
+  navigate(href(["stacks"]));
+}
+
+export function RemoveStack({ stack: { Name } }: { stack: Stack }) {
+  return (
+    <ActionButton label="Remove" icon={Trash2} need={{ stack: Name }}>
+      <RemoveDialog name={Name} />
+    </ActionButton>
+  );
+}
+
+function RemoveDialog({ name }: { name: string }) {
+  return (
+    <ActionDialog
+      title={`Remove ${name}`}
+      command={["swarm", "stack", "rm", name]}
+      confirm="Remove"
+      destructive
+      run={() => removeStack(name)}
+      done={`Removed ${name}`}
+    >
+      <p>
+        This stops all its tasks, and deletes the following with the stack's history. It cannot be undone. Volumes stay.
+      </p>
+      <Facts
+        items={Object.entries(partsOf(name)).map(([kind, rows]) => [kind, rows.map((row) => row.Name).join(", ")])}
+      />
+    </ActionDialog>
+  );
+}

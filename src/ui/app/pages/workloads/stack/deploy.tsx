@@ -1,0 +1,314 @@
+// Deploying a pasted stack file. Only a file whose plan is on screen can be deployed.
+import { FolderOpen, ListChecks, Lock, Rocket } from "lucide-preact";
+import type { RefObject } from "preact";
+import { useRef, useState } from "preact/hooks";
+import { api, ApiError, path } from "../../../api/client";
+import {
+  ActionButton,
+  ActionDialog,
+  Button,
+  Card,
+  CommandLine,
+  Empty,
+  Loading,
+  Notice,
+  Page,
+  toast,
+} from "../../../components";
+import { errorMessage, plural } from "../../../lib/format";
+import { href } from "../../../lib/url";
+import { navigate, param, setParams } from "../../../state/router";
+import { session, whyNot } from "../../../state/session";
+import { stacks } from "../../../state/store";
+import { planChanges } from "../diff/changes";
+import { Plan } from "../diff/plan";
+import { networkName } from "../diff/view";
+import type { DryRun } from "../types";
+import { author } from "./actions";
+import { Editor, selectLine } from "./editor";
+import "./deploy.css";
+
+/** Never stored or put in the URL: the file and the variables may hold secrets. */
+interface Draft {
+  File: string;
+  EnvFile: string;
+  Prune: boolean;
+  ResolveImage: string;
+}
+
+interface Note {
+  File?: string;
+  Line?: number;
+  Path?: string;
+  Message: string;
+}
+
+interface Planned {
+  Errors: Note[];
+  Warnings: Note[];
+  Plan?: DryRun;
+  /** Ties the deploy to this plan. */
+  Ticket?: object;
+}
+
+/** A request for a plan. It has no result while it is under way. */
+interface Attempt {
+  name: string;
+  draft: Draft;
+  result?: Planned;
+}
+
+const FILE_BYTES_MAX = 1 << 20;
+
+function command(verb: string, name: string, { EnvFile, Prune, ResolveImage }: Draft): string[] {
+  return [
+    ...["swarm", "stack", verb, "-c", "stack.yml"],
+    ...(EnvFile.trim() ? ["--env-file", ".env"] : []),
+    ...(Prune ? ["--prune"] : []),
+    ...(ResolveImage === "always" ? [] : ["--resolve-image", ResolveImage]),
+    name || "STACK",
+  ];
+}
+
+export function DeployPage() {
+  const refusal = whyNot("stack write");
+  return (
+    <Page title="Deploy a stack" crumbs={[["Stacks", href(["stacks"])]]}>
+      {refusal ? (
+        <Card>
+          <Empty icon={Lock} title={refusal}>
+            Planning and deploying need write access.
+          </Empty>
+        </Card>
+      ) : (
+        <Deploy />
+      )}
+    </Page>
+  );
+}
+
+function Deploy() {
+  const name = param("stack");
+  const area = useRef<HTMLTextAreaElement>(null);
+  const panel = useRef<HTMLElement>(null);
+  const [draft, setDraft] = useState<Draft>({ File: "", EnvFile: "", Prune: false, ResolveImage: "always" });
+  const [attempt, setAttempt] = useState<Attempt>();
+  const plan = async () => {
+    const started = { name, draft };
+    setAttempt(started);
+    const failed = (Message: string): Planned => ({ Errors: [{ Message }], Warnings: [] });
+    const refusal = whyNot({ stack: name });
+    const result = refusal
+      ? failed(refusal)
+      : await api
+          .post<Planned>(path`/stacks/${name}/plan`, { body: draft })
+          .catch((error: unknown) => failed(errorMessage(error)));
+    setAttempt((latest) => (latest === started ? { ...started, result } : latest));
+    panel.current?.scrollIntoView({ block: "nearest" });
+  };
+  const isCurrent = attempt?.name === name && attempt.draft === draft;
+  const result = isCurrent ? attempt.result : undefined;
+  return (
+    <div class="deploy">
+      <Card title="Compose file" actions={<OpenFile onText={(File) => setDraft((old) => ({ ...old, File }))} />}>
+        <form
+          class="column"
+          onSubmit={(event) => {
+            event.preventDefault();
+            void plan();
+          }}
+        >
+          <Fields name={name} draft={draft} area={area} onChange={(change) => setDraft({ ...draft, ...change })} />
+          <div class="deploy-submit">
+            <CommandLine command={command("plan", name, draft)} />
+            <Button type="submit" variant={result?.Plan ? "default" : "primary"} icon={ListChecks}>
+              Plan
+            </Button>
+          </div>
+        </form>
+      </Card>
+      <section ref={panel} class="card" aria-label="Plan">
+        <header>
+          <h2>Plan</h2>
+          {result?.Plan && <Apply name={name} draft={draft} plan={result.Plan} ticket={result.Ticket} replan={plan} />}
+        </header>
+        <div class="card-body column">
+          {!isCurrent && (
+            <Empty
+              icon={ListChecks}
+              title={attempt ? "Plan again to see your changes" : "Nothing is deployed without a plan"}
+            >
+              The plan runs the real scheduler on a copy of the cluster. It shows what changes, and where each task
+              starts or stops.
+            </Empty>
+          )}
+          {isCurrent && !result && <Loading rows={6} />}
+          {result && <Notes notes={result.Errors} tone="bad" area={area} />}
+          {result && <Notes notes={result.Warnings} tone="warn" area={area} />}
+          {result?.Plan && <Plan plan={result.Plan} />}
+        </div>
+      </section>
+    </div>
+  );
+}
+
+interface FieldsProps {
+  name: string;
+  draft: Draft;
+  area: RefObject<HTMLTextAreaElement>;
+  onChange: (change: Partial<Draft>) => void;
+}
+
+function Fields({ name, draft, area, onChange }: FieldsProps) {
+  const known = session.value?.Stacks ?? stacks.all.map((stack) => stack.Name);
+  return (
+    <>
+      <label class="field">
+        <span>Stack name</span>
+        <input
+          required
+          pattern="[a-zA-Z0-9][\w.\-]*"
+          title="Letters, digits, _, . and -, starting with a letter or digit"
+          list="stack-names"
+          autocapitalize="off"
+          autocomplete="off"
+          spellcheck={false}
+          value={name}
+          onInput={(event) => setParams({ stack: event.currentTarget.value })}
+        />
+      </label>
+      <datalist id="stack-names">
+        {known.map((stack) => (
+          <option key={stack} value={stack} />
+        ))}
+      </datalist>
+      <Editor area={area} value={draft.File} onInput={(File) => onChange({ File })} />
+      <details>
+        <summary>Variables and options</summary>
+        <div class="column">
+          <label class="field">
+            <span>Variables, as in a .env file</span>
+            <textarea
+              class="mono"
+              rows={3}
+              placeholder="TAG=2"
+              autocapitalize="off"
+              autocomplete="off"
+              spellcheck={false}
+              value={draft.EnvFile}
+              onInput={(event) => onChange({ EnvFile: event.currentTarget.value })}
+            />
+          </label>
+          <label class="field">
+            <span>Look up image digests</span>
+            <select
+              value={draft.ResolveImage}
+              onChange={(event) => onChange({ ResolveImage: event.currentTarget.value })}
+            >
+              <option value="always">Always</option>
+              <option value="changed">If the image name changed</option>
+              <option value="never">Never</option>
+            </select>
+          </label>
+          <label class="check">
+            <input type="checkbox" checked={draft.Prune} onChange={() => onChange({ Prune: !draft.Prune })} />
+            Remove the stack's services that are not in the file
+          </label>
+        </div>
+      </details>
+    </>
+  );
+}
+
+function OpenFile({ onText }: { onText: (text: string) => void }) {
+  const input = useRef<HTMLInputElement>(null);
+  const read = async (file: File) => {
+    try {
+      if (file.size > FILE_BYTES_MAX) throw new Error("a stack file may have at most 1 MiB");
+      onText(new TextDecoder("utf-8", { fatal: true }).decode(await file.arrayBuffer()));
+    } catch (error) {
+      toast(
+        `Cannot open ${file.name}: ${error instanceof TypeError ? "it is not UTF-8 text" : errorMessage(error)}`,
+        "bad",
+      );
+    }
+  };
+  const onChange = ({ currentTarget }: { currentTarget: HTMLInputElement }) => {
+    const file = currentTarget.files?.[0];
+    if (file) void read(file);
+    currentTarget.value = "";
+  };
+  return (
+    <>
+      <input ref={input} type="file" accept=".yml,.yaml,.json" hidden onChange={onChange} />
+      <Button small icon={FolderOpen} onClick={() => input.current?.click()}>
+        Open a file
+      </Button>
+    </>
+  );
+}
+
+function Notes({ notes, tone, area }: { notes: Note[]; tone: "bad" | "warn"; area: RefObject<HTMLTextAreaElement> }) {
+  return (
+    <>
+      {notes.map(({ File, Line, Path, Message }) => {
+        const inEditor = Line !== undefined && File !== ".env";
+        const place = Line !== undefined && !inEditor ? `Variables, line ${Line}` : Path;
+        const jump = inEditor && (
+          <Button small onClick={() => area.current && selectLine(area.current, Line)}>
+            Line {Line}
+          </Button>
+        );
+        return (
+          <Notice tone={tone} title={place && `${place}:`} actions={jump || undefined}>
+            {Message}
+          </Notice>
+        );
+      })}
+    </>
+  );
+}
+
+interface ApplyProps {
+  name: string;
+  draft: Draft;
+  plan: DryRun;
+  ticket: object | undefined;
+  replan: () => Promise<void>;
+}
+
+function Apply({ name, draft, plan, ticket, replan }: ApplyProps) {
+  const changes = planChanges(plan, networkName);
+  const amount = (action: string) => changes.filter((change) => change.action === action).length;
+  const removed = changes.filter(({ action }) => action === "remove").map((change) => change.name);
+  const apply = async () => {
+    try {
+      await api.post(path`/stacks/${name}/apply`, { body: { ...draft, Ticket: ticket, Author: author() } });
+    } catch (error) {
+      if (error instanceof ApiError && error.status === 409) void replan();
+      throw error;
+    }
+    navigate(href(["stacks", name]));
+  };
+  return (
+    <ActionButton label="Deploy" icon={Rocket} variant="primary" small need={{ stack: name }}>
+      <ActionDialog
+        title={`Deploy ${name}`}
+        command={command("deploy", name, draft)}
+        confirm="Deploy"
+        destructive={removed.length > 0}
+        run={apply}
+        done={`Deployed ${name}`}
+      >
+        <p>
+          This creates {plural(amount("create"), "object")} and updates {amount("update")}, as the plan shows.
+        </p>
+        {removed.length > 0 && (
+          <Notice tone="warn" title="It removes:">
+            {removed.join(", ")}
+          </Notice>
+        )}
+      </ActionDialog>
+    </ActionButton>
+  );
+}

@@ -1,0 +1,93 @@
+// One task: its state, logs, shell and spec.
+import { path } from "../../../api/client";
+import type { Task } from "../../../api/types";
+import {
+  Ago,
+  Card,
+  Facts,
+  Loaded,
+  NodeLink,
+  Notice,
+  Page,
+  ServiceLink,
+  TaskBadge,
+  UsageCharts,
+} from "../../../components";
+import { imageName, shortId } from "../../../lib/format";
+import { hasEnded, hasFailed, taskReason } from "../../../lib/status";
+import { href } from "../../../lib/url";
+import { useResource } from "../../../state/resource";
+import { nodeName, services, taskName, tasks } from "../../../state/store";
+import { inline, NotFound, Sections } from "../common";
+import { SpecCard } from "../diff/view";
+import { TaskLogs } from "../logs/sources";
+import { Shell } from "../shell/view";
+import type { TaskDetails } from "../types";
+
+export function TaskPage({ id, tab }: { id: string; tab?: string }) {
+  const task = tasks.get(id);
+  return task ? <TaskView task={task} tab={tab} /> : <NotFound kind="task" name={shortId(id)} list="services" />;
+}
+
+function TaskView({ task, tab }: { task: Task; tab?: string }) {
+  const details = useResource<TaskDetails>(path`/tasks/${task.ID}`, { version: task.State });
+  const service = services.get(task.ServiceID);
+  const name = service?.Name ?? task.ServiceID;
+  const reason = taskReason(task);
+  const container = details.data?.Status.ContainerStatus?.ContainerID;
+  const sections = {
+    Overview: () => (
+      <>
+        <Card title="Details">
+          <Loaded resource={details}>{(data) => <TaskFacts task={task} details={data} />}</Loaded>
+        </Card>
+        {container && <UsageCharts path={path`/tasks/${task.ID}/usage`} />}
+      </>
+    ),
+    Logs: () => <Loaded resource={details}>{({ Spec }) => <TaskLogs task={task} spec={Spec} />}</Loaded>,
+    Shell: () => <Shell task={task} container={container} />,
+    Spec: () => <Loaded resource={details}>{({ Spec }) => <SpecCard spec={Spec} />}</Loaded>,
+  };
+  return (
+    <Page
+      title={taskName(task)}
+      crumbs={[
+        ["Services", href(["services"])],
+        [name, href(["services", name])],
+      ]}
+      badges={<TaskBadge task={task} />}
+      subtitle={`Task ${shortId(task.ID)}${task.NodeID ? ` on ${nodeName(task.NodeID)}` : ""}`}
+    >
+      {reason && <Notice tone={hasFailed(task) ? "bad" : hasEnded(task) ? "neutral" : "warn"}>{reason}</Notice>}
+      <Sections base={["tasks", task.ID]} current={tab} sections={sections} />
+    </Page>
+  );
+}
+
+function TaskFacts({ task, details }: { task: Task; details: TaskDetails }) {
+  const container = details.Status.ContainerStatus?.ContainerID;
+  const addresses = details.NetworksAttachments?.flatMap(({ Network, Addresses = [] }) =>
+    Addresses.map((address) => `${address} (${Network?.Spec.Name ?? "removed network"})`),
+  );
+  return (
+    <Facts
+      items={[
+        ["Service", <ServiceLink id={task.ServiceID} />],
+        ["Node", task.NodeID ? <NodeLink id={task.NodeID} /> : "not placed yet"],
+        ["Image", imageName(details.Spec.ContainerSpec.Image)],
+        ["Spec", task.Outdated && "earlier than the service's"],
+        ["Desired state", task.Desired ?? "running"],
+        ["Health check", task.Health],
+        ["Readiness probe", task.Ready !== undefined && (task.Ready ? "passing" : "failing")],
+        ["Exit code", task.ExitCode],
+        ["Restarts", task.Restarts],
+        ["Job run", task.Iteration],
+        ["Created", <Ago time={task.CreatedAt} />],
+        [hasEnded(task) ? "Ended" : "In this state since", <Ago time={task.Since} />],
+        ["Addresses", inline(addresses)],
+        ["Task ID", <span class="mono">{task.ID}</span>],
+        ["Container ID", container && <span class="mono">{shortId(container)}</span>],
+      ]}
+    />
+  );
+}
