@@ -51,7 +51,7 @@ async function fill(socket: string) {
   const deadline = Date.now() + SETUP_LIMIT_MS;
   for (;;) {
     const tasks = (await call(socket, "GET", "/tasks")) as { Status: { Err?: string } }[];
-    if (tasks.filter(({ Status }) => Status.Err?.includes("no suitable node")).length === TASKS) return;
+    if (tasks.filter(({ Status }) => Status.Err?.includes("no node fits")).length === TASKS) return;
     if (Date.now() > deadline) throw new Error(`the scheduler has not rejected all ${TASKS} tasks`);
     await sleep(1000);
   }

@@ -32,6 +32,7 @@ export const TaskBadge = ({ task }: { task: Task }) => <StateBadge {...taskStatu
 
 /** "2/3" with a bar: tasks that are up, or a job's completions. */
 export function Replicas({ service }: { service: Service }) {
+  if (service.Schedule && !service.ScheduleStatus?.Active.length) return <None />;
   const job = isJob(service);
   const value = job ? (service.Completed ?? 0) : service.Up;
   const tone = job ? "neutral" : value < service.Desired ? "warn" : "ok";

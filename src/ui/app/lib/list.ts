@@ -10,16 +10,17 @@ export function matches(query: string, ...texts: (string | undefined)[]): boolea
     .every((word) => haystack.includes(word));
 }
 
-const collator = new Intl.Collator("en", { numeric: true });
+/** Pads numbers, so that plain comparison orders them. Intl.Collator is too slow for 10,000 rows at every update. */
+const natural = (text: string) => text.toLowerCase().replace(/\d+/g, (digits) => digits.padStart(12, "0"));
 
-/** A stable sort that puts "web.2" before "web.10". */
+/** A stable sort that ignores case and puts "web.2" before "web.10". */
 export function sortBy<T>(items: Iterable<T>, key: (item: T) => string | number, descending = false): T[] {
   const sign = descending ? -1 : 1;
-  const compare = (a: string | number, b: string | number) =>
-    typeof a === "number" && typeof b === "number" ? a - b : collator.compare(String(a), String(b));
-  return Array.from(items, (item) => ({ item, key: key(item) }))
-    .sort((a, b) => sign * compare(a.key, b.key))
-    .map(({ item }) => item);
+  const keyed = Array.from(items, (item) => {
+    const value = key(item);
+    return { item, key: typeof value === "string" ? natural(value) : value };
+  });
+  return keyed.sort((a, b) => (a.key < b.key ? -sign : a.key > b.key ? sign : 0)).map(({ item }) => item);
 }
 
 export function groupBy<T, K>(items: Iterable<T>, key: (item: T) => K): Map<K, T[]> {
@@ -47,7 +48,10 @@ export function rank<T>(items: readonly T[], query: string, name: (item: T) => s
   const start = query.toLowerCase();
   const score = (text: string) => (text.toLowerCase().startsWith(start) ? 0 : 1000) + text.length;
   return sortBy(
-    items.filter((item) => matches(query, name(item))),
+    sortBy(
+      items.filter((item) => matches(query, name(item))),
+      name,
+    ),
     (item) => score(name(item)),
   );
 }

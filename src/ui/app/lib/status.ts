@@ -55,7 +55,8 @@ function jobStatus({ Schedule, ScheduleStatus, Completed = 0, Desired, Up, Reaso
     return { state: ScheduleStatus?.NextRun ? "scheduled" : "stopped", tone: "neutral" };
   }
   if (Up === 0 && Completed >= Desired) return { state: "completed", tone: "neutral" };
-  return Up === 0 && Reason ? { state: "incomplete", tone: "warn" } : { state: "running", tone: "info" };
+  if (Up > 0) return { state: "running", tone: "info" };
+  return { state: "incomplete", tone: Reason ? "warn" : "neutral" };
 }
 
 export function nodeStatus(node: Node): Status {

@@ -129,6 +129,9 @@ export function AuditPage() {
             ref={(input) => {
               if (input && input !== document.activeElement) input.value = filters[name] ?? "";
             }}
+            onInput={(event) => {
+              if (event.currentTarget.value === "") setParams({ [name]: "", before: "" });
+            }}
             onChange={(event) => setParams({ [name]: event.currentTarget.value.trim(), before: "" })}
           />
         ))}

@@ -20,6 +20,7 @@ import { bytes, imageName, percent, plural } from "../lib/format";
 import { distinct, matches, sortBy } from "../lib/list";
 import { serviceStatus, severity } from "../lib/status";
 import { href } from "../lib/url";
+import { isPhone } from "../state/display";
 import { useUsage } from "../state/resource";
 import { param } from "../state/router";
 import { whyNot } from "../state/session";
@@ -69,7 +70,7 @@ export function ServicesPage() {
   );
 }
 
-function columns(usage: ClusterUsage | undefined): Column<Service>[] {
+function columns(usage: ClusterUsage | undefined, phone: boolean): Column<Service>[] {
   const byId = new Map(usage?.Services.map(({ ID, Usage }) => [ID, Usage]));
   const load = (title: "CPU" | "Memory", width: string, format: (value: number) => string): Column<Service> => ({
     title,
@@ -94,11 +95,16 @@ function columns(usage: ClusterUsage | undefined): Column<Service>[] {
     },
     {
       title: "Status",
-      width: "140px",
+      width: "132px",
       cell: (service) => <ServiceBadge service={service} />,
       sort: (service) => severity(serviceStatus(service).tone),
     },
-    { title: "Tasks", width: "16%", cell: (service) => <Replicas service={service} />, sort: ({ Desired }) => Desired },
+    {
+      title: "Tasks",
+      width: phone ? "72px" : "14%",
+      cell: (service) => <Replicas service={service} />,
+      sort: ({ Desired }) => Desired,
+    },
     {
       title: "Stack",
       width: "11%",
@@ -109,7 +115,11 @@ function columns(usage: ClusterUsage | undefined): Column<Service>[] {
     {
       title: "Image",
       hide: "phone",
-      cell: ({ Image }) => <code title={Image}>{imageName(Image)}</code>,
+      cell: ({ Image }) => (
+        <span class="muted" title={Image}>
+          {imageName(Image)}
+        </span>
+      ),
       sort: ({ Image }) => Image,
     },
     ...(usage ? [load("CPU", "76px", percent), load("Memory", "96px", bytes)] : []),
@@ -134,7 +144,8 @@ interface ServiceTableProps {
 
 export function ServiceTable({ rows, usage, sort = "name", empty }: ServiceTableProps) {
   const byName = useMemo(() => sortBy(rows, ({ Name }) => Name), [rows]);
-  const shown = useMemo(() => columns(usage), [usage]);
+  const phone = isPhone.value;
+  const shown = useMemo(() => columns(usage, phone), [usage, phone]);
   const none = services.all.length === 0 && (
     <Empty icon={Boxes} title="No services yet" command={["swarm", "stack", "deploy", "-c", "compose.yml", "app"]}>
       Deploy a stack file here, or from your terminal.
