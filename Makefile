@@ -13,7 +13,7 @@ NODES ?= 3
 PREFIX ?= /usr/local
 # The architecture of `make dist`.
 ARCH := $(shell uname -m)
-# A prebuilt binary for `install`, `dist`, `test-docker`, `bench-proxy`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `bench-proxy`, `bench-metrics`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -51,7 +51,12 @@ skipped = $(if $(filter 0,$(MAKELEVEL)),@sort -u $(1:%=$(SKIPS)/%) | awk '{ prin
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-build: ## build the release binary, target/release/swarm
+.PHONY: ui lint-ui
+ui: ## build the dashboard into src/ui/dist; the next cargo build embeds it
+	scripts/setup.sh ui
+	npm --prefix src/ui run --silent build >&2
+
+build: ui ## build the release binary, target/release/swarm
 	scripts/setup.sh build
 	$(CARGO) build --release --locked -p swarm
 
@@ -78,6 +83,7 @@ publish: ## upload target/dist as a draft GitHub release; TAG=vVERSION
 
 demo: ## start a three-host cluster on this machine and deploy a demo stack
 	scripts/setup.sh demo
+	@if command -v npm >/dev/null; then $(MAKE) ui; else echo "demo: npm not found, so the dashboard is left out" >&2; fi
 	$(CARGO) build --profile demo --locked -p swarm
 	$(AS_ROOT) scripts/demo.sh up $(DEMO_SWARM) $(NAME) $(NODES)
 
@@ -91,7 +97,8 @@ test: ## install prerequisites, build and run all tests (as root)
 	$(MAKE) test-cluster
 	$(call skipped,unit cluster)
 
-test-unit: ## run each crate's tests, without the cluster tests
+test-unit: ui ## run each crate's and the dashboard's tests, without the cluster tests
+	npm --prefix src/ui run --silent test
 	$(CARGO) build --locked --workspace --bins --tests
 	$(call nextest,unit)
 	$(CARGO) test --locked --workspace --doc --quiet
@@ -119,7 +126,7 @@ fuzz: ## the fuzz targets, a minute each; FUZZ_SECONDS=n, FUZZ_TARGETS="compose 
 	    -- -max_total_time=$(FUZZ_SECONDS) -artifact_prefix=target/fuzz/found/$$target- -print_final_stats=1 -verbosity=0; \
 	done
 
-test-cluster: ## test the real binary on three hosts in network namespaces
+test-cluster: ui ## test the real binary on three hosts in network namespaces
 	$(call nextest,cluster,--profile cluster)
 	$(call skipped,cluster)
 
@@ -132,6 +139,11 @@ test-docker: ## compare with Docker 28 what containers see and the API returns; 
 	scripts/setup.sh test-docker
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
 	$(AS_ROOT) python3 -B tests/docker/run.py $(or $(BINARY),target/debug/swarm) $(ONLY)
+
+.PHONY: test-log-drivers
+test-log-drivers: ## ship 100,000 lines to rsyslog and journald, which are stopped for 30 s in between (not in `make test`)
+	scripts/setup.sh test
+	CI=true $(CARGO) nextest run --locked --workspace --profile cluster --run-ignored only --no-capture log_drivers::
 
 .PHONY: test-buildx
 test-buildx: ## build stacks with buildx on Docker 28; with SWARM_BUILDKIT_ARCHIVE, also in a container on our daemon (not in `make test`)
@@ -173,7 +185,7 @@ test-vm-arm64: ## cross-build for arm64 and run a node in an emulated VM (not in
 check: ## formatting, lints, fuzz target build, licences, advisories, docs, tidy and 50 simulated clusters
 	scripts/setup.sh check
 	$(CARGO) fmt --all --check
-	$(MAKE) lint-scripts lint-python
+	$(MAKE) lint-scripts lint-python lint-ui
 	$(CARGO) clippy --locked --workspace --all-targets --quiet -- -D warnings
 	$(CARGO) check --locked --quiet --manifest-path fuzz/Cargo.toml --target-dir target
 	$(MAKE) deny
@@ -183,6 +195,9 @@ ifeq ($(filter test,$(MAKECMDGOALS)),)
 	$(MAKE) tidy
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..50
 endif
+
+lint-ui: ui ## run tsc, eslint and prettier on the dashboard and its browser test
+	npm --prefix src/ui run --silent check
 
 lint-scripts: ## run shellcheck on the packaging scripts and actionlint on the workflow
 	scripts/setup.sh lint-scripts
@@ -195,7 +210,7 @@ lint-python: ## run ruff, mypy and the unit tests of tests/docker
 	scripts/setup.sh lint-python
 	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml tests/docker tests/bench
 	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/docker"]' tests/docker tests/bench
-	cd tests/docker && python3 -m mypy --cache-dir $(CURDIR)/target/mypy --no-error-summary . ../bench/proxy.py
+	cd tests/docker && python3 -m mypy --cache-dir $(CURDIR)/target/mypy --no-error-summary . ../bench/*.py
 	cd tests/docker && python3 -B -m unittest --quiet test_compare
 	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml compose/shop
 	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml compose/shop
@@ -233,6 +248,16 @@ bench-network: ## compare the overlay with wireguard-go and boringtun-cli; ONLY=
 bench-proxy: $(if $(BINARY),,build) ## compare the HTTP proxy with Caddy and Traefik
 	scripts/setup.sh bench-proxy
 	$(AS_ROOT) python3 -B tests/bench/proxy.py $(or $(BINARY),$(SWARM))
+
+.PHONY: bench-metrics
+bench-metrics: $(if $(BINARY),,build) ## measure a scrape, the usage history and an idle node; EARLIER=PATH compares with another binary
+	scripts/setup.sh bench-metrics
+	$(AS_ROOT) python3 -B tests/bench/metrics.py $(or $(BINARY),$(SWARM)) $(EARLIER)
+
+.PHONY: bench-dashboard
+bench-dashboard: $(if $(BINARY),,build) ## measure the dashboard in Chromium with 1,000 services and 10,000 tasks
+	scripts/setup.sh ui bench-dashboard
+	cd src/ui && $(AS_ROOT) "$$(command -v node)" scripts/run.mjs bench/overview.ts $(abspath $(or $(BINARY),$(SWARM)))
 
 clean: ## remove build output
 	$(if $(wildcard target/vm/debian-*),$(AS_ROOT) rm -rf --one-file-system target/vm/debian-*)

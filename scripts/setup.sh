@@ -106,6 +106,25 @@ take_postgres() {
     [ -x "$tools/postgres" ]
 }
 
+# rsyslogd with its modules, unpacked so that no service is started, and a link to systemd-journald, in target/tools.
+take_collectors() {
+    local tools=$top/target/tools work libraries
+    mkdir -p "$tools"
+    packages /lib/systemd/systemd-journald=systemd setpriv=util-linux
+    ln -sf /lib/systemd/systemd-journald "$tools/systemd-journald"
+    "$tools/rsyslogd" -v >/dev/null 2>&1 && return
+    say "fetching rsyslog (not its service) into target/tools"
+    as_root apt-get -qq update >&2 || return
+    mapfile -t libraries < <(apt-cache depends rsyslog | awk '$1 == "Depends:" && $2 ~ /^lib/ { print $2 }')
+    apt_install --no-upgrade "${libraries[@]}" || return
+    work=$(mktemp -d)
+    (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download rsyslog) && dpkg-deb -x "$work"/*.deb "$work/root" \
+        && rm -rf "$tools/rsyslog-modules" && mv "$work"/root/usr/lib/*-linux-*/rsyslog "$tools/rsyslog-modules" \
+        && mv "$work/root/usr/sbin/rsyslogd" "$tools/rsyslogd"
+    rm -rf "$work"
+    [ -x "$tools/rsyslogd" ]
+}
+
 # The peer that `make bench` measures beside: Docker's engine, unpacked into target/tools/peer and not installed,
 # so that no service is started. Where it cannot be had the bench says so and goes on.
 take_peer() {
@@ -187,6 +206,17 @@ take_wheels() {
     python3 -m pip download --quiet --disable-pip-version-check --dest "$into" --requirement "$pins" >&2 && cp "$pins" "$into/pins"
 }
 
+# The dashboard's locked dependencies in src/ui/node_modules, installed again when the lockfile changes.
+take_npm() {
+    local ui=$top/src/ui
+    node -e 'const [major, minor] = process.versions.node.split("."); process.exit(major * 1000 + +minor < 18018 ? 1 : 0)' \
+        || die "the dashboard needs Node.js 18.18 or later, and PATH has $(node --version)"
+    cmp -s "$ui/package-lock.json" "$ui/node_modules/.pins" && return
+    say "installing npm packages into src/ui/node_modules"
+    npm --prefix "$ui" ci --include=dev --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error >&2
+    cp "$ui/package-lock.json" "$ui/node_modules/.pins"
+}
+
 top=$(cd "$(dirname "$0")/.." && pwd)
 command -v cargo >/dev/null || die "no cargo in PATH; install Rust first: https://rustup.rs"
 [ $# -gt 0 ] || die "usage: scripts/setup.sh PART..."
@@ -196,16 +226,19 @@ command -v cargo >/dev/null || die "no cargo in PATH; install Rust first: https:
 for part in "$@"; do
     case $part in
         build) packages cc=gcc ;;
+        ui) packages node=nodejs npm=npm; take_npm ;;
         demo) packages cc=gcc nft=nftables busybox=busybox-static redis-check-rdb=redis-tools ;;
         test) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static redis-check-rdb=redis-tools \
                 ethtool=ethtool sysctl=procps python3=python3 pip3=python3-pip runc=runc curl=curl musl-gcc=musl-tools buildah=buildah
             packages pebble=pebble nsenter=util-linux wrk=wrk /usr/lib/python3/dist-packages/pip=python3-pip
+            packages chromium=chromium || say "cannot install Chromium: the dashboard's test will be skipped"
             take_wheels || say "cannot download the Python packages of compose/shop: its test will be skipped"
             take_docker_py
             take_clients || say "cannot install Testcontainers and Ansible: their tests will be skipped"
             # The command line as a client, a registry to pull from. The former is in docker.io in older releases.
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
-            take_out prometheus prometheus; take_out etcd etcd-server
+            take_out prometheus prometheus; take_out promtool promtool prometheus; take_out etcd etcd-server
+            take_collectors || say "cannot get rsyslog: the test of log drivers will be skipped"
             take_postgres || say "cannot get PostgreSQL: the chaos test will be skipped"
             for package in traefik=3 docker-compose=5; do
                 take_conda "${package%=*}" $package || say "cannot get ${package%=*} without micromamba: its test will be skipped"
@@ -217,6 +250,8 @@ for part in "$@"; do
         bench) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
             take_peer ;;
+        bench-dashboard) packages nft=nftables ip=iproute2 chromium=chromium ;;
+        bench-metrics) packages cc=gcc nft=nftables ip=iproute2 python3=python3 busybox=busybox-static ;;
         bench-proxy) packages cc=gcc nft=nftables ip=iproute2 python3=python3 wrk=wrk openssl=openssl curl=curl pgrep=procps
             take_out nginx nginx
             for package in traefik=3 caddy=2; do
@@ -248,6 +283,6 @@ for part in "$@"; do
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build test test-docker check demo bench bench-network bench-proxy fuzz vm vm-systemd vm-arm64 cross dist check-dist publish lint-scripts lint-python wan" ;;
+        *) die "unknown part '$part'; known: build ui test test-docker check demo bench bench-network bench-proxy bench-dashboard bench-metrics fuzz vm vm-systemd vm-arm64 cross dist check-dist publish lint-scripts lint-python wan" ;;
     esac
 done

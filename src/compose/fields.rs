@@ -23,6 +23,7 @@ const SERVICE: &[(&str, &str)] = &[
     ("Image", "image"),
     ("Labels", "labels"),
     ("LogDriver", "logging"),
+    ("LogDriver.Name", "logging.driver"),
     ("LogDriver.Options", "logging.options."),
     ("Mode", "deploy.mode"),
     ("Mode.Replicated", "deploy.replicas"),
@@ -168,15 +169,36 @@ impl Places {
     /// Adds the file, line and key to an error such as `failed to update service shop_web: FIELD: REASON`. `None` for
     /// an error about anything else.
     pub fn explain(&self, error: &str) -> Option<String> {
+        Some(format!("{}: {}", error.split_once(": ")?.0, self.note(error)?))
+    }
+
+    /// The position and reason of such an error.
+    pub fn note(&self, error: &str) -> Option<Note> {
         let (what, failure) = error.split_once(": ")?;
         let mut words = what.rsplit(' ');
         let (name, section) = (words.next()?, format!("{}s", words.next()?));
-        let is_named = |entry: &&Entry| match entry.node.get("name").and_then(Node::as_text) {
+        let (pos, path, message) = locate(&section, self.entry(&section, name)?, failure);
+        self.at(pos, path, message)
+    }
+
+    /// A note about the member of `section` whose final name is `name`, or about its `key` if it has that.
+    pub fn about(&self, section: &str, name: &str, key: &str, message: String) -> Option<Note> {
+        let entry = self.entry(section, name)?;
+        let path = join(section, &entry.key);
+        match entry.node.entries().iter().find(|inner| inner.key == key) {
+            Some(inner) => self.at(inner.pos, join(&path, key), message),
+            None => self.at(entry.pos, path, message),
+        }
+    }
+
+    fn entry(&self, section: &str, name: &str) -> Option<&Entry> {
+        self.root.get(section)?.entries().iter().find(|entry| match entry.node.get("name").and_then(Node::as_text) {
             Some(own) => own == name,
             None => format!("{}_{}", self.stack, entry.key) == name,
-        };
-        let (pos, path, message) = locate(&section, self.root.get(&section)?.entries().iter().find(is_named)?, failure);
-        let file = self.files.get(pos.file)?.clone();
-        Some(format!("{what}: {}", Note { file, line: pos.line, column: pos.column, path, message }))
+        })
+    }
+
+    fn at(&self, pos: Pos, path: String, message: String) -> Option<Note> {
+        Some(Note { file: self.files.get(pos.file)?.clone(), line: pos.line, column: pos.column, path, message })
     }
 }

@@ -23,9 +23,6 @@ use swarm_core::spec::unheeded_log_options;
 /// Mode of a secret's or config's file when nothing is said (docker: 0444).
 const FILE_MODE_DEFAULT: u32 = 0o444;
 
-/// Log drivers the cluster takes; the empty name is the default.
-const LOG_DRIVERS: [&str; 4] = ["", "json-file", "local", LogDriver::NONE];
-
 /// The service that `entry` describes; what is wrong goes to the report.
 pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService {
     let path = join("services", &entry.key);
@@ -320,14 +317,6 @@ fn priority(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> i32 {
 fn log_driver(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Option<LogDriver> {
     let node = node.filter(|node| !node.is_zero())?;
     let name = text(node, "driver");
-    if !LOG_DRIVERS.contains(&name.as_str()) {
-        let pos = node.get("driver").map_or(node.pos, |driver| driver.pos);
-        let message = format!(
-            "the log driver {} is not supported; use json-file or local, or none to disable logging",
-            brief(&name)
-        );
-        context.report.error(pos, &join(at, "driver"), message);
-    }
     let driver = LogDriver { name, options: pairs(node.get("options")) };
     for (key, words) in unheeded_log_options(&driver) {
         let pos = node.get("options").and_then(|options| options.get(key)).map_or(node.pos, |option| option.pos);

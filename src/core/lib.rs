@@ -8,6 +8,7 @@
 pub mod access;
 pub mod allocator;
 pub mod audit;
+pub mod audit_log;
 pub mod autoscale;
 pub mod certificate;
 pub mod consensus;
@@ -25,6 +26,7 @@ pub mod ids;
 pub mod image;
 pub mod leader;
 pub mod lease;
+pub mod logging;
 pub mod membership;
 pub mod model;
 pub mod plan;

@@ -359,11 +359,13 @@ pub struct LogLimits {
     pub max_files: u32,
     /// Nothing is kept, and there is no file.
     pub off: bool,
+    /// Entries are numbered, so that a [`LogCursor`](crate::container::LogCursor) can read them.
+    pub numbered: bool,
 }
 
 impl Default for LogLimits {
     /// 3 files of 10 MiB: what Docker's documentation recommends in place of its unbounded default.
     fn default() -> Self {
-        Self { max_size: 10 << 20, max_files: 3, off: false }
+        Self { max_size: 10 << 20, max_files: 3, off: false, numbered: false }
     }
 }

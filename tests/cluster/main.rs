@@ -5,6 +5,7 @@
 
 mod access;
 mod acts;
+mod audit;
 mod backup;
 mod beside;
 mod build;
@@ -18,6 +19,8 @@ mod compose;
 mod conditions;
 mod contents;
 mod daemon_kill;
+mod daemon_log;
+mod dashboard;
 mod data_path;
 mod deploy;
 mod dev;
@@ -37,7 +40,9 @@ mod leader_kill;
 mod lease;
 mod local_network;
 mod locked;
+mod log_drivers;
 mod manual;
+mod metrics;
 mod nets;
 mod overlays;
 mod partition;

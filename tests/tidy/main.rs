@@ -71,6 +71,7 @@ const IMPORTS: [Imports; 13] = [
             "time",
             "croner",
             "jiff",
+            "regex",
         ]),
     },
     Imports { name: "fsutil", ours: &[], never: &[], only: Some(&[]) },
@@ -102,7 +103,7 @@ const IMPORTS: [Imports; 13] = [
     },
     Imports {
         name: "api",
-        ours: &["core"],
+        ours: &["core", "compose", "fsutil"],
         never: &["bollard", "bollard-stubs", "quinn", "raft", "redb", "prost", "rtnetlink", "libcontainer", "clap"],
         only: None,
     },
@@ -162,6 +163,8 @@ fn every_crate_of_src_is_in_the_import_table() {
         .expect("src is readable")
         .map(|e| e.expect("src is readable").file_name().to_string_lossy().into_owned())
         .collect();
+    // The dashboard, in TypeScript.
+    folders.retain(|name| name != "ui");
     folders.sort();
     let mut known: Vec<String> = CRATES.iter().map(|s| (*s).to_owned()).collect();
     known.sort();
@@ -175,9 +178,10 @@ const CORE_BASE: [&str; 5] = ["sensitive", "time", "ids", "platform", "model"];
 
 /// Every other module of core, and what it may use beside [`CORE_BASE`].
 const CORE_IMPORTS: &[(&str, &[&str])] = &[
-    ("access", &["feature", "image", "store"]),
+    ("access", &["feature", "image", "logging", "store"]),
     ("allocator", &["dependency", "store"]),
     ("audit", &["plan", "scheduler", "store", "volume"]),
+    ("audit_log", &["feature", "spec", "store"]),
     ("autoscale", &["store"]),
     ("certificate", &["spec", "store"]),
     ("consensus", &[]),
@@ -190,10 +194,25 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("error", &[]),
     ("fabric", &["spec", "store", "template"]),
     ("feature", &["spec", "store"]),
-    ("health", &["certificate", "dispatch", "plan", "schedule", "store", "trust"]),
+    ("health", &["certificate", "dependency", "dispatch", "plan", "schedule", "store", "trust"]),
     ("image", &["access", "feature", "spec", "store"]),
-    ("leader", &["allocator", "consensus", "dependency", "feature", "plan", "scheduler", "store", "trust", "volume"]),
+    (
+        "leader",
+        &[
+            "allocator",
+            "audit_log",
+            "consensus",
+            "dependency",
+            "feature",
+            "plan",
+            "scheduler",
+            "store",
+            "trust",
+            "volume",
+        ],
+    ),
     ("lease", &[]),
+    ("logging", &["template", "units"]),
     ("membership", &[]),
     ("plan", &["dependency", "dispatch", "feature", "lease", "schedule", "scheduler", "spec", "store", "volume"]),
     ("rehearsal", &["leader", "store"]),
@@ -202,9 +221,9 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("schedule", &["store"]),
     ("scheduler", &["constraint", "store", "volume"]),
     ("seccomp", &[]),
-    ("spec", &["constraint", "lease", "seccomp", "template"]),
+    ("spec", &["constraint", "lease", "logging", "seccomp", "template"]),
     ("standalone", &["spec"]),
-    ("store", &["constraint", "feature", "spec"]),
+    ("store", &["audit_log", "constraint", "feature", "logging", "spec"]),
     ("template", &[]),
     ("trust", &["store"]),
     ("units", &[]),
@@ -378,7 +397,9 @@ fn names_an_issue(line: &str) -> Option<String> {
 
 /// The lock file and the licence text come from elsewhere, generated code from proto/, goldens from the product.
 fn is_ours(s: &Source) -> bool {
-    !matches!(s.path.as_str(), "Cargo.lock" | "LICENSE" | ".git") && !s.is_generated() && !s.path.contains("/testdata/")
+    !matches!(s.path.as_str(), "Cargo.lock" | "src/ui/package-lock.json" | "LICENSE" | ".git")
+        && !s.is_generated()
+        && !s.path.contains("/testdata/")
 }
 
 #[test]

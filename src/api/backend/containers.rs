@@ -90,6 +90,8 @@ pub struct HostSettings {
     pub log_files_max: u32,
     /// There is no log.
     pub log_off: bool,
+    /// With the node's defaults, and without credentials.
+    pub log_driver: swarm_core::model::LogDriver,
     pub cap_add: Vec<String>,
     pub cap_drop: Vec<String>,
     pub dns: model::DnsConfig,

@@ -1,6 +1,7 @@
 //! This host as a whole.
 
-use super::Answer;
+use super::{Answer, NodeCounters, NodeSample};
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use std::collections::BTreeMap;
 
@@ -43,6 +44,8 @@ pub struct HostInfo {
     /// Hosts, and subnets in CIDR notation.
     pub insecure_registries: Vec<String>,
     pub registry_mirrors: Vec<String>,
+    /// The default for containers. Its options may contain credentials.
+    pub log_driver: swarm_core::model::LogDriver,
     pub warnings: Vec<String>,
 }
 
@@ -76,6 +79,12 @@ pub trait Host: Send + Sync + 'static {
 
     /// What takes how much space.
     fn disk_usage(&self) -> Answer<'_, DiskUsage>;
+
+    /// Reads the usage of this host and its running containers.
+    fn sample(&self) -> Answer<'_, NodeSample>;
+
+    /// Reads the counters of this node's data plane, within a few seconds.
+    fn node_counters(&self) -> BoxFuture<'_, NodeCounters>;
 
     /// Events of images, volumes and containers from now on.
     fn events(&self) -> BoxStream<'static, LocalEvent>;

@@ -111,7 +111,8 @@ pub async fn info(call: Call) -> Outcome {
 fn write_host(host: &HostInfo) -> Fields {
     let labels: Vec<_> = host.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
     let plugins = json!({
-        "Volume": ["local"], "Network": ["bridge", "host", "macvlan", "null", "overlay"], "Authorization": [], "Log": ["json-file", "local"],
+        "Volume": ["local"], "Network": ["bridge", "host", "macvlan", "null", "overlay"], "Authorization": [],
+        "Log": ["fluentd", "gelf", "journald", "json-file", "local", "loki", "syslog"],
     });
     let registry = json!({
         "InsecureRegistryCIDRs": [], "IndexConfigs": {}, "Mirrors": [],
@@ -124,7 +125,7 @@ fn write_host(host: &HostInfo) -> Fields {
         .set("DriverStatus", json!([]))
         .set("Plugins", plugins)
         .set("RegistryConfig", with_registries(registry, host))
-        .set("LoggingDriver", "json-file")
+        .set("LoggingDriver", if host.log_driver.name.is_empty() { "json-file" } else { &host.log_driver.name })
         .set("CgroupDriver", host.cgroup_driver.as_str())
         .set("CgroupVersion", host.cgroup_version.to_string())
         .set("KernelVersion", host.kernel_version.as_str())

@@ -17,7 +17,9 @@ mod object;
 mod policy;
 mod replace_after;
 mod route;
+pub(crate) mod row;
 mod service;
+mod stack;
 mod standalone;
 mod task;
 mod time;
@@ -27,6 +29,7 @@ pub use container::{write_health, write_ulimit};
 pub use content::{read_content, write_config, write_secret};
 pub use data_path::{write_data_path, write_network_data_path};
 pub use endpoint::{read_endpoint, write_asked, write_endpoint_id, write_mac};
+pub(crate) use fields::says_nothing;
 pub use fields::{Fields, Written, strings};
 pub use network::{read_network_spec, scope_name, write_network, write_subnet};
 pub use node::{parse_availability, read_node_spec, role_name, state_name, write_node};
@@ -37,6 +40,9 @@ pub use service::{
     ServiceReading, keep_extension, read_service_spec, update_state, write_service, write_service_spec,
     write_spec_contents,
 };
-pub use standalone::{LISTS as HOST_CONFIG_LISTS, NO_STOP_TIMEOUT_S, read_limits, read_restart, read_standalone};
+pub use stack::{Pinned, network_request, stack_request};
+pub use standalone::{
+    LISTS as HOST_CONFIG_LISTS, NO_STOP_TIMEOUT_S, check_log, read_limits, read_restart, read_standalone,
+};
 pub use task::{Shared, desired_word, write_port, write_task};
 pub use time::{ZERO_TIME, parse_moment_ns, parse_timestamp_ns, rfc3339_ms, rfc3339_ns};

@@ -9,6 +9,7 @@ mod limits;
 mod mounts;
 mod ports;
 
+pub use access::check_log;
 pub use limits::read_limits;
 
 use super::container::{read_health, read_mount, read_ulimit};
@@ -172,7 +173,7 @@ fn read_host(host: &mut Object, spec: &mut StandaloneSpec, warnings: &mut Vec<St
     }
     ContainerLimits { resources: spec.resources, kernel: spec.kernel_limits } =
         read_limits(host, &ContainerLimits::default())?;
-    spec.log_driver = read_log(host, warnings)?;
+    spec.log_driver = read_log(host)?;
     spec.device_requests = read_device_requests(host)?;
     spec.terminal = read_terminal(host)?;
     (spec.pid_of, spec.ipc_of) = (read_other(host, "PidMode")?, read_other(host, "IpcMode")?);

@@ -119,6 +119,9 @@ fn processors_are_chosen_by_share_and_by_number() {
         "services.web.logging.options.max-size: ",
         "must be a size such as 10m",
     );
+    refused("logging: {driver: splunk}", "services.web.logging.driver: ", "is not supported");
+    refused("logging: {driver: gelf}", "services.web.logging.options.gelf-address: ", "is required");
+    assert!(task("logging: {driver: 'loki:latest', options: {loki-url: 'http://loki/push'}}").log_driver.is_some());
 }
 
 #[test]

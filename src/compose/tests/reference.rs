@@ -68,7 +68,7 @@ const RESTRICTED: &[(&str, &str)] = &[
     ("pull_policy", "Not `daily`, `weekly` or `every_*`. `build` [builds](building.md) at every deploy."),
     ("build.additional_contexts", "Not `service:NAME`."),
     ("security_opt", "[Seccomp and AppArmor profiles](security.md#container-isolation), but no SELinux labels."),
-    ("logging.driver", "Only `json-file`, `local` and `none`."),
+    ("logging.driver", "One of the [log drivers](logging.md)."),
     ("volumes[].type", "Only `volume`, `bind` and `tmpfs`."),
     ("depends_on.<name>.restart", "`true` is ignored with a warning."),
     (

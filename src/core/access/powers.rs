@@ -4,6 +4,7 @@
 //! the bearer of a stack's token may set it: to be sure, let it be refused.
 
 use super::{Denied, Scope};
+use crate::logging::{Kind, same_destination};
 use crate::model::*;
 use crate::store::View;
 use std::collections::BTreeSet;
@@ -20,7 +21,7 @@ pub(super) fn check(view: &View, scope: &Scope, task: &TaskSpec, before: Option<
         restart: _,
         placement,
         networks,
-        log_driver: _,
+        log_driver,
         force_update: _,
         at_most_one: _,
         // Of its own stack or of none: see `dependency::network`.
@@ -35,7 +36,24 @@ pub(super) fn check(view: &View, scope: &Scope, task: &TaskSpec, before: Option<
     if placement.priority > 0 {
         return refuse(scope, "a positive priority");
     }
+    log_driver.iter().try_for_each(|driver| check_log_driver(view, scope, driver))?;
     check_container(view, scope, container)
+}
+
+/// The daemon connects to a collector from the host, as root. The allow list is what the scope's services already use,
+/// which only an administrator can extend.
+fn check_log_driver(view: &View, scope: &Scope, driver: &LogDriver) -> Result<(), Denied> {
+    let Some(kind) = Kind::of(driver) else { return Ok(()) };
+    let of_scope = view.services().filter(|service| scope.has(super::stack_of_service(service)));
+    let mut in_use = of_scope.filter_map(|service| service.spec.task.log_driver.as_ref());
+    if in_use.any(|allowed| same_destination(allowed, driver)) {
+        return Ok(());
+    }
+    let (name, stacks) = (kind.name(), scope.stacks_in_words());
+    Err(Denied(format!(
+        "the log driver {name} with these options is not allowed for a token scoped to {stacks}: ask an administrator \
+         to deploy one of the stack's services with them, or leave out the driver to use the node's default"
+    )))
 }
 
 fn refuse(scope: &Scope, what: &str) -> Result<(), Denied> {

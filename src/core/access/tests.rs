@@ -214,6 +214,32 @@ fn nothing_gives_a_stack_s_container_the_host() {
     }
 }
 
+#[test]
+fn a_stack_ships_logs_only_where_an_administrator_has_sent_them() {
+    let logging = |stack: &str, options: &[(&str, &str)]| {
+        let mut spec = service("new", stack);
+        let options = options.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        spec.task.log_driver = Some(LogDriver { name: "syslog".to_owned(), options });
+        spec
+    };
+    let create = |id, spec| {
+        let service = crate::store::Object::Service(Service::new(ServiceId(id), spec).into());
+        Txn { changes: vec![Change::Create(service)], ..Txn::default() }
+    };
+    let given = ("syslog-address", "tcp://logs:514");
+    let mut store = Store::from_view(World::new().view());
+    let allows = |store: &Store, stack, options: &[(&str, &str)]| {
+        check(&store.view(), &scope(&[stack]), &create(51, logging(stack, options))).is_ok()
+    };
+    assert!(!allows(&store, "shop", &[given]) && !allows(&store, "shop", &[]));
+    let first = ServiceSpec { name: "first".to_owned(), ..logging("shop", &[given]) };
+    store.apply(store.view().index() + 1, 0, &create(50, first)).unwrap();
+    assert!(allows(&store, "shop", &[given, ("tag", "x"), ("max-size", "1m")]));
+    assert!(!allows(&store, "blog", &[given]));
+    assert!(!allows(&store, "shop", &[("syslog-address", "tcp://other:514")]));
+    assert!(!allows(&store, "shop", &[given, ("syslog-tls-ca-cert", "/ca.pem")]));
+}
+
 /// Past `control`, which may refuse for reasons of its own.
 fn check_new(world: &World, scope: &Scope, spec: ServiceSpec) -> Result<(), String> {
     let service = Service::new(ServiceId(50), spec);

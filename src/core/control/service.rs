@@ -4,7 +4,7 @@ use super::references::fill_contents;
 use super::{Refusal, check_version, txn};
 use crate::model::*;
 use crate::schedule::{self, Calendar};
-use crate::spec::invalid;
+use crate::spec::{invalid, log_values};
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View, fits};
 use crate::{ServiceId, Stamp, WallTime};
 use std::sync::Arc;
@@ -35,11 +35,7 @@ pub fn create_service(view: &View, mut spec: ServiceSpec, id: ServiceId, now: Wa
 
 /// Beside the rules of the store, which has had services that say something else: each of their tasks tells of it.
 fn log_limits(spec: &ServiceSpec) -> Result<(), Refusal> {
-    let limits = spec.task.log_driver.as_ref().map(LogDriver::limits).transpose();
-    match limits {
-        Ok(_) => Ok(()),
-        Err(words) => invalid(format!("TaskTemplate.LogDriver.Options.{words}")),
-    }
+    spec.task.log_driver.iter().try_for_each(|driver| log_values("TaskTemplate.LogDriver.Options", driver))
 }
 
 /// Not a rule of the store: managers of different releases may know different time zones.

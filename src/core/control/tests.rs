@@ -365,7 +365,7 @@ fn what_nothing_would_carry_out_is_refused() {
         wrong.task.log_driver = Some(LogDriver { name: name.to_owned(), options });
         refused(wrong)
     };
-    assert!(with_log("syslog", "max-size").starts_with("TaskTemplate.LogDriver.Name: log driver \"syslog\""));
+    assert!(with_log("splunk", "max-size").starts_with("TaskTemplate.LogDriver.Name: log driver \"splunk\""));
     assert!(
         with_log("json-file", "gelf-address")
             .starts_with("TaskTemplate.LogDriver.Options.gelf-address: is not supported")

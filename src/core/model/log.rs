@@ -24,14 +24,16 @@ impl LogDriver {
     /// say. The error names the option.
     pub fn limits(&self) -> Result<LogLimits, String> {
         let mut limits = LogLimits::default();
-        if let Some(text) = self.options.get("max-size") {
+        // With other drivers, Docker calls the local file a cache.
+        let option = |keys: [&str; 2]| keys.into_iter().find_map(|key| self.options.get_key_value(key));
+        if let Some((key, text)) = option(["max-size", "cache-max-size"]) {
             let size = size(text).filter(|size| *size > 0);
             limits.file_bytes_max =
-                Some(size.ok_or_else(|| format!("max-size: must be a size such as 10m, got \"{text}\""))?);
+                Some(size.ok_or_else(|| format!("{key}: must be a size such as 10m, got \"{text}\""))?);
         }
-        if let Some(text) = self.options.get("max-file") {
+        if let Some((key, text)) = option(["max-file", "cache-max-file"]) {
             let count = text.parse().ok().filter(|count| *count > 0);
-            limits.files_max = Some(count.ok_or_else(|| format!("max-file: must be at least 1, got \"{text}\""))?);
+            limits.files_max = Some(count.ok_or_else(|| format!("{key}: must be at least 1, got \"{text}\""))?);
         }
         Ok(limits)
     }

@@ -40,7 +40,7 @@ pub use host::host_access;
 pub use ignored::{ignored_in_cluster, ignored_in_network, ignored_in_service};
 pub(crate) use image::is_reference;
 pub use local_volumes::{LocalVolume, is_opted_out, local_volumes, placed_sources, volume_ids};
-pub use log::{log_driver, unheeded_log_options};
+pub use log::{log_driver, log_values, unheeded_log_options};
 pub use mounts::{is_tmpfs_option, mounts};
 pub use network::{IPV6_MTU_MIN, PREDEFINED_NETWORKS, local_network, network, unheeded_bridge_name};
 pub use node::node;

@@ -60,6 +60,7 @@ pub fn writes_spec(change: &Change) -> bool {
         | Change::TaskSuperseded { .. }
         | Change::TaskRevived { .. }
         | Change::TaskPull { .. }
+        | Change::Audit(_)
         | Change::NetworkAllocated { .. } => false,
     }
 }
@@ -129,6 +130,9 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     }
     if spec.schedule.is_some() {
         feature::require(view, "Swarm.Schedule")?;
+    }
+    if let Some(kind) = spec.task.log_driver.as_ref().and_then(crate::logging::Kind::of) {
+        feature::require(view, &format!("the log driver {}", kind.name()))?;
     }
     admit_ignored(view, &spec::ignored_in_service(spec))?;
     no_cycle(view, spec)?;

@@ -123,6 +123,7 @@ impl Maker {
         notes.exposed.extend(asked.exposed.iter().filter(|port| !image.config.exposed_ports.contains(port)).cloned());
         notes.put(&mut made).map_err(invalid)?;
         host::give_asked(asked, &mut made).map_err(invalid)?;
+        self.engine.shipping.configure(&record.id, asked.log_driver.as_ref(), &mut made).map_err(invalid)?;
         Ok(made)
     }
 }

@@ -316,6 +316,7 @@ impl Maker {
             // It has ended, so this is soon.
             let _ = following.await;
         }
+        self.engine.shipping.keep(id).await;
         containers.delete(id).await.map_err(|error| failed(&error))?;
         if record.past.started || record.runs {
             // What a daemon that was killed may have left of its last run, or a first start that this waited for.

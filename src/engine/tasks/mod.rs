@@ -64,6 +64,7 @@ pub struct LocalEngine {
     pub net: Net,
     pub events: Events,
     pub secrets: SecretFiles,
+    pub shipping: crate::shipping::Shipping,
     /// For what must be gone after a reboot: contents of configs, files of the network.
     pub run_dir: PathBuf,
     pub own_api: OwnApi,
@@ -177,6 +178,7 @@ impl Engine for LocalEngine {
         let engine = self.clone();
         Box::pin(async move {
             let id = container_id(task);
+            engine.shipping.follow(&id).await;
             exit::start(&engine.containers, &id).await.map_err(not_started)?;
             if let Ok(spec) = engine.containers.spec(&id) {
                 engine.events.tell_attached(&id, &spec);

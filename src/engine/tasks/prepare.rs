@@ -27,6 +27,7 @@ impl LocalEngine {
         let mut spec = self.specify(&id, &image, task, given, wired).await?;
         new_volumes.iter().for_each(|name| self.events.tell_volume("create", name, &[]));
         notes.put(&mut spec)?;
+        self.shipping.configure(&id, task.spec.log_driver.as_ref(), &mut spec)?;
         self.containers.create(&id, &spec).await.map_err(container_line)?;
         self.tell("create", &id, &[]);
         let health = probing::merge(task.spec.container.health_check.as_ref(), image_health);
@@ -98,6 +99,7 @@ impl LocalEngine {
             if let Err(error) = self.containers.kill(&id).await {
                 tracing::debug!(%task, error = %node::error::chain(&error), "nothing to kill");
             }
+            self.shipping.keep(&id).await;
             if let Err(error) = self.containers.delete(&id).await {
                 tracing::warn!(%task, error = %node::error::chain(&error), "failed to remove the task's container");
             }

@@ -3,7 +3,7 @@
 use super::{EngineError, NAME_LABEL, OwnApi, TASK_LABEL, contents, host, line};
 use runtime::Containers;
 use runtime::image::Image;
-use runtime::spec::{ContainerSpec, LogLimits, Mount, MountKind, ProcessSpec, Propagation, Ulimit};
+use runtime::spec::{ContainerSpec, Mount, MountKind, ProcessSpec, Propagation, Ulimit};
 use runtime::volumes::Volumes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ pub fn hostname(task: &Task) -> String {
     }
 }
 
-/// Everything but network and mounts.
+/// Everything but network, mounts and log.
 pub fn container(task: &Task, image: &Image, rootfs: &Path) -> Result<ContainerSpec, EngineError> {
     let spec = &task.spec.container;
     let mut given = ContainerSpec {
@@ -48,7 +48,6 @@ pub fn container(task: &Task, image: &Image, rootfs: &Path) -> Result<ContainerS
         oom_score_adj: spec.oom_score_adj,
         shm_size: spec.shm_size_bytes,
         labels: labels(task, image),
-        log: log_limits(task)?,
         ..ContainerSpec::default()
     };
     host::give(task, &mut given);
@@ -139,17 +138,6 @@ fn labels(task: &Task, image: &Image) -> BTreeMap<String, String> {
         ("com.docker.swarm.node.id".to_owned(), node),
     ]);
     labels
-}
-
-fn log_limits(task: &Task) -> Result<LogLimits, EngineError> {
-    let own = LogLimits::default();
-    let Some(driver) = &task.spec.log_driver else { return Ok(own) };
-    let asked = driver.limits().map_err(|words| EngineError(format!("log option {words}")))?;
-    Ok(LogLimits {
-        max_size: asked.file_bytes_max.unwrap_or(own.max_size),
-        max_files: asked.files_max.unwrap_or(own.max_files),
-        off: driver.keeps_nothing(),
-    })
 }
 
 /// What mounts are made for and with.

@@ -292,7 +292,7 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send
 }
 
 /// Existing log files, oldest first.
-fn log_files(dir: &Path) -> Vec<PathBuf> {
+pub(super) fn log_files(dir: &Path) -> Vec<PathBuf> {
     let mut numbered: Vec<(u32, PathBuf)> = std::fs::read_dir(dir)
         .into_iter()
         .flatten()
@@ -309,7 +309,7 @@ fn log_files(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// A log file and its number; `None` when it was rotated away since it was listed.
-fn open(path: &Path) -> io::Result<Option<(File, u64)>> {
+pub(super) fn open(path: &Path) -> io::Result<Option<(File, u64)>> {
     match File::open(path) {
         Ok(file) => {
             let number = file.metadata()?.ino();
@@ -321,7 +321,7 @@ fn open(path: &Path) -> io::Result<Option<(File, u64)>> {
 }
 
 /// The file behind the one of this number: the oldest, when that has been removed or there is none yet.
-fn successor(dir: &Path, current: Option<u64>) -> io::Result<Option<(File, u64)>> {
+pub(super) fn successor(dir: &Path, current: Option<u64>) -> io::Result<Option<(File, u64)>> {
     let look = || -> Vec<(PathBuf, u64)> {
         let numbered = |path: PathBuf| Some((path.clone(), std::fs::metadata(path).ok()?.ino()));
         log_files(dir).into_iter().filter_map(numbered).collect()

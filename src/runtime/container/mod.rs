@@ -12,9 +12,11 @@ mod foreign;
 mod held;
 mod kept;
 mod link;
+mod log_cursor;
 mod log_lines;
 mod logs;
 mod recover;
+mod sample;
 mod spawner;
 mod top;
 mod watch;
@@ -34,11 +36,14 @@ use tokio::time::timeout;
 
 pub use crate::shim::{Exit, Output};
 pub use exec::{AttachOptions, Attached, AttachedInput, AttachedOutput, ExecHandle, ExecStreams, FdStream};
-pub use figures::{Figures, NetworkFigures};
+pub use figures::{Figures, NetworkFigures, network_devices};
 pub use files::{Change, ChangeKind, FilesError, PathStat, WriteOptions};
+pub use log_cursor::{LogBatch, LogCursor, LogEntry, LogPart, LogPosition};
 pub use logs::{LogLine, LogOptions, LogStream, MarkedLogStream};
 pub use recover::{Found, Recovered};
+pub use sample::Sample;
 pub use top::Process;
+pub use watch::Watch;
 
 use crate::cgroup::{Cgroup, CgroupError, Hierarchy, Usage};
 use crate::shim::Arguments;

@@ -33,7 +33,7 @@ struct Shared {
 
 /// One reader's watch; ends when it is dropped.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub struct Watch {
     shared: Arc<Shared>,
     number: i32,
     /// Taken out only when this is dropped.
@@ -83,7 +83,7 @@ impl Watches {
 
 impl Watch {
     /// Returns when something has changed since the last call, or since the watch began.
-    pub(super) async fn changed(&mut self) -> io::Result<()> {
+    pub async fn changed(&mut self) -> io::Result<()> {
         match &mut self.receiver {
             Some(receiver) => {
                 receiver.changed().await.map_err(|_| io::Error::other("the directory is no longer watched"))

@@ -49,7 +49,7 @@ pub use prune::Pruned;
 pub use reference::{DEFAULT_REGISTRY, DEFAULT_TAG, Reference};
 pub use registry::{
     CERTS_DIRS, Fetched, PullProgress, PullState, PushProgress, PushState, Pushed, RegistrySettings, Resolved,
-    RetryPolicy,
+    RetryPolicy, client_tls,
 };
 pub use snapshot::{Prepared, RootParts, Rootfs};
 pub use store::{Image, ImageStore, Removed, StoreOptions};

@@ -9,6 +9,7 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use super::numbering::Numbering;
 use super::protocol::LOG_FILE;
 use crate::spec::LogLimits;
 
@@ -52,11 +53,13 @@ pub(crate) struct LogWriter {
     partial: [Vec<u8>; 2],
     /// A part of that line has been written.
     continued: [bool; 2],
+    numbering: Option<Numbering>,
 }
 
 impl LogWriter {
     pub(crate) fn open(dir: PathBuf, limits: LogLimits) -> io::Result<Self> {
         let mut log = Self {
+            numbering: limits.numbered.then(|| Numbering::resume(&dir)),
             dir,
             limits,
             file: None,
@@ -86,10 +89,16 @@ impl LogWriter {
         }
         let index = usize::from(output.number() - 1);
         let mut entries = Vec::new();
-        let now = rfc3339_nanos(now_ns());
+        let now_ns = now_ns();
+        let now = rfc3339_nanos(now_ns);
         let mut pending = std::mem::take(&mut self.partial[index]);
-        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+        for (line, piece) in (0..).zip(bytes.split_inclusive(|byte| *byte == b'\n')) {
             pending.extend_from_slice(piece);
+            if let Some(numbering) = &mut self.numbering {
+                // Loki takes equal lines with equal times for duplicates.
+                numbering.take(&mut entries, &mut pending, output, now_ns + line);
+                continue;
+            }
             let ended = pending.last() == Some(&b'\n');
             let end = if ended { pending.len() } else { whole_characters(&pending) };
             if ended || end >= LINE_BYTES_MAX {
@@ -109,7 +118,10 @@ impl LogWriter {
             let index = usize::from(output.number() - 1);
             let pending = std::mem::take(&mut self.partial[index]);
             // Even an empty entry ends a long line, which the next run would continue otherwise.
-            if std::mem::take(&mut self.continued[index]) || !pending.is_empty() {
+            if let Some(numbering) = &mut self.numbering {
+                let entries = numbering.finish(&pending, output, now_ns());
+                self.append(&entries);
+            } else if std::mem::take(&mut self.continued[index]) || !pending.is_empty() {
                 let mut entries = Vec::new();
                 entry(&mut entries, &pending, output, &rfc3339_nanos(now_ns()));
                 self.append(&entries);
@@ -174,7 +186,7 @@ impl LogWriter {
 }
 
 /// The length of `bytes` without a UTF-8 sequence that is incomplete at the end.
-fn whole_characters(bytes: &[u8]) -> usize {
+pub(super) fn whole_characters(bytes: &[u8]) -> usize {
     let is_cut = |at: &usize| {
         std::str::from_utf8(&bytes[*at..]).is_err_and(|error| error.valid_up_to() == 0 && error.error_len().is_none())
     };
@@ -281,7 +293,7 @@ mod tests {
     #[test]
     fn files_are_bounded_in_size_and_number() {
         let dir = tempfile::tempdir().expect("temp dir");
-        let mut log = writer(dir.path(), LogLimits { max_size: 500, max_files: 3, off: false });
+        let mut log = writer(dir.path(), LogLimits { max_size: 500, max_files: 3, ..LogLimits::default() });
         for number in 0..100 {
             log.write(Output::Stdout, format!("line {number}\n").as_bytes());
         }
@@ -296,7 +308,7 @@ mod tests {
     #[test]
     fn a_log_that_cannot_be_opened_after_a_rotation_goes_on_when_it_can() {
         let dir = tempfile::tempdir().expect("temp dir");
-        let mut log = writer(dir.path(), LogLimits { max_size: 100, max_files: 2, off: false });
+        let mut log = writer(dir.path(), LogLimits { max_size: 100, max_files: 2, ..LogLimits::default() });
         log.write(Output::Stdout, b"one\n");
         // Nothing can be made there: what was rotated away is in the way, and a directory in place of the log.
         std::fs::create_dir_all(dir.path().join("log.json.1/full")).expect("mkdir");

@@ -15,6 +15,7 @@ pub(crate) mod lease;
 pub(crate) mod log;
 mod mounts;
 mod notes;
+pub(crate) mod numbering;
 pub(crate) mod oci;
 pub(crate) mod open;
 mod poll;

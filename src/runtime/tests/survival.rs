@@ -187,7 +187,7 @@ async fn logs_are_followed_through_rotations_and_cut_as_asked() {
     let host = Host::new().await;
     let mut spec =
         host.shell("for i in $(seq 1 2000); do echo line $i; [ $i = 1000 ] && sleep 0.2; done; echo oops >&2");
-    spec.log = runtime::spec::LogLimits { max_size: 64 << 10, max_files: 5, off: false };
+    spec.log = runtime::spec::LogLimits { max_size: 64 << 10, max_files: 5, ..Default::default() };
     host.containers.create("a", &spec).await.expect("create");
     let options = LogOptions { follow: true, ..Default::default() };
     let followed = host.containers.logs("a", options).await.expect("logs");

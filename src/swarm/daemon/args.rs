@@ -7,10 +7,12 @@ use cli::client::endpoint::DEFAULT_HOST;
 use cli::tls;
 use runtime::image::RegistrySettings;
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::sync::Arc;
 use swarm_core::image::collect::Policy;
-use swarm_core::model::Resources;
+use swarm_core::model::{LogDriver, Resources};
+use swarm_core::spec::{log_driver, log_values};
 
 pub(super) const DATA_DIR: &str = "/var/lib/swarm";
 
@@ -53,6 +55,9 @@ pub struct DaemonArgs {
     pub group: Option<String>,
     #[command(flatten)]
     pub tls: TlsArgs,
+    /// Serve this node's Prometheus metrics at this address, over plain HTTP and without authentication
+    #[arg(long, value_name = "HOST:PORT")]
+    pub metrics_addr: Option<String>,
     /// Allow unverified HTTPS and plain HTTP for this registry or subnet (repeatable)
     #[arg(long = "insecure-registry", value_name = "HOST[:PORT]|CIDR")]
     pub insecure_registries: Vec<String>,
@@ -82,6 +87,12 @@ pub struct DaemonArgs {
     /// hosts
     #[arg(long, env = "SWARM_NO_BIG_TSO")]
     pub no_big_tso: bool,
+    /// Default log driver for containers
+    #[arg(long, value_name = "DRIVER")]
+    pub log_driver: Option<String>,
+    /// Set an option of the default log driver (repeatable)
+    #[arg(long = "log-opt", value_name = "KEY=VALUE")]
+    pub log_opts: Vec<String>,
     /// Log level: error, warn, info, debug or trace
     #[arg(short = 'l', long = "log-level", default_value = "info", env = "SWARM_LOG")]
     pub log_level: String,
@@ -119,13 +130,29 @@ impl TlsArgs {
         };
         let own = tls::Pair { certificate: certificate.clone(), key: key.clone() };
         let tls = tls::server(ca, &own).map_err(|error| error.to_string())?;
-        Ok(Some(Reception { tls: Arc::new(tls), operators_own: true }))
+        let chain = tls::certificates(certificate).map_err(|error| error.to_string())?;
+        Ok(Some(Reception {
+            tls: Arc::new(tls),
+            operators_own: true,
+            names: super::listener::Names::Certificate(chain.into()),
+        }))
     }
 }
 
 impl DaemonArgs {
     pub(super) fn addresses(&self) -> Result<Vec<Address>, String> {
         self.hosts.iter().map(|text| Address::parse(text)).collect()
+    }
+
+    /// An empty address turns the listener off, as in dockerd.
+    pub(super) fn metrics_address(&self) -> Result<Option<&str>, String> {
+        let Some(address) = self.metrics_addr.as_deref().filter(|address| !address.is_empty()) else { return Ok(None) };
+        match address.rsplit_once(':') {
+            Some((host, port)) if !host.contains('/') && port.parse::<NonZeroU16>().is_ok() => Ok(Some(address)),
+            Some(_) | None => {
+                Err(format!("metrics-addr: invalid address {address:?}: use HOST:PORT, such as 127.0.0.1:9323"))
+            }
+        }
     }
 
     pub(super) fn engine_labels(&self) -> Result<BTreeMap<String, String>, String> {
@@ -158,12 +185,22 @@ impl DaemonArgs {
         Ok(Policy { high, low, min_age: min_age.ok_or("image-gc-min-age must be a duration such as 30m or 24h")? })
     }
 
+    pub(super) fn default_log_driver(&self) -> Result<LogDriver, String> {
+        let pair = |option: &String| option.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let options = self.log_opts.iter().map(pair).collect::<Option<_>>().ok_or("--log-opt must be KEY=VALUE")?;
+        let driver = LogDriver { name: self.log_driver.clone().unwrap_or_default(), options };
+        let checked = log_driver("log-driver", "log-opts", &driver).and_then(|()| log_values("log-opts", &driver));
+        checked.map(|()| driver).map_err(|error| error.to_string())
+    }
+
     /// Checks every setting that can be checked without changing the host.
     pub(super) fn check(&self) -> Result<(), String> {
         self.addresses()?;
+        self.metrics_address()?;
         RegistrySettings::parse(&[], &self.registry_mirrors).map_err(|error| error.to_string())?;
         self.engine_labels()?;
         self.gc_policy()?;
+        self.default_log_driver()?;
         self.add_generic_resources(&mut Resources::default())?;
         Group::find(self.group.as_deref())?;
         self.tls.given()?;

@@ -6,6 +6,7 @@ use super::DaemonArgs;
 use super::args::DATA_DIR;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
@@ -43,6 +44,8 @@ enum Problem {
     Value { key: &'static str, rule: &'static str },
     #[error("{0}")]
     Registry(#[from] runtime::image::ImageError),
+    #[error("{0}")]
+    LogDriver(String),
 }
 
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -58,6 +61,7 @@ struct File {
     tlscert: Option<PathBuf>,
     tlskey: Option<PathBuf>,
     tls_san: Option<Vec<String>>,
+    metrics_addr: Option<String>,
     insecure_registries: Option<Vec<String>>,
     registry_mirrors: Option<Vec<String>>,
     image_gc_high_threshold: Option<u8>,
@@ -68,6 +72,8 @@ struct File {
     data_path_shards: Option<u8>,
     no_big_tso: Option<bool>,
     debug: Option<bool>,
+    log_driver: Option<String>,
+    log_opts: Option<BTreeMap<String, String>>,
     log_level: Option<String>,
     log_format: Option<String>,
     live_restore: Option<bool>,
@@ -75,7 +81,13 @@ struct File {
 
 /// Returns `flags` with the file's values for everything that they leave at its default.
 pub(super) fn apply(flags: &DaemonArgs) -> Result<DaemonArgs, ConfigError> {
-    Ok(merge(flags, load(flags.config_file.as_deref())?))
+    let args = merge(flags, load(flags.config_file.as_deref())?);
+    // An error that a flag may have caused is not the file's, and is reported later.
+    if !flags.explicit.contains("log_driver") && !flags.explicit.contains("log_opts") {
+        let path = flags.config_file.clone().unwrap_or_else(|| DEFAULT_PATH.into());
+        args.default_log_driver().map_err(|error| ConfigError { path, problem: Problem::LogDriver(error) })?;
+    }
+    Ok(args)
 }
 
 /// The data directory of a daemon that is started without flags.
@@ -99,10 +111,13 @@ pub(super) fn changes_that_need_a_restart(old: &DaemonArgs, new: &DaemonArgs) ->
         ("tlscert", old.tls.tlscert != new.tls.tlscert),
         ("tlskey", old.tls.tlskey != new.tls.tlskey),
         ("tls-san", old.tls.names != new.tls.names),
+        ("metrics-addr", old.metrics_addr != new.metrics_addr),
         ("labels", old.labels != new.labels),
         ("node-generic-resources", old.generic_resources != new.generic_resources),
         ("data-path-shards", old.data_path_shards != new.data_path_shards),
         ("no-big-tso", old.no_big_tso != new.no_big_tso),
+        ("log-driver", old.log_driver != new.log_driver),
+        ("log-opts", old.log_opts != new.log_opts),
         ("log-format", old.log_format != new.log_format),
     ];
     changes.into_iter().filter(|(_, changed)| *changed).map(|(key, _)| key).collect()
@@ -124,6 +139,7 @@ fn merge(flags: &DaemonArgs, file: File) -> DaemonArgs {
         (args.tls.tlscacert, args.tls.tlscert, args.tls.tlskey) = (file.tlscacert, file.tlscert, file.tlskey);
         args.tls.names = file.tls_san.unwrap_or_default();
     }
+    fill(flags, "metrics_addr", &mut args.metrics_addr, file.metrics_addr.map(Some));
     fill(flags, "insecure_registries", &mut args.insecure_registries, file.insecure_registries);
     fill(flags, "registry_mirrors", &mut args.registry_mirrors, file.registry_mirrors);
     fill(flags, "image_gc_high_threshold", &mut args.image_gc_high_threshold, file.image_gc_high_threshold);
@@ -133,6 +149,9 @@ fn merge(flags: &DaemonArgs, file: File) -> DaemonArgs {
     fill(flags, "generic_resources", &mut args.generic_resources, file.node_generic_resources);
     fill(flags, "data_path_shards", &mut args.data_path_shards, file.data_path_shards.map(Some));
     fill(flags, "no_big_tso", &mut args.no_big_tso, file.no_big_tso);
+    fill(flags, "log_driver", &mut args.log_driver, file.log_driver.map(Some));
+    let options = file.log_opts.map(|options| options.iter().map(|(key, value)| format!("{key}={value}")).collect());
+    fill(flags, "log_opts", &mut args.log_opts, options);
     let level = if file.debug == Some(true) { Some("debug".to_owned()) } else { file.log_level };
     fill(flags, "log_level", &mut args.log_level, level);
     fill(flags, "log_format", &mut args.log_format, file.log_format);

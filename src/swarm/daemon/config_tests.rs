@@ -86,3 +86,10 @@ fn a_named_file_must_exist_and_be_small() {
     assert!(error("/nonexistent/daemon.json").starts_with("/nonexistent/daemon.json: cannot read"));
     assert!(error("/dev/zero").contains("larger than 1 MiB"));
 }
+
+#[test]
+fn the_default_log_driver_is_checked_with_its_options() {
+    let file = br#"{"log-driver": "gelf", "log-opts": {"tag": "a=b"}}"#;
+    assert!(merged("", file).default_log_driver().unwrap_err().starts_with("log-opts.gelf-address: is required"));
+    assert_eq!(merged("--log-driver syslog", file).default_log_driver().unwrap().options["tag"], "a=b");
+}

@@ -54,6 +54,7 @@ pub fn info(args: &DaemonArgs, description: &NodeDescription, labels: BTreeMap<S
         labels,
         insecure_registries: args.insecure_registries.clone(),
         registry_mirrors: args.registry_mirrors.clone(),
+        log_driver: args.default_log_driver().unwrap_or_default(),
         warnings: lacks_memory_controller.then(|| warning.to_owned()).into_iter().collect(),
     }
 }

@@ -2,6 +2,7 @@
 
 mod args;
 pub mod backend;
+mod changes;
 mod config;
 mod host;
 mod listener;
@@ -74,7 +75,7 @@ fn start(flags: DaemonArgs, args: DaemonArgs, sockets: Vec<OwnedFd>, notifier: N
     if args.validate {
         return args.check().map(|()| cli::output::table::write_out("configuration OK\n"));
     }
-    let log = log::start(&args)?;
+    let (log, _flush_at_exit) = log::start(&args)?;
     if !nix::unistd::geteuid().is_root() {
         return Err("must run as root to create namespaces, mounts and cgroups".to_owned());
     }
@@ -127,6 +128,10 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
     let stop = CancellationToken::new();
     let dir = DataDir::open_soon(&args.data_dir).await.map_err(|error| node::error::chain(&error))?;
     let run_lock = DirLock::of_run_dir(&args.run_dir).await.map_err(|error| node::error::chain(&error))?;
+    let metrics = match args.metrics_address()? {
+        Some(address) => Some(listener::listen_tcp(address).await.map_err(|error| format!("metrics-addr: {error}"))?),
+        None => None,
+    };
     let own_api = own_api(&args, &addresses)?;
     // Before containers are started that have it; who comes early waits until the API is served.
     let inner_door = listener::listen(own_api.socket.path(), group)?;
@@ -171,15 +176,23 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
         cluster: Arc::new(BoundCluster::new(node.clone(), clock).on_host(args.data_dir.clone(), engine.net.clone())),
         local: Arc::new(BoundLocal::new(engine.clone(), standalone, info)),
     };
-    let mut doors = open_doors(&addresses, sockets, group, &settings).await?;
+    let audit = api::audit::Recorder::start(ports.clone(), Some(args.data_dir.join("audit-backlog")), stop.clone());
+    let mut doors = open_doors(&addresses, sockets, group, &settings, audit.clone()).await?;
     doors.add_socket(inner_door);
     for listener in node_listeners {
         doors.add_socket_for(listener, api::Caller::NodeTool);
     }
     tracing::info!(at = args.hosts.join(", "), version = crate::VERSION, "API is listening");
+    if let Some(listener) = metrics {
+        tracing::info!(at = args.metrics_addr, "serving metrics without authentication");
+        tokio::spawn(stop.clone().run_until_cancelled_owned(api::serve_metrics(listener, ports.clone())));
+    }
+    tokio::spawn(stop.clone().run_until_cancelled_owned(changes::run(ports.cluster.clone())));
     tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_image_keeper(ports.clone())));
     tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_volume_mover(ports.clone())));
-    let api = tokio::spawn(api::serve(doors, connections(carried), ports, stop.clone()));
+    let doors = listener::Identified::new(doors);
+    let api =
+        tokio::spawn(api::serve_with_page(doors, connections(carried), ports, crate::DASHBOARD, audit, stop.clone()));
     tokio::spawn(reloader.run(engine.images.clone()));
     // Before systemd learns that the daemon is ready, and may stop it.
     let end = wait_for_end()?;
@@ -200,6 +213,7 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
         engine.net.proxy().stop().await;
         offline::stop_containers(&engine.containers).await?;
     }
+    engine.shipping.close().await;
     drop(run_lock);
     Ok(())
 }
@@ -249,8 +263,9 @@ async fn open_doors(
     mut sockets: Vec<OwnedFd>,
     group: Group,
     settings: &Settings,
+    audit: api::audit::Recorder,
 ) -> Result<Doors, String> {
-    let mut doors = Doors::new();
+    let mut doors = Doors::new().recording_to(audit);
     for address in addresses {
         match address {
             Address::Unix(path) => doors.add_socket(listener::listen(path, group)?),
@@ -335,10 +350,16 @@ async fn start_engine(
         },
         keys,
     );
+    let removed_logs = data.join("unshipped-logs");
+    let shipping =
+        engine::shipping::Shipping::start(containers.clone(), args.default_log_driver()?, removed_logs).await;
     let (events, secrets) = (Events::default(), SecretFiles::new(args.run_dir.join("secrets")));
     let run_dir = args.run_dir.clone();
     let distribution = engine::distribution::Distribution::new(images.clone(), events.clone());
-    Ok((LocalEngine { images, distribution, containers, volumes, net, events, secrets, run_dir, own_api }, description))
+    Ok((
+        LocalEngine { images, distribution, shipping, containers, volumes, net, events, secrets, run_dir, own_api },
+        description,
+    ))
 }
 
 /// New containers get their cgroups below `base`; an empty one is the root of the hierarchy.

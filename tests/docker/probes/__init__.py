@@ -1,5 +1,5 @@
 """The probes, one module per subject. Importing a module registers its probes."""
 
-from . import dns, errors, network, objects, stack, streams, view
+from . import dns, errors, log_drivers, network, objects, stack, streams, view
 
-__all__ = ["dns", "errors", "network", "objects", "stack", "streams", "view"]
+__all__ = ["dns", "errors", "log_drivers", "network", "objects", "stack", "streams", "view"]

@@ -7,6 +7,7 @@ use crate::json::{Fields, rfc3339_ns, strings, write_endpoint_id, write_health, 
 use crate::server::request::{Call, Outcome, ok};
 use crate::server::version::ApiVersion;
 use serde_json::{Map, Value, json};
+use swarm_core::logging::Kind;
 use swarm_core::model::{DeviceRequest, Health, LogDriver, PortConfig, RateOf, StandaloneSpec};
 
 /// First version without the fields of the default bridge among those of all networks.
@@ -160,14 +161,15 @@ fn write_log(container: &ContainerRecord) -> Value {
     if host.log_off {
         return json!({ "Type": LogDriver::NONE, "Config": {} });
     }
-    let driver = container.own.as_ref().and_then(|own| own.log_driver.as_ref());
-    let asked = driver.map_or("", |driver| &driver.name);
-    // Clients compare the options with those they sent. A task's container records only the limits.
-    let mut config = match container.own {
+    // Clients compare the options with those they sent. A task that ships no logs shows only the limits.
+    let effective = Some(&host.log_driver).filter(|driver| container.own.is_some() || Kind::of(driver).is_some());
+    let drivers = effective.into_iter().chain(container.own.as_ref().and_then(|own| own.log_driver.as_ref()));
+    let asked = drivers.clone().map(|driver| driver.name.as_str()).find(|name| !name.is_empty()).unwrap_or_default();
+    let mut config = match effective {
         Some(_) => json!({}),
         None => json!({ "max-size": host.log_bytes_max.to_string(), "max-file": host.log_files_max.to_string() }),
     };
-    for (option, value) in driver.iter().flat_map(|driver| &driver.options) {
+    for (option, value) in drivers.flat_map(|driver| &driver.options) {
         config[option] = Value::from(value.as_str());
     }
     json!({ "Type": if asked.is_empty() { "json-file" } else { asked }, "Config": config })

@@ -2,7 +2,7 @@
 
 use super::find;
 use crate::backend::{ContainerRecord, ContainerState, Failure};
-use crate::json::{Fields, Object, parse_moment_ns, read_limits, read_restart, read_standalone};
+use crate::json::{Fields, Object, check_log, parse_moment_ns, read_limits, read_restart, read_standalone};
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome, created, empty, ok};
@@ -17,6 +17,9 @@ pub async fn create(mut call: Call) -> Outcome {
     let (mut spec, mut warnings) = read_standalone(call.object().await?)?;
     if spec.container.image.is_empty() {
         return Err(ApiError::bad("no image specified"));
+    }
+    if let Some(driver) = &spec.log_driver {
+        check_log(driver, &call.ports.local.info().await?.log_driver, &mut warnings)?;
     }
     name_others(&call, &mut spec).await?;
     discard_unknown(&call, &mut spec.kernel_limits, &mut warnings).await?;

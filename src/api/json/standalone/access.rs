@@ -5,7 +5,7 @@ use crate::json::container::warn_of_log;
 use crate::json::object::Object;
 use crate::server::error::ApiError;
 use swarm_core::model::*;
-use swarm_core::spec::{host_access, log_driver, security_profiles};
+use swarm_core::spec::{host_access, log_driver, log_values, security_profiles};
 use swarm_core::standalone::{cgroup, devices};
 
 /// Characters of a security option that a refusal repeats: it may be a whole profile.
@@ -131,13 +131,20 @@ pub(super) fn check_access(container: &ContainerSpec) -> Read<()> {
     Ok(host_access("HostConfig", container)?)
 }
 
-pub(super) fn read_log(host: &mut Object, warnings: &mut Vec<String>) -> Read<Option<LogDriver>> {
+/// The driver is checked by [`check_log`], which needs the default of the node.
+pub(super) fn read_log(host: &mut Object) -> Read<Option<LogDriver>> {
     let Some(mut log) = host.object("LogConfig")? else { return Ok(None) };
-    let (name, options) = (log.path("Type"), log.path("Config"));
     let driver = LogDriver { name: log.string("Type")?, options: log.map("Config")? };
     log.finish()?;
-    log_driver(&name, &options, &driver)?;
-    driver.limits().map_err(|words| ApiError::bad(format!("{options}.{words}")))?;
-    warn_of_log(&driver, warnings);
     Ok((driver != LogDriver::default()).then_some(driver))
+}
+
+/// Checks a container's log driver together with what it inherits from `default`.
+pub fn check_log(own: &LogDriver, default: &LogDriver, warnings: &mut Vec<String>) -> Read<()> {
+    let driver = swarm_core::logging::effective(Some(own), default);
+    log_driver("HostConfig.LogConfig.Type", "HostConfig.LogConfig.Config", &driver)?;
+    log_values("HostConfig.LogConfig.Config", &driver)?;
+    let name = if driver.name.is_empty() { "json-file".to_owned() } else { driver.name };
+    warn_of_log(&LogDriver { name, options: own.options.clone() }, warnings);
+    Ok(())
 }

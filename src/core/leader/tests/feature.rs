@@ -38,6 +38,20 @@ fn security_profiles_are_not_stored_while_an_older_manager_could_drop_them() {
 }
 
 #[test]
+fn logs_are_not_shipped_while_a_node_could_not_do_it() {
+    let mut world = World::new(1);
+    let mut spec = replicated("web", "web:1", 1);
+    spec.task.log_driver = Some(LogDriver { name: "journald".to_owned(), ..LogDriver::default() });
+    let create = |world: &World| control::create_service(&world.view(), spec.clone(), ServiceId(9), world.now);
+    assert!(
+        create(&world).unwrap_err().to_string().starts_with("the log driver journald needs cluster feature level 2")
+    );
+    world.upgrade(1);
+    world.lead();
+    create(&world).unwrap();
+}
+
+#[test]
 fn a_raise_is_ignored_if_an_older_node_has_joined_since_it_was_decided() {
     let mut world = World::new(1);
     world.upgrade(1);

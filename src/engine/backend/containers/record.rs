@@ -191,6 +191,7 @@ fn host(spec: &ContainerSpec, notes: &Notes) -> HostSettings {
         log_bytes_max: spec.log.max_size,
         log_files_max: spec.log.max_files,
         log_off: spec.log.off,
+        log_driver: crate::shipping::shown_driver(spec),
         cap_add: spec.cap_add.clone(),
         cap_drop: spec.cap_drop.clone(),
         dns: notes.dns.clone(),

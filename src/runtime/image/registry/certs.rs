@@ -35,7 +35,7 @@ impl Certificates {
             for path in list(&root.join(name))? {
                 match path.extension().and_then(|extension| extension.to_str()) {
                     Some("crt") if !endpoint.insecure => self.add_authorities(&path)?,
-                    Some("cert") => self.add_identity(&path)?,
+                    Some("cert") => self.add_identity(&path, path.with_extension("key"))?,
                     Some("key") if !path.with_extension("cert").exists() => {
                         let certificate = path.with_extension("cert");
                         return Err(bad(&path, format!("add its client certificate as {}", certificate.display())));
@@ -53,8 +53,7 @@ impl Certificates {
         Ok(())
     }
 
-    fn add_identity(&mut self, path: &Path) -> Result<()> {
-        let key_path = path.with_extension("key");
+    pub(super) fn add_identity(&mut self, path: &Path, key_path: PathBuf) -> Result<()> {
         if !key_path.exists() {
             let key = key_path.display();
             return Err(bad(path, format!("add its key as {key}, or rename it to *.crt if it is a CA certificate")));

@@ -25,6 +25,7 @@ pub use push::{PushProgress, PushState, Pushed};
 pub use resolve::Resolved;
 pub use retry::RetryPolicy;
 pub use settings::RegistrySettings;
+pub use tls::client_tls;
 
 use super::auth::RegistryAuth;
 use super::error::Result;

@@ -8,6 +8,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use x509_parser::parse_x509_certificate;
@@ -26,6 +27,19 @@ pub(super) fn config(certificates: Certificates, insecure: bool) -> Result<Clien
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_client_cert_resolver(Arc::new(Identities(certificates.identities))))
+}
+
+/// The same for other servers, with the paths of a CA file and of a client certificate and its key. Blocks.
+pub fn client_tls(ca: Option<&str>, identity: Option<&(String, String)>, insecure: bool) -> io::Result<ClientConfig> {
+    let mut certificates = Certificates::default();
+    let failed = |error: crate::image::ImageError| io::Error::other(error.one_line());
+    if let Some(path) = ca {
+        certificates.add_authorities(path.as_ref()).map_err(failed)?;
+    }
+    if let Some((certificate, key)) = identity {
+        certificates.add_identity(certificate.as_ref(), key.into()).map_err(failed)?;
+    }
+    config(certificates, insecure).map_err(io::Error::other)
 }
 
 fn system(age_max: Duration) -> Trusted {
