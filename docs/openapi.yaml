@@ -47,6 +47,99 @@ paths:
       responses:
         "200": {description: The cluster's health, schema: {$ref: "#/definitions/Status"}}
         default: {$ref: "#/responses/error"}
+  /watch:
+    get:
+      operationId: Watch
+      summary: Streams a compact snapshot of the cluster, then the rows that change.
+      description: |
+        One JSON object per line. The first is a `snapshot`. A `delta` has whole rows, which replace those with the same
+        `ID`, and the IDs of removed rows; at most five are sent per second. `audit` announces new audit records, and a
+        `ping` follows 5 s of silence. The stream also works without a quorum. A manager serves at most 128 at a time.
+      x-access: stack read
+      produces: [application/x-ndjson]
+      parameters:
+        - {name: events, in: query, type: boolean, description: "Adds this manager's recent events, then those of all nodes"}
+      responses:
+        "200": {description: The lines, schema: {$ref: "#/definitions/WatchLine"}}
+        default: {$ref: "#/responses/error"}
+  /metrics:
+    get:
+      operationId: Metrics
+      summary: Returns this node's [metrics](metrics.md), and on the leader the cluster's. Works without quorum.
+      x-access: stack read
+      produces: [text/plain, application/openmetrics-text]
+      responses:
+        "200": {description: The series, schema: {type: string}}
+        default: {$ref: "#/responses/error"}
+  /metrics/cluster:
+    get:
+      operationId: ClusterMetrics
+      summary: Returns the cluster's [metrics](metrics.md#cluster-series). Works without quorum.
+      x-access: stack read
+      produces: [text/plain, application/openmetrics-text]
+      responses:
+        "200": {description: The series, schema: {type: string}}
+        default: {$ref: "#/responses/error"}
+  /nodes/{id}/metrics:
+    get:
+      operationId: NodeMetrics
+      summary: Returns a node's [metrics](metrics.md#node-series). Works without quorum.
+      x-access: stack read
+      produces: [text/plain, application/openmetrics-text]
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "200": {description: The series, schema: {type: string}}
+        default: {$ref: "#/responses/error"}
+  /metrics/targets:
+    get:
+      operationId: MetricsTargets
+      summary: Lists scrape targets for Prometheus's [HTTP service discovery](metrics.md#scraping-a-cluster). Works without quorum.
+      x-access: stack read
+      responses:
+        "200":
+          description: One group for each node and one for the cluster
+          schema:
+            type: array
+            items:
+              type: object
+              properties:
+                targets: {type: array, items: {type: string}}
+                labels: {type: object, additionalProperties: {type: string}}
+        default: {$ref: "#/responses/error"}
+  /audit:
+    get:
+      operationId: AuditList
+      summary: Lists or follows the [audit log](audit.md).
+      description: |
+        Returns the newest `limit` matching records, or with `after` the oldest, in the order of their IDs. A filter that
+        is given several times matches any of its values. With `follow`, the response is one `AuditRecord` per line.
+      x-access: stack read
+      produces: [application/json, application/x-ndjson]
+      parameters:
+        - {name: since, in: query, type: string, description: "A Unix or RFC 3339 time, or a duration before now"}
+        - {name: until, in: query, type: string, description: As since}
+        - {name: user, in: query, type: string, description: "A user's name or login, or anonymous"}
+        - {name: action, in: query, type: string, description: "An action, its kind or its verb"}
+        - {name: object, in: query, type: string, description: A name; a service includes its containers}
+        - {name: stack, in: query, type: string}
+        - {name: node, in: query, type: string, description: The name of the node that took the request}
+        - {name: result, in: query, type: string, enum: [success, failure, denied, unknown]}
+        - {name: limit, in: query, type: integer, default: 100, maximum: 10000}
+        - {name: after, in: query, type: integer, description: Only records with a higher ID}
+        - {name: before, in: query, type: integer, description: Only records with a lower ID}
+        - {name: follow, in: query, type: boolean, description: Goes on with new records}
+      responses:
+        "200":
+          description: One page
+          schema:
+            type: object
+            required: [Records, More, Stale]
+            properties:
+              Records: {type: array, items: {$ref: "#/definitions/AuditRecord"}}
+              More: {type: boolean, description: The limit left matching records out}
+              Stale: {type: boolean, description: "There is no leader, and this is the manager's last known state"}
+        default: {$ref: "#/responses/error"}
   /swarm/doctor:
     post:
       operationId: SwarmDoctor
@@ -229,6 +322,26 @@ paths:
       responses:
         "204": {description: Deleted}
         default: {$ref: "#/responses/error"}
+  /stacks/{id}/logs:
+    get:
+      operationId: StackLogs
+      summary: Returns the logs of the services that a stack has now, merged by time.
+      description: The parameters are those of `GET /services/{id}/logs`. Records are framed even if a service has a terminal.
+      x-access: stack read
+      produces: [application/vnd.docker.multiplexed-stream]
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: stdout, in: query, type: boolean}
+        - {name: stderr, in: query, type: boolean}
+        - {name: follow, in: query, type: boolean}
+        - {name: timestamps, in: query, type: boolean}
+        - {name: details, in: query, type: boolean}
+        - {name: since, in: query, type: string}
+        - {name: until, in: query, type: string}
+        - {name: tail, in: query, type: string, description: The number of lines for each task}
+      responses:
+        "200": {description: The logs, schema: {type: string, format: binary}}
+        default: {$ref: "#/responses/error"}
   /stacks/{id}/deploy:
     post:
       operationId: StackDeploy
@@ -256,6 +369,35 @@ paths:
       responses:
         "200": {description: What was done, schema: {$ref: "#/definitions/Deployed"}}
         default: {$ref: "#/responses/error"}
+  /stacks/{id}/plan:
+    post:
+      operationId: StackFilePlan
+      summary: Returns the errors, warnings and dry run of a [pasted stack file](stacks.md#pasted-stack-files).
+      x-access: stack write
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: body, in: body, required: true, description: At most 4 MiB, schema: {$ref: "#/definitions/StackFile"}}
+      responses:
+        "200": {description: "The plan, or the file's errors", schema: {$ref: "#/definitions/StackFilePlan"}}
+        default: {$ref: "#/responses/error"}
+  /stacks/{id}/apply:
+    post:
+      operationId: StackFileApply
+      summary: Deploys a pasted stack file as it was planned.
+      description: Returns 409 if the stack, the file or its variables have changed since the plan.
+      x-access: stack write
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - name: body
+          in: body
+          required: true
+          schema:
+            allOf:
+              - {$ref: "#/definitions/StackFile"}
+              - {type: object, required: [Ticket], properties: {Ticket: {type: object}, Author: {type: string}}}
+      responses:
+        "200": {description: What was done, schema: {$ref: "#/definitions/Deployed"}}
+        default: {$ref: "#/responses/error"}
   /stacks/{id}/rollback:
     post:
       operationId: StackRollback
@@ -279,6 +421,58 @@ paths:
         - {name: filters, in: query, type: string, description: "Docker's JSON filters, with the keys host, service, stack and tls"}
       responses:
         "200": {description: "The routes, by host and path", schema: {$ref: "#/definitions/RouteList"}}
+        default: {$ref: "#/responses/error"}
+  /ui/session:
+    get:
+      operationId: SessionInspect
+      summary: Returns the caller's token name and scope, and the managers' addresses.
+      x-access: stack read
+      responses:
+        "200":
+          description: A browser that is not logged in gets only `Authenticated` and `Login`.
+          schema:
+            type: object
+            required: [Authenticated, Login]
+            properties:
+              Authenticated: {type: boolean}
+              Login: {type: string, enum: [token, none], description: "`none` if the request needs no session"}
+              Name: {type: string, description: "The token's name; empty without a token"}
+              ReadOnly: {type: boolean}
+              Stacks: {type: array, items: {type: string}, x-nullable: true, description: Null for all stacks}
+              Node: {type: string}
+              Version: {type: string}
+              HasLeader: {type: boolean}
+              Managers:
+                type: array
+                items: {type: object, properties: {Name: {type: string}, Address: {type: string}, Self: {type: boolean}}}
+        default: {$ref: "#/responses/error"}
+    post:
+      operationId: SessionCreate
+      summary: Exchanges the bearer token for a [dashboard session](dashboard.md#sessions).
+      x-access: stack read
+      responses:
+        "200":
+          description: Sets the session cookie. Send it with `Key` in the header `X-Swarm-Session`.
+          schema: {type: object, required: [Key], properties: {Key: {type: string}}}
+        default: {$ref: "#/responses/error"}
+    delete:
+      operationId: SessionDelete
+      summary: Ends the dashboard session and its streams.
+      x-access: stack read
+      responses:
+        "204": {description: Logged out}
+        default: {$ref: "#/responses/error"}
+  /exec/{id}/ws:
+    get:
+      operationId: ExecWebSocket
+      summary: Starts an exec with its streams over a [WebSocket](dashboard.md#exec-over-a-websocket).
+      x-access: stack write
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: h, in: query, type: integer, description: Height of the terminal}
+        - {name: w, in: query, type: integer, description: Width of the terminal}
+      responses:
+        "101": {description: The connection is now a WebSocket.}
         default: {$ref: "#/responses/error"}
   /routes/ca:
     get:
@@ -330,6 +524,55 @@ paths:
       parameters: [{$ref: "#/parameters/id"}]
       responses:
         "200": {description: "The latest 4,096 flows", schema: {$ref: "#/definitions/Denied"}}
+        default: {$ref: "#/responses/error"}
+
+  /usage:
+    get:
+      operationId: Usage
+      summary: Returns the [current resource usage](monitoring.md#top) of nodes and services.
+      x-access: stack read
+      parameters:
+        - {name: service, in: query, type: array, items: {type: string}, collectionFormat: multi, description: Only these services and their nodes}
+        - {name: node, in: query, type: array, items: {type: string}, collectionFormat: multi, description: Only these nodes}
+        - {name: containers, in: query, type: boolean, description: List each container}
+      responses:
+        "200": {description: The usage, schema: {$ref: "#/definitions/ClusterUsage"}}
+        default: {$ref: "#/responses/error"}
+  /nodes/{id}/usage:
+    get:
+      operationId: NodeUsageHistory
+      summary: Returns the [last hour of usage](monitoring.md#history) of a node.
+      x-access: cluster read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The series, schema: {$ref: "#/definitions/UsageHistory"}}
+        default: {$ref: "#/responses/error"}
+  /services/{id}/usage:
+    get:
+      operationId: ServiceUsageHistory
+      summary: Returns the [last hour of usage](monitoring.md#history) of a service, summed over its tasks.
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The series, schema: {$ref: "#/definitions/UsageHistory"}}
+        default: {$ref: "#/responses/error"}
+  /tasks/{id}/usage:
+    get:
+      operationId: TaskUsageHistory
+      summary: Returns the [last hour of usage](monitoring.md#history) of a task.
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The series, schema: {$ref: "#/definitions/UsageHistory"}}
+        default: {$ref: "#/responses/error"}
+  /containers/{id}/usage:
+    get:
+      operationId: ContainerUsageHistory
+      summary: Returns the [last hour of usage](monitoring.md#history) of a container.
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200": {description: The series, schema: {$ref: "#/definitions/UsageHistory"}}
         default: {$ref: "#/responses/error"}
 
   /cluster-images:
@@ -657,7 +900,9 @@ paths:
       operationId: ConfigInspect
       x-docker: true
       x-access: stack read
-      parameters: [{$ref: "#/parameters/id"}]
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: contentVersion, in: query, type: integer, description: An earlier content that a revision still needs}
       responses:
         "200": {description: The config, schema: {$ref: "#/definitions/Content"}}
   /containers/json:
@@ -671,6 +916,109 @@ paths:
         "200": {description: "On a manager, also the task containers of other nodes, with the label com.docker.swarm.node.name"}
 
 definitions:
+  AuditRecord:
+    type: object
+    required: [ID, Time, User, Address, Dashboard, Node, Action, Object, Stack, Fields, Detail, Result, Status, Count]
+    properties:
+      ID: {type: integer, description: Rises in the order of the commits}
+      Time: {type: string}
+      User:
+        type: object
+        required: [Kind, Name, Login]
+        properties:
+          Kind: {type: string, enum: [token, certificate, unix, node, anonymous]}
+          Name: {type: string}
+          Login: {type: string, description: The Unix account behind a token or sudo}
+      Address: {type: string, description: The client's IP address; empty on a Unix socket}
+      Dashboard: {type: boolean}
+      Node: {type: string, description: The node that took the request}
+      Action: {type: string, description: Such as service.update}
+      Object: {type: string}
+      Stack: {type: string}
+      Fields: {type: array, items: {type: string}, description: The names of the changed fields}
+      Detail: {type: string}
+      Result: {type: string, enum: [success, failure, denied, unknown]}
+      Status: {type: integer, description: "The HTTP status of a request that did not succeed, else 0"}
+      Count: {type: integer, description: The number of requests that the record stands for}
+  Usage:
+    type: object
+    properties:
+      CPU: {type: number, description: Cores in use}
+      Memory: {type: integer, description: "Bytes: a container's working set, or a node's total minus available memory"}
+      NetworkRx: {type: integer, description: Bytes per second}
+      NetworkTx: {type: integer, description: Bytes per second}
+      DiskRead: {type: integer, description: Bytes per second}
+      DiskWrite: {type: integer, description: Bytes per second}
+  MissingNodes:
+    type: array
+    description: The nodes whose data is not included
+    items:
+      type: object
+      properties:
+        ID: {type: string}
+        Name: {type: string}
+        Reason: {type: string, example: is down}
+  ClusterUsage:
+    type: object
+    required: [Nodes, Services, Containers, Missing]
+    properties:
+      Nodes:
+        type: array
+        description: Empty for a stack token
+        items:
+          type: object
+          properties:
+            ID: {type: string}
+            Name: {type: string}
+            CPUs: {type: integer}
+            MemoryTotal: {type: integer}
+            DiskUsed: {type: integer, description: "Bytes of the data directory's file system, including reserved blocks"}
+            DiskTotal: {type: integer}
+            Containers: {type: integer}
+            Usage: {$ref: "#/definitions/Usage"}
+      Services:
+        type: array
+        description: Those with a running container
+        items:
+          type: object
+          properties:
+            ID: {type: string}
+            Name: {type: string}
+            Tasks: {type: integer}
+            MemoryLimit: {type: integer, description: "The sum over its tasks, or 0 if one has no limit"}
+            Usage: {$ref: "#/definitions/Usage"}
+      Containers:
+        type: array
+        items:
+          type: object
+          properties:
+            ID: {type: string}
+            Name: {type: string}
+            NodeID: {type: string}
+            NodeName: {type: string}
+            TaskID: {type: string, description: Empty for a standalone container}
+            ServiceID: {type: string}
+            MemoryLimit: {type: integer, description: 0 is no limit}
+            Usage: {$ref: "#/definitions/Usage"}
+      Missing: {$ref: "#/definitions/MissingNodes"}
+  UsageColumn:
+    type: array
+    description: A field of `Usage` for each entry of `Time`, or null where there is no data
+    items: {type: number, x-nullable: true}
+  UsageHistory:
+    type: object
+    required: [Step, Time, CPU, Memory, NetworkRx, NetworkTx, DiskRead, DiskWrite, Missing]
+    properties:
+      Step: {type: integer, description: Seconds between entries}
+      Time: {type: array, items: {type: integer}, description: "Unix seconds, oldest first"}
+      CPU: {$ref: "#/definitions/UsageColumn"}
+      Memory: {$ref: "#/definitions/UsageColumn"}
+      NetworkRx: {$ref: "#/definitions/UsageColumn"}
+      NetworkTx: {$ref: "#/definitions/UsageColumn"}
+      DiskRead: {$ref: "#/definitions/UsageColumn"}
+      DiskWrite: {$ref: "#/definitions/UsageColumn"}
+      Missing: {$ref: "#/definitions/MissingNodes"}
+      HistoryBytes: {type: integer, description: "For a node: the memory that its whole history takes"}
   Error:
     type: object
     required: [message]
@@ -813,11 +1161,176 @@ definitions:
         items:
           type: object
           properties:
+            ID: {type: string}
             Name: {type: string}
             External: {type: boolean}
             Swarm: {type: object, properties: {Policy: {$ref: "#/definitions/Policy"}}}
       Secrets: {type: array, items: {$ref: "#/definitions/StackContent"}}
       Configs: {type: array, items: {$ref: "#/definitions/StackContent"}}
+  StackFile:
+    type: object
+    properties:
+      File: {type: string, description: "The YAML text, at most 1 MiB"}
+      Variables: {type: object, description: "Names and values, which override EnvFile"}
+      EnvFile: {type: string, description: "Variables in the syntax of .env"}
+      Prune: {type: boolean}
+      ResolveImage: {type: string, description: "always (the default), changed or never"}
+  StackFileNote:
+    type: object
+    properties:
+      File: {type: string, description: "stack.yml or .env"}
+      Line: {type: integer}
+      Column: {type: integer}
+      Path: {type: string, description: "The key, such as services.web.ports"}
+      Message: {type: string}
+  StackFilePlan:
+    type: object
+    properties:
+      Errors: {type: array, items: {$ref: "#/definitions/StackFileNote"}}
+      Warnings: {type: array, items: {$ref: "#/definitions/StackFileNote"}}
+      Plan: {$ref: "#/definitions/DryRun"}
+      Ticket: {type: object, description: "Opaque. Absent, like Plan, if there are errors."}
+  WatchLine:
+    type: object
+    description: Integer times are Unix milliseconds. Empty tables and most false, zero and empty fields are left out.
+    properties:
+      Type: {type: string, description: "snapshot, delta, events, audit or ping"}
+      Now: {type: integer, description: "The manager's clock"}
+      Cluster: {type: array, items: {$ref: "#/definitions/WatchCluster"}}
+      Problems: {type: array, items: {$ref: "#/definitions/WatchProblem"}}
+      Nodes: {type: array, items: {$ref: "#/definitions/WatchNode"}}
+      Stacks: {type: array, items: {$ref: "#/definitions/WatchStack"}}
+      Services: {type: array, items: {$ref: "#/definitions/WatchService"}}
+      Tasks: {type: array, items: {$ref: "#/definitions/WatchTask"}}
+      Networks: {type: array, items: {$ref: "#/definitions/WatchNetwork"}}
+      Volumes: {type: array, items: {type: object}, description: "As in GET /cluster-volumes, with the name as ID"}
+      Routes: {type: array, items: {type: object}, description: "As in GET /routes, with an ID and with Backends as a count"}
+      Secrets: {type: array, items: {$ref: "#/definitions/WatchContent"}}
+      Configs: {type: array, items: {$ref: "#/definitions/WatchContent"}}
+      Removed: {type: object, description: "Lists of IDs, by table"}
+      Events: {type: array, items: {type: object}, description: "Docker's EventMessage"}
+      Missed: {type: boolean, description: "Events were skipped because the client was too slow"}
+  WatchCluster:
+    type: object
+    properties:
+      ID: {type: string}
+      NodeID: {type: string, description: "The manager that serves the stream"}
+      Quorum: {type: boolean, description: "If false, all rows are the last known state"}
+      LeaderID: {type: string}
+      Managers: {type: integer}
+      Reachable: {type: integer}
+      Needed: {type: integer}
+      MayFail: {type: integer}
+  WatchProblem:
+    type: object
+    description: As in `GET /swarm/status`
+    properties:
+      ID: {type: string}
+      Kind: {type: string}
+      Name: {type: string}
+      Message: {type: string}
+  WatchNode:
+    type: object
+    properties:
+      ID: {type: string}
+      Version: {type: integer}
+      Name: {type: string}
+      Role: {type: string}
+      Availability: {type: string}
+      State: {type: string}
+      Message: {type: string}
+      Since: {type: integer}
+      Suspected: {type: boolean, description: "This manager's gossip does not reach it"}
+      Leader: {type: boolean}
+      Addr: {type: string}
+      Labels: {type: object}
+      Platform: {type: string}
+      EngineVersion: {type: string}
+      NanoCPUs: {type: integer}
+      MemoryBytes: {type: integer}
+      Conditions: {type: array, items: {type: object}}
+  WatchStack:
+    type: object
+    properties:
+      ID: {type: string}
+      Name: {type: string}
+      Version: {type: integer}
+      Revision: {type: integer, description: "Absent if the stack has no history"}
+      UpdatedAt: {type: integer}
+      Author: {type: string}
+  WatchService:
+    type: object
+    properties:
+      ID: {type: string}
+      Version: {type: integer}
+      Name: {type: string}
+      Stack: {type: string}
+      CreatedAt: {type: integer}
+      UpdatedAt: {type: integer}
+      Image: {type: string}
+      Mode: {type: string}
+      Revision: {type: integer}
+      SpecVersion: {type: integer}
+      Up: {type: integer}
+      Desired: {type: integer}
+      Completed: {type: integer}
+      Reason: {type: string}
+      Asleep: {type: boolean}
+      Autoscale: {type: object}
+      Ports: {type: array, items: {type: object}}
+      Networks: {type: array, items: {type: string}}
+      Secrets: {type: array, items: {type: string}}
+      Configs: {type: array, items: {type: string}}
+      UpdateStatus: {type: object}
+      Schedule: {type: object}
+      ScheduleStatus: {type: object}
+  WatchTask:
+    type: object
+    properties:
+      ID: {type: string}
+      ServiceID: {type: string}
+      Slot: {type: integer}
+      NodeID: {type: string}
+      State: {type: string}
+      Desired: {type: string, description: "Absent means running"}
+      Since: {type: integer}
+      CreatedAt: {type: integer}
+      Up: {type: boolean}
+      Outdated: {type: boolean, description: "An update will replace it"}
+      SpecVersion: {type: integer}
+      Reason: {type: string, description: "Why it waits or failed"}
+      Health: {type: string}
+      Ready: {type: boolean}
+      ExitCode: {type: integer}
+      OOMKilled: {type: boolean}
+      Restarts: {type: integer}
+      Iteration: {type: integer}
+  WatchNetwork:
+    type: object
+    properties:
+      ID: {type: string}
+      Version: {type: integer}
+      Name: {type: string}
+      Stack: {type: string}
+      CreatedAt: {type: integer}
+      UpdatedAt: {type: integer}
+      Driver: {type: string}
+      Subnets: {type: array, items: {type: string}}
+      Internal: {type: boolean}
+      Attachable: {type: boolean}
+      Ingress: {type: boolean}
+      Policy: {$ref: "#/definitions/Policy"}
+      Reason: {type: string}
+  WatchContent:
+    type: object
+    properties:
+      ID: {type: string}
+      Version: {type: integer}
+      Name: {type: string}
+      Stack: {type: string}
+      CreatedAt: {type: integer}
+      UpdatedAt: {type: integer}
+      ContentVersion: {type: integer}
   StackContent:
     type: object
     properties:

@@ -5,7 +5,9 @@
 //! cluster (that is `swarm_core::control`) and never touches a container or a peer itself.
 #![forbid(unsafe_code)]
 
+pub mod audit;
 pub mod backend;
+pub mod browser;
 pub mod detach;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
@@ -18,6 +20,7 @@ pub use axum::serve::Listener;
 /// The former name of [`backend`].
 pub use backend as ports;
 pub use handlers::cluster_images::keeper::run as run_image_keeper;
+pub use handlers::metrics::listener::serve as serve_metrics;
 pub use handlers::volumes::mover::run as run_volume_mover;
 pub use server::auth::Caller;
 pub use server::error::ApiError;
@@ -42,30 +45,66 @@ pub struct Ports {
 #[derive(Clone)]
 struct Server {
     ports: Ports,
+    /// Of the connection that is served.
+    audit: audit::Recorder,
     events: events::Hub,
+    watchers: handlers::watch::Watchers,
     execs: exec::Execs,
     sessions: auth::Sessions,
+    usage: Arc<handlers::usage::Monitor>,
+    attempts: auth::Attempts,
+    page: browser::Page,
     shutdown: CancellationToken,
 }
 
 /// Serves the API on a listener until `shutdown` is cancelled, and what concerns this node's containers on the
 /// connections that managers carry here. The listener says of each client who it is. Connections that are open at
 /// the end are told so.
-pub async fn serve<L>(mut listener: L, carried: Connections, ports: Ports, shutdown: CancellationToken)
+pub async fn serve<L>(listener: L, carried: Connections, ports: Ports, shutdown: CancellationToken)
 where
     L: Listener<Addr = Caller>,
+{
+    let audit = audit::Recorder::start(ports.clone(), None, shutdown.clone());
+    serve_with_page(listener, carried, ports, browser::Page::default(), audit, shutdown).await;
+}
+
+/// As [`serve`], with the dashboard's files, and with the daemon's recorder of audit records.
+pub async fn serve_with_page<L>(
+    mut listener: L,
+    carried: Connections,
+    ports: Ports,
+    page: browser::Page,
+    audit: audit::Recorder,
+    shutdown: CancellationToken,
+) where
+    L: Listener<Addr: Into<audit::Client>>,
 {
     let events = events::Hub::start(&ports, shutdown.clone());
     let execs = exec::Execs::start(shutdown.clone());
     let sessions = auth::Sessions::start(&ports, shutdown.clone());
-    let server = Server { ports, events, execs, sessions, shutdown: shutdown.clone() };
+    let watchers = handlers::watch::Watchers::start(ports.cluster.clone(), shutdown.clone());
+    let usage = handlers::usage::Monitor::start(ports.local.clone(), shutdown.clone());
+    let server = Server {
+        ports,
+        audit,
+        watchers,
+        events,
+        execs,
+        sessions,
+        usage,
+        attempts: auth::Attempts::default(),
+        page,
+        shutdown: shutdown.clone(),
+    };
     tokio::spawn(connection::serve_managers(carried, server.clone()));
     let mut clients = JoinSet::new();
     let silent = Arc::new(Semaphore::new(connection::SILENT_MAX));
     loop {
         tokio::select! {
-            (io, caller) = listener.accept() => {
-                clients.spawn(connection::serve(io, caller, server.clone(), silent.clone()));
+            (io, client) = listener.accept() => {
+                let audit::Client { caller, peer } = client.into();
+                let server = Server { audit: server.audit.of(peer), ..server.clone() };
+                clients.spawn(connection::serve(io, caller, server, silent.clone()));
             }
             Some(_) = clients.join_next() => {}
             () = shutdown.cancelled() => break,

@@ -5,6 +5,7 @@
 //! implements the traits in [`agent::engine`]. The binary (crate `swarm`) connects what is exported here to the API.
 
 pub mod agent;
+pub mod audit;
 pub mod backup;
 pub mod carry;
 pub mod certificates;
@@ -18,6 +19,7 @@ pub mod manager;
 pub mod managers;
 mod member;
 pub mod node;
+pub mod oplog;
 pub mod ports;
 pub mod raft;
 pub mod storage;

@@ -11,7 +11,7 @@ use cli::commands::image::{self, ImageCommand, TopImageCommand};
 use cli::commands::system::{self, SystemCommand};
 use cli::commands::unsupported::Unserved;
 use cli::commands::{
-    content, events, info, inspect, login, network, node, route, service, stack, task, token, version, volume,
+    content, events, info, inspect, login, network, node, route, service, stack, task, token, ui, version, volume,
 };
 use cli::error::Result;
 
@@ -78,6 +78,10 @@ pub enum Command {
     Inspect(inspect::InspectAnyArgs),
     /// Stream events as they happen
     Events(events::EventsArgs),
+    /// Open the dashboard in a browser
+    Ui(ui::UiArgs),
+    /// Show who did what and when
+    Audit(cli::commands::audit::AuditArgs),
     /// Show information about this host and its cluster
     Info(info::InfoArgs),
     /// Show the client and daemon versions
@@ -144,6 +148,8 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
         Command::TopImage(command) => image::run(context, ImageCommand::Top(command)).await,
         Command::Inspect(args) => inspect::run(context, args).await,
         Command::Events(args) => events::run(context, args).await,
+        Command::Ui(args) => ui::run(context, args, crate::DASHBOARD).await,
+        Command::Audit(args) => cli::commands::audit::run(context, args).await,
         Command::Info(args) => info::run(context, args).await,
         Command::Version(args) => version::run(context, args).await,
         Command::Login(args) => login::login(&context.client().await?, args).await,

@@ -20,6 +20,7 @@ pub mod pb {
     pub mod engine { include!("generated/swarm.engine.rs"); }
 }
 
+mod audit;
 mod backup;
 mod certificate;
 mod convert;

@@ -3,6 +3,7 @@
 use crate::convert::{Wire, WireError};
 use crate::pb::raft as pb;
 use prost::Message;
+use swarm_core::audit_log::Log;
 use swarm_core::store::{Object, Store, Txn};
 
 /// A transaction as a log entry.
@@ -21,12 +22,17 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Txn, WireError> {
 /// The whole store.
 pub fn encode_snapshot(store: &Store) -> Vec<u8> {
     let objects = store.objects().iter().map(Wire::to_wire).collect();
-    pb::Snapshot { index: store.view().index(), objects }.encode_to_vec()
+    let audit = store.view().audit().records().map(Wire::to_wire).collect();
+    pb::Snapshot { index: store.view().index(), objects, audit }.encode_to_vec()
 }
 
 /// A store from a snapshot.
 pub fn decode_snapshot(bytes: &[u8]) -> Result<Store, WireError> {
     let snapshot = pb::Snapshot::decode(bytes)?;
     let objects = snapshot.objects.into_iter().map(Object::from_wire).collect::<Result<Vec<_>, _>>()?;
-    Ok(Store::restore(snapshot.index, objects))
+    let mut audit = Log::default();
+    for record in snapshot.audit {
+        audit.insert(Wire::from_wire(record)?);
+    }
+    Ok(Store::restore(snapshot.index, objects).with_audit(audit))
 }

@@ -6,11 +6,13 @@ use crate::pb::raft as pb;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, message};
 use std::io::{self, BufRead, Read, Write};
+use swarm_core::audit_log::{Log, Record};
 use swarm_core::store::{Object, Store};
 
 /// Field numbers of `swarm.raft.Snapshot`.
 const INDEX: u32 = 1;
 const OBJECTS: u32 = 2;
+const AUDIT: u32 = 3;
 
 /// The bytes that `object` takes in an uncompressed snapshot.
 pub fn object_bytes(object: &Object) -> u64 {
@@ -33,6 +35,11 @@ pub fn write_snapshot(store: &Store, mut out: impl Write) -> io::Result<u64> {
         out.write_all(&buffer)?;
         total += buffer.len() as u64;
     }
+    for record in store.view().audit().records() {
+        buffer.clear();
+        message::encode(AUDIT, &record.to_wire(), &mut buffer);
+        out.write_all(&buffer)?;
+    }
     Ok(total)
 }
 
@@ -45,8 +52,13 @@ pub fn read_snapshot(mut input: impl BufRead) -> Result<Store, WireError> {
         Some(_) | None => 0,
     };
     let mut failure = None;
+    let mut audit = Log::default();
     let objects = fields.map_while(|field| match field {
         Ok(Field::Object(object)) => Some(Some(object)),
+        Ok(Field::Audit(record)) => {
+            audit.insert(record);
+            Some(None)
+        }
         Ok(Field::Unknown) => Some(None),
         Ok(Field::Index(_)) => {
             failure = Some(malformed("the index is not the first field"));
@@ -58,12 +70,13 @@ pub fn read_snapshot(mut input: impl BufRead) -> Result<Store, WireError> {
         }
     });
     let store = Store::restore(index, objects.flatten());
-    failure.map_or(Ok(store), Err)
+    failure.map_or(Ok(store.with_audit(audit)), Err)
 }
 
 enum Field {
     Index(u64),
     Object(Object),
+    Audit(Record),
     Unknown,
 }
 
@@ -96,6 +109,7 @@ fn read_field(input: &mut impl BufRead) -> Result<Option<Field>, WireError> {
     }
     Ok(Some(match number {
         OBJECTS => Field::Object(Object::from_wire(pb::Object::decode(bytes.as_slice())?)?),
+        AUDIT => Field::Audit(Record::from_wire(pb::AuditRecord::decode(bytes.as_slice())?)?),
         _ => Field::Unknown,
     }))
 }

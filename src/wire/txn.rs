@@ -160,6 +160,7 @@ impl Wire for Change {
                     reason: reason.clone(),
                 })
             }
+            Change::Audit(records) => Kind::Audit(pb::AuditRecords { records: records.to_wire() }),
             Change::FeatureLevel { level } => Kind::FeatureLevel(*level),
             Change::TaskSuperseded { task } => Kind::TaskSuperseded(task.to_wire()),
             Change::TaskRevived { task } => Kind::TaskRevived(task.to_wire()),
@@ -259,6 +260,7 @@ impl Wire for Change {
                 network_of: Wire::from_wire(c.network_of)?,
                 reason: c.reason,
             },
+            Kind::Audit(c) => Change::Audit(Wire::from_wire(c.records)?),
             // This binary would not understand what follows.
             Kind::FeatureLevel(level) if level > swarm_core::feature::LEVEL => {
                 return Err(WireError::Unknown { what: "Change.feature_level", value: i64::from(level) });

@@ -1,12 +1,13 @@
 //! The swarm this node is (or is not) part of.
 
-use super::{Answer, Dialled, LogOptions, LogRecords, LogSelector, RestoreReport, RestoreRequest};
+use super::{Answer, Dialled, LogOptions, LogRecords, LogSelector, MemberCounters, RestoreReport, RestoreRequest};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
+use swarm_core::audit_log::Record;
 use swarm_core::health::Measurements;
 use swarm_core::model::{self, Availability, ClusterSpec};
 use swarm_core::store::{Conflict, Event, Txn, View};
@@ -66,6 +67,8 @@ pub struct SwarmStatus {
     pub leader: Option<NodeId>,
     /// All managers known to this node, itself included when it is one.
     pub managers: Vec<ManagerPeer>,
+    /// On a manager: the nodes that its gossip does not reach.
+    pub unreachable: BTreeSet<NodeId>,
 }
 
 /// API `SwarmInitRequest`. Addresses as the user wrote them (`IP`, `IP:port`, `interface[:port]`; empty: choose).
@@ -166,6 +169,12 @@ pub trait Cluster: Send + Sync + 'static {
     /// manager, and `Resync` when it becomes one.
     fn watch(&self) -> BoxStream<'static, Watched>;
 
+    /// Commits audit records through the leader, on any member. After a failure it may be repeated.
+    fn deliver_audit(&self, records: Vec<Record>) -> Answer<'_, ()>;
+
+    /// Resolves with the ID of the newest audit record once that is not `seen`. Pending on a node that is no manager.
+    fn audit_changed(&self, seen: u64) -> BoxFuture<'_, u64>;
+
     /// Makes a new swarm with this node as its first manager. The id of this node.
     fn init(&self, request: InitRequest) -> Answer<'_, NodeId>;
 
@@ -198,6 +207,9 @@ pub trait Cluster: Send + Sync + 'static {
 
     /// What the cluster's health depends on besides the store.
     fn measure(&self) -> Answer<'_, Measurements>;
+
+    /// This node's certificate, gossip and Raft state. `None` outside a swarm.
+    fn member_counters(&self) -> BoxFuture<'_, Option<MemberCounters>>;
 
     /// Checks this host and its ports to other nodes, and returns the report as JSON. Works outside a swarm too.
     fn doctor(&self, request: DoctorRequest) -> Answer<'_, serde_json::Value>;

@@ -1,5 +1,6 @@
 //! The request handlers, one module per resource.
 
+pub mod audit;
 pub mod backup;
 pub mod certificates;
 pub mod cluster_images;
@@ -11,6 +12,7 @@ pub mod dry_run;
 pub mod events;
 pub mod exec;
 pub mod images;
+pub mod metrics;
 pub mod networks;
 pub mod nodes;
 pub mod plugins;
@@ -20,6 +22,8 @@ pub mod routes;
 pub mod secrets;
 pub mod service_history;
 pub mod services;
+pub mod session;
+pub mod stack_logs;
 pub mod stacks;
 pub mod status;
 pub mod swarm;
@@ -27,4 +31,6 @@ pub mod system;
 pub mod tasks;
 pub mod tokens;
 pub mod unsupported;
+pub mod usage;
 pub mod volumes;
+pub mod watch;

@@ -291,7 +291,7 @@ pub async fn prune(call: Call) -> Outcome {
         let Ok(txn) = control::remove_network(&view, network.id, call.ports.cluster.now()) else {
             continue;
         };
-        match call.ports.cluster.submit(txn).await {
+        match call.try_submit(txn).await {
             Ok(()) => deleted.push(network.spec.name.clone()),
             Err(crate::backend::SubmitError::Conflict(_)) => {}
             Err(error) => {

@@ -38,7 +38,7 @@ pub async fn decide_and_submit(
         if txn.changes.is_empty() {
             return Ok(());
         }
-        match call.ports.cluster.submit(txn).await {
+        match call.try_submit(txn).await {
             Ok(()) => return Ok(()),
             Err(error @ SubmitError::Conflict(Conflict::OutOfSequence { .. })) => last = Some(error),
             Err(error) => return Err(error.into()),
@@ -47,7 +47,7 @@ pub async fn decide_and_submit(
     Err(last.map_or_else(|| ApiError::unavailable("no attempt was made"), ApiError::from))
 }
 
-fn mode_name(mode: &ServiceMode) -> &'static str {
+pub fn mode_name(mode: &ServiceMode) -> &'static str {
     match mode {
         ServiceMode::Replicated { .. } => "replicated",
         ServiceMode::Global => "global",
@@ -124,7 +124,7 @@ async fn create_at_once(call: &Call, body: Object, auth: Option<Sensitive<String
     let id = ServiceId(call.ports.cluster.random());
     // What this manager knows may be old. That it fits there only saves a refusal its way through the log.
     let txn = control::create_service(&known, reading.spec, id, call.ports.cluster.now()).ok()?;
-    match call.ports.cluster.submit(txn).await {
+    match call.try_submit(txn).await {
         Ok(()) => Some(created(Fields::new().set("ID", id.to_string()).filled("Warnings", reading.warnings))),
         Err(SubmitError::Conflict(_)) => None,
         Err(error @ SubmitError::Unavailable(_)) => Some(Err(error.into())),

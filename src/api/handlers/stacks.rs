@@ -6,6 +6,8 @@
 //!
 //! With `?dryRun=1` nothing is written, and what would come of it is told.
 
+pub mod file;
+
 use crate::backend::SubmitError;
 use crate::handlers::dry_run;
 use crate::handlers::services::{WRITE_TRIES, decide_and_submit};
@@ -206,7 +208,7 @@ async fn attempt(
     }
     let last = deployed.txns.len().saturating_sub(1);
     for (at, txn) in deployed.txns.iter().enumerate() {
-        match call.ports.cluster.submit(txn.clone()).await {
+        match call.try_submit(txn.clone()).await {
             Ok(()) => begun.is_written |= at < last,
             // A retry does not help a caller that is not allowed, or a change that is too large for the store.
             Err(error @ SubmitError::Conflict(Conflict::Refused(Refusal::Forbidden(_) | Refusal::NotNow(_)))) => {
@@ -255,7 +257,8 @@ fn write_revision(revision: &StackRevision) -> Fields {
     let networks = revision.networks.iter().map(|network| {
         let policy = network.own.as_ref().and_then(|spec| spec.policy.as_ref());
         let ours = policy.map(|policy| Fields::new().set("Policy", crate::json::write_policy(policy)));
-        Fields::new().set("Name", network.name.as_str()).filled("External", network.own.is_none()).opt("Swarm", ours)
+        let fields = Fields::new().set("ID", network.id.to_string()).set("Name", network.name.as_str());
+        fields.filled("External", network.own.is_none()).opt("Swarm", ours)
     });
     let is_secret = |own: &&StackContent| matches!(own.content.content, ContentId::Secret(_));
     let (secrets, configs): (Vec<_>, Vec<_>) = revision.contents.iter().partition(is_secret);

@@ -6,21 +6,25 @@ use super::request::{Call, Outcome, Query, segments};
 use super::routes::{self, Proxy};
 use super::version::{self, ApiVersion};
 use crate::Server;
+use crate::audit;
 use crate::proxy::{self, Origin};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::CONNECTION;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
+use std::sync::Arc;
 use swarm_core::access::Scope;
 
 /// Answers one request: of a client, or, without a caller, of a manager.
 pub async fn respond(server: &Server, request: Request, caller: Option<&Caller>) -> Response {
     let method = request.method().clone();
-    let mut response = match answer(server, request, caller).await {
+    let audit = Arc::new(audit::Entry::new(&server.audit));
+    let mut response = match answer(server, request, caller, &audit).await {
         Ok(response) => response,
         Err(error) => error.into_response(),
     };
+    audit.finish(&mut response).await;
     if response.status() == StatusCode::UNAUTHORIZED {
         // Who has shown nothing that is worth anything does not keep a connection.
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
@@ -38,7 +42,7 @@ pub async fn respond(server: &Server, request: Request, caller: Option<&Caller>)
     response
 }
 
-async fn answer(server: &Server, request: Request, caller: Option<&Caller>) -> Outcome {
+async fn answer(server: &Server, request: Request, caller: Option<&Caller>, audit: &Arc<audit::Entry>) -> Outcome {
     let (mut parts, body) = request.into_parts();
     let (version, path) = version::split(parts.uri.path())?;
     let segments = segments(path)?;
@@ -49,28 +53,36 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>) -> O
     let method = parts.method.as_str();
     let whole = &server.ports;
     let access = routes::access(method, &path);
+    let (found, query) = (routes::find(method, &path), Query::parse(&parts.uri));
     let (entry, origin) = match caller {
         Some(caller) => {
             let origin = if *caller == Caller::NodeTool { Origin::NodeTool } else { Origin::Client };
-            (auth::enter(server, caller, &parts.headers, access, method, &path).await?, origin)
+            audit.begin(method, found, query.as_ref().unwrap_or(&Query::default()), &parts.headers);
+            let entry = auth::enter(server, caller, &parts.headers, access, method, &path, audit).await;
+            audit.authenticated(entry.as_ref().ok().map(|entry| &entry.scope));
+            (entry?, origin)
         }
-        None => (auth::Entry { server: server.clone(), scope: Scope::default() }, Origin::Manager),
+        None => (
+            auth::Entry { server: server.clone(), scope: Scope::default(), identity: Default::default() },
+            Origin::Manager,
+        ),
     };
     let server = &entry.server;
     let mut call = Call {
         ports: server.ports.clone(),
         unscoped: whole.clone(),
         scope: entry.scope,
+        identity: entry.identity,
         version,
         origin,
-        query: Query::parse(&parts.uri)?,
+        audit: audit.clone(),
+        query: query?,
         headers: parts.headers,
         body: body.into(),
         shutdown: server.shutdown.clone(),
         upgrade: parts.extensions.remove::<hyper::upgrade::OnUpgrade>(),
         uri: parts.uri.clone(),
     };
-    let found = routes::find(method, &path);
     if origin == Origin::Manager && found.is_none_or(|(route, _)| route.proxy == Proxy::Never) {
         let words = format!("{method} /{} cannot be proxied from another node", path.join("/"));
         return Err(ApiError::new(StatusCode::FORBIDDEN, words));
@@ -86,7 +98,12 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>) -> O
         Proxy::Never | Proxy::FanOut | Proxy::Internal => None,
     };
     match elsewhere {
-        Some(there) => proxy::pass(call, method, there).await,
+        Some(there) => {
+            if audit.proxied(there.path()) {
+                call.body = Body::from(call.value().await?.to_string()).into();
+            }
+            proxy::pass(call, method, there).await
+        }
         None => (route.handler)(call, server, &name).await,
     }
 }

@@ -1,9 +1,11 @@
 //! One request, taken apart: version, path, query, body.
 
 use crate::Ports;
-use crate::backend::{ContainerRecord, VolumeRecord};
+use crate::audit;
+use crate::backend::{ContainerRecord, SubmitError, VolumeRecord};
 use crate::json::{Fields, Object, Written};
 use crate::proxy::Origin;
+use crate::server::auth::login::Identity;
 use crate::server::compat;
 use crate::server::error::ApiError;
 use crate::server::version::ApiVersion;
@@ -17,7 +19,7 @@ use base64::engine::GeneralPurpose;
 use base64::engine::general_purpose::GeneralPurposeConfig;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use swarm_core::Sensitive;
 use swarm_core::access::Scope;
 use swarm_core::fabric::FabricStatus;
@@ -97,6 +99,8 @@ pub struct Call {
     /// Not narrowed to the scope: for the daemon's own work on a request, never for what the caller reads or writes.
     pub unscoped: Ports,
     pub scope: Scope,
+    pub identity: Identity,
+    pub(crate) audit: Arc<audit::Entry>,
     pub version: ApiVersion,
     pub origin: Origin,
     /// As it came: path with version, query.
@@ -124,7 +128,9 @@ impl Call {
 
     /// As above, of so many bytes at most.
     pub async fn value_within(&mut self, bytes_max: usize) -> Result<Value, ApiError> {
-        crate::server::body::json(self.take_body(), bytes_max).await
+        let body = crate::server::body::json(self.take_body(), bytes_max).await?;
+        self.audit.body(&body);
+        Ok(body)
     }
 
     /// The body as a JSON object, without what the request's version lacks.
@@ -182,7 +188,12 @@ impl Call {
     }
 
     pub async fn submit(&self, txn: Txn) -> Result<(), ApiError> {
-        Ok(self.ports.cluster.submit(txn).await?)
+        Ok(self.try_submit(txn).await?)
+    }
+
+    /// Commits a transaction together with its audit records. Handlers write to the store in no other way.
+    pub async fn try_submit(&self, txn: Txn) -> Result<(), SubmitError> {
+        self.audit.submit(&*self.ports.cluster, txn).await
     }
 
     /// `X-Registry-Auth`, as sent; see [`credentials`].

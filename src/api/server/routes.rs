@@ -8,9 +8,9 @@ use super::auth::Level::{Cluster, Stacks};
 use super::request::{Call, Outcome};
 use crate::Server;
 use crate::handlers::{
-    backup, certificates, cluster_images, configs, containers, disk_usage, doctor, dry_run, events, exec, images,
-    networks, nodes, plugins, rebalance, registry, routes, secrets, service_history, services, stacks, status, swarm,
-    system, tasks, tokens, unsupported, volumes,
+    audit, backup, certificates, cluster_images, configs, containers, disk_usage, doctor, dry_run, events, exec,
+    images, metrics, networks, nodes, plugins, rebalance, registry, routes, secrets, service_history, services,
+    session, stack_logs, stacks, status, swarm, system, tasks, tokens, unsupported, usage, volumes, watch,
 };
 use futures_util::future::BoxFuture;
 
@@ -68,6 +68,8 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "version"                   Read(Stacks),   Never     => system::version(call);
     GET    "info"                      Read(Stacks),   Never     => system::info(call);
     GET    "events"                    Read(Stacks),   FanOut    => events::events(call, server);
+    GET    "watch"                     Read(Stacks),   Never     => watch::stream(call, server);
+    GET    "audit"                     Read(Stacks),   Never     => audit::list(call);
     GET    "system/df"                 Read(Cluster),  Never     => disk_usage::answer(call);
 
     // Scoped tokens get it without the join tokens.
@@ -87,10 +89,21 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "swarm/backup"              Full,           Never     => backup::create(call);
     POST   "swarm/restore"             Full,           Never     => backup::restore(call);
 
+    // A stack's token gets only the series of its stacks.
+    GET    "metrics"                   Read(Stacks),   Never     => metrics::own(call);
+    GET    "metrics/cluster"           Read(Stacks),   Never     => metrics::of_cluster(call);
+    GET    "metrics/targets"           Read(Stacks),   Never     => metrics::targets(call);
+    GET    "nodes/*/metrics"           Read(Stacks),   Never     => metrics::of_node(call, name);
+    GET    "metrics/node"              Full,           Internal  => metrics::for_manager(call);
+
     GET    "tokens"                    Full,           Never     => tokens::list(call);
     POST   "tokens/create"             Full,           Never     => tokens::create(call);
     DELETE "tokens/*"                  Full,           Never     => tokens::remove(call, name);
     POST   "tokens/*/certificate"      Full,           Never     => tokens::certificate(call, name);
+
+    GET    "ui/session"                Read(Stacks),   Never     => session::inspect(call);
+    POST   "ui/session"                Read(Stacks),   Never     => session::log_in(call);
+    DELETE "ui/session"                Read(Stacks),   Never     => session::log_out(call, server);
 
     GET    "nodes"                     Read(Stacks),   Never     => nodes::list(call);
     GET    "nodes/*"                   Read(Stacks),   Never     => nodes::inspect(call, name);
@@ -109,11 +122,21 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
 
     POST   "rehearsal"                 Write(Stacks),  Never     => dry_run::several(call);
     GET    "stacks/*"                  Read(Stacks),   Never     => stacks::inspect(call, name);
+    GET    "stacks/*/logs"             Read(Stacks),   Never     => stack_logs::logs(call, name);
     POST   "stacks/*/deploy"           Write(Stacks),  Never     => stacks::deploy(call, name);
+    POST   "stacks/*/plan"             Write(Stacks),  Never     => stacks::file::plan(call, name);
+    POST   "stacks/*/apply"            Write(Stacks),  Never     => stacks::file::apply(call, name);
     POST   "stacks/*/rollback"         Write(Stacks),  Never     => stacks::rollback(call, name);
     DELETE "stacks/*"                  Write(Stacks),  Never     => stacks::forget(call, name);
 
     GET    "routes"                    Read(Stacks),   Never     => routes::list(call);
+
+    GET    "usage"                     Read(Stacks),   Never     => usage::current(call, &server.usage);
+    GET    "nodes/*/usage"             Read(Cluster),  Never     => usage::of_node(call, &server.usage, name);
+    GET    "services/*/usage"          Read(Stacks),   Never     => usage::of_service(call, &server.usage, name);
+    GET    "tasks/*/usage"             Read(Stacks),   Never     => usage::of_task(call, &server.usage, name);
+    GET    "containers/*/usage"        Read(Stacks),   Container => usage::of_container(call, &server.usage, name);
+    GET    "node-usage/*"              Full,           Internal  => usage::serve(call, &server.usage, name);
 
     GET    "tasks"                     Read(Stacks),   Never     => tasks::list(call);
     GET    "tasks/*"                   Read(Stacks),   Never     => tasks::inspect(call, name);
@@ -169,7 +192,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "containers/*/pause"        Write(Stacks),  Container => containers::lifecycle::pause(call, name);
     POST   "containers/*/unpause"      Write(Stacks),  Container => containers::lifecycle::unpause(call, name);
     DELETE "containers/*"              Write(Stacks),  Container => containers::lifecycle::remove(call, name);
-    GET    "containers/*/attach/ws"    Full,           Container => unsupported::websocket_attach();
+    GET    "containers/*/attach/ws"    Write(Stacks),  Container => containers::attach::websocket(call, name);
     // The container's node may be newer and know more routes than this one.
     ANY    "containers/*/**"           Full,           Container => unsupported::not_found();
 
@@ -177,6 +200,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     // container: whoever can start one has created it.
     GET    "exec/*/json"               Write(Stacks),  Exec      => exec::inspect(server, name);
     POST   "exec/*/start"              Write(Stacks),  Exec      => exec::start(call, server, name);
+    GET    "exec/*/ws"                 Write(Stacks),  Exec      => exec::websocket(call, server, name);
     POST   "exec/*/resize"             Write(Stacks),  Exec      => exec::resize(call, server, name);
     ANY    "exec/*/**"                 Full,           Exec      => unsupported::not_found();
 

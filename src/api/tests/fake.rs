@@ -195,6 +195,7 @@ impl FakeCluster {
                 manager: true,
                 leader: Some(node),
                 managers: vec![ManagerPeer { node, addr, reachable: true }],
+                unreachable: BTreeSet::new(),
             };
         });
         node
@@ -287,6 +288,26 @@ impl crate::backend::Cluster for FakeCluster {
         Box::pin(async { self.commit(txn) })
     }
 
+    fn deliver_audit(&self, records: Vec<swarm_core::audit_log::Record>) -> Answer<'_, ()> {
+        Box::pin(async {
+            let unavailable = |error: &dyn std::error::Error| Failure::Unavailable(error.to_string());
+            let node = self.status().node.filter(|_| !self.state().cut_off);
+            let node = node.ok_or_else(|| Failure::Unavailable("no leader".to_owned()))?;
+            let txn = swarm_core::audit_log::accept(&self.view(), node, records, self.now());
+            self.commit(txn.map_err(|error| unavailable(&error))?).map_err(|error| unavailable(&error))
+        })
+    }
+
+    fn audit_changed(&self, seen: u64) -> BoxFuture<'_, u64> {
+        let mut commits = self.watchers.subscribe();
+        Box::pin(async move {
+            while self.view().audit().last_id() == seen {
+                let _ = commits.recv().await;
+            }
+            self.view().audit().last_id()
+        })
+    }
+
     fn watch(&self) -> BoxStream<'static, Watched> {
         let receiver = self.watchers.subscribe();
         stream::unfold(receiver, |mut receiver| async move {
@@ -331,6 +352,7 @@ impl crate::backend::Cluster for FakeCluster {
         let records = self.state().logs.clone();
         let wanted = records.into_iter().filter(move |record| match selector {
             LogSelector::Service(id) => record.source.is_some_and(|source| source.service == id),
+            LogSelector::Services(ref ids) => record.source.is_some_and(|source| ids.contains(&source.service)),
             LogSelector::Task(id) => record.source.is_some_and(|source| source.task == id),
         });
         let mut wanted: Vec<_> = wanted.collect();
@@ -391,6 +413,10 @@ impl crate::backend::Cluster for FakeCluster {
 
     fn measure(&self) -> Answer<'_, Measurements> {
         not_implemented("the cluster's status")
+    }
+
+    fn member_counters(&self) -> BoxFuture<'_, Option<MemberCounters>> {
+        Box::pin(async { self.status().node.map(|_| MemberCounters::default()) })
     }
 
     fn doctor(&self, _: DoctorRequest) -> Answer<'_, serde_json::Value> {
@@ -488,6 +514,39 @@ impl Host for FakeLocal {
     fn disk_usage(&self) -> Answer<'_, DiskUsage> {
         let volumes = self.volumes.lock().unwrap().iter().map(|volume| (volume.name.clone(), 7)).collect();
         Box::pin(async { Ok(DiskUsage { layers_bytes: 1000, used_layers_bytes: 950, volumes_bytes: volumes }) })
+    }
+
+    /// Each running container uses 4096 bytes. Its service is in its label.
+    fn sample(&self) -> Answer<'_, NodeSample> {
+        let containers = self.containers.lock().unwrap();
+        let running = containers.iter().filter(|container| container.state == ContainerState::Running);
+        let containers = running.map(|container| ContainerSample {
+            id: container.id.clone(),
+            name: container.name.clone(),
+            task: container.task,
+            service: container.labels.get("com.docker.swarm.service.id").and_then(|id| id.parse().ok()),
+            labels: Arc::new(container.labels.clone()),
+            stats: ContainerStats { memory_bytes: 4096, ..ContainerStats::default() },
+            ..ContainerSample::default()
+        });
+        let sample = NodeSample { containers: containers.collect(), is_complete: true, ..NodeSample::default() };
+        Box::pin(async { Ok(sample) })
+    }
+
+    /// The service of each container has a route with one successful request.
+    fn node_counters(&self) -> BoxFuture<'_, NodeCounters> {
+        Box::pin(async {
+            let routes = self.sample().await.unwrap().containers.into_iter().filter_map(|container| {
+                let service_name = container.labels.get("com.docker.swarm.service.name")?.clone();
+                Some(RouteCounters {
+                    service: container.service?,
+                    service_name,
+                    responses: [0, 1, 0, 0, 0],
+                    in_flight: 0,
+                })
+            });
+            NodeCounters { routes: Some(routes.collect()), ..NodeCounters::default() }
+        })
     }
 
     fn events(&self) -> BoxStream<'static, LocalEvent> {

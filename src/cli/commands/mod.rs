@@ -1,5 +1,6 @@
 //! One file per group of commands: arguments, requests, output.
 
+pub mod audit;
 pub mod backup;
 pub mod build;
 mod ca;
@@ -32,6 +33,8 @@ pub mod system;
 pub mod task;
 pub mod tasks;
 pub mod token;
+pub mod top;
+pub mod ui;
 mod unlock;
 pub mod unsupported;
 mod usage;

@@ -42,6 +42,8 @@ fn check_change(view: &View, scope: &Scope, change: &Change) -> Result<(), Denie
             own(view, scope, ObjectRef::Config(*config))?;
             stays(scope, "config", &spec.name, &spec.labels)
         }
+        // Added by the server, never taken from a request.
+        Change::Audit(_) => Ok(()),
         // A job is run now.
         Change::ServiceRuns { service, .. } => own(view, scope, ObjectRef::Service(*service)),
         // A canary is promoted.

@@ -65,6 +65,7 @@ pub(super) fn bytes(change: &Change) -> usize {
         Change::Create(Object::Volume(volume)) | Change::Replace(Object::Volume(volume)) => {
             serde_json::to_vec(volume).map_or(TXN_BYTES_MAX, |record| record.len())
         }
+        Change::Audit(records) => records.iter().map(crate::audit_log::Record::bytes).sum(),
         Change::TaskPull { pull, .. } => pull.image.len() + pull.auth.as_ref().map_or(0, |auth| auth.expose().len()),
         // The leader makes and replaces nothing else.
         Change::Create(_) | Change::Replace(_) | Change::SecretSpec { .. } | Change::ConfigSpec { .. } => TXN_BYTES_MAX,

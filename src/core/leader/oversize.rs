@@ -54,6 +54,7 @@ impl Subject {
             | Change::FeatureLevel { .. }
             | Change::TaskSuperseded { .. }
             | Change::TaskRevived { .. }
+            | Change::Audit(_)
             | Change::TaskPull { .. } => Self::Small,
         }
     }

@@ -80,6 +80,11 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             edit_task(view, stamp, *task, events, |task| task.pull = Some(Arc::clone(pull)));
             Ok(())
         }
+        Change::Audit(records) => {
+            let log = Arc::make_mut(&mut view.audit);
+            records.iter().for_each(|record| log.append(record));
+            Ok(())
+        }
         Change::FeatureLevel { level } => {
             let is_supported = view.nodes().all(|node| feature::supported_by(node) >= *level);
             match view.cluster().filter(|cluster| is_supported && cluster.feature_level < *level) {

@@ -132,6 +132,13 @@ impl Store {
         }
         Self { view }
     }
+
+    /// This store with the audit log of its snapshot.
+    #[must_use]
+    pub fn with_audit(mut self, log: crate::audit_log::Log) -> Self {
+        self.view.audit = Arc::new(log);
+        self
+    }
 }
 
 impl View {

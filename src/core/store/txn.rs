@@ -187,6 +187,8 @@ pub enum Change {
     ServiceRuns { service: ServiceId, job: JobStatus, runs: Box<Runs> },
     /// By the updater: sets [`Task::pull`].
     TaskPull { task: TaskId, pull: Arc<ImagePull> },
+    /// Appends to the audit log. It changes no object, and so causes no event.
+    Audit(Vec<crate::audit_log::Record>),
 }
 
 /// A write: all of it or nothing.

@@ -35,6 +35,7 @@ pub struct View {
     pub(super) volumes: OrdMap<VolumeId, Arc<Volume>>,
     pub(super) certificates: OrdMap<CertificateId, Arc<RouteCertificate>>,
     pub(super) issuers: Option<Arc<Issuers>>,
+    pub(super) audit: Arc<crate::audit_log::Log>,
     pub(super) names: OrdMap<(Named, String), u128>,
     pub(super) tasks_by_service: OrdMap<ServiceId, OrdSet<TaskId>>,
     pub(super) tasks_by_node: OrdMap<NodeId, OrdSet<TaskId>>,
@@ -103,6 +104,11 @@ impl View {
     table!(image, images, ImageNameId, Image);
     table!(attachment, attachments, TaskId, Attachment);
     table!(certificate, certificates, CertificateId, RouteCertificate);
+
+    /// The audit log. A view that was narrowed to a scope has none.
+    pub fn audit(&self) -> &crate::audit_log::Log {
+        &self.audit
+    }
 
     /// `None` until a route has needed an ACME account or the route CA.
     pub fn issuers(&self) -> Option<&Arc<Issuers>> {

@@ -15,7 +15,7 @@ use swarm_core::control::Refusal;
 use swarm_core::model::{NetworkWish, NodeRole};
 use swarm_core::store::{Change, Conflict, ObjectRef, Precondition, Txn, View};
 use swarm_core::trust::begin_gossip_rotation;
-use swarm_core::{NodeId, Sensitive, TaskId, control};
+use swarm_core::{NodeId, Sensitive, TaskId, audit_log, control};
 use wire::pb::control::{FailureKind, reply::Reply, request::Request};
 use wire::{Message, Wire, pb};
 
@@ -65,6 +65,7 @@ impl Answering {
             Request::Leave(leave) => self.leave(peer, leave.force).await,
             Request::AttachContainer(wish) => self.attach_container(peer, wish).await,
             Request::KeepContainers(kept) => self.keep_containers(peer, &kept).await,
+            Request::Audit(audit) => self.audit(peer, audit).await,
             Request::Leader(_) => match self.leader() {
                 Some(leader) => {
                     let nodes = self.writer.replicating_here().await;
@@ -88,6 +89,21 @@ impl Answering {
             Err(ProposeError::NotDone) => self.not_leader(),
             Err(ProposeError::Overloaded) => refused(&WriteError::Overloaded),
             Err(ProposeError::Uncertain) => failure(FailureKind::Uncertain, "the outcome of the write is unknown"),
+        }
+    }
+
+    /// Appends the audit records that a node delivers.
+    async fn audit(&self, peer: PeerIdentity, audit: pb::raft::AuditRecords) -> Reply {
+        if !self.leads() {
+            return self.not_leader();
+        }
+        let records = match Wire::from_wire(audit.records) {
+            Ok(records) => records,
+            Err(error) => return failure(FailureKind::Invalid, &error.to_string()),
+        };
+        match audit_log::accept(&self.writer.feed.view(), peer.node, records, self.clock.wall()) {
+            Ok(txn) => self.submit(&txn).await,
+            Err(refusal) => failure(FailureKind::Denied, &refusal.to_string()),
         }
     }
 
@@ -201,6 +217,7 @@ impl Answering {
         // Its containers are on no network of the cluster any more, whether the node is remembered or not.
         changes.extend(control::without_containers(&view, peer.node, &BTreeSet::new()));
         changes.push(change);
+        changes.extend(audit_log::departure(&view, peer.node, rand::random(), wall));
         match self.writer.propose(&Txn { wall, preconditions, changes, ..Txn::default() }).await {
             // Someone wrote of the cluster meanwhile: the node asks again.
             Err(WriteError::Refused(Conflict::OutOfSequence { .. })) => {

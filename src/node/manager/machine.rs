@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use swarm_core::WallTime;
 use swarm_core::leader;
-use swarm_core::store::{Conflict, Event, Store, View};
+use swarm_core::store::{Change, Conflict, Event, Store, View};
 use tokio::sync::{broadcast, watch};
 use wire::decode_entry;
 
@@ -60,7 +60,10 @@ impl Outcomes {
 /// What others see of the machine.
 #[derive(Clone, Debug)]
 pub struct StoreFeed {
+    /// Always current, but not notified of commits that only append to the audit log.
     pub views: watch::Receiver<View>,
+    /// The ID of the newest audit record.
+    pub audit: watch::Receiver<u64>,
     time: watch::Receiver<leader::Clock>,
     outcomes: watch::Receiver<Arc<Outcomes>>,
     news: broadcast::Sender<Arc<News>>,
@@ -106,6 +109,9 @@ pub struct StoreMachine {
     /// Refusals and news that nobody has been told yet.
     refused: Vec<(u64, Conflict)>,
     fresh: Vec<Arc<News>>,
+    /// Since the last publication, something other than audit records was applied.
+    is_changed: bool,
+    audit: watch::Sender<u64>,
     clock: Clock,
     time: watch::Sender<leader::Clock>,
     views: watch::Sender<View>,
@@ -125,18 +131,37 @@ impl StoreMachine {
         let (time, time_heard) = watch::channel(leader::Clock::new(clock.mono()));
         let (views, views_seen) = watch::channel(store.view());
         let (outcomes, outcomes_seen) = watch::channel(Arc::default());
+        let (audit, audit_seen) = watch::channel(store.view().audit().last_id());
         let (news, _) = broadcast::channel(NEWS_KEPT);
         let quota = Arc::new(Quota::default());
         quota.measure(&store);
         let feed = StoreFeed {
             views: views_seen,
+            audit: audit_seen,
             time: time_heard,
             outcomes: outcomes_seen,
             news: news.clone(),
             quota: quota.clone(),
         };
         let (refused, fresh) = (Vec::new(), Vec::new());
-        (Self { store, applied: 0, restored: 0, refused, fresh, clock, time, views, outcomes, news, quota }, feed)
+        (
+            Self {
+                store,
+                applied: 0,
+                restored: 0,
+                refused,
+                fresh,
+                is_changed: false,
+                audit,
+                clock,
+                time,
+                views,
+                outcomes,
+                news,
+                quota,
+            },
+            feed,
+        )
     }
 }
 
@@ -155,6 +180,7 @@ impl StateMachine for StoreMachine {
             self.time.send_modify(|time| time.hear(self.clock.mono(), txn.wall));
         }
         self.applied = index;
+        self.is_changed |= !matches!(txn.changes[..], [Change::Audit(_)]);
         Ok(match self.store.apply(index, term, &txn) {
             Ok(events) => {
                 self.quota.applied(&events);
@@ -172,7 +198,14 @@ impl StateMachine for StoreMachine {
 
     /// First the state, then what is told of it: whoever hears of a change finds it in the view.
     fn publish(&mut self) {
-        self.views.send_replace(self.store.view());
+        // Dropped outside the channel's lock.
+        let mut view = self.store.view();
+        let last_id = view.audit().last_id();
+        self.views.send_if_modified(|published| {
+            std::mem::swap(published, &mut view);
+            std::mem::take(&mut self.is_changed)
+        });
+        self.audit.send_if_modified(|published| std::mem::replace(published, last_id) != last_id);
         let refused = std::mem::take(&mut self.refused);
         self.outcomes.send_modify(|outcomes| {
             let outcomes = Arc::make_mut(outcomes);
@@ -203,7 +236,7 @@ impl StateMachine for StoreMachine {
     fn restore(&mut self, index: u64, state: &Bytes) -> Result<(), ApplyError> {
         self.store = snapshot::unpack(state)?;
         self.quota.compressed(self.quota.measure(&self.store), state.len());
-        (self.applied, self.restored) = (index, index);
+        (self.applied, self.restored, self.is_changed) = (index, index, true);
         // What was not told yet is in the state that is read again.
         self.fresh = vec![Arc::new(News::Restored)];
         Ok(())
@@ -252,6 +285,22 @@ mod tests {
         machine.publish();
         assert!(matches!(*news.try_recv().expect("news"), News::Applied { index: 1, .. }));
         assert!(feed.view().secret_by_name("s").is_some());
+    }
+
+    #[test]
+    fn audit_records_wake_no_loop_use_no_quota_and_survive_a_snapshot() {
+        let (mut machine, feed) = StoreMachine::new(Clock::new());
+        let mut news = feed.news();
+        let txn = Txn { changes: vec![Change::Audit(vec![Default::default()])], ..Txn::default() };
+        machine.apply(1, 1, &encode_entry(&txn).into()).expect("understood").1.expect("applied");
+        machine.publish();
+        assert_eq!((feed.view().audit().last_id(), *feed.audit.borrow(), feed.usage().used), (1, 1, 0));
+        assert!(!feed.views.has_changed().expect("open") && news.try_recv().is_err());
+        machine.apply(2, 1, &secret(1)).expect("understood").1.expect("applied");
+        machine.publish();
+        assert!(feed.views.has_changed().expect("open"));
+        let copy = snapshot::unpack(&machine.snapshot()()).expect("unpacks");
+        assert_eq!(copy.view().audit(), feed.view().audit());
     }
 
     #[tokio::test]

@@ -134,7 +134,7 @@ pub fn is_removal(txn: &Txn) -> bool {
         other => matches!(other, Change::Delete(_)),
     };
     // Removing a node also rotates the gossip keys in the cluster object.
-    let accompanies = |change: &Change| matches!(change, Change::Replace(Object::Cluster(_)));
+    let accompanies = |change: &Change| matches!(change, Change::Replace(Object::Cluster(_)) | Change::Audit(_));
     txn.changes.iter().any(removes) && txn.changes.iter().all(|change| removes(change) || accompanies(change))
 }
 

@@ -44,6 +44,13 @@ impl ClientIdentity {
     }
 }
 
+/// The common name of a certificate in DER, or its whole subject if it has none. Verifies no signature.
+pub fn subject(der: &[u8]) -> Option<String> {
+    let (_, certificate) = X509Certificate::from_der(der).ok()?;
+    let name = certificate.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
+    Some(name.map_or_else(|| certificate.subject().to_string(), str::to_owned))
+}
+
 /// What a client's certificate says.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientSpec {

@@ -18,6 +18,14 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
          swarm init --restore cluster.backup",
     ),
     (
+        "audit",
+        "# What happened to a service in the last day\n\
+         swarm audit --object shop_web --since 24h\n\
+         # Who ran commands in containers\n\
+         swarm audit --action exec\n\
+         swarm audit --result denied --follow --format json",
+    ),
+    (
         "join",
         "# On a manager: print the join command with its token\n\
          swarm join-token worker\n\
@@ -25,6 +33,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
          swarm join --token SWMTKN-1-... 192.0.2.1:2377",
     ),
     ("update", "swarm update --autolock\nswarm update --placement binpack --task-history-limit 2"),
+    ("ui", "swarm ui\n# A remote cluster, on a fixed port\nswarm -H ssh://root@192.0.2.1 ui --port 8080 --no-open"),
     ("backup create", "swarm backup create --passphrase-file backup.key cluster.backup"),
     (
         "token create",
@@ -45,6 +54,8 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
          # Apply an override file, and remove services that are no longer defined\n\
          swarm stack deploy -c compose.yml -c production.yml --prune shop",
     ),
+    ("node top", "swarm node top\n# The containers on one node, largest first\nswarm node top --sort memory host2"),
+    ("service top", "swarm service top\n# One sample of each task\nswarm service top --no-stream shop_web"),
     ("stack plan", "swarm stack plan -c compose.yml shop"),
     ("stack rollback", "swarm stack history shop\nswarm stack rollback --to 3 shop"),
     (

@@ -14,8 +14,8 @@ type Sections = &'static [(&'static str, &'static str)];
 
 /// The top-level commands. Every visible command is in exactly one group.
 const GROUPS: Sections = &[
-    ("Common commands", "init join status stack service node ps logs exec run"),
-    ("Cluster", "join-token leave update token backup ca unlock unlock-key rebalance events inspect"),
+    ("Common commands", "init join status ui stack service node ps logs exec run"),
+    ("Cluster", "join-token leave update token backup ca unlock unlock-key rebalance events audit inspect"),
     ("Services and stacks", "task route network volume secret config"),
     (
         "Containers",

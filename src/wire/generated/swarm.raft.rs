@@ -237,11 +237,60 @@ pub struct NetworkAllocatedChange {
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AuditUser {
+    #[prost(enumeration = "AuditUserKind", tag = "1")]
+    pub kind: i32,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub login: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AuditRecord {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(fixed64, tag = "2")]
+    pub key: u64,
+    #[prost(enumeration = "AuditClass", tag = "3")]
+    pub class: i32,
+    #[prost(int64, tag = "4")]
+    pub time: i64,
+    #[prost(message, optional, tag = "5")]
+    pub user: ::core::option::Option<AuditUser>,
+    #[prost(string, tag = "6")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(bool, tag = "7")]
+    pub dashboard: bool,
+    #[prost(string, tag = "8")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(string, tag = "9")]
+    pub action: ::prost::alloc::string::String,
+    #[prost(string, tag = "10")]
+    pub object: ::prost::alloc::string::String,
+    #[prost(string, tag = "11")]
+    pub stack: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "12")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "13")]
+    pub detail: ::prost::alloc::string::String,
+    #[prost(enumeration = "AuditOutcome", tag = "14")]
+    pub outcome: i32,
+    #[prost(uint32, tag = "15")]
+    pub status: u32,
+    #[prost(uint64, tag = "16")]
+    pub count: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AuditRecords {
+    #[prost(message, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<AuditRecord>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Change {
     #[prost(
         oneof = "change::Change",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 30, 31, 32, 33, 40, 60, 61, 62, 63, 64, 80"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 30, 31, 32, 33, 40, 60, 61, 62, 63, 64, 80, 90"
     )]
     pub change: ::core::option::Option<change::Change>,
 }
@@ -304,6 +353,8 @@ pub mod change {
         TaskPull(super::TaskPullChange),
         #[prost(message, tag = "80")]
         ServiceRuns(super::ServiceRunsChange),
+        #[prost(message, tag = "90")]
+        Audit(super::AuditRecords),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -338,6 +389,8 @@ pub struct Snapshot {
     pub index: u64,
     #[prost(message, repeated, tag = "2")]
     pub objects: ::prost::alloc::vec::Vec<Object>,
+    #[prost(message, repeated, tag = "3")]
+    pub audit: ::prost::alloc::vec::Vec<AuditRecord>,
 }
 /// One log message between two managers; `message` is the log library's own protobuf. Whom it is from and for
 /// stands inside, and who sent it is proven by the connection.
@@ -404,6 +457,115 @@ impl ObjectKind {
             "OBJECT_KIND_VOLUME" => Some(Self::Volume),
             "OBJECT_KIND_CERTIFICATE" => Some(Self::Certificate),
             "OBJECT_KIND_ISSUERS" => Some(Self::Issuers),
+            _ => None,
+        }
+    }
+}
+/// Feature level 2. See `core::audit_log`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum AuditClass {
+    Unspecified = 0,
+    Cluster = 1,
+    Host = 2,
+    Access = 3,
+    Rejected = 4,
+}
+impl AuditClass {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "AUDIT_CLASS_UNSPECIFIED",
+            Self::Cluster => "AUDIT_CLASS_CLUSTER",
+            Self::Host => "AUDIT_CLASS_HOST",
+            Self::Access => "AUDIT_CLASS_ACCESS",
+            Self::Rejected => "AUDIT_CLASS_REJECTED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "AUDIT_CLASS_UNSPECIFIED" => Some(Self::Unspecified),
+            "AUDIT_CLASS_CLUSTER" => Some(Self::Cluster),
+            "AUDIT_CLASS_HOST" => Some(Self::Host),
+            "AUDIT_CLASS_ACCESS" => Some(Self::Access),
+            "AUDIT_CLASS_REJECTED" => Some(Self::Rejected),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum AuditOutcome {
+    Unspecified = 0,
+    Success = 1,
+    Failure = 2,
+    Denied = 3,
+    Unknown = 4,
+}
+impl AuditOutcome {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "AUDIT_OUTCOME_UNSPECIFIED",
+            Self::Success => "AUDIT_OUTCOME_SUCCESS",
+            Self::Failure => "AUDIT_OUTCOME_FAILURE",
+            Self::Denied => "AUDIT_OUTCOME_DENIED",
+            Self::Unknown => "AUDIT_OUTCOME_UNKNOWN",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "AUDIT_OUTCOME_UNSPECIFIED" => Some(Self::Unspecified),
+            "AUDIT_OUTCOME_SUCCESS" => Some(Self::Success),
+            "AUDIT_OUTCOME_FAILURE" => Some(Self::Failure),
+            "AUDIT_OUTCOME_DENIED" => Some(Self::Denied),
+            "AUDIT_OUTCOME_UNKNOWN" => Some(Self::Unknown),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum AuditUserKind {
+    Unspecified = 0,
+    Anonymous = 1,
+    Unix = 2,
+    Token = 3,
+    Certificate = 4,
+    Node = 5,
+}
+impl AuditUserKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "AUDIT_USER_KIND_UNSPECIFIED",
+            Self::Anonymous => "AUDIT_USER_KIND_ANONYMOUS",
+            Self::Unix => "AUDIT_USER_KIND_UNIX",
+            Self::Token => "AUDIT_USER_KIND_TOKEN",
+            Self::Certificate => "AUDIT_USER_KIND_CERTIFICATE",
+            Self::Node => "AUDIT_USER_KIND_NODE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "AUDIT_USER_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "AUDIT_USER_KIND_ANONYMOUS" => Some(Self::Anonymous),
+            "AUDIT_USER_KIND_UNIX" => Some(Self::Unix),
+            "AUDIT_USER_KIND_TOKEN" => Some(Self::Token),
+            "AUDIT_USER_KIND_CERTIFICATE" => Some(Self::Certificate),
+            "AUDIT_USER_KIND_NODE" => Some(Self::Node),
             _ => None,
         }
     }

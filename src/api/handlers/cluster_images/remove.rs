@@ -69,7 +69,7 @@ pub async fn prune(call: Call) -> Outcome {
     feature::require(&before, "pruning the cluster's images")?;
     let (mut trial, mut warnings) = (Store::from_view(before.clone()), Vec::new());
     for txn in image::drop_unused(&before, true, call.ports.cluster.now()) {
-        let written = if dry_run { Ok(()) } else { call.ports.cluster.submit(txn.clone()).await };
+        let written = if dry_run { Ok(()) } else { call.try_submit(txn.clone()).await };
         match written {
             Ok(()) => drop(trial.apply(trial.view().index() + 1, 0, &txn)),
             Err(error) => warnings.push(error.to_string()),

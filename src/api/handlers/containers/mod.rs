@@ -134,11 +134,15 @@ pub async fn find(call: &Call, text: &str) -> Result<ContainerRecord, ApiError> 
     let name = text.trim_start_matches('/');
     let exact = containers.iter().find(|container| container.id == text || container.name == name);
     if let Some(container) = exact {
+        call.audit.container(text, container);
         return Ok(container.clone());
     }
     let started: Vec<_> = containers.iter().filter(|container| container.id.starts_with(text)).collect();
     match started.as_slice() {
-        [one] if !text.is_empty() => Ok((*one).clone()),
+        [one] if !text.is_empty() => {
+            call.audit.container(text, one);
+            Ok((*one).clone())
+        }
         [] | [_] => Err(ApiError::not_found(format!("No such container: {text}"))),
         many => Err(ApiError::bad(format!("container {text} is ambiguous ({} matches found)", many.len()))),
     }

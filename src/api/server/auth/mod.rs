@@ -9,11 +9,14 @@
 //! All this happens at the manager that was asked. What it carries to other nodes is asked in its own name, and they
 //! answer what managers ask of them: so what is carried must be found to be within the scope before.
 
+mod attempts;
 mod caller;
+pub mod login;
 mod rule;
 mod scoped;
 mod sessions;
 
+pub use attempts::Attempts;
 pub use caller::Caller;
 pub use rule::{Access, Level};
 pub use sessions::Sessions;
@@ -22,11 +25,12 @@ use crate::json::Object;
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::Call;
-use crate::server::role::require_manager;
+use crate::server::role::{recent_view, require_manager};
 use crate::{Ports, Server};
 use axum::body::Body;
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, StatusCode};
+use login::Identity;
 use scoped::Narrowed;
 use std::sync::Arc;
 use swarm_core::access::{Denied, Scope};
@@ -63,6 +67,7 @@ fn bearer(headers: &HeaderMap) -> Result<Option<Credential>, ApiError> {
 pub struct Entry {
     pub server: Server,
     pub scope: Scope,
+    pub identity: Identity,
 }
 
 /// Lets a request in, or says why not.
@@ -73,18 +78,39 @@ pub async fn enter(
     access: Access,
     method: &str,
     path: &[&str],
+    audit: &crate::audit::Entry,
 ) -> Result<Entry, ApiError> {
-    let shown: Vec<Credential> = caller.credential().cloned().into_iter().chain(bearer(headers)?).collect();
+    let identity = login::identify(server, caller, headers, method, path).await?;
+    let shown = identity.credentials.clone();
+    audit.shows(&shown);
     // What a client asks first of all, and whoever is at the door may know.
     if shown.is_empty() || path == ["_ping"] {
-        return Ok(Entry { server: server.clone(), scope: Scope::default() });
+        return Ok(Entry { server: server.clone(), scope: Scope::default(), identity });
     }
     let cluster = &server.ports.cluster;
     require_manager(&cluster.status())?;
     // From all that was acknowledged anywhere: a token that was removed is void at every manager.
-    let scope = admit(&cluster.read().await?, &shown, cluster.now())?;
+    let read = async {
+        // Metrics are the exception, because they are needed most when there is no quorum.
+        if is_scrape(path) {
+            Ok(recent_view(&**cluster).await?.0)
+        } else {
+            cluster.read().await.map_err(ApiError::from)
+        }
+    };
+    let view = match read.await {
+        // Without a quorum the stream shows the last known state, to the tokens that were valid in that state.
+        Err(error) if matches!((method, path), ("GET", ["watch"] | ["ui", "session"])) => {
+            cluster.known().ok_or(error)?
+        }
+        view => view?,
+    };
+    let scope = admit(&view, &shown, cluster.now())?;
     let mut server = server.clone();
     server.shutdown = server.sessions.begin(&shown, &server.shutdown);
+    if let Some(login) = identity.login {
+        server.shutdown = server.sessions.resume(login, &server.shutdown)?;
+    }
     // One that was removed between the two would not be heard of again.
     if let Some(view) = cluster.known() {
         admit(&view, &shown, cluster.now())?;
@@ -94,7 +120,11 @@ pub async fn enter(
         let narrowed = Narrowed { whole: server.ports.cluster.clone(), scope: scope.clone() };
         server.ports = Ports { cluster: Arc::new(narrowed), local: server.ports.local.clone() };
     }
-    Ok(Entry { server, scope })
+    Ok(Entry { server, scope, identity })
+}
+
+fn is_scrape(path: &[&str]) -> bool {
+    matches!(path, ["metrics", ..] | ["nodes", _, "metrics"])
 }
 
 fn admit(view: &View, shown: &[Credential], now: swarm_core::WallTime) -> Result<Scope, ApiError> {
@@ -111,7 +141,7 @@ fn admit(view: &View, shown: &[Credential], now: swarm_core::WallTime) -> Result
 pub async fn explain(call: &Call, whole: &Ports, path: &[&str]) -> Result<(), ApiError> {
     let scope = &call.scope;
     let (Some(_), [kind, name, ..]) = (scope.stacks(), path) else { return Ok(()) };
-    if matches!(*name, "create" | "prune" | "json") {
+    if is_scrape(path) || matches!(*name, "create" | "prune" | "json") {
         return Ok(());
     }
     let (all, seen) = (whole.cluster.read().await?, call.ports.cluster.read().await?);

@@ -2,7 +2,8 @@
 
 use crate::backend::{
     Answer, Cluster, Dialled, DoctorRequest, Failure, InitRequest, IssuedClient, JoinRequest, JoinTokens, LogOptions,
-    LogRecords, LogSelector, RestoreReport, RestoreRequest, SigningCa, SubmitError, SwarmStatus, Unavailable, Watched,
+    LogRecords, LogSelector, MemberCounters, RestoreReport, RestoreRequest, SigningCa, SubmitError, SwarmStatus,
+    Unavailable, Watched,
 };
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, StreamExt as _};
@@ -68,6 +69,14 @@ impl Cluster for Narrowed {
         futures_util::stream::pending().boxed()
     }
 
+    fn deliver_audit(&self, _: Vec<swarm_core::audit_log::Record>) -> Answer<'_, ()> {
+        denied()
+    }
+
+    fn audit_changed(&self, seen: u64) -> BoxFuture<'_, u64> {
+        self.whole.audit_changed(seen)
+    }
+
     fn init(&self, _: InitRequest) -> Answer<'_, NodeId> {
         denied()
     }
@@ -112,6 +121,10 @@ impl Cluster for Narrowed {
 
     fn measure(&self) -> Answer<'_, Measurements> {
         self.whole.measure()
+    }
+
+    fn member_counters(&self) -> BoxFuture<'_, Option<MemberCounters>> {
+        self.whole.member_counters()
     }
 
     fn doctor(&self, _: DoctorRequest) -> Answer<'_, serde_json::Value> {

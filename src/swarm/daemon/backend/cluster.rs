@@ -1,11 +1,11 @@
 //! The API's port to the swarm.
 
-use super::{addresses, backup, logs, proxy};
+use super::{addresses, backup, logs, metrics, proxy};
 use crate::doctor;
 use api::backend::{
     Answer, Cluster, Dialled, DoctorRequest, Failure, InitRequest, IssuedClient, JoinRequest, JoinTokens, LogOptions,
-    LogRecords, LogSelector, ManagerPeer, RestoreReport, RestoreRequest, SigningCa, SubmitError, SwarmState,
-    SwarmStatus, Unavailable, Watched,
+    LogRecords, LogSelector, ManagerPeer, MemberCounters, RestoreReport, RestoreRequest, SigningCa, SubmitError,
+    SwarmState, SwarmStatus, Unavailable, Watched,
 };
 use engine::tasks::Net;
 use futures_util::future::BoxFuture;
@@ -121,6 +121,7 @@ impl Cluster for BoundCluster {
                 out.leader = writer.raft.leader().map(|(leader, _)| leader);
                 let view = writer.feed.view();
                 let gossip = member.addresses.gossip.borrow().clone();
+                out.unreachable = gossip.members.iter().filter(|(_, seen)| !seen.alive).map(|(id, _)| *id).collect();
                 let managers = view.nodes().filter(|node| node.raft.is_some());
                 out.managers = managers
                     .filter_map(|node| {
@@ -193,6 +194,24 @@ impl Cluster for BoundCluster {
 
     fn watch(&self) -> BoxStream<'static, Watched> {
         stream::unfold(Watching { status: self.node.watch(), news: None }, next_event).boxed()
+    }
+
+    fn deliver_audit(&self, records: Vec<swarm_core::audit_log::Record>) -> Answer<'_, ()> {
+        Box::pin(async move {
+            let delivered = node::audit::deliver(&self.member()?, records, self.clock.wall()).await;
+            delivered.map_err(|error| Failure::Unavailable(node::error::chain(&error)))
+        })
+    }
+
+    fn audit_changed(&self, seen: u64) -> BoxFuture<'_, u64> {
+        let newest = self.writer().map(|(_, writer)| writer.feed.audit);
+        Box::pin(async move {
+            let changed = async { newest.ok()?.wait_for(|id| *id != seen).await.ok().map(|id| *id) };
+            match changed.await {
+                Some(id) => id,
+                None => std::future::pending().await,
+            }
+        })
     }
 
     fn init(&self, request: InitRequest) -> Answer<'_, NodeId> {
@@ -311,6 +330,10 @@ impl Cluster for BoundCluster {
             let (member, writer) = self.writer()?;
             Ok(writer.measure(&member.addresses).await)
         })
+    }
+
+    fn member_counters(&self) -> BoxFuture<'_, Option<MemberCounters>> {
+        Box::pin(async move { Some(metrics::member_counters(&self.member().ok()?).await) })
     }
 
     fn doctor(&self, request: DoctorRequest) -> Answer<'_, serde_json::Value> {

@@ -1,15 +1,13 @@
 //! How a client over TCP shows who it is: by its certificate, or by the access token of its first request.
 
-use super::{Connection, Secured, Settings};
+use super::{Connection, Secured, Settings, browser, tcp::Places};
 use api::Caller;
 use bytes::{Bytes, BytesMut};
 use node::trust::ClientIdentity;
 use std::io;
-use std::sync::Arc;
 use swarm_core::trust::{AccessKey, Credential};
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 
 /// First byte of whoever speaks TLS: the type of a record, handshake (RFC 8446 section 5.1).
@@ -19,11 +17,7 @@ const HEAD_BYTES_MAX: usize = 16 * 1024;
 const HEAD_END: &[u8] = b"\r\n\r\n";
 
 /// Takes a client in, or tells it why not where it would understand.
-pub async fn greet(
-    mut stream: TcpStream,
-    settings: &Settings,
-    places: &Arc<Semaphore>,
-) -> io::Result<(Connection, Caller)> {
+pub async fn greet(mut stream: TcpStream, settings: &Settings, places: &Places) -> io::Result<(Connection, Caller)> {
     stream.set_nodelay(true)?;
     let mut first = [0; 1];
     if stream.peek(&mut first).await? == 1 && first != [TLS_HANDSHAKE] {
@@ -51,13 +45,21 @@ pub async fn greet(
         Some(caller) => (caller, Bytes::new()),
         None => {
             let ahead = read_head(&mut stream).await?;
-            let Some(key) = bearer(&ahead) else {
-                let words = "authentication required: use a client certificate (docker --tlsverify) or an access token (Authorization: Bearer SWMAPI-...)";
-                return refuse(&mut stream, "401 Unauthorized", words).await;
+            let (key, address) = (bearer(&ahead), stream.get_ref().0.peer_addr()?.ip());
+            let caller = match (browser::recognize(&ahead, key.is_some(), address, &reception.names), key) {
+                (Some(Ok(browser)), _) => browser,
+                (Some(Err(message)), _) => return refuse(&mut stream, "403 Forbidden", &message).await,
+                (None, Some(key)) => Caller::Bearer(Credential::Key(key)),
+                (None, None) => {
+                    let words = "authentication required: use a client certificate (docker --tlsverify) or an access token (Authorization: Bearer SWMAPI-...)";
+                    return refuse(&mut stream, "401 Unauthorized", words).await;
+                }
             };
-            (Caller::Bearer(Credential::Key(key)), ahead.freeze())
+            (caller, ahead.freeze())
         }
     };
+    let is_anonymous = matches!(caller, Caller::Browser { anonymous: true, .. });
+    let places = if is_anonymous { &places.anonymous } else { &places.clients };
     let place = places.clone().try_acquire_owned();
     let place = place.map_err(|_| io::Error::other("listener has reached its connection limit"))?;
     Ok((Connection::Tls(Box::new(Secured { stream, ahead, _place: place })), caller))
@@ -96,7 +98,18 @@ async fn refuse<T>(stream: &mut (impl AsyncWrite + Unpin), status: &str, words: 
     let head = format!("HTTP/1.1 {status}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n");
     stream.write_all(format!("{head}Connection: close\r\n\r\n{body}").as_bytes()).await?;
     stream.shutdown().await?;
-    Err(io::Error::other(words.to_owned()))
+    let kind = if status.starts_with("400") { io::ErrorKind::Other } else { io::ErrorKind::PermissionDenied };
+    Err(io::Error::new(kind, words.to_owned()))
+}
+
+/// For the audit log: why [`greet`] rejected a client, unless it only failed to speak the protocol, as port scans do.
+pub fn failed_authentication(error: &io::Error) -> Option<&'static str> {
+    use tokio_rustls::rustls::Error;
+    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(Error::InvalidCertificate(_)) => Some("invalid client certificate"),
+        Some(Error::NoCertificatesPresented) => Some("no client certificate"),
+        _ => (error.kind() == io::ErrorKind::PermissionDenied).then_some("no valid token, certificate or session"),
+    }
 }
 
 #[cfg(test)]

@@ -6,12 +6,17 @@
 
 mod address;
 mod auth;
+mod browser;
 pub mod certificate;
+mod peer;
 mod tcp;
 mod unix;
 
 pub use address::{Address, Given, Group, adopt, count_given, listen, listen_tcp};
+pub use browser::Names;
+pub use peer::Identified;
 
+use api::audit::Recorder;
 use api::{Caller, Listener};
 use bytes::Bytes;
 use std::io;
@@ -36,6 +41,7 @@ pub struct Reception {
     /// Their authority is the operator's own: it vouches for whom it likes. That of the cluster has made certificates
     /// for access tokens and for nodes, and for nobody else.
     pub operators_own: bool,
+    pub names: Names,
 }
 
 /// As it is now; `None`: there is none yet, and nobody is let in.
@@ -47,12 +53,18 @@ pub struct Doors {
     arrived: mpsc::Receiver<(Connection, Caller)>,
     /// Closed when this is dropped.
     open: JoinSet<()>,
+    audit: Option<Recorder>,
 }
 
 impl Doors {
     pub fn new() -> Self {
         let (arriving, arrived) = mpsc::channel(ARRIVED);
-        Self { arriving, arrived, open: JoinSet::new() }
+        Self { arriving, arrived, open: JoinSet::new(), audit: None }
+    }
+
+    /// Has the TLS listeners that are added from now on record failed authentications.
+    pub fn recording_to(self, audit: Recorder) -> Self {
+        Self { audit: Some(audit), ..self }
     }
 
     pub fn add_socket(&mut self, listener: UnixListener) {
@@ -73,7 +85,7 @@ impl Doors {
     }
 
     pub fn add_tls(&mut self, listener: TcpListener, settings: Settings) {
-        self.open.spawn(tcp::serve(listener, settings, self.arriving.clone()));
+        self.open.spawn(tcp::serve(listener, settings, self.arriving.clone(), self.audit.clone()));
     }
 }
 

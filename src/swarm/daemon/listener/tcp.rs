@@ -4,6 +4,7 @@
 //! neither memory nor the places of those who mean well.
 
 use super::{Connection, Settings, auth};
+use api::audit::{Peer, Recorder};
 use api::{Caller, Listener};
 use std::collections::VecDeque;
 use std::io;
@@ -20,20 +21,40 @@ pub(super) const STRANGERS_MAX: usize = 256;
 /// Clients with a connection at the same time: what is behind a certificate or a token is looked at with each request, and
 /// some that are void must not take the files of which the daemon can have so many open.
 const CLIENTS_MAX: usize = 4096;
+/// Connections that load the dashboard or log in. They are counted apart, so that they cannot keep API clients out.
+const ANONYMOUS_MAX: usize = 256;
 /// From the connection to the end of the greeting: several losses on a slow line.
 const GREETING: Duration = Duration::from_secs(10);
 
+#[derive(Clone)]
+pub struct Places {
+    pub clients: Arc<Semaphore>,
+    pub anonymous: Arc<Semaphore>,
+}
+
 /// Lets clients in until nobody takes them any more.
-pub async fn serve(mut listener: TcpListener, settings: Settings, arriving: mpsc::Sender<(Connection, Caller)>) {
+pub async fn serve(
+    mut listener: TcpListener,
+    settings: Settings,
+    arriving: mpsc::Sender<(Connection, Caller)>,
+    audit: Option<Recorder>,
+) {
     let mut strangers = Strangers::default();
-    let places = Arc::new(Semaphore::new(CLIENTS_MAX));
+    let places =
+        Places { clients: Arc::new(Semaphore::new(CLIENTS_MAX)), anonymous: Arc::new(Semaphore::new(ANONYMOUS_MAX)) };
     loop {
         let (stream, address) = Listener::accept(&mut listener).await;
         let (settings, arriving, places) = (settings.clone(), arriving.clone(), places.clone());
+        let audit = audit.clone();
         strangers.receive(async move {
             match timeout(GREETING, auth::greet(stream, &settings, &places)).await {
                 Ok(Ok(client)) => drop(arriving.send(client).await),
-                Ok(Err(reason)) => told(address, &reason),
+                Ok(Err(reason)) => {
+                    told(address, &reason);
+                    if let Some((audit, why)) = audit.zip(auth::failed_authentication(&reason)) {
+                        audit.of(Peer { address: Some(address.ip()), ..Peer::default() }).rejected(why);
+                    }
+                }
                 Err(_) => told(address, &io::Error::from(io::ErrorKind::TimedOut)),
             }
         });

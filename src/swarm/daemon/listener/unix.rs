@@ -31,6 +31,10 @@ impl Careful {
     pub fn new(stream: UnixStream) -> Self {
         Self { stream, stage: Stage::Http }
     }
+
+    pub fn peer_cred(&self) -> io::Result<tokio::net::unix::UCred> {
+        self.stream.peer_cred()
+    }
 }
 
 enum Stage {

@@ -1,0 +1,81 @@
+//! The name of each route in the audit log, and whether it is recorded. A new route that is not a plain read is
+//! recorded without a line here, under a name made from its path.
+
+use crate::server::auth::Access;
+use crate::server::routes::{Proxy, Route};
+use swarm_core::audit_log::Class;
+
+/// Routes that need more than read access, or are not `GET`, but neither change anything nor reveal any content.
+pub(crate) const EXEMPT: &[(&str, &str)] = &[
+    ("GET", "tokens"),
+    ("GET", "distribution/**/json"),
+    ("GET", "exec/*/json"),
+    ("HEAD", "containers/*/archive"),
+    ("POST", "containers/*/wait"),
+    ("POST", "containers/*/resize"),
+    ("POST", "exec/*/resize"),
+    ("POST", "rehearsal"),
+    ("POST", "stacks/*/plan"),
+    ("POST", "cluster-images/missing"),
+    ("POST", "swarm/doctor"),
+];
+
+/// Routes whose path gives the wrong name or class.
+const NAMED: &[(&str, &str, &str, Class)] = &[
+    ("POST", "containers/*/exec", "container.exec", Class::Access),
+    ("POST", "exec/*/start", "exec.start", Class::Access),
+    ("GET", "exec/*/ws", "exec.start", Class::Access),
+    ("POST", "containers/*/attach", "container.attach", Class::Access),
+    ("GET", "containers/*/attach/ws", "container.attach", Class::Access),
+    ("GET", "containers/*/archive", "container.copy-from", Class::Access),
+    ("PUT", "containers/*/archive", "container.copy-to", Class::Access),
+    ("POST", "commit", "container.commit", Class::Host),
+    ("POST", "ui/session", "dashboard.login", Class::Access),
+    ("DELETE", "ui/session", "dashboard.logout", Class::Access),
+    ("POST", "auth", "registry.login", Class::Access),
+    ("POST", "images/create", "image.pull", Class::Host),
+    ("GET", "images/get", "image.save", Class::Access),
+    ("GET", "images/**/get", "image.save", Class::Access),
+    ("GET", "volumes/*/archive", "volume.export", Class::Access),
+    ("PUT", "volumes/*/archive", "volume.import", Class::Host),
+    ("DELETE", "cluster-volumes/*/move", "volume.cancel-move", Class::Cluster),
+    ("GET", "swarm/unlockkey", "swarm.unlock-key", Class::Cluster),
+    ("POST", "networks/ping", "network.ping", Class::Access),
+    ("POST", "networks/trace", "network.trace", Class::Access),
+    ("POST", "stacks/*/apply", "stack.deploy", Class::Cluster),
+    ("POST", "rehearsal", "service.dry-run", Class::Cluster),
+];
+
+/// The first segments of the paths of a host's own objects.
+const OF_A_HOST: [&str; 7] = ["containers", "exec", "images", "volumes", "networks", "build", "plugins"];
+
+/// Whether a request for the route is recorded even if it is not denied.
+pub(crate) fn is_recorded(route: &Route, method: &str, is_dry_run: bool) -> bool {
+    let is_read =
+        matches!(method, "GET" | "HEAD") && (matches!(route.access, Access::Read(_)) || route.method == "ANY");
+    // Elsewhere the parameter is ignored, and must not hide the request.
+    let has_dry_run = ["services/", "stacks/", "cluster-images/prune"].iter().any(|at| route.pattern.starts_with(at));
+    let is_exempt = route.proxy == Proxy::Internal || EXEMPT.contains(&(route.method, route.pattern));
+    !(is_read || is_exempt || (is_dry_run && has_dry_run))
+}
+
+/// The route's action, `KIND.VERB`, and the class of its records unless it writes to the store.
+pub(crate) fn of(route: &Route) -> (String, Class) {
+    if let Some((.., name, class)) = NAMED.iter().find(|row| (row.0, row.1) == (route.method, route.pattern)) {
+        return ((*name).to_owned(), *class);
+    }
+    let (first, rest) = route.pattern.split_once('/').unwrap_or((route.pattern, ""));
+    let kind = if first == "cluster-volumes" { "volume" } else { first.trim_end_matches('s') };
+    let verb = match (route.method, rest.rsplit('/').next().unwrap_or_default()) {
+        ("DELETE", _) => "remove",
+        ("GET" | "HEAD", "" | "*" | "**" | "json") => "read",
+        (_, "" | "*" | "**") => "request",
+        (_, last) => last,
+    };
+    let class = match route.method {
+        "GET" | "HEAD" => Class::Access,
+        _ if OF_A_HOST.contains(&first) => Class::Host,
+        _ => Class::Cluster,
+    };
+    (format!("{kind}.{verb}"), class)
+}
