@@ -42,7 +42,11 @@ export function ServiceOverview({ service, details }: { service: Service; detail
         <Stat
           label="Revision"
           value={service.Revision}
-          note={<Ago time={service.UpdatedAt} />}
+          note={
+            <>
+              updated <Ago time={service.UpdatedAt} />
+            </>
+          }
           href={href(["services", Name, "history"])}
         />
       </div>

@@ -1,7 +1,7 @@
 // One service: its rollout, tasks, charts, logs, history and spec.
 import { path } from "../../../api/client";
 import type { Service } from "../../../api/types";
-import { Loaded, Notice, Page, ServiceBadge, UsageCharts } from "../../../components";
+import { Ago, Loaded, Notice, Page, ServiceBadge, UsageCharts } from "../../../components";
 import { imageName } from "../../../lib/format";
 import { isJob, serviceStatus } from "../../../lib/status";
 import { href } from "../../../lib/url";
@@ -46,8 +46,8 @@ function ServiceView({ service, tab }: { service: Service; tab?: string }) {
         {rollout && <RolloutCard service={service} rollout={rollout} details={details.data} />}
         {Reason && !rollout && <Notice tone={serviceStatus(service).tone === "bad" ? "bad" : "warn"}>{Reason}</Notice>}
         {UpdateStatus?.State === "rollback_completed" && (
-          <Notice tone="neutral" title="The last update was rolled back:">
-            {UpdateStatus.Message}
+          <Notice tone="neutral">
+            The last update was rolled back <Ago time={UpdateStatus.CompletedAt} />.
           </Notice>
         )}
         <ServiceOverview service={service} details={details.data} />

@@ -4,7 +4,7 @@ import { Terminal } from "@xterm/xterm";
 import "@xterm/xterm/css/xterm.css";
 import { path, sessionKey } from "../../../api/client";
 import { cssColor } from "../../../state/display";
-import { strictDocument } from "./document";
+import "./csp";
 
 export interface Ending {
   ExitCode?: number;
@@ -31,7 +31,6 @@ const BACKLOG_BYTES = 4 * 1024 * 1024;
 
 function createTerminal(element: HTMLElement, { screenReader, hint }: Options) {
   const terminal = new Terminal({
-    documentOverride: strictDocument,
     fontFamily: cssColor("--mono"),
     fontSize: 13,
     lineHeight: 1.2,

@@ -1,46 +1,67 @@
 // Rolling a stack back, and removing it.
 import { Trash2, Undo2 } from "lucide-preact";
+import { useState } from "preact/hooks";
 import { api, ApiError, path } from "../../../api/client";
 import type { Stack } from "../../../api/types";
-import { ActionButton, ActionDialog, Facts } from "../../../components";
-import { errorMessage } from "../../../lib/format";
+import { ActionButton, ActionDialog, Facts, Loaded } from "../../../components";
+import { dateTime, errorMessage } from "../../../lib/format";
 import { href } from "../../../lib/url";
+import { useResource } from "../../../state/resource";
 import { navigate } from "../../../state/router";
 import { session } from "../../../state/session";
 import { configs, networks, secrets, services } from "../../../state/store";
 import { Preview } from "../diff/plan";
-import type { DryRun } from "../types";
+import type { DryRun, StackRevision } from "../types";
 
 /** For a stack's history. */
 export const author = () => [session.value?.Name, "dashboard"].filter(Boolean).join("@");
 
 export function RollBackStack({ stack, to }: { stack: Stack; to?: number }) {
-  const { Name, Version, Revision = 0 } = stack;
-  const target = to === undefined ? "" : ` to revision ${to}`;
+  const label = to === undefined ? "Roll back stack" : `Roll back to revision ${to}`;
+  const unavailable = stack.Revision ? undefined : "The stack has no history";
+  return (
+    <ActionButton label={label} icon={Undo2} need={{ stack: stack.Name }} unavailable={unavailable}>
+      <RollBackDialog stack={stack} initial={to} />
+    </ActionButton>
+  );
+}
+
+function RollBackDialog({ stack: { Name, Version }, initial }: { stack: Stack; initial: number | undefined }) {
+  const history = useResource<{ Revisions: StackRevision[] }>(path`/stacks/${Name}`);
+  const [chosen, setChosen] = useState(initial);
+  const [latest, previous] = history.data?.Revisions ?? [];
+  const to = chosen ?? (previous ?? latest)?.Revision;
   // With the version, the server refuses if someone has deployed since the dialog opened.
   const rollBack = (dryRun: boolean) =>
     api.post<DryRun>(path`/stacks/${Name}/rollback`, { query: { to, dryRun }, body: { Author: author(), Version } });
-  const unavailable = Revision < 2 ? "There is no earlier revision" : undefined;
   return (
-    <ActionButton
-      label={`Roll back${target || " stack"}`}
-      icon={Undo2}
-      need={{ stack: Name }}
-      unavailable={unavailable}
+    <ActionDialog
+      title={`Roll back ${Name}`}
+      command={["swarm", "stack", "rollback", "--to", String(to ?? "REVISION"), Name]}
+      confirm="Roll back"
+      destructive
+      disabled={to === undefined}
+      wide
+      run={() => rollBack(false)}
+      done={`Rolling back ${Name}`}
     >
-      <ActionDialog
-        title={`Roll back ${Name}${target}`}
-        command={["swarm", "stack", "rollback", ...(to === undefined ? [] : ["--to", String(to)]), Name]}
-        confirm="Roll back"
-        destructive
-        wide
-        run={() => rollBack(false)}
-        done={`Rolling back ${Name}`}
-      >
-        <p>This restores the services and the contents of secrets and configs. Data in volumes is not changed.</p>
-        <Preview dryRun={() => rollBack(true)} />
-      </ActionDialog>
-    </ActionButton>
+      <p>This restores the services and the contents of secrets and configs. Data in volumes is not changed.</p>
+      <Loaded resource={history}>
+        {({ Revisions }) => (
+          <label class="field">
+            <span>Revision</span>
+            <select value={to} onChange={(event) => setChosen(Number(event.currentTarget.value))}>
+              {Revisions.map(({ Revision, WrittenAt }, index) => (
+                <option value={Revision}>
+                  {`${Revision}, of ${dateTime(WrittenAt)}${index === 0 ? " (undoes the changes since the last deploy)" : ""}`}
+                </option>
+              ))}
+            </select>
+          </label>
+        )}
+      </Loaded>
+      {to !== undefined && <Preview input={to} dryRun={() => rollBack(true)} />}
+    </ActionDialog>
   );
 }
 

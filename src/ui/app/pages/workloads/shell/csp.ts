@@ -1,10 +1,13 @@
 // xterm.js styles itself with <style> elements and style attributes, which the Content Security Policy forbids.
-// This document gives it elements that apply the same rules through the CSS object model, which the policy allows.
+// Importing this module makes `document.createElement` return elements that apply the same rules through the CSS
+// object model, which the policy allows. The option `documentOverride` is not enough: parts of xterm.js ignore it.
+
+const create = document.createElement.bind(document) as (tag: string) => HTMLElement;
 
 function styleSheetElement(): HTMLElement {
   const sheet = new CSSStyleSheet();
   document.adoptedStyleSheets = [...document.adoptedStyleSheets, sheet];
-  const element = document.createElement("template");
+  const element = create("template");
   element.remove = () => {
     document.adoptedStyleSheets = document.adoptedStyleSheets.filter((other) => other !== sheet);
   };
@@ -17,13 +20,10 @@ function setAttribute(this: HTMLElement, name: string, value: string) {
 }
 
 function createElement(tag: string): HTMLElement {
-  return tag === "style" ? styleSheetElement() : Object.assign(document.createElement(tag), { setAttribute });
+  if (tag === "style") return styleSheetElement();
+  return tag === "span" ? Object.assign(create(tag), { setAttribute }) : create(tag);
 }
 
-export const strictDocument = new Proxy(document, {
-  get(target, name) {
-    if (name === "createElement") return createElement;
-    const value: unknown = Reflect.get(target, name);
-    return typeof value === "function" ? (value.bind(target) as unknown) : value;
-  },
-});
+Object.assign(document, { createElement });
+
+export {};
