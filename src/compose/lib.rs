@@ -92,7 +92,7 @@ pub struct SourceFile {
 /// The files a compose file refers to, read by whoever may.
 pub trait Files {
     /// Absolute directory that the paths of the given files start from: that of the first. Those of files that are
-    /// extended or included start from their own.
+    /// extended or included start from their own. Empty for text that comes from no directory: paths stay as written.
     fn directory(&self) -> &str;
     /// Content of the file at the absolute `path`; the error in words ("No such file or directory").
     fn read(&self, path: &str) -> Result<Vec<u8>, String>;

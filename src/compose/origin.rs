@@ -10,7 +10,7 @@ use swarm_core::model::clean_path;
 /// What is around the files that are read together.
 #[derive(Debug)]
 pub(crate) struct Surroundings {
-    /// Absolute.
+    /// Absolute, or empty: see [`super::Files::directory`].
     pub directory: String,
     pub env: Arc<Environment>,
     /// Which files are read together: those of the command line, or those of one include.
@@ -20,6 +20,9 @@ pub(crate) struct Surroundings {
 impl Surroundings {
     /// The absolute form of `path` as a file here writes it.
     pub fn path(&self, path: &str) -> String {
+        if self.directory.is_empty() {
+            return path.to_owned();
+        }
         if path == "~" || path.starts_with("~/") {
             let home = self.env.get("HOME").map_or("", String::as_str);
             return clean_path(&format!("{home}/{}", &path[1..]));

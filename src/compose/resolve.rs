@@ -45,7 +45,7 @@ impl Resolver<'_> {
             self.environment(service, path);
             self.hooks(service);
             self.labels(service, path);
-            self.mounts(service);
+            self.mounts(service, path);
             self.seccomp(service, path);
         }
     }
@@ -129,13 +129,19 @@ impl Resolver<'_> {
         }
     }
 
-    fn mounts(&mut self, service: &mut Map) {
+    fn mounts(&mut self, service: &mut Map, path: &str) {
         let Some(Node { value: Value::List(mounts), .. }) = service.get_mut("volumes") else { return };
         for mount in mounts {
             if mount.get("type").and_then(Node::as_text) == Some("bind")
                 && let Some(mount) = mount.as_map_mut()
             {
                 self.absolute(mount, "source");
+                let is_relative = |source: &&Node| source.as_text().is_some_and(|text| text.starts_with(['.', '~']));
+                if let Some(source) = mount.get("source").filter(is_relative) {
+                    let message =
+                        "the file has no directory for a relative path; use an absolute path or a named volume";
+                    self.report.error(source.pos, &join(path, "volumes"), message);
+                }
             }
         }
     }

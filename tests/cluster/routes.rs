@@ -184,6 +184,14 @@ fn every_node_serves_a_route_and_no_request_fails_during_an_update() {
         std::fs::read_to_string(&log).is_ok_and(|log| log.contains("/cgi-bin/client"))
     });
     assert_unprivileged(&cluster, 3);
+    // The proxy's own warnings reach the daemon's log.
+    std::os::unix::fs::chown(&log, Some(0), None).unwrap();
+    get(&cluster, 3, "/").unwrap();
+    wait_until("the daemon logs the proxy's warning", SOON, || {
+        let log = std::fs::read_to_string(cluster.host(3).socket.with_file_name("daemon.log")).unwrap();
+        log.contains("cannot write the access log")
+    });
+    std::fs::remove_file(log).unwrap();
 
     let route = "host=shop.test,path=/other,port=8080,tls=off";
     let taken = cluster.try_swarm(1, &["service", "create", "-d", "--no-resolve-image", "--route", route, "app:1"]);

@@ -3,6 +3,7 @@
 use crate::handlers::services;
 use crate::json::{Fields, read_content, write_config};
 use crate::server::compat::{Answer, Request};
+use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, created, empty, ok};
@@ -38,7 +39,17 @@ pub async fn create(mut call: Call) -> Outcome {
 
 pub async fn inspect(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
-    ok(call.write(Answer::Content, write_config(lookup::config(&view, name)?)))
+    let config = lookup::config(&view, name)?;
+    let config = match call.query.text("contentVersion") {
+        "" => config.clone(),
+        text => {
+            let version =
+                text.parse().map_err(|_| ApiError::bad(format!("contentVersion: \"{text}\" is not a number")))?;
+            let gone = || ApiError::not_found(format!("config {name} has no content version {version}"));
+            config.at(version).ok_or_else(gone)?
+        }
+    };
+    ok(call.write(Answer::Content, write_config(&config)))
 }
 
 pub async fn update(mut call: Call, name: &str) -> Outcome {

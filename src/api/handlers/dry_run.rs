@@ -41,6 +41,13 @@ pub async fn answer_all(call: &Call, view: &View, txns: &[Txn]) -> Outcome {
     change.tell().await
 }
 
+/// The body of a full dry run of `txns`.
+pub async fn report(call: &Call, view: &View, txns: &[Txn]) -> Result<Value, ApiError> {
+    let mut change = Change::new(call, view);
+    txns.iter().try_for_each(|txn| change.apply(txn))?;
+    change.play().await
+}
+
 /// A change made of several: services that go, then networks, secrets, configs and services, each made or, where there is
 /// one of its name, changed. What comes later may name what came before.
 pub async fn several(mut call: Call) -> Outcome {
@@ -132,11 +139,15 @@ impl Change {
         self.apply(&txn)
     }
 
-    /// Plays it on a thread of its own: an update of a thousand tasks takes seconds.
     async fn tell(self) -> Outcome {
+        ok(self.play().await?)
+    }
+
+    /// Plays it on a thread of its own: an update of a thousand tasks takes seconds.
+    async fn play(self) -> Result<Value, ApiError> {
         let rehearsal = self.rehearsal;
         let told = tokio::task::spawn_blocking(move || write(&rehearsal.run())).await;
-        ok(told.map_err(|error| ApiError::unavailable(format!("the dry run was aborted: {error}")))?)
+        told.map_err(|error| ApiError::unavailable(format!("the dry run was aborted: {error}")))
     }
 }
 

@@ -215,6 +215,23 @@ pub async fn events(call: Call, server: &Server) -> Outcome {
     Ok(([(CONTENT_TYPE, form.media_type)], Body::from_stream(lines)).into_response())
 }
 
+/// The events that `scope` may see from now on, after this node's recent ones if `with_past`. The stream ends with
+/// `server`'s shutdown, or when its reader falls behind.
+pub async fn follow(server: &Server, scope: Scope, with_past: bool) -> Option<stream::BoxStream<'static, Arc<Record>>> {
+    let filters = Filters::read(&Default::default(), &FILTERS).ok()?;
+    let elsewhere = Some(server.events.others.listen().await);
+    let Subscription { history, live } = server.events.subscribe().await.ok()?;
+    let (history, end) = (if with_past { history.into() } else { VecDeque::new() }, server.shutdown.child_token());
+    let client = Client { history, mark: None, live, elsewhere, scope, filters, since_ns: None, until_ns: None, end };
+    let records = stream::unfold(client, |mut client| async move {
+        match client.next().await? {
+            Told::Event(record) => Some((record, client)),
+            Told::Mark(_) => None,
+        }
+    });
+    Some(records.boxed())
+}
+
 /// Cancels `end` after so many nanoseconds, unless it is cancelled before.
 fn end_at(left_ns: i64, end: CancellationToken) {
     let left = Duration::from_nanos(u64::try_from(left_ns).unwrap_or(0));

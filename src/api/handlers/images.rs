@@ -281,10 +281,7 @@ pub async fn remove(call: Call, name: &str) -> Outcome {
 }
 
 pub async fn distribution(call: Call, name: &str) -> Outcome {
-    let info = match super::cluster_images::distribution(&call, name).await {
-        Some(info) => info,
-        None => call.ports.local.distribution(name, auth(&call)).await?,
-    };
+    let info = resolve(&call, name).await?;
     let platforms = info.platforms.iter().map(|(os, architecture, variant)| {
         Value::from(
             Fields::new()
@@ -295,6 +292,14 @@ pub async fn distribution(call: Call, name: &str) -> Outcome {
     });
     let descriptor = json!({ "mediaType": info.media_type, "digest": info.digest, "size": info.size_bytes });
     ok(Fields::new().set("Descriptor", descriptor).set("Platforms", platforms.collect::<Vec<_>>()))
+}
+
+/// The digest and platforms of a cluster image of this name, or else those that its registry reports.
+pub async fn resolve(call: &Call, name: &str) -> Result<crate::backend::DistributionInfo, ApiError> {
+    match super::cluster_images::distribution(call, name).await {
+        Some(info) => Ok(info),
+        None => Ok(call.ports.local.distribution(name, auth(call)).await?),
+    }
 }
 
 #[cfg(test)]

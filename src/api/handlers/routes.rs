@@ -57,7 +57,7 @@ fn write_backend(backend: &Backend) -> Fields {
         .set("Weight", backend.weight)
 }
 
-fn write_certificate(status: Status) -> Fields {
+pub fn write_certificate(status: Status) -> Fields {
     Fields::new()
         .set("Source", status.source)
         .set("State", status.state.as_str())

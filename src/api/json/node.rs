@@ -55,7 +55,7 @@ pub fn state_name(state: NodeState) -> &'static str {
     }
 }
 
-fn availability_name(availability: Availability) -> &'static str {
+pub(super) fn availability_name(availability: Availability) -> &'static str {
     match availability {
         Availability::Active => "active",
         Availability::Pause => "pause",

@@ -268,7 +268,7 @@ async fn every_route_that_tokens_have_is_one_that_there_is() {
         let path = format!("/{}", pattern.replace("**", name).replace('*', name));
         // Streams without end are known to be there.
         // A response to HEAD has no body to check.
-        if *pattern == "events" || *method == "HEAD" {
+        if matches!(*pattern, "events" | "watch") || *method == "HEAD" {
             continue;
         }
         let method: Method = method.parse().unwrap();

@@ -60,22 +60,6 @@ pub fn strings(value: &Value) -> Value {
     }
 }
 
-/// Writer of the daemon's log. `tracing` writes each event with one call, which becomes exactly one line.
-pub struct LogLines<W>(pub W);
-
-impl<W: Write> Write for LogLines<W> {
-    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
-        let text = String::from_utf8_lossy(event.strip_suffix(b"\n").unwrap_or(event));
-        // The event is dropped if the log's disk is full. `tracing` would report the error with a call that panics.
-        let _ = self.0.write_all(format!("{}\n", line(&text)).as_bytes());
-        Ok(event.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -94,13 +78,5 @@ mod tests {
         assert_eq!(render(None), format!("ID        ERROR\na         {ESCAPED}\n"));
         assert_eq!(render(Some("table {{.Error}}")), format!("ERROR\n{ESCAPED}\n"));
         assert_eq!(serde_json::from_str::<Value>(&text(&render(Some("json")))).unwrap(), rows[0]);
-    }
-
-    #[test]
-    fn a_log_event_is_one_line_and_a_full_disk_is_no_error() {
-        let mut log = LogLines(Vec::new());
-        log.write_all(format!("{HOSTILE}\n").as_bytes()).unwrap();
-        assert_eq!(String::from_utf8(log.0).unwrap(), format!("{ESCAPED}\n"));
-        LogLines(&mut [0u8; 0][..]).write_all(b"event\n").unwrap();
     }
 }

@@ -204,7 +204,11 @@ async fn pull_one(
         Some(line) => drop(telling.try_send(Ok(line))),
         None => drop(ended.set(progress.state)),
     };
-    engine.images.pull(reference, platform, auth, tell).await.map_err(|error| match error {
+    let pulled = engine.images.pull(reference, platform, auth, tell).await;
+    if let Err(error) = &pulled {
+        tracing::warn!(image = reference.familiar(), error = error.one_line(), "cannot pull an image");
+    }
+    pulled.map_err(|error| match error {
         // Docker's status and wording, which clients match on.
         ImageError::Unauthorized { denied: true, .. } => Failure::NotFound(format!(
             "pull access denied for {}, repository does not exist or may require 'swarm login': {error}",
@@ -214,6 +218,7 @@ async fn pull_one(
     })?;
     let name = reference.familiar();
     if !matches!(outcome.get(), Some(PullState::UpToDate { .. })) {
+        tracing::info!(image = name, "pulled an image");
         engine.events.tell("image", "pull", &name, [("name".to_owned(), name.clone())].into());
     }
     Ok(outcome.get().map_or_else(|| PullState::Downloaded { name }.to_string(), ToString::to_string))

@@ -125,7 +125,10 @@ impl Job {
         self.client = timeout(MEMBERSHIP_WAIT, member).await.ok().flatten();
         let image = match self.download().await {
             Ok(image) => image,
-            Err(error) => return Err([error].into_iter().chain(self.failures).collect::<Vec<_>>().join("; ")),
+            Err(error) => {
+                tracing::warn!(image = self.wanted.need.image, error, "cannot pull an image");
+                return Err([error].into_iter().chain(self.failures).collect::<Vec<_>>().join("; "));
+            }
         };
         if let Some(stream) = self.stream {
             let (version, mut reported) = (*self.inner.images.changes().borrow(), self.inner.reported.subscribe());
@@ -163,13 +166,18 @@ impl Job {
                 Err(reason) => self.failed(&offer, &reason, &mut tried),
             }
         };
-        let mut incoming = Arc::new(incoming);
+        let (mut incoming, began) = (Arc::new(incoming), Instant::now());
+        tracing::info!(image = self.wanted.need.image, "pulling an image");
         let result = match self.layers(&mut incoming).await {
             Ok(()) => self.commit(incoming.clone()).await,
             Err(error) => Err(error),
         };
-        if result.is_err() {
-            blocking(move || incoming.discard()).await?;
+        match &result {
+            Ok(image) => {
+                let (id, took) = (image.id.as_str(), began.elapsed());
+                tracing::info!(image = self.wanted.need.image, id, took = %format_args!("{took:.1?}"), "pulled an image");
+            }
+            Err(_) => blocking(move || incoming.discard()).await?,
         }
         result
     }

@@ -10,10 +10,12 @@ mod process;
 mod sandbox;
 mod supervisor;
 mod table;
+mod warnings;
 
 pub use process::{ProxyDirs, terminate};
 pub use sandbox::{COMMAND, main};
 
+use api::backend::RouteCounters;
 use node::agent::engine::{EngineError, Requests};
 use node::certificates::Received;
 use std::collections::BTreeMap;
@@ -117,6 +119,16 @@ impl Proxy {
             counted.await.ok()
         });
         counted.await.ok().flatten().ok_or_else(|| EngineError("the HTTP proxy does not respond".to_owned()))
+    }
+
+    /// The requests of each service with routes. `None` if there are routes and the proxy does not respond.
+    pub(crate) async fn traffic(&self) -> Option<Vec<RouteCounters>> {
+        let (reply, counted) = oneshot::channel();
+        let counted = timeout(COUNTERS_TIMEOUT, async {
+            self.requests.send(Request::Traffic(reply)).await.ok()?;
+            counted.await.ok()
+        });
+        counted.await.ok().flatten()
     }
 
     pub(crate) fn wakes(&self) -> broadcast::Receiver<ServiceId> {

@@ -9,6 +9,7 @@
 //! | `identity` | The executable and network namespace of the process behind those two |
 //! | `lock` | Every proxy process holds a read lock, so the kernel can name them, draining ones included |
 //! | `stderr` | Why the last process failed |
+//! | `warnings` | A FIFO with the proxy's warnings, one per line |
 
 use super::control::Control;
 use super::sandbox::{COMMAND, USER};
@@ -47,7 +48,7 @@ const STDERR_BYTES_MAX: u64 = 400;
 #[derive(Clone, Debug)]
 pub struct ProxyDirs {
     /// Sockets and locks, which only root can reach.
-    run: PathBuf,
+    pub(super) run: PathBuf,
     /// The proxy's root directory, which holds only its access log.
     root: PathBuf,
 }

@@ -47,6 +47,7 @@ fn run(run_dir: &Path, root: &Path, netns: &Path) -> Result<(), String> {
     let (control, handover) = sockets.next().zip(sockets.next()).ok_or("the control sockets are missing")?;
     let listeners: Vec<TcpListener> = sockets.map(TcpListener::from).collect();
     let _lock = lock(&run_dir.join(LOCK)).map_err(failed("lock the run directory"))?;
+    super::warnings::send_to(run_dir);
 
     // Clients decide how much memory this process uses, so it must not inherit the daemon's protection: the kernel
     // would kill containers first. Raising the value needs no privilege, and a higher one stays if lowering it fails.

@@ -6,6 +6,7 @@ use super::listeners::{HTTP_PORT, HTTPS_PORT, Listeners};
 use super::process::{self, ProxyDirs};
 use super::table::{self, Table};
 use super::{Inputs, Status};
+use api::backend::RouteCounters;
 use node::agent::engine::Requests;
 use node::certificates::{Received, Served};
 use std::collections::BTreeMap;
@@ -25,6 +26,8 @@ pub(super) enum Request {
     Enable(Received),
     /// The sender is dropped if the counters are unknown.
     Counters(oneshot::Sender<BTreeMap<ServiceId, Requests>>),
+    /// Likewise.
+    Traffic(oneshot::Sender<Vec<RouteCounters>>),
     Stop(oneshot::Sender<()>),
 }
 
@@ -37,6 +40,7 @@ struct Running {
     has_current_routes: bool,
     /// What this daemon has sent to it.
     certificates: Option<Arc<Served>>,
+    _warnings: tokio_util::task::AbortOnDropHandle<()>,
 }
 
 pub(super) struct Supervisor {
@@ -86,6 +90,7 @@ impl Supervisor {
                 request = requests.recv() => match request {
                     Some(Request::Enable(received)) => certificates = self.received.insert(received).watch(),
                     Some(Request::Counters(reply)) => drop(self.counters().await.map(|counters| reply.send(counters))),
+                    Some(Request::Traffic(reply)) => drop(self.traffic().await.map(|traffic| reply.send(traffic))),
                     Some(Request::Stop(done)) => {
                         (self.table, self.has_searched) = (Table::default(), true);
                         self.release().await;
@@ -164,7 +169,9 @@ impl Supervisor {
 
     fn connected(&mut self, control: tokio::net::UnixStream, identity: String) {
         let (control, ports) = (Control::new(control, self.wakes.clone()), self.listeners.ports());
-        self.running = Some(Running { control, identity, ports, has_current_routes: false, certificates: None });
+        let _warnings = super::warnings::relay(&self.dirs.run);
+        self.running =
+            Some(Running { control, identity, ports, has_current_routes: false, certificates: None, _warnings });
     }
 
     /// Starts a process unless one runs with this binary, namespace and set of ports.
@@ -221,6 +228,17 @@ impl Supervisor {
                 };
                 Some(self.table.services().map(of).collect())
             }
+            Err(error) => {
+                self.failed(error).await;
+                None
+            }
+        }
+    }
+
+    async fn traffic(&mut self) -> Option<Vec<RouteCounters>> {
+        let Some(running) = &mut self.running else { return self.table.is_empty().then(Vec::new) };
+        match running.control.counters().await {
+            Ok(counters) => Some(self.table.traffic(&counters)),
             Err(error) => {
                 self.failed(error).await;
                 None

@@ -366,6 +366,7 @@ impl Shell {
         if status.state == TaskState::Preparing && known.state == status.state && known.err == status.err {
             return;
         }
+        crate::oplog::task_changed(&local.task, status);
         let mut task = (*local.task).clone();
         task.status = status.clone();
         let task = Arc::new(task);

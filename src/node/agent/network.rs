@@ -29,6 +29,7 @@ pub(super) async fn follow_gossip(
     let (mut members, mut notices, mut outages) = (gossip.members(), gossip.notices(), Outages::default());
     loop {
         let state = states.borrow_and_update().clone().unwrap_or_default();
+        crate::oplog::learn_names(&state);
         let hints = outages.step(clock.mono(), &state, &down.borrow_and_update());
         let new = Doubts { nodes: unheard(&members.borrow_and_update().members), tasks: outages.tasks() };
         if *doubts.borrow() != new {

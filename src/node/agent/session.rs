@@ -123,6 +123,7 @@ pub async fn run(
         let next = match connect(&endpoint, &managers, &wishes).await {
             Ok((leader, opened)) => {
                 let since = Instant::now();
+                tracing::info!(node = %leader, "connected to the leader");
                 if inbox.send(FromSession::Opened).await.is_err() {
                     return;
                 }
@@ -136,7 +137,7 @@ pub async fn run(
                 if managers.leader().is_some_and(|(node, _)| node == leader) {
                     managers.forget_leader();
                 }
-                tracing::info!(%reason, "the session with the manager ended");
+                tracing::info!(node = %leader, %reason, "the session with the manager ended");
                 match reason {
                     _ if since.elapsed() >= LASTING => Next::Now,
                     Over::Leader => Next::Soon,

@@ -233,7 +233,7 @@ impl Task {
             self.snapshot.send_replace(snapshot_of(&self.membership));
         }
         for notice in notices {
-            log(&notice);
+            log(&notice, self.membership.members());
             // Nobody listens if this fails.
             let _ = self.notices.send(notice);
         }
@@ -248,12 +248,13 @@ fn snapshot_of(membership: &Membership) -> Snapshot {
     }
 }
 
-fn log(notice: &Notice) {
+fn log(notice: &Notice, members: &swarm_core::membership::Members) {
+    let address = |node| members.get(node).map(|member| member.identity.info.control().ip().to_string());
     match notice {
-        Notice::Up(node) => info!(%node, "node is up"),
+        Notice::Up(node) => info!(%node, address = address(node), "node is reachable"),
         Notice::Suspected(node) => debug!(%node, "node is suspected"),
         Notice::Recovered(node) => debug!(%node, "node is no longer suspected"),
-        Notice::Down(node) => warn!(%node, "node is down"),
+        Notice::Down(node) => warn!(%node, address = address(node), "node is unreachable"),
         Notice::Changed(node) => debug!(%node, "node changed"),
         Notice::Hint(hint) => {
             debug!(node = %hint.origin, task = %hint.task, reachable = hint.reachable, "endpoint hint")

@@ -29,6 +29,7 @@ pub use addresses::Addresses;
 pub use alone::stand_alone;
 pub use join::{IssuedClient, Issuer, new_node, open_ca, seal_ca};
 pub use machine::{News, StoreFeed, StoreMachine};
+pub use measure::ca_certificate;
 pub use quota::{StoreFull, Usage};
 pub use raft::Member;
 pub use unlock::seal_unlock_key;
@@ -221,8 +222,19 @@ fn serve(endpoint: &Endpoint, answering: Answering, term: CurrentTerm, log: raft
 async fn lead(parts: LeaderParts, current: CurrentTerm, stop: CancellationToken) {
     let mut leadership = parts.writer.raft.leadership();
     let set = |term: Option<LeaderTerm>| *current.lock().unwrap_or_else(PoisonError::into_inner) = term;
+    let mut last_leader = None;
     loop {
         let state = *leadership.borrow_and_update();
+        let (term, view) = (state.term, || parts.writer.feed.view());
+        match (std::mem::replace(&mut last_leader, state.leader), state.leader) {
+            (Some(old), None) => {
+                tracing::warn!(node = view().node_name(old), term, "lost the leader; no changes until one is elected");
+            }
+            (old, Some(new)) if old != Some(new) => {
+                tracing::info!(node = view().node_name(new), term, "a leader was elected");
+            }
+            _ => {}
+        }
         // The agent of this node finds the new leader without waiting for the old one.
         if let Some(leader) = state.leader
             && let Some(address) = parts.addresses.of(&parts.writer.feed.view(), leader)

@@ -31,7 +31,7 @@ async fn inventory(call: &Call, node: NodeId, only: Option<&str>, sizes: bool) -
     response.await.unwrap_or_else(|_| Err(Failure::Unavailable(format!("no response within {} s", limit.as_secs()))))
 }
 
-fn write(view: &View, volume: &Volume) -> Value {
+pub fn write(view: &View, volume: &Volume) -> Value {
     let moving = volume.moving.as_ref().map(|moving| {
         let phase = match moving.phase {
             MovePhase::Copy => "copy",

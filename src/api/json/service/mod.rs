@@ -8,6 +8,8 @@ mod write;
 
 pub use extension::keep_extension;
 pub use read::{ServiceReading, read_service_spec};
+pub(super) use schedule::{write_schedule, write_schedule_status};
+pub(super) use write::write_update_status;
 pub use write::{update_state, write_service, write_service_spec, write_spec_contents, write_task_spec};
 
 use swarm_core::model::{FailureAction, Protocol, PublishMode, RestartCondition, UpdateOrder};

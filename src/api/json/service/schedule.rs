@@ -21,7 +21,7 @@ pub(super) fn read_schedule(mut object: Object) -> Result<Schedule, ApiError> {
     Ok(schedule)
 }
 
-pub(super) fn write_schedule(schedule: &Schedule) -> Fields {
+pub fn write_schedule(schedule: &Schedule) -> Fields {
     Fields::new()
         .set("Cron", schedule.cron.as_str())
         .filled("Timezone", schedule.timezone.as_str())
@@ -29,7 +29,7 @@ pub(super) fn write_schedule(schedule: &Schedule) -> Fields {
         .opt("CatchUp", schedule.catch_up.map(nanos))
 }
 
-pub(super) fn write_schedule_status(service: &Service, now: WallTime) -> Fields {
+pub fn write_schedule_status(service: &Service, now: WallTime) -> Fields {
     let runs = &service.runs;
     let skipped = |run: &SkippedRun| Fields::new().set("DueAt", rfc3339_ms(run.due)).set("Reason", run.reason.as_str());
     Fields::new()

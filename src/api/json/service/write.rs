@@ -102,7 +102,7 @@ pub fn update_state(state: UpdateState) -> &'static str {
     }
 }
 
-fn write_update_status(service: &Service, status: &UpdateStatus, now: WallTime) -> Fields {
+pub fn write_update_status(service: &Service, status: &UpdateStatus, now: WallTime) -> Fields {
     Fields::new()
         .set("State", update_state(status.state))
         .set("StartedAt", rfc3339_ms(status.started))

@@ -90,20 +90,11 @@ pub async fn enter(
     let cluster = &server.ports.cluster;
     require_manager(&cluster.status())?;
     // From all that was acknowledged anywhere: a token that was removed is void at every manager.
-    let read = async {
-        // Metrics are the exception, because they are needed most when there is no quorum.
-        if is_scrape(path) {
-            Ok(recent_view(&**cluster).await?.0)
-        } else {
-            cluster.read().await.map_err(ApiError::from)
-        }
-    };
-    let view = match read.await {
-        // Without a quorum the stream shows the last known state, to the tokens that were valid in that state.
-        Err(error) if matches!((method, path), ("GET", ["watch"] | ["ui", "session"])) => {
-            cluster.known().ok_or(error)?
-        }
-        view => view?,
+    // Metrics and the dashboard's state are needed most when there is no quorum. They are then shown to the tokens that
+    // are valid in this manager's last known state.
+    let view = match is_scrape(path) || matches!((method, path), ("GET", ["watch"] | ["ui", "session"])) {
+        true => recent_view(&**cluster).await?.0,
+        false => cluster.read().await?,
     };
     let scope = admit(&view, &shown, cluster.now())?;
     let mut server = server.clone();

@@ -3,20 +3,12 @@
 //! As docker's client does, through the daemon. Where the registry cannot be asked, the service is written with the name
 //! alone and the user is told: a cluster without a way to a registry runs what its hosts have.
 
-use super::options::CONTAINER;
 use crate::client::registry_auth;
 use crate::client::{Client, image_segment};
-use crate::commands::image::name_and_tag;
 use crate::error::CliError;
-use crate::json::{list, set, text};
-use serde_json::{Value, json};
-
-/// What a registry says of an image.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Pinned {
-    image: String,
-    platforms: Vec<Value>,
-}
+use crate::json::{list, text};
+use api::json::Pinned;
+use serde_json::Value;
 
 /// Asks for an image; none when there is no answer, which is told.
 pub async fn ask(client: &Client, image: &str) -> Option<Pinned> {
@@ -35,27 +27,14 @@ pub async fn ask(client: &Client, image: &str) -> Option<Pinned> {
 
 fn pinned(image: &str, found: &Value) -> Option<Pinned> {
     let digest = Some(text(found, "/Descriptor/digest")).filter(|digest| !digest.is_empty())?;
-    let image = match (image.contains('@'), name_and_tag(image)) {
-        (true, _) => image.to_owned(),
-        (false, (_, Some(_))) => format!("{image}@{digest}"),
-        (false, (name, None)) => format!("{name}:latest@{digest}"),
-    };
-    let platform =
-        |platform: &Value| json!({ "Architecture": text(platform, "/architecture"), "OS": text(platform, "/os") });
-    Some(Pinned { image, platforms: list(found, "/Platforms").iter().map(platform).collect() })
-}
-
-impl Pinned {
-    /// Into a specification.
-    pub fn put(&self, spec: &mut Value) {
-        set(spec, &format!("{CONTAINER}/Image"), self.image.as_str());
-        set(spec, "/TaskTemplate/Placement/Platforms", self.platforms.clone());
-    }
+    let platforms = list(found, "/Platforms").iter().map(|one| (text(one, "/os"), text(one, "/architecture")));
+    Some(Pinned::new(image, digest, &platforms.collect::<Vec<_>>()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn an_image_is_pinned_by_its_digest_and_to_its_platforms() {

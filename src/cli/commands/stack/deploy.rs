@@ -5,7 +5,7 @@
 use super::build::{self, Pins};
 use super::files::{FileArgs, Sources, failure, warn};
 use super::images::ImageArgs;
-use super::{author, body, existing, path};
+use super::{author, existing, path};
 use crate::Context;
 use crate::client::Client;
 use crate::client::registry_auth;
@@ -169,7 +169,7 @@ impl DeployArgs {
         check_external(client, stack).await?;
         existing::tell_networks(client, stack).await?;
         existing::tell_volumes(client, stack).await?;
-        let mut body = body::of(stack)?;
+        let mut body = api::json::stack_request(stack).map_err(|error| CliError::usage(error.to_string()))?;
         self.images.resolve(client, &stack.name, &mut body, built).await?;
         build::pin(&mut body, built);
         set(&mut body, "/Author", author());
@@ -252,7 +252,30 @@ pub(super) fn waited(told: &Value, asked: bool) -> Vec<Waited> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::stack::load_of;
     use serde_json::json;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn what_a_service_refers_to_is_asked_for_by_name() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let file = directory.path().join("stack.yml");
+        let yaml = "services:\n  web: {image: 'web:1', networks: [back, far], secrets: [key]}\n\
+            networks: {back: {}, far: {external: true}}\nsecrets: {key: {file: ./key}}\n";
+        std::fs::write(&file, yaml).expect("a file");
+        std::fs::write(directory.path().join("key"), "abc").expect("a file");
+        let body = api::json::stack_request(&load_of("shop", &[file], &BTreeMap::new()).expect("a stack").stack)
+            .expect("a body");
+        let spec = &body["Services"][0]["TaskTemplate"];
+        let targets: Vec<&str> =
+            spec["Networks"].as_array().into_iter().flatten().map(|n| text(n, "/Target")).collect();
+        assert_eq!(body["Services"][0]["Mode"], json!({"Replicated": {}}), "no count was given");
+        assert_eq!(targets, ["far", "shop_back"]);
+        let secret = &spec["ContainerSpec"]["Secrets"][0];
+        assert_eq!((text(secret, "/SecretName"), secret.get("SecretID")), ("shop_key", None));
+        assert_eq!(body["Secrets"][0]["Data"], "YWJj");
+        assert_eq!(body["Networks"].as_array().map(Vec::len), Some(1), "the other is there");
+    }
 
     #[test]
     fn what_was_done_is_told_in_docker_s_words() {

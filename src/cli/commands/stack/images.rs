@@ -5,15 +5,14 @@ use super::of_stack;
 use crate::client::Client;
 use crate::client::filter;
 use crate::commands::service::options::CONTAINER;
-use crate::commands::service::pin::{self, Pinned};
+use crate::commands::service::pin;
 use crate::error::Result;
-use crate::json::{list, list_mut, object, set, text};
+use crate::json::{list, list_mut, object, text};
+use api::json::Pinned;
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::model::LABEL_IMAGE;
-
-const PLATFORMS: &str = "/TaskTemplate/Placement/Platforms";
 
 /// For which images registries are asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -50,12 +49,7 @@ impl ImageArgs {
         let found: BTreeMap<String, Pinned> = found.into_iter().flatten().collect();
         for spec in list_mut(body, "/Services") {
             if let Some(pinned) = wanted(spec, &known).and_then(|image| found.get(&image)) {
-                // What the file says of platforms counts more.
-                let own = list(spec, PLATFORMS).to_vec();
-                pinned.put(spec);
-                if !own.is_empty() {
-                    set(spec, PLATFORMS, own);
-                }
+                pinned.put_in_stack(spec);
             }
         }
         Ok(())

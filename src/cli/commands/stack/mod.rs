@@ -1,6 +1,5 @@
 //! `swarm stack`.
 
-mod body;
 pub(super) mod build;
 mod deploy;
 mod diff;

@@ -1,0 +1,294 @@
+//! `POST /stacks/{name}/plan` and `/apply`: a stack file as text, for clients that cannot read compose files.
+//!
+//! The file becomes the same request as in the CLI. A plan returns a ticket with the image digests that it found and a
+//! fingerprint of the request and of the stack. Applying requires the same fingerprint, so no manager keeps any state.
+
+use super::{Wish, write, write_revision};
+use crate::handlers::{dry_run, images};
+use crate::json::{Fields, Object, Pinned, stack_request};
+use crate::server::error::ApiError;
+use crate::server::request::{Call, Outcome, ok};
+use axum::http::StatusCode;
+use compose::{ComposeError, Files, Loaded, Note, SourceFile};
+use futures_util::{StreamExt as _, stream};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hasher as _};
+use std::time::Duration;
+use swarm_core::control::Deployment;
+use swarm_core::model::{LABEL_IMAGE, NetworkSpec, StackRevision};
+use swarm_core::store::View;
+use tokio::sync::Semaphore;
+
+const FILE: &str = "stack.yml";
+const ENV_FILE: &str = ".env";
+const FILE_BYTES_MAX: usize = 1 << 20;
+const BODY_BYTES_MAX: usize = 4 << 20;
+/// For all images of a file together.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(15);
+const CONCURRENT_LOOKUPS: usize = 8;
+
+/// A file may expand to tens of megabytes while it is parsed.
+static PARSERS: Semaphore = Semaphore::const_new(2);
+
+/// The caller must not read the manager's files.
+struct NoFiles;
+
+impl Files for NoFiles {
+    fn directory(&self) -> &str {
+        ""
+    }
+
+    fn read(&self, _: &str) -> Result<Vec<u8>, String> {
+        Err("a pasted stack file cannot refer to other files; write the content into the file or a variable, or use \
+             \"swarm stack deploy\""
+            .to_owned())
+    }
+
+    fn is_exported(&self, _: &str) -> bool {
+        false
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Resolve {
+    Always,
+    Changed,
+    Never,
+}
+
+/// The fields that both routes take.
+struct Input {
+    file: String,
+    env_file: String,
+    variables: BTreeMap<String, String>,
+    prune: bool,
+    resolve: Resolve,
+}
+
+impl Input {
+    fn read(body: &mut Object) -> Result<Self, ApiError> {
+        let file =
+            body.opt_string("File")?.ok_or_else(|| ApiError::bad("File: the text of a stack file is required"))?;
+        if file.len() > FILE_BYTES_MAX {
+            let message = format!("File: is larger than {FILE_BYTES_MAX} bytes; use \"swarm stack deploy\"");
+            return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message));
+        }
+        let words = [("always", Resolve::Always), ("changed", Resolve::Changed), ("never", Resolve::Never)];
+        Ok(Self {
+            file,
+            env_file: body.string("EnvFile")?,
+            variables: body.map("Variables")?,
+            prune: body.bool("Prune")?,
+            resolve: body.word("ResolveImage", &words)?,
+        })
+    }
+
+    async fn load(self, call: &Call, name: &str) -> Result<Result<Parsed, Vec<Note>>, ApiError> {
+        if !call.scope.has(Some(name)) {
+            return Err(call.scope.outside(&format!("stack {name}")).into());
+        }
+        let (name, permit) = (name.to_owned(), PARSERS.acquire().await);
+        let parsed = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            self.parse(&name)
+        });
+        parsed.await.map_err(|error| ApiError::unavailable(format!("reading the stack file was aborted: {error}")))
+    }
+
+    fn parse(self, name: &str) -> Result<Parsed, Vec<Note>> {
+        let notes = |errors: Vec<ComposeError>| errors.into_iter().map(|error| error.0).collect::<Vec<_>>();
+        let source = |name: &str, text| [SourceFile { name: name.to_owned(), text }];
+        let variables = compose::variables(&source(ENV_FILE, self.env_file), &self.variables).map_err(notes)?;
+        let loaded = compose::load(Some(name), &source(FILE, self.file), &variables.environment, &NoFiles);
+        let mut loaded = loaded.map_err(notes)?;
+        loaded.warnings.splice(..0, variables.warnings);
+        let built = loaded.stack.services.iter().filter(|service| service.build.is_some());
+        let why =
+            "a pasted stack file cannot build images; name an image instead, or use \"swarm stack deploy --build\"";
+        let errors: Vec<_> =
+            built.map(|service| about(&loaded, "services", &service.spec.name, "build", why)).collect();
+        if !errors.is_empty() {
+            return Err(errors);
+        }
+        let mut request = stack_request(&loaded.stack).map_err(|error| vec![unplaced(error.to_string())])?;
+        request["Prune"] = self.prune.into();
+        Ok(Parsed { loaded, request })
+    }
+}
+
+struct Parsed {
+    loaded: Loaded,
+    /// The body for `POST /stacks/{name}/deploy`.
+    request: Value,
+}
+
+/// Pins the services of `request` to `images`, which are as a ticket lists them.
+fn pin(request: &mut Value, images: &[Value]) {
+    fn text(value: &Value) -> &str {
+        value.as_str().unwrap_or_default()
+    }
+    let by_service: BTreeMap<&str, &Value> = images.iter().map(|image| (text(&image["Service"]), image)).collect();
+    for spec in request["Services"].as_array_mut().into_iter().flatten() {
+        let Some(found) = by_service.get(text(&spec["Name"])) else { continue };
+        let platforms = found["Platforms"].as_array().into_iter().flatten();
+        let platforms: Vec<_> = platforms.filter_map(|platform| text(platform).split_once('/')).collect();
+        let image = text(&spec["TaskTemplate"]["ContainerSpec"]["Image"]);
+        Pinned::new(image, text(&found["Digest"]), &platforms).put_in_stack(spec);
+    }
+}
+
+/// Detects changes between a plan and its use. It authorizes nothing: the caller could deploy without a plan.
+#[derive(Clone)]
+struct Fingerprint(DefaultHasher);
+
+impl Fingerprint {
+    fn of(request: &Value) -> Self {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(request.to_string().as_bytes());
+        Self(hasher)
+    }
+
+    fn with(&self, stack: &StackRevision) -> String {
+        let mut hasher = self.0.clone();
+        hasher.write(Value::from(write_revision(stack)).to_string().as_bytes());
+        format!("{:016x}", hasher.finish())
+    }
+}
+
+pub async fn plan(mut call: Call, name: &str) -> Outcome {
+    let mut body = Object::root(call.value_within(BODY_BYTES_MAX).await?)?;
+    let input = Input::read(&mut body)?;
+    body.finish()?;
+    let (resolve, known) = (input.resolve, call.view().await?);
+    let Parsed { loaded, mut request } = match input.load(&call, name).await? {
+        Ok(parsed) => parsed,
+        Err(errors) => return ok(write_notes(&errors, &[])),
+    };
+    let mut warnings: Vec<Note> = loaded.warnings.iter().map(|warning| warning.0.clone()).collect();
+    let images = look_up(&call, &known, &loaded, resolve, &mut warnings).await;
+    pin(&mut request, &images);
+    let view = call.view().await?;
+    let planned = async {
+        let deployment = Deployment::begin(&view, name, None, call.ports.cluster.now())?;
+        let fingerprint = Fingerprint::of(&request).with(deployment.before());
+        let wish = Wish::read(Object::root(request)?)?;
+        warnings.extend(wish.networks.iter().filter_map(|network| unchanged_network(&view, &loaded, network)));
+        let (deployed, more) = wish.decide(deployment, &mut || call.ports.cluster.random())?;
+        warnings.extend(more.into_iter().map(|warning| locate(&loaded, warning)));
+        // Of several transactions, the later ones can only be checked once the first is written.
+        if let Some(txn) = deployed.txns.first().filter(|_| call.scope.stacks().is_some()) {
+            swarm_core::access::check(&call.unscoped.cluster.read().await?, &call.scope, txn)?;
+        }
+        Ok::<_, ApiError>((dry_run::report(&call, &view, &deployed.txns).await?, fingerprint))
+    };
+    match planned.await {
+        Ok((plan, fingerprint)) => {
+            let ticket = Fields::new().set("Fingerprint", fingerprint).set("Images", images);
+            ok(write_notes(&[], &warnings).set("Plan", plan).set("Ticket", ticket))
+        }
+        Err(error) if error.status == StatusCode::SERVICE_UNAVAILABLE => Err(error),
+        Err(error) => ok(write_notes(&[locate(&loaded, error.message)], &warnings)),
+    }
+}
+
+pub async fn apply(mut call: Call, name: &str) -> Outcome {
+    let mut body = Object::root(call.value_within(BODY_BYTES_MAX).await?)?;
+    let (input, author, ticket) = (Input::read(&mut body)?, body.string("Author")?, body.take("Ticket")?);
+    body.finish()?;
+    let Some((planned, images)) = ticket["Fingerprint"].as_str().zip(ticket["Images"].as_array()) else {
+        return Err(ApiError::bad(format!("Ticket: the one from POST /stacks/{name}/plan is required")));
+    };
+    let invalid = |errors: Vec<Note>| ApiError::bad(errors.iter().map(Note::to_string).collect::<Vec<_>>().join("\n"));
+    let Parsed { loaded, mut request } = input.load(&call, name).await?.map_err(invalid)?;
+    pin(&mut request, images);
+    let fingerprint = Fingerprint::of(&request);
+    let wish = Wish { author, ..Wish::read(Object::root(request)?)? };
+    let written = write(&call, name, None, &|deployment, id| {
+        if fingerprint.with(deployment.before()) != planned {
+            let message = format!("stack {name}, the file or its variables have changed since the plan; plan again");
+            return Err(ApiError::new(StatusCode::CONFLICT, message));
+        }
+        wish.decide(deployment, id)
+    })
+    .await;
+    written.map_err(|error| match loaded.places.explain(&error.message) {
+        Some(message) => ApiError { message, ..error },
+        None => error,
+    })
+}
+
+/// The digest and platforms of each service's image. An image that cannot be resolved gets a warning.
+async fn look_up(call: &Call, view: &View, loaded: &Loaded, resolve: Resolve, warnings: &mut Vec<Note>) -> Vec<Value> {
+    let mut wanted = Vec::new();
+    for spec in loaded.stack.services.iter().map(|service| &service.spec) {
+        let image = &spec.task.container.image;
+        let is_same =
+            view.service_by_name(&spec.name).is_some_and(|old| old.spec.labels.get(LABEL_IMAGE) == Some(image));
+        if resolve == Resolve::Always || (resolve == Resolve::Changed && !is_same) {
+            wanted.push((&spec.name, image));
+        }
+    }
+    let names: BTreeSet<String> = wanted.iter().map(|(_, image)| (*image).clone()).collect();
+    let lookups = stream::iter(names).map(|image| async move {
+        let found = images::resolve(call, &image).await;
+        (image, found)
+    });
+    let lookups = lookups.buffer_unordered(CONCURRENT_LOOKUPS).take_until(tokio::time::sleep(RESOLVE_TIMEOUT));
+    let found: BTreeMap<_, _> = lookups.collect().await;
+    let mut images = Vec::new();
+    for (service, image) in wanted {
+        let why = match found.get(image) {
+            Some(Ok(info)) => {
+                let platforms: Vec<_> =
+                    info.platforms.iter().map(|(os, machine, _)| format!("{os}/{machine}")).collect();
+                images.push(json!({ "Service": service, "Digest": info.digest, "Platforms": platforms }));
+                continue;
+            }
+            Some(Err(error)) => error.message.as_str(),
+            None => "the lookup timed out",
+        };
+        let message = format!("cannot pin {image} to a digest, so nodes may run different versions of it: {why}");
+        warnings.push(about(loaded, "services", service, "image", &message));
+    }
+    images
+}
+
+/// A deploy changes only the policy of a network that exists.
+fn unchanged_network(view: &View, loaded: &Loaded, wanted: &NetworkSpec) -> Option<Note> {
+    let old = &view.network_by_name(&wanted.name)?.spec;
+    let why = "the network exists with other settings and is left unchanged; remove it first to recreate it";
+    let differs = *old != NetworkSpec { policy: old.policy.clone(), ..wanted.clone() };
+    differs.then(|| about(loaded, "networks", &wanted.name, "", why))
+}
+
+fn unplaced(message: String) -> Note {
+    Note { file: String::new(), line: 0, column: 0, path: String::new(), message }
+}
+
+fn locate(loaded: &Loaded, message: String) -> Note {
+    // A service's position in the request means nothing to the author of the file.
+    let parts = message.split_once(": Services[").and_then(|(what, rest)| Some((what, rest.split_once("].")?.1)));
+    let short = parts.map(|(what, field)| format!("{what}: {field}"));
+    loaded.places.note(short.as_ref().unwrap_or(&message)).unwrap_or_else(|| unplaced(message))
+}
+
+fn about(loaded: &Loaded, section: &str, name: &str, key: &str, message: &str) -> Note {
+    loaded
+        .places
+        .about(section, name, key, message.to_owned())
+        .unwrap_or_else(|| unplaced(format!("{name}: {message}")))
+}
+
+fn write_notes(errors: &[Note], warnings: &[Note]) -> Fields {
+    let write = |note: &Note| {
+        Fields::new()
+            .filled("File", note.file.as_str())
+            .filled("Line", note.line)
+            .filled("Column", note.column)
+            .filled("Path", note.path.as_str())
+            .set("Message", note.message.as_str())
+    };
+    let all = |notes: &[Note]| notes.iter().map(write).collect::<Vec<_>>();
+    Fields::new().set("Errors", all(errors)).set("Warnings", all(warnings))
+}

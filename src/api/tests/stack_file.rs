@@ -1,0 +1,118 @@
+//! Planning and applying a stack file that arrives as text.
+
+use super::client::World;
+use super::fake::image;
+use axum::http::{Method, StatusCode};
+use http_body_util::BodyExt as _;
+use serde_json::{Value, json};
+
+const FILE: &str = "\
+services:
+  web:
+    image: web:${TAG}
+    secrets: [key]
+    configs: [conf]
+  db:
+    image: db:1
+secrets: {key: {environment: KEY}}
+configs: {conf: {content: 'tag ${TAG}'}}
+";
+
+fn body(tag: &str) -> Value {
+    json!({ "File": FILE, "EnvFile": "TAG=0\nKEY=hunter2", "Variables": { "TAG": tag } })
+}
+
+async fn plan(world: &World, body: &Value) -> Value {
+    let answer = world.post("/stacks/shop/plan", body.clone()).await;
+    assert_eq!(answer.status, StatusCode::OK, "{}", answer.text());
+    answer.json()
+}
+
+async fn apply(world: &World, mut body: Value, plan: &Value) -> StatusCode {
+    body["Ticket"] = plan["Ticket"].clone();
+    world.post("/stacks/shop/apply", body).await.status
+}
+
+#[tokio::test]
+async fn what_was_planned_is_applied_and_nothing_else() {
+    let world = World::manager();
+    world.local.images.lock().unwrap().push(image("web:1"));
+    let first = plan(&world, &body("1")).await;
+    assert_eq!((&first["Errors"], world.cluster.view().services().count()), (&json!([]), 0));
+    assert_eq!(first["Plan"]["Tasks"].as_array().unwrap().len(), 2);
+    let warning = &first["Warnings"][0];
+    assert_eq!((&warning["Line"], &warning["Path"]), (&json!(7), &json!("services.db.image")), "{warning}");
+    assert!(!first.to_string().contains("hunter2") && !first.to_string().contains("aHVudGVy"));
+
+    assert_eq!(apply(&world, body("1"), &Value::Null).await, StatusCode::BAD_REQUEST);
+    assert_eq!(apply(&world, body("2"), &first).await, StatusCode::CONFLICT);
+    // The registry is not asked again.
+    world.local.images.lock().unwrap().clear();
+    assert_eq!(apply(&world, body("1"), &first).await, StatusCode::OK);
+    world.cluster.settle();
+    let view = world.cluster.view();
+    let pinned = format!("web:1@sha256:{}", "d".repeat(64));
+    assert_eq!(view.service_by_name("shop_web").unwrap().spec.task.container.image, pinned);
+    assert_eq!(view.secret_by_name("shop_key").unwrap().spec.data.expose(), b"hunter2");
+
+    let mut second = body("2");
+    second["ResolveImage"] = "never".into();
+    let stale = plan(&world, &second).await;
+    assert_eq!(stale["Warnings"], json!([]));
+    world.delete("/services/shop_db").await;
+    world.cluster.settle();
+    assert_eq!(apply(&world, second.clone(), &stale).await, StatusCode::CONFLICT);
+    assert_eq!(apply(&world, second.clone(), &plan(&world, &second).await).await, StatusCode::OK);
+    assert_eq!(world.get("/configs/shop_conf?contentVersion=1").await.json()["Spec"]["Data"], "dGFnIDE=");
+    assert_eq!(world.get("/configs/shop_conf?contentVersion=9").await.status, StatusCode::NOT_FOUND);
+
+    second["File"] = format!("{FILE}networks: {{default: {{internal: true}}}}").into();
+    assert_eq!(plan(&world, &second).await["Warnings"][0]["Path"], "networks.default");
+}
+
+#[tokio::test]
+async fn errors_have_lines_and_the_manager_s_files_and_environment_stay_unread() {
+    let world = World::manager();
+    let real = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+    let files = "cannot refer to other files";
+    let aliases: String = (1..12).map(|n| format!("x-{n}: &a{n} [{}]\n", format!("*a{},", n - 1).repeat(9))).collect();
+    for (rest, line, words) in [
+        ("    prots: []".to_owned(), Some(4), "did you mean ports"),
+        (format!("    env_file: {real}"), Some(4), files),
+        (format!("    label_file: {real}"), Some(4), files),
+        (format!("    security_opt: ['seccomp={real}']"), Some(4), files),
+        (format!("    extends: {{file: {real}, service: a}}"), Some(4), files),
+        (format!("include: [{real}]"), Some(4), files),
+        (format!("    configs: [c]\nconfigs: {{c: {{file: {real}}}}}"), Some(5), files),
+        ("    secrets: [s]\nsecrets: {s: {environment: PATH}}".to_owned(), Some(5), "PATH is not set"),
+        ("    build: .".to_owned(), Some(4), "cannot build"),
+        ("    volumes: ['./data:/data']".to_owned(), Some(4), "relative path"),
+        ("    volumes: ['~/data:/data']".to_owned(), Some(4), "relative path"),
+        ("    networks: [far]\nnetworks: {far: {external: true}}".to_owned(), Some(4), "far"),
+        (format!("x-0: &a0 [a]\n{aliases}"), None, "alias"),
+    ] {
+        let file = format!("services:\n  web:\n    image: web:1\n{rest}\n");
+        let planned = plan(&world, &json!({ "File": file })).await;
+        let error = &planned["Errors"][0];
+        assert!(error["Message"].as_str().is_some_and(|message| message.contains(words)), "{rest}: {planned}");
+        assert!(line.is_none_or(|line| error["Line"] == line) && planned["Ticket"].is_null(), "{rest}: {planned}");
+    }
+    let large = world.post("/stacks/shop/plan", json!({ "File": "#".repeat((1 << 20) + 1) })).await;
+    assert_eq!(large.status, StatusCode::PAYLOAD_TOO_LARGE);
+}
+
+#[tokio::test]
+async fn a_plan_is_held_to_the_token_s_scope() {
+    let world = World::manager();
+    let token = world.post("/tokens/create", json!({ "Name": "ci", "Stacks": ["shop"] })).await.json();
+    let plan = async |stack: &str, rest: &str| {
+        let body = json!({ "File": format!("services: {{web: {{image: 'web:1', {rest}}}}}") }).to_string();
+        let path = format!("/stacks/{stack}/plan");
+        let (head, body) = world.open_as(token["Token"].as_str(), Method::POST, &path, body.into()).await.into_parts();
+        (head.status, serde_json::from_slice::<Value>(&body.collect().await.unwrap().to_bytes()).unwrap())
+    };
+    assert!(plan("shop", "user: app").await.1["Ticket"].is_object());
+    assert_eq!(plan("blog", "user: app").await.0, StatusCode::FORBIDDEN);
+    let planned = plan("shop", "privileged: true").await.1;
+    assert!(planned["Errors"][0]["Message"].as_str().unwrap().contains("token") && planned["Ticket"].is_null());
+}
