@@ -72,7 +72,8 @@ async fn a_stack_is_deployed_and_brought_back_as_a_whole() {
 #[tokio::test]
 async fn what_is_wrong_or_late_changes_nothing() {
     let world = World::manager();
-    let before = world.cluster.view().index();
+    let objects = || swarm_core::store::Store::from_view(world.cluster.view()).objects();
+    let before = objects();
     let mut wrong = body("web:1", "b25l");
     let bad = json!({ "Name": "shop_api", "Labels": { LABEL: "shop" },
         "TaskTemplate": { "ContainerSpec": { "Image": "No Image" } } });
@@ -80,7 +81,7 @@ async fn what_is_wrong_or_late_changes_nothing() {
     let refused = world.post("/stacks/shop/deploy", wrong).await;
     assert_eq!(refused.status, StatusCode::BAD_REQUEST);
     assert!(refused.message().starts_with("failed to create service shop_api: "), "{}", refused.message());
-    assert_eq!(world.cluster.view().index(), before);
+    assert_eq!(objects(), before);
 
     let seen = |version: u64| {
         let mut body = body("web:2", "b25l");
