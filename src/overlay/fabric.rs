@@ -181,6 +181,11 @@ impl Fabric {
         self.look(move |manager| manager.denials(network)).await?
     }
 
+    /// Packets that policies have dropped here, by the name of each network that has policies.
+    pub async fn denied_packets(&self) -> Result<BTreeMap<String, u64>> {
+        self.look(Manager::denied_packets).await?
+    }
+
     /// The addresses that `id` finds for `name` on its networks.
     ///
     /// # Errors

@@ -86,6 +86,8 @@ impl fmt::Debug for Certificate {
 pub struct Counters {
     /// Requests received since the proxy started, by service ID.
     pub requests: BTreeMap<String, u64>,
+    /// Finished requests by service ID and status class, 1xx to 5xx.
+    pub responses: BTreeMap<String, [u64; 5]>,
     /// Requests that are held or in progress, WebSockets included, by service ID.
     pub active: BTreeMap<String, u64>,
     /// Requests in progress by task ID, including tasks that are no longer backends.

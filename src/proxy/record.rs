@@ -79,7 +79,10 @@ impl Drop for Record {
         if self.status.is_none() {
             client.cancelled.update(|count| count.saturating_add(1));
         }
+        let status = self.status.map_or(CLIENT_CLOSED, |status| status.as_u16());
         if let Some(route) = &self.route {
+            // A backend may send any status up to 999.
+            route.service.responses[usize::from(status / 100).clamp(1, 5) - 1].fetch_add(1, Relaxed);
             route.service.active.fetch_sub(1, Relaxed);
         }
         let Some(log) = &client.worker.log else { return };
@@ -99,7 +102,7 @@ impl Drop for Record {
             task: self.lease.as_ref().map(|lease| lease.task().id.as_str()),
             user_agent: user_agent.as_deref().map(cut),
             error: self.error.as_ref().map(|error| error.to_string().into()),
-            ..entry(client, self.status.map_or(CLIENT_CLOSED, |status| status.as_u16()))
+            ..entry(client, status)
         });
     }
 }

@@ -67,6 +67,7 @@ impl State {
         let mut counters = Counters::default();
         for (id, service) in &registry.services {
             counters.requests.insert(id.clone(), service.requests.load(Relaxed));
+            counters.responses.insert(id.clone(), service.responses.each_ref().map(|count| count.load(Relaxed)));
             counters.active.insert(id.clone(), service.active.load(Relaxed));
         }
         for (task, _) in registry.tasks.values() {
@@ -113,6 +114,7 @@ impl Registry {
 #[derive(Default)]
 pub(crate) struct Service {
     pub requests: AtomicU64,
+    pub responses: [AtomicU64; 5],
     pub active: AtomicU64,
     pub held: AtomicU64,
 }

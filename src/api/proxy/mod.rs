@@ -20,7 +20,9 @@ use crate::server::request::{Call, Outcome};
 use crate::server::stream::{GONE_LOOK, still_there};
 use crate::server::version::{self, ApiVersion};
 use axum::body::Body;
-use axum::http::header::{ACCEPT, CONNECTION, CONTENT_TYPE, HOST, TRANSFER_ENCODING, UPGRADE};
+use axum::http::header::{
+    ACCEPT, CONNECTION, CONTENT_TYPE, HOST, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, TRANSFER_ENCODING, UPGRADE,
+};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
@@ -44,7 +46,7 @@ const DIAL: Duration = Duration::from_secs(3);
 /// Of a stream that was taken over, passed on at once.
 const PIECE_BYTES: usize = 16 * 1024;
 /// What of a client's headers is passed on.
-const PASSED: [HeaderName; 2] = [ACCEPT, CONTENT_TYPE];
+const PASSED: [HeaderName; 4] = [ACCEPT, CONTENT_TYPE, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION];
 /// Headers that speak of one connection (RFC 9110 section 7.6.1), which the next one has its own of.
 const OF_A_CONNECTION: [HeaderName; 4] =
     [CONNECTION, TRANSFER_ENCODING, UPGRADE, HeaderName::from_static("keep-alive")];
@@ -84,6 +86,16 @@ impl Elsewhere {
     /// The network of a node.
     pub fn overlay(node: NodeId, name: String) -> Self {
         Self { node, name, path: "/overlay".to_owned() }
+    }
+
+    /// The metrics of a node.
+    pub fn metrics(node: NodeId, name: String) -> Self {
+        Self { node, name, path: "/metrics/node".to_owned() }
+    }
+
+    /// The resource usage of a node.
+    pub fn usage(node: NodeId, name: String) -> Self {
+        Self { node, name, path: "/node-usage".to_owned() }
     }
 
     /// The cluster images on a node.

@@ -1,7 +1,12 @@
 //! Rejects cluster requests on a node that is not an active manager.
 
 use super::error::ApiError;
-use crate::backend::{SwarmState, SwarmStatus};
+use crate::backend::{Cluster, SwarmState, SwarmStatus};
+use std::time::Duration;
+use swarm_core::store::View;
+
+/// How long [`recent_view`] waits for a quorum. Prometheus gives a scrape 10 s.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub const NOT_IN_SWARM: &str = "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try again.";
 const WORKER: &str = "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.";
@@ -20,4 +25,16 @@ pub fn require_manager(status: &SwarmStatus) -> Result<(), ApiError> {
         }
         SwarmState::Inactive | SwarmState::Pending | SwarmState::Error => Err(ApiError::unavailable(NOT_IN_SWARM)),
     }
+}
+
+/// A linearizable view and `true` if a quorum responds soon, or else this manager's own replica and `false`.
+pub async fn recent_view(cluster: &dyn Cluster) -> Result<(View, bool), ApiError> {
+    let status = cluster.status();
+    require_manager(&status)?;
+    if status.leader.is_some()
+        && let Ok(Ok(view)) = tokio::time::timeout(QUORUM_TIMEOUT, cluster.read()).await
+    {
+        return Ok((view, true));
+    }
+    Ok((cluster.known().ok_or_else(|| ApiError::unavailable(WORKER))?, false))
 }

@@ -1,5 +1,9 @@
 //! Assesses a cluster for `swarm status`: quorum, and everything that needs an operator's attention.
 
+mod waiting;
+
+pub use waiting::{WAITING_REASONS, waiting_tasks};
+
 use crate::certificate::{self, expires_in};
 use crate::dispatch::conditions::has_dead_ports;
 use crate::model::*;
@@ -171,7 +175,7 @@ fn node_problems(node: &Node) -> Vec<String> {
 }
 
 /// Tasks that are up, and how many should be. The last status of a task whose node is down does not count.
-fn replicas(view: &View, service: &Service) -> (u64, u64) {
+pub fn replicas(view: &View, service: &Service) -> (u64, u64) {
     let wanted = || view.tasks_of_service(service.id).filter(|task| task.is_wanted());
     let slot = |task: &Arc<Task>| (task.slot, task.node.filter(|_| task.slot == 0));
     let serves = |task: &Task| task.is_up() && down_node(view, task).is_none() && !has_dead_ports(view, task);

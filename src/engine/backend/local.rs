@@ -1,12 +1,14 @@
 //! This host, bound to the API's ports: what there is of it as a whole.
 
 use super::images::failure;
+use super::metrics::Sampler;
 use super::volume_data::BoundVolumeData;
 use super::{blocking, internal, usage};
 use crate::standalone::Standalone;
 use crate::tasks::LocalEngine;
-use api::backend::{Answer, DiskUsage, Host, HostInfo, LocalEvent};
+use api::backend::{Answer, DiskUsage, Host, HostInfo, LocalEvent, NodeCounters, NodeSample};
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use std::sync::Arc;
 use tokio::sync::broadcast::error::RecvError;
@@ -18,13 +20,14 @@ pub struct BoundLocal {
     pub(super) standalone: Standalone,
     pub(super) volume_data: Arc<BoundVolumeData>,
     info: Arc<HostInfo>,
+    sampler: Arc<Sampler>,
 }
 
 impl BoundLocal {
     /// Binds the engine of this host.
     pub fn new(engine: LocalEngine, standalone: Standalone, info: HostInfo) -> Self {
         let volume_data = Arc::new(BoundVolumeData::new(engine.clone()));
-        Self { engine, standalone, volume_data, info: Arc::new(info) }
+        Self { engine, standalone, volume_data, info: Arc::new(info), sampler: Arc::default() }
     }
 }
 
@@ -58,6 +61,14 @@ impl Host for BoundLocal {
             })
             .await
         })
+    }
+
+    fn sample(&self) -> Answer<'_, NodeSample> {
+        Box::pin(self.sampler.sample(self, self.info.data_dir.clone().into()))
+    }
+
+    fn node_counters(&self) -> BoxFuture<'_, NodeCounters> {
+        Box::pin(self.sampler.counters(self))
     }
 
     fn events(&self) -> BoxStream<'static, LocalEvent> {

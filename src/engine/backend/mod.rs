@@ -4,6 +4,7 @@ pub(crate) mod containers;
 mod image_data;
 mod images;
 mod local;
+mod metrics;
 mod networks;
 mod usage;
 mod volume_data;

@@ -1,8 +1,9 @@
 //! The route table and the certificates in the proxy's terms.
 
 use super::Network;
+use api::backend::RouteCounters;
 use node::certificates::Served;
-use proxy::protocol::{Backend, Certificate, Command, Route};
+use proxy::protocol::{Backend, Certificate, Command, Counters, Route};
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::fabric::Catalog;
 use swarm_core::model::{RouteProtocol, RouteTls};
@@ -48,6 +49,18 @@ impl Table {
 
     pub fn services(&self) -> impl Iterator<Item = ServiceId> {
         self.routes.keys().copied()
+    }
+
+    /// The proxy's counters for each service that has routes.
+    pub fn traffic(&self, counters: &Counters) -> Vec<RouteCounters> {
+        let firsts = self.routes.iter().filter_map(|(service, routes)| Some((*service, routes.first()?)));
+        let traffic = firsts.map(|(service, route)| RouteCounters {
+            service,
+            service_name: route.service_name.clone(),
+            responses: counters.responses.get(&route.service).copied().unwrap_or_default(),
+            in_flight: counters.active.get(&route.service).copied().unwrap_or(0),
+        });
+        traffic.collect()
     }
 
     pub fn command(&self, sequence: u64) -> Command {

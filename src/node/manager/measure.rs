@@ -42,7 +42,8 @@ impl Writer {
     }
 }
 
-fn ca_certificate(view: &View) -> Option<Certificate> {
+/// The certificate of the cluster's CA.
+pub fn ca_certificate(view: &View) -> Option<Certificate> {
     let (_, certificate) = X509Certificate::from_der(&view.cluster()?.ca.certificate_der).ok()?;
     let [not_before, not_after] = [certificate.validity().not_before, certificate.validity().not_after]
         .map(|time| WallTime(time.timestamp().saturating_mul(1000)));

@@ -1,19 +1,30 @@
 //! What the data path and the rules have counted.
 
 use super::Manager;
-use crate::error::Result;
+use crate::error::{FabricError, Result};
 use crate::names::NETWORK_TABLE;
 use crate::network::Network;
+use crate::nfnetlink::{self, attribute};
 use crate::nft;
 use crate::rules::network::COUNTED;
 use crate::rules::policy::{DENIED, DENIED_FLOWS, REMEMBERED};
 use crate::rules::{numbered, words};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::io;
 use std::time::Duration;
 use swarm_core::fabric::{Denial, Denials, FabricStatus, NetworkStatus, Offloads};
 use swarm_core::model::{Family, Protocol};
 use swarm_core::{NetworkId, ServiceId};
+
+/// From include/uapi/linux/netfilter/nf_tables.h.
+const GET_OBJECT: u16 = (libc::NFNL_SUBSYS_NFTABLES as u16) << 8 | 19;
+const NFTA_OBJ_TABLE: u16 = 1;
+const NFTA_OBJ_NAME: u16 = 2;
+const NFTA_OBJ_TYPE: u16 = 3;
+const NFTA_OBJ_DATA: u16 = 4;
+const NFT_OBJECT_COUNTER: u32 = 1;
+const NFTA_COUNTER_PACKETS: u16 = 2;
 
 impl Manager {
     /// Counters, with the names people know.
@@ -67,6 +78,32 @@ impl Manager {
         }
         Ok(denials)
     }
+
+    /// Packets that policies have dropped, by the name of each network that has policies.
+    pub fn denied_packets(&self) -> Result<BTreeMap<String, u64>> {
+        let mut packets = BTreeMap::new();
+        let guarded = self.plan.networks.values().filter(|plan| plan.guarded);
+        for network in guarded.filter_map(|plan| self.networks.get(&plan.net.overlay_id)) {
+            let read = || network.net.families().map(denied_counter).sum::<io::Result<u64>>();
+            let failed = |source| FabricError::Socket { what: "read the counter of denied packets".into(), source };
+            packets.insert(network.net.name.clone(), network.place.enter(read)?.map_err(failed)?);
+        }
+        Ok(packets)
+    }
+}
+
+/// Reads the counter over netlink, because starting `nft` for each network would dominate the time of a scrape.
+fn denied_counter(family: Family) -> io::Result<u64> {
+    let text = |kind, text: &str| attribute(kind, &[text.as_bytes(), &[0]].concat());
+    let kind = attribute(NFTA_OBJ_TYPE, &NFT_OBJECT_COUNTER.to_be_bytes());
+    let body = [text(NFTA_OBJ_TABLE, NETWORK_TABLE), text(NFTA_OBJ_NAME, DENIED), kind].concat();
+    let family = if family == Family::V4 { libc::NFPROTO_IPV4 } else { libc::NFPROTO_IPV6 };
+    let request = nfnetlink::message(GET_OBJECT, libc::NLM_F_ACK, family, &body);
+    let mut packets = None;
+    nfnetlink::exchange(&nfnetlink::open()?, &request, |_, object| {
+        packets = nfnetlink::nested(object, &[NFTA_OBJ_DATA, NFTA_COUNTER_PACKETS]).map(u64::from_be_bytes);
+    })?;
+    packets.ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
 
 /// One object of a network's table as libnftables-json(5) has it, with protocols by their numbers.

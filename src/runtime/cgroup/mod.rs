@@ -8,9 +8,11 @@
 mod bpf;
 mod devices;
 mod limits;
+mod pressure;
 mod stats;
 
 pub use devices::{DeviceKind, DeviceRule, default_rules, everything};
+pub use pressure::Pressure;
 pub use stats::{BlockFigures, Stats, Usage};
 
 use std::io;
@@ -160,6 +162,11 @@ impl Cgroup {
             return Err(CgroupError::Path(path.to_owned()));
         }
         Ok(Self { hierarchy, path: PathBuf::from(relative) })
+    }
+
+    /// The path that it was named with.
+    pub fn path(&self) -> String {
+        format!("/{}", self.path.display())
     }
 
     pub fn hierarchy(&self) -> &Hierarchy {

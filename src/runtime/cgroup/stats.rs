@@ -81,6 +81,22 @@ impl Cgroup {
         Some(Usage { cpu_total_ns, memory_bytes: number(&memory, usage)?.saturating_sub(cache) })
     }
 
+    /// The CFS quota and period in microseconds, if there is a quota.
+    pub fn cpu_limit(&self) -> Option<(u64, u64)> {
+        let number = |text: &str| text.trim().parse().ok();
+        match &self.hierarchy {
+            Hierarchy::V1 { .. } => {
+                let dir = self.v1("cpu")?;
+                Some((number(&text(&dir, "cpu.cfs_quota_us"))?, number(&text(&dir, "cpu.cfs_period_us"))?))
+            }
+            Hierarchy::V2 { root } => {
+                let both = text(&root.join(&self.path), "cpu.max");
+                let (quota, period) = both.split_once(' ')?;
+                Some((number(quota)?, number(period)?))
+            }
+        }
+    }
+
     fn stats_v1(&self) -> Stats {
         let text = |controller: &str, file: &str| self.v1(controller).map(|dir| text(&dir, file)).unwrap_or_default();
         let number = |controller: &str, file: &str| text(controller, file).trim().parse::<u64>().unwrap_or(0);

@@ -44,7 +44,7 @@ impl Containers {
         let cgroup = self.cgroup(id)?;
         blocking(move || {
             let text = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
-            let networks = own_network.then(|| networks(&text(&format!("/proc/{pid}/net/dev"))));
+            let networks = own_network.then(|| network_devices(&text(&format!("/proc/{pid}/net/dev"))));
             let (host_cpu_ns, host_cpus) = host_cpu(&text("/proc/stat"));
             Figures {
                 container: cgroup.stats(),
@@ -59,7 +59,7 @@ impl Containers {
 }
 
 /// proc_pid_net(5), dev: eight figures received, eight sent.
-fn networks(text: &str) -> BTreeMap<String, NetworkFigures> {
+pub fn network_devices(text: &str) -> BTreeMap<String, NetworkFigures> {
     let line = |line: &str| {
         let (name, figures) = line.split_once(':')?;
         let figures: Vec<u64> = figures.split_whitespace().map_while(|word| word.parse().ok()).collect();
@@ -109,7 +109,7 @@ mod tests {
     fn the_loopback_is_left_out_of_the_networks() {
         let text = "Inter-|   Receive  |  Transmit\n face |bytes packets errs |bytes\n\
                     lo: 9 9 0 0 0 0 0 0 9 9 0 0 0 0 0 0\n  eth0: 10 2 3 4 0 0 0 0 50 6 7 8 0 0 0 0\n";
-        let found = networks(text);
+        let found = network_devices(text);
         let eth0 = NetworkFigures {
             rx_bytes: 10,
             rx_packets: 2,

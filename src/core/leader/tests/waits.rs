@@ -404,3 +404,41 @@ fn a_task_is_not_given_to_a_node_that_was_drained_meanwhile() {
     world.settle();
     assert_eq!((world.spread(web), world.tasks(web).len()), ([(2, 1)].into(), 1));
 }
+
+#[test]
+fn waiting_tasks_are_counted_by_a_fixed_set_of_reasons() {
+    type Case = (fn(&mut ServiceSpec), &'static str, u64);
+    let cases: [Case; 6] = [
+        (|spec| spec.task.placement.constraints = vec!["node.labels.a==b".into()], "constraints", 2),
+        (|spec| spec.task.placement.max_replicas_per_node = 1, "constraints", 1),
+        (|spec| spec.task.resources.reservations.memory_bytes = 1 << 50, "resources", 2),
+        (|spec| spec.task.network_of = "absent".into(), "dependency", 2),
+        (
+            |spec| {
+                let condition = DependencyCondition::Started;
+                spec.depends_on = vec![Dependency { service: "absent".into(), condition, optional: false }];
+            },
+            "dependency",
+            2,
+        ),
+        (
+            |spec| {
+                let port = PortConfig { target_port: 80, published_port: 80, ..PortConfig::default() };
+                spec.endpoint.ports = vec![PortConfig { mode: PublishMode::Host, ..port }];
+            },
+            "ports",
+            1,
+        ),
+    ];
+    for (change, reason, count) in cases {
+        let mut world = World::new(1);
+        let mut spec = replicated("web", "web:1", 2);
+        change(&mut spec);
+        let web = world.create(spec);
+        world.settle();
+        let view = world.view();
+        let counts = crate::health::waiting_tasks(&view, view.service(web).expect("the service"), world.now);
+        assert_eq!(counts, [(reason, count)].into(), "{:?}", reasons(&world, web));
+        assert!(crate::health::WAITING_REASONS.contains(&reason));
+    }
+}

@@ -5,7 +5,7 @@ mod exec;
 mod files;
 mod record;
 mod standalone;
-mod stats;
+pub(super) mod stats;
 mod wait;
 
 pub(super) use standalone::failure as refused;

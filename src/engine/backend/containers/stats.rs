@@ -63,7 +63,7 @@ pub fn stats(read: Figures, read_ns: i64) -> ContainerStats {
     }
 }
 
-fn network(figures: NetworkFigures) -> NetworkStats {
+pub fn network(figures: NetworkFigures) -> NetworkStats {
     let NetworkFigures { rx_bytes, rx_packets, rx_errors, rx_dropped, tx_bytes, tx_packets, tx_errors, tx_dropped } =
         figures;
     NetworkStats { rx_bytes, rx_packets, rx_errors, rx_dropped, tx_bytes, tx_packets, tx_errors, tx_dropped }

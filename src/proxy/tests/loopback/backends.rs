@@ -16,6 +16,7 @@ async fn a_canary_gets_exactly_its_share_over_all_connections() {
         canary += u32::from(proxy.connect().await.request(GET).await.body == "canary /");
     }
     assert_eq!((canary, proxy.counters().await.requests["id"]), (5, 50));
+    until(async || proxy.counters().await.responses["id"] == [0, 50, 0, 0, 0]).await;
 
     // Without the daemon, only the local backend is used.
     proxy.control.0.shutdown().await.unwrap();

@@ -4,6 +4,7 @@ mod addresses;
 mod backup;
 mod cluster;
 mod logs;
+mod metrics;
 mod proxy;
 
 pub(crate) use addresses::remote;

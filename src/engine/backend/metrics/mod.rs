@@ -1,0 +1,55 @@
+//! Reads this host for `/metrics` and the usage history. Files are read on the blocking pool.
+
+mod containers;
+mod host;
+mod overlay;
+
+use super::{BoundLocal, blocking};
+use api::backend::{Failure, LogCounters, NodeCounters, NodeSample, Pressure};
+use std::path::PathBuf;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// What is kept from one reading to the next.
+#[derive(Default)]
+pub(super) struct Sampler {
+    runs: containers::Runs,
+    overlay: overlay::Totals,
+}
+
+impl Sampler {
+    pub async fn sample(&self, local: &BoundLocal, data_dir: PathBuf) -> Result<NodeSample, Failure> {
+        let (runs, is_complete) = self.runs.refresh(&local.engine.containers).await?;
+        let (runtime, standalone) = (local.engine.containers.clone(), local.standalone.all());
+        blocking(move || {
+            let time_ns = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as i64;
+            let mut containers = containers::read(&runtime, runs, time_ns);
+            for container in &mut containers {
+                // It may have been renamed.
+                standalone.get(&container.id).into_iter().for_each(|own| container.name.clone_from(&own.record.name));
+            }
+            Ok(NodeSample { time_ns, host: host::read(&data_dir), containers, is_complete })
+        })
+        .await
+    }
+
+    pub async fn counters(&self, local: &BoundLocal) -> NodeCounters {
+        let net = &local.engine.net;
+        let (overlay, routes) = tokio::join!(self.overlay.read(net), net.proxy().traffic());
+        let logs = local.engine.shipping.counts().into_iter().map(|counts| LogCounters {
+            driver: counts.driver,
+            shipped: counts.shipped,
+            lost: vec![
+                ("rotated", counts.lost_rotated),
+                ("rejected", counts.lost_rejected),
+                ("expired", counts.lost_expired),
+            ],
+            errors: counts.errors,
+            failing: counts.failing,
+        });
+        NodeCounters { overlay, routes, logs: logs.collect() }
+    }
+}
+
+fn pressure(read: Vec<runtime::cgroup::Pressure>) -> Vec<Pressure> {
+    read.into_iter().map(|it| Pressure { resource: it.resource, some_us: it.some_us, full_us: it.full_us }).collect()
+}
