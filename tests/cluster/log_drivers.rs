@@ -13,12 +13,9 @@ use nix::unistd::Pid;
 use crate::harness::{Cluster, Probe as _, SOON, tool, wait_until};
 
 const STACK: &str = "services:
-  syslog:
-    image: app:1
-    init: true
+  syslog: &app {image: app:1, pull_policy: never, stop_signal: KILL}
   journald:
-    image: app:1
-    init: true
+    <<: *app
     logging: {driver: journald, options: {tag: numbers, max-size: 64k, max-file: 1000}}
 ";
 const DAEMON: &str =

@@ -70,11 +70,22 @@ pub(super) struct Shipper {
     window: Window,
     /// The last delay, while attempts fail.
     backoff: Option<Duration>,
+    /// The failure that was last logged.
+    cause: String,
 }
 
 impl Shipper {
     pub fn new(log: Arc<Log>, counters: Arc<Counters>, watch: Option<Watch>, closing: CancellationToken) -> Self {
-        Self { log, counters, watch, closing, sink: Sink::default(), window: Window::default(), backoff: None }
+        Self {
+            log,
+            counters,
+            watch,
+            closing,
+            sink: Sink::default(),
+            window: Window::default(),
+            backoff: None,
+            cause: String::new(),
+        }
     }
 
     pub async fn run(mut self) {
@@ -174,13 +185,14 @@ impl Shipper {
         let format = self.log.format();
         let collector = &format.collector;
         self.counters.errors.fetch_add(1, Relaxed);
-        if self.backoff.is_none() {
-            self.counters.failing.fetch_add(1, Relaxed);
+        self.counters.failing.fetch_add(u64::from(self.backoff.is_none()), Relaxed);
+        let earlier = std::mem::replace(&mut self.cause, node::error::chain(error));
+        if self.backoff.is_none() || earlier != self.cause {
             tracing::warn!(
                 container = format.name,
                 driver = collector.kind.name(),
                 collector = %collector.address,
-                error = node::error::chain(error),
+                error = self.cause,
                 "cannot ship logs; they stay in the local file until the collector is reachable"
             );
         }
