@@ -41,6 +41,7 @@ fi
 /usr/lib/sysusers.d/swarm.conf
 /usr/share/bash-completion/completions/swarm
 /usr/share/fish/vendor_completions.d/swarm.fish
+/usr/share/swarm
 /usr/share/zsh/site-functions/_swarm
 %doc /usr/share/man/man1/*
 %license /usr/share/doc/swarm-engine

@@ -40,6 +40,8 @@ third_party_licenses() {
             [ ! -f "$file" ] || cat "$file"
         done
     done
+    # The dashboard's npm packages.
+    [ ! -f src/ui/dist/licenses.txt ] || { echo; cat src/ui/dist/licenses.txt; }
 }
 
 # Paths are relative to the installation prefix, except etc/.
@@ -58,6 +60,7 @@ stage() {
     install -Dm 644 src/swarm/completion/swarm.bash "$tree/share/bash-completion/completions/swarm"
     install -Dm 644 src/swarm/completion/swarm.zsh "$tree/share/zsh/site-functions/_swarm"
     install -Dm 644 src/swarm/completion/swarm.fish "$tree/share/fish/vendor_completions.d/swarm.fish"
+    install -Dm 644 -t "$tree/share/swarm/monitoring" packaging/monitoring/*
     install -Dm 644 LICENSE "$tree/share/doc/$package/LICENSE"
     third_party_licenses | gzip -9n > "$tree/share/doc/$package/third-party-licenses.gz"
     "$native" man --dir "$tree/share/man/man1"

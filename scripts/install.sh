@@ -95,7 +95,8 @@ if [ -n "$uninstall" ]; then
     [ -n "$destdir" ] || "$hook" removing || die "no file was removed; fix the error above and try again"
     remove_listed < "$manifest"
     rm "$manifest"
-    rmdir "${manifest%/*}" "$destdir$prefix/share/doc/swarm-engine" 2>/dev/null || true
+    rmdir "${manifest%/*}" "$destdir$prefix/share/doc/swarm-engine" "$destdir$prefix/share/swarm/monitoring" \
+        "$destdir$prefix/share/swarm" 2>/dev/null || true
     if [ -z "$destdir" ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
     say "removed swarm; kept /var/lib/swarm, which holds volumes and cluster state"
     exit

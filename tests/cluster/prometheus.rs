@@ -12,13 +12,13 @@ use crate::harness::{Cluster, Probe as _, SOON, http, tool, wait_for, wait_until
 const LOCAL: Ipv4Addr = Ipv4Addr::LOCALHOST;
 
 /// Prometheus, for as long as this value lives.
-struct Prometheus {
+pub struct Prometheus {
     process: Child,
     port: u16,
 }
 
 impl Prometheus {
-    fn start(dir: &Path, config: &str) -> Self {
+    pub fn start(dir: &Path, config: &str) -> Self {
         let file = dir.join("prometheus.yml");
         std::fs::write(&file, config).expect("the folder is writable");
         let log = File::create(dir.join("prometheus.log")).expect("the folder is writable");
@@ -32,7 +32,7 @@ impl Prometheus {
         Self { process: process.expect("prometheus runs; `scripts/setup.sh test` gets it"), port }
     }
 
-    fn ask(&self, path: &str) -> Option<Value> {
+    pub fn ask(&self, path: &str) -> Option<Value> {
         let answer = http::get(LOCAL, self.port, path).ok().filter(|answer| answer.status == 200)?;
         Some(answer.json()["data"].clone())
     }

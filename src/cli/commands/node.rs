@@ -7,6 +7,7 @@ use crate::commands::cluster::{Availability, Role};
 use crate::commands::common::{InspectArgs, ListArgs, capitalized, each, label_lines, natural, own_node, pairs, tell};
 use crate::commands::drain;
 use crate::commands::tasks::{self, TaskListArgs};
+use crate::commands::top;
 use crate::error::{CliError, Result};
 use crate::json::{self, flag, int, object, object_mut, set, text};
 use crate::output::go_names::Object;
@@ -47,6 +48,8 @@ pub enum NodeCommand {
     Inspect(NodeInspectArgs),
     /// List the tasks on nodes (this node by default)
     Ps(NodePsArgs),
+    /// Show the CPU, memory, network and disk usage of nodes
+    Top(top::NodeTopArgs),
     /// Change a node's availability, role or labels
     Update(UpdateArgs),
     /// Promote workers to managers
@@ -119,6 +122,7 @@ pub async fn run(context: &Context, command: NodeCommand) -> Result<()> {
         NodeCommand::Ls(args) => list(&client, args).await,
         NodeCommand::Inspect(args) => inspect(&client, args).await,
         NodeCommand::Ps(args) => ps(&client, args).await,
+        NodeCommand::Top(args) => top::nodes(&client, args).await,
         NodeCommand::Update(args) => update(&client, args).await,
         NodeCommand::Promote(args) => change_role(&client, &args.nodes, Role::Manager).await,
         NodeCommand::Demote(args) => change_role(&client, &args.nodes, Role::Worker).await,

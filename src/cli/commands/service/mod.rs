@@ -28,6 +28,7 @@ use crate::client::{Client, segment};
 use crate::commands::common::{ListArgs, each, tell};
 use crate::commands::containers::exec;
 use crate::commands::tasks::{self, TaskListArgs};
+use crate::commands::top;
 use crate::error::{CliError, Result};
 use crate::json::text;
 use clap::{Args, Subcommand};
@@ -42,6 +43,8 @@ pub enum ServiceCommand {
     Ls(ListArgs),
     /// List the tasks of services
     Ps(PsArgs),
+    /// Show the CPU, memory, network and disk usage of services
+    Top(top::ServiceTopArgs),
     /// Show details of services
     Inspect(inspect::ServiceInspectArgs),
     /// Change a service with a rolling update
@@ -86,6 +89,7 @@ pub async fn run(context: &Context, command: ServiceCommand) -> Result<()> {
         ServiceCommand::Create(args) => create::run(&client().await?, *args).await,
         ServiceCommand::Ls(args) => list::run(&client().await?, args).await,
         ServiceCommand::Ps(args) => ps(&client().await?, args).await,
+        ServiceCommand::Top(args) => top::services(&client().await?, args).await,
         ServiceCommand::Inspect(args) => inspect::run(&client().await?, args).await,
         ServiceCommand::Update(args) => update::run(&client().await?, *args).await,
         ServiceCommand::Scale(args) => update::scale(&client().await?, args).await,

@@ -1,0 +1,183 @@
+//! Resource usage of nodes, services and containers: `GET /usage` for now, and `GET /KIND/{id}/usage` for the last hour.
+//!
+//! Each node samples itself. A manager asks all the nodes concerned at once, so that a silent one delays no other, and
+//! lists those without a response as `Missing`.
+
+mod history;
+mod monitor;
+mod peer;
+mod rates;
+
+pub use monitor::Monitor;
+pub use peer::serve;
+
+use super::containers;
+use crate::proxy::container_id;
+use crate::server::error::ApiError;
+use crate::server::lookup;
+use crate::server::request::{Call, Outcome, ok};
+use futures_util::StreamExt as _;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use history::{FRAMES, STEP, Series, Subject};
+use rates::{FIELDS, Usage};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::store::View;
+use swarm_core::{NodeId, ServiceId};
+
+/// Up to this cluster size, every node is asked for a service's history, since one may have run tasks that the store
+/// has forgotten. In a larger cluster only the nodes of stored tasks are.
+const ASK_ALL_MAX: usize = 64;
+
+/// The sum over a service's running containers.
+#[derive(Default)]
+struct Total {
+    name: String,
+    tasks: usize,
+    memory_limit: u64,
+    is_unlimited: bool,
+    usage: Usage,
+}
+
+fn missing(view: &View, node: NodeId, reason: &str) -> Value {
+    json!({ "ID": node, "Name": view.node_name(node), "Reason": reason })
+}
+
+fn nodes_of(view: &View, service: ServiceId) -> impl Iterator<Item = NodeId> {
+    view.tasks_of_service(service).filter_map(|task| task.node)
+}
+
+/// The nodes and services that the query selects. No service stands for all.
+fn select(call: &Call, view: &View) -> Result<(BTreeSet<NodeId>, BTreeSet<ServiceId>), ApiError> {
+    let (mut nodes, mut services) = (BTreeSet::new(), BTreeSet::new());
+    for name in call.query.all("node") {
+        nodes.insert(lookup::node(view, &name)?.id);
+    }
+    for name in call.query.all("service") {
+        services.insert(lookup::service(view, &name)?.id);
+    }
+    if nodes.is_empty() {
+        nodes.extend(view.nodes().map(|node| node.id));
+    }
+    if !services.is_empty() {
+        let used: BTreeSet<NodeId> = services.iter().flat_map(|service| nodes_of(view, *service)).collect();
+        nodes.retain(|node| used.contains(node));
+    } else if call.scope.stacks().is_some() {
+        nodes.retain(|node| view.tasks_of_node(*node).next().is_some());
+    }
+    Ok((nodes, services))
+}
+
+pub async fn current(call: Call, monitor: &Monitor) -> Outcome {
+    let view = call.view().await?;
+    let (asked, services) = select(&call, &view)?;
+    let (is_scoped, with_containers) = (call.scope.stacks().is_some(), call.query.strict_flag("containers")?);
+    let reports = join_all(asked.iter().map(|node| peer::report(&call, monitor, &view, *node, asked.len()))).await;
+    let (mut nodes, mut containers, mut absent) = (Vec::new(), Vec::new(), Vec::new());
+    let mut totals: BTreeMap<ServiceId, Total> = BTreeMap::new();
+    for (&node, report) in asked.iter().zip(reports) {
+        let Ok(report) = report.map_err(|reason| absent.push(missing(&view, node, &reason))) else { continue };
+        let name = view.node_name(node);
+        for container in &report.containers {
+            // A stack token's view has only its own tasks.
+            let task = container.task.and_then(|id| view.task(id)).filter(|task| task.node == Some(node));
+            let is_shown = match task {
+                Some(task) => services.is_empty() || services.contains(&task.service),
+                None => services.is_empty() && !is_scoped,
+            };
+            if let Some(task) = task.filter(|_| is_shown) {
+                let new = || Total { name: task.service_name.clone(), ..Total::default() };
+                let total = totals.entry(task.service).or_insert_with(new);
+                total.tasks += 1;
+                total.memory_limit = total.memory_limit.saturating_add(container.memory_limit);
+                total.is_unlimited |= container.memory_limit == 0;
+                total.usage += container.usage;
+            }
+            if is_shown && with_containers {
+                containers.push(json!({
+                    "ID": container.id, "Name": container.name, "NodeID": node, "NodeName": name,
+                    "TaskID": task.map(|task| task.id.to_string()).unwrap_or_default(),
+                    "ServiceID": task.map(|task| task.service.to_string()).unwrap_or_default(),
+                    "MemoryLimit": container.memory_limit, "Usage": container.usage.to_json(),
+                }));
+            }
+        }
+        if !is_scoped {
+            nodes.push(json!({
+                "ID": node, "Name": name, "CPUs": report.cpus, "MemoryTotal": report.memory_total,
+                "DiskUsed": report.disk_used, "DiskTotal": report.disk_total, "Containers": report.containers.len(),
+                "Usage": report.usage.to_json(),
+            }));
+        }
+    }
+    let services = totals.into_iter().map(|(id, total)| {
+        let limit = if total.is_unlimited { 0 } else { total.memory_limit };
+        json!({ "ID": id, "Name": total.name, "Tasks": total.tasks, "MemoryLimit": limit, "Usage": total.usage.to_json() })
+    });
+    let lists = [("Nodes", nodes), ("Services", services.collect()), ("Containers", containers), ("Missing", absent)];
+    ok(Value::from_iter(lists))
+}
+
+pub async fn of_node(call: Call, monitor: &Monitor, name: &str) -> Outcome {
+    let view = call.view().await?;
+    let node = lookup::node(&view, name)?.id;
+    merged(&call, monitor, &view, [node].into(), Subject::Node).await
+}
+
+pub async fn of_service(call: Call, monitor: &Monitor, name: &str) -> Outcome {
+    let view = call.view().await?;
+    let service = lookup::service(&view, name)?.id;
+    let mut nodes: BTreeSet<NodeId> = nodes_of(&view, service).collect();
+    if view.nodes().nth(ASK_ALL_MAX).is_none() {
+        nodes.extend(view.nodes().map(|node| node.id).filter(|node| !view.is_node_down(*node)));
+    }
+    merged(&call, monitor, &view, nodes, Subject::service(service)).await
+}
+
+pub async fn of_task(call: Call, monitor: &Monitor, name: &str) -> Outcome {
+    let view = call.view().await?;
+    let task = lookup::task(&view, name)?;
+    let node = task.node.filter(|_| !container_id(task).is_empty());
+    merged(&call, monitor, &view, node.into_iter().collect(), Subject::container(container_id(task))).await
+}
+
+/// Served by the container's own node.
+pub async fn of_container(call: Call, monitor: &Monitor, name: &str) -> Outcome {
+    let (series, _) = monitor.series(Subject::container(&containers::find(&call, name).await?.id)).await;
+    ok(columns(&call, &series, Vec::new()))
+}
+
+async fn merged(call: &Call, monitor: &Monitor, view: &View, nodes: BTreeSet<NodeId>, subject: Subject) -> Outcome {
+    let request = |node| async move { (node, peer::series(call, monitor, view, node, subject).await) };
+    let mut responses: FuturesUnordered<_> = nodes.into_iter().map(request).collect();
+    let (mut sum, mut absent, mut size): (Series, _, _) = (vec![None; FRAMES], Vec::new(), None);
+    while let Some((node, response)) = responses.next().await {
+        let Ok((series, bytes)) = response.map_err(|reason| absent.push(missing(view, node, &reason))) else {
+            continue;
+        };
+        size = Some(bytes);
+        for (sum, usage) in sum.iter_mut().rev().zip(series.into_iter().rev()) {
+            if let Some(usage) = usage {
+                *sum.get_or_insert_default() += usage;
+            }
+        }
+    }
+    let mut body = columns(call, &sum, absent);
+    if let Some(bytes) = size.filter(|_| subject == Subject::Node) {
+        body["HistoryBytes"] = bytes.into();
+    }
+    ok(body)
+}
+
+/// The newest entry gets the time of this node's last full step.
+fn columns(call: &Call, series: &Series, absent: Vec<Value>) -> Value {
+    let step = STEP.as_secs() as i64;
+    let newest = call.ports.cluster.now().0 / 1000 / step;
+    let times: Value = (0..FRAMES as i64).rev().map(|age| (newest - age) * step).collect();
+    let mut body = json!({ "Step": step, "Time": times, "Missing": absent });
+    for (index, name) in FIELDS.into_iter().enumerate() {
+        body[name] = series.iter().map(|usage| usage.map(|usage| usage.field(index))).collect();
+    }
+    body
+}
