@@ -50,9 +50,9 @@ async function fill(socket: string) {
   }
   const deadline = Date.now() + SETUP_LIMIT_MS;
   for (;;) {
-    const tasks = (await call(socket, "GET", "/tasks")) as { Status: { Err?: string } }[];
-    if (tasks.filter(({ Status }) => Status.Err?.includes("no node fits")).length === TASKS) return;
-    if (Date.now() > deadline) throw new Error(`the scheduler has not rejected all ${TASKS} tasks`);
+    const { Problems } = (await call(socket, "GET", "/swarm/status")) as { Problems: { Message: string }[] };
+    if (Problems.filter(({ Message }) => Message.includes("no node fits")).length === SERVICES) return;
+    if (Date.now() > deadline) throw new Error(`the scheduler has not rejected the tasks of all ${SERVICES} services`);
     await sleep(1000);
   }
 }

@@ -39,7 +39,9 @@ function indexPage({ outputs }: Metafile): string {
   if (!main?.[1].cssBundle) throw new Error("the bundle has no script or no style sheet for app/main.tsx");
   const url = (path: string) => (path.startsWith("/") ? path : `/ui/${relative("dist", path)}`);
   const chunks = main[1].imports.filter(({ kind }) => kind === "import-statement");
+  const fonts = Object.keys(outputs).filter((path) => path.endsWith(".woff2"));
   const tags = [
+    ...fonts.map((path) => `<link rel="preload" as="font" crossorigin href="${url(path)}" />`),
     `<link rel="stylesheet" href="${url(main[1].cssBundle)}" />`,
     ...chunks.map(({ path }) => `<link rel="modulepreload" href="${url(path)}" />`),
     `<script type="module" src="${url(main[0])}"></script>`,

@@ -212,7 +212,10 @@ export type StateLine = { Type: "snapshot" | "delta"; Now: number; Removed?: { [
 };
 
 export type WatchLine =
-  StateLine | { Type: "events"; Events: EngineEvent[] } | { Type: "audit" } | { Type: "ping"; Now: number };
+  | StateLine
+  | { Type: "events"; Events: EngineEvent[]; Missed?: true }
+  | { Type: "audit" }
+  | { Type: "ping"; Now: number };
 
 /** CPU in cores, memory in bytes, the rest in bytes per second. */
 export interface Usage {

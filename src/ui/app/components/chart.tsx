@@ -26,12 +26,23 @@ const UNITS = {
   rate: { format: rate, least: 2 ** 10, steps: BINARY_STEPS },
 };
 
+/** The samples without a neighbour, which a line would not show. */
+function isolated(plot: uPlot, line: number): number[] {
+  const has = (index: number) => typeof plot.data[line]?.[index] === "number";
+  return Array.from(plot.data[0].keys()).filter((index) => has(index) && !has(index - 1) && !has(index + 1));
+}
+
 function options(unit: ChartProps["unit"], lines: number, onCursor: (index?: number) => void) {
   const { format, least, steps } = UNITS[unit];
   const axis = { stroke: cssColor("--text-muted"), font: `11px ${cssColor("--font")}`, ticks: { show: false } };
   const line = (index: number): uPlot.Series => {
     const color = cssColor(`--series-${index + 1}`);
-    return { stroke: color, fill: `${color}22`, width: 1.5, points: { show: false } };
+    return {
+      stroke: color,
+      fill: `${color}22`,
+      width: 1.5,
+      points: { show: false, filter: isolated, size: 5, fill: color },
+    };
   };
   return {
     height: HEIGHT,
@@ -130,7 +141,7 @@ function UsageGrid({ history }: { history: UsageHistory }) {
         </Notice>
       )}
       <div class="grid">
-        <Chart title="CPU" unit="cores" time={time} series={[line("Of one core", history.CPU)]} />
+        <Chart title="CPU (100% is one core)" unit="cores" time={time} series={[line("Used", history.CPU)]} />
         <Chart title="Memory" unit="bytes" time={time} series={[line("Used", history.Memory)]} />
         <Chart title="Network" unit="rate" time={time} series={network} />
         <Chart title="Disk" unit="rate" time={time} series={disk} />

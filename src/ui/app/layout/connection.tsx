@@ -1,6 +1,7 @@
 // Says whether what the page shows is current.
 import { Button, Notice, StateBadge } from "../components";
 import { clockTime, plural } from "../lib/format";
+import { sortBy } from "../lib/list";
 import type { Status } from "../lib/status";
 import { session } from "../state/session";
 import { cluster, nodeName } from "../state/store";
@@ -64,11 +65,13 @@ function OtherManagers() {
   return (
     <span class="row">
       Open this page on another manager:
-      {others.slice(0, MAX_LINKS).map(({ Name, Address }) => (
-        <a key={Address} href={url(Address)}>
-          {Name}
-        </a>
-      ))}
+      {sortBy(others, ({ Name }) => Name)
+        .slice(0, MAX_LINKS)
+        .map(({ Name, Address }) => (
+          <a key={Address} href={url(Address)}>
+            {Name}
+          </a>
+        ))}
     </span>
   );
 }

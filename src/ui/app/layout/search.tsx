@@ -79,7 +79,7 @@ export function SearchDialog() {
           aria-expanded={hits.length > 0}
           aria-controls="hits"
           aria-activedescendant={hits.length > 0 ? `hit-${selected}` : undefined}
-          placeholder="Find a service, stack, node or page"
+          placeholder="Find anything by name"
           autofocus
           autocomplete="off"
           spellcheck={false}

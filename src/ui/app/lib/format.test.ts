@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { bytes, percent, relativeTime } from "./format";
+import { bytes, count, percent, relativeTime } from "./format";
 
 test("sizes have at most three digits", () => {
   assert.deepEqual([0, 0.4, 999, 1023, 1536, 2 ** 30].map(bytes), [
@@ -23,4 +23,8 @@ test("relative times go both ways", () => {
     times.map((time) => relativeTime(time, 0)),
     ["just now", "59s ago", "2h ago", "in 3d"],
   );
+});
+
+test("counts are grouped in thousands", () => {
+  assert.deepEqual([0, 999, 1000, 1234567, 0.12345].map(count), ["0", "999", "1,000", "1,234,567", "0.12345"]);
 });

@@ -1,7 +1,5 @@
-const integer = new Intl.NumberFormat("en");
-const significant = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
-
-export const count = (value: number) => integer.format(value);
+// Intl is not used here: loading its data delays the first paint.
+export const count = (value: number) => String(value).replace(/(?<!\.\d*)\B(?=(\d{3})+\b)/g, ",");
 
 /** "1 task", "1,200 tasks". */
 export const plural = (value: number, noun: string) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
@@ -10,7 +8,7 @@ export function bytes(value: number): string {
   const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
   let unit = 0;
   for (; value >= 999.5 && unit < units.length - 1; unit++) value /= 1024;
-  return `${significant.format(unit === 0 ? Math.round(value) : value)} ${units[unit] ?? ""}`;
+  return `${unit === 0 ? Math.round(value) : Number(value.toPrecision(3))} ${units[unit] ?? ""}`;
 }
 
 export const rate = (bytesPerSecond: number) => `${bytes(bytesPerSecond)}/s`;

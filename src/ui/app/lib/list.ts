@@ -35,12 +35,15 @@ export function groupBy<T, K>(items: Iterable<T>, key: (item: T) => K): Map<K, T
 }
 
 /** Rows beyond each edge of the viewport. They let the Tab key move on, and hide a late frame. */
-const OVERSCAN = 8;
+const OVERSCAN = 6;
+/** The range moves this many rows at a time, so that most frames need no layout or paint. */
+const STEP = 5;
 
 /** The rows `[start, end)` to render when the first row is `top` pixels below the top of the viewport. */
 export function visibleRange(top: number, viewport: number, rowHeight: number, rows: number): [number, number] {
   const clamp = (row: number) => Math.max(0, Math.min(rows, row));
-  return [clamp(Math.floor(-top / rowHeight) - OVERSCAN), clamp(Math.ceil((viewport - top) / rowHeight) + OVERSCAN)];
+  const first = Math.floor(-top / rowHeight / STEP) * STEP;
+  return [clamp(first - OVERSCAN), clamp(first + STEP + Math.ceil(viewport / rowHeight) + OVERSCAN)];
 }
 
 /** The items whose name matches `query`: exact names first, then prefixes, then the shortest. */

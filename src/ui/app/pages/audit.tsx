@@ -95,7 +95,7 @@ const columns = (narrow: boolean): Column<AuditRecord>[] => [
   { title: "Action", cell: ({ Action }) => <code>{Action}</code> },
   { title: "Object", hide: "phone", cell: ({ Object }) => Object || <None /> },
   { title: "Result", width: "106px", cell: ({ Result }) => <StateBadge state={Result} /> },
-  { title: "Details", width: "28%", hide: "narrow", cell: (record) => details(record) || <None /> },
+  { title: "Details", width: "28%", hide: "narrow", wrap: true, cell: (record) => details(record) || <None /> },
 ];
 
 export function AuditPage() {

@@ -1,14 +1,25 @@
 import { Activity, Pause, Play } from "lucide-preact";
 import { useState } from "preact/hooks";
 import type { EngineEvent } from "../api/types";
-import { Badge, Button, Card, Empty, Page, SearchFilter, SelectFilter, Table, type Column } from "../components";
+import {
+  Badge,
+  Button,
+  Card,
+  Empty,
+  Notice,
+  Page,
+  SearchFilter,
+  SelectFilter,
+  Table,
+  type Column,
+} from "../components";
 import { eventAction, eventDetail, eventObject, eventTone } from "../lib/events";
 import { clockTime, count, dateTime, plural } from "../lib/format";
 import { distinct, matches } from "../lib/list";
 import { eventKey, MAX_EVENTS } from "../lib/tables";
 import { href } from "../lib/url";
 import { param } from "../state/router";
-import { nodes, services, tasks } from "../state/store";
+import { eventsMissed, nodes, services, taskName, tasks } from "../state/store";
 import { useEvents } from "../state/stream";
 
 /** Links to the object if it still exists. */
@@ -17,7 +28,7 @@ function ObjectLink({ event }: { event: EngineEvent }) {
   const service = services.get(ID);
   const task = tasks.get(Attributes?.["com.docker.swarm.task.id"]);
   const target = service ? ["services", service.Name] : task ? ["tasks", task.ID] : nodes.get(ID) && ["nodes", ID];
-  return target ? <a href={href(target)}>{eventObject(event)}</a> : <>{eventObject(event)}</>;
+  return target ? <a href={href(target)}>{task ? taskName(task) : eventObject(event)}</a> : <>{eventObject(event)}</>;
 }
 
 const COLUMNS: Column<EngineEvent>[] = [
@@ -69,6 +80,9 @@ export function EventsPage() {
         <SelectFilter label="Action" name="action" all="All actions" options={distinct(events, eventAction)} />
         <span class="muted total">{plural(rows.length, "event")}</span>
       </div>
+      {eventsMissed.value && (
+        <Notice tone="warn">Some events are missing: they came faster than this page could read them.</Notice>
+      )}
       <Card flush>
         <Table
           label="Events"

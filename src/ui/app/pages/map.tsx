@@ -117,7 +117,7 @@ function NodeCard({ node, tasks, usage }: { node: Node; tasks: Task[]; usage: No
             <div key={name}>
               <dt>{name}</dt>
               <dd>
-                <Load of={name} usage={usage} />
+                <Load of={name} usage={lost ? undefined : usage} />
               </dd>
             </div>
           ))}

@@ -18,6 +18,7 @@ import { matches } from "../lib/list";
 import { nodeStatus, severity } from "../lib/status";
 import { useUsage } from "../state/resource";
 import { param } from "../state/router";
+import { session } from "../state/session";
 import { nodes, tasksOfNode } from "../state/store";
 
 /** The fraction of a node's capacity that is in use. */
@@ -33,7 +34,7 @@ export function useNodeUsage(): Map<string, NodeUsage> {
 
 export function Load({ of, usage }: { of: keyof typeof LOADS; usage: NodeUsage | undefined }) {
   if (!usage) return <None />;
-  const fraction = LOADS[of](usage);
+  const fraction = Math.min(1, LOADS[of](usage));
   return (
     <span class="gauge">
       <span>{percent(fraction)}</span>
@@ -92,9 +93,7 @@ export function NodesPage() {
       sort: ({ Role }) => Role,
     },
     { title: "Address", hide: "narrow", cell: ({ Addr }) => <code>{Addr}</code>, sort: ({ Addr }) => Addr ?? "" },
-    load("CPU", "phone"),
-    load("Memory", "phone"),
-    load("Disk", "narrow"),
+    ...(session.value?.Stacks ? [] : [load("CPU", "phone"), load("Memory", "phone"), load("Disk", "narrow")]),
     {
       title: "Tasks",
       width: "80px",

@@ -219,7 +219,7 @@ function Totals({ usage }: { usage: ClusterUsage | undefined }) {
   const load = (label: string, used: number, total: number, detail: string) => (
     <Stat
       label={label}
-      value={total > 0 ? percent(used / total) : "–"}
+      value={total > 0 ? percent(Math.min(1, used / total)) : "–"}
       note={total > 0 ? detail : "No data"}
       href={href(["map"])}
     >
@@ -255,7 +255,13 @@ function Totals({ usage }: { usage: ClusterUsage | undefined }) {
 }
 
 const PROBLEM_COLUMNS: Column<Problem>[] = [
-  { title: "Name", width: "28%", cell: (problem) => <ProblemLink problem={problem} />, sort: ({ Name }) => Name },
+  {
+    title: "Name",
+    width: "32%",
+    wrap: true,
+    cell: (problem) => <ProblemLink problem={problem} />,
+    sort: ({ Name }) => Name,
+  },
   {
     title: "Kind",
     width: "120px",

@@ -148,7 +148,7 @@ export function ServiceTable({ rows, usage, sort = "name", empty }: ServiceTable
   const shown = useMemo(() => columns(usage, phone), [usage, phone]);
   const none = services.all.length === 0 && (
     <Empty icon={Boxes} title="No services yet" command={["swarm", "stack", "deploy", "-c", "compose.yml", "app"]}>
-      Deploy a stack file here, or from your terminal.
+      Deploy a stack file to start some.
     </Empty>
   );
   return (

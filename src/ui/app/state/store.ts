@@ -51,6 +51,8 @@ export function taskName(task: Task): string {
 
 /** Newest first. Filled only while a view asks for events. */
 export const events = signal<readonly EngineEvent[]>([]);
+/** Set when the server has dropped events because the browser did not keep up. */
+export const eventsMissed = signal(false);
 /** Rises when there may be new audit records. */
 export const auditVersion = signal(0);
 /** Rises with each snapshot, after which anything that was fetched may be out of date. */

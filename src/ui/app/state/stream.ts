@@ -7,7 +7,7 @@ import { errorMessage } from "../lib/format";
 import { lines } from "../lib/lines";
 import { applyLine, mergeEvents, NO_TABLES } from "../lib/tables";
 import { checkSession, session, sessionError } from "./session";
-import { auditVersion, clockOffset, epoch, events, tables } from "./store";
+import { auditVersion, clockOffset, epoch, events, eventsMissed, tables } from "./store";
 
 /** The server sends a line at least every 5 s. */
 const SILENCE_MS = 15_000;
@@ -37,6 +37,7 @@ function receive(line: WatchLine) {
   if ("Now" in line) clockOffset.value = line.Now - lastLineAt;
   if (line.Type === "snapshot" || line.Type === "delta") tables.value = applyLine(tables.value, line);
   if (line.Type === "events") events.value = mergeEvents(events.value, line.Events);
+  if (line.Type === "events" && line.Missed) eventsMissed.value = true;
   if (line.Type === "audit") auditVersion.value++;
   if (line.Type === "snapshot") {
     // Another manager may be serving now.
@@ -113,6 +114,7 @@ export function startStream() {
     if (admitted.value) return;
     tables.value = NO_TABLES;
     events.value = [];
+    eventsMissed.value = false;
     outage.value = undefined;
   });
 }
