@@ -268,8 +268,9 @@ fn a_module_of_core_uses_only_what_the_import_table_allows() {
 #[test]
 fn the_store_and_the_model_do_not_know_the_decisions() {
     // Validation needs the grammars of constraints, templates, log options and profiles, the limits of leases and
-    // the feature levels.
-    let lower = ["spec", "store", "constraint", "template", "logging", "units", "seccomp", "lease", "feature"];
+    // the feature levels. The audit log is a table of the store.
+    let lower =
+        ["audit_log", "spec", "store", "constraint", "template", "logging", "units", "seccomp", "lease", "feature"];
     let rules = CORE_IMPORTS.iter().filter(|(module, _)| lower.contains(module));
     let edges = rules.flat_map(|(module, may)| may.iter().map(move |other| (*module, *other)));
     let upward = edges.filter(|edge| !lower.contains(&edge.1) || *edge == ("spec", "store"));
