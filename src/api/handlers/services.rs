@@ -2,6 +2,7 @@
 
 use crate::backend::{LogSelector, SubmitError};
 use crate::handlers::{dry_run, images, registry, service_history};
+use crate::json::row::mode_name;
 use crate::json::{Fields, Object, ServiceReading, keep_extension, read_service_spec, write_service};
 use crate::server::compat::{Answer, Request};
 use crate::server::error::ApiError;
@@ -45,15 +46,6 @@ pub async fn decide_and_submit(
         }
     }
     Err(last.map_or_else(|| ApiError::unavailable("no attempt was made"), ApiError::from))
-}
-
-pub fn mode_name(mode: &ServiceMode) -> &'static str {
-    match mode {
-        ServiceMode::Replicated { .. } => "replicated",
-        ServiceMode::Global => "global",
-        ServiceMode::ReplicatedJob { .. } => "replicated-job",
-        ServiceMode::GlobalJob => "global-job",
-    }
 }
 
 pub async fn list(call: Call) -> Outcome {

@@ -4,7 +4,6 @@ use super::node::availability_name;
 use super::service::{write_schedule, write_schedule_status, write_update_status};
 use super::{Fields, role_name, state_name, strings, write_policy, write_port};
 use crate::backend::SwarmStatus;
-use crate::handlers::services::mode_name;
 use std::collections::BTreeSet;
 use swarm_core::WallTime;
 use swarm_core::dispatch::conditions;
@@ -45,6 +44,15 @@ pub fn stack(name: &str, record: Option<&Stack>, fields: Fields) -> Fields {
         .opt("Revision", newest.map(|revision| revision.number))
         .opt("UpdatedAt", newest.map(|revision| revision.written.0))
         .filled("Author", newest.map(|revision| &revision.author))
+}
+
+pub fn mode_name(mode: &ServiceMode) -> &'static str {
+    match mode {
+        ServiceMode::Replicated { .. } => "replicated",
+        ServiceMode::Global => "global",
+        ServiceMode::ReplicatedJob { .. } => "replicated-job",
+        ServiceMode::GlobalJob => "global-job",
+    }
 }
 
 pub fn service(service: &Service, view: &View, now: WallTime, fields: Fields) -> Fields {
