@@ -20,3 +20,6 @@ pub use daemon::backend as bind;
 
 /// Version of this binary.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The dashboard's files, from `build.rs`.
+static DASHBOARD: api::browser::Page = api::browser::Page(include!(concat!(env!("OUT_DIR"), "/dashboard.rs")));

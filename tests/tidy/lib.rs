@@ -86,7 +86,9 @@ pub fn sources(root: &Path) -> io::Result<Vec<Source>> {
             let name = name.to_string_lossy();
             let kind = entry.file_type()?;
             if kind.is_dir() {
-                if !matches!(name.as_ref(), ".git" | "node_modules" | ".vagrant") && !name.starts_with("target") {
+                if !matches!(name.as_ref(), ".git" | "dist" | "node_modules" | ".vagrant")
+                    && !name.starts_with("target")
+                {
                     todo.push(path);
                 }
             } else if kind.is_file()

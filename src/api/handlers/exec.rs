@@ -4,7 +4,7 @@
 //! asked for afterwards. One task owns the records; requests hand it a closure to run on them.
 
 use crate::Server;
-use crate::backend::{ExecRequest, Failure};
+use crate::backend::{ExecRequest, ExecSession, Failure};
 use crate::detach::DetachKeys;
 use crate::handlers::containers;
 use crate::json::{Fields, Object};
@@ -12,6 +12,7 @@ use crate::proxy;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, created, empty, ok};
 use crate::server::stream::{self, Ended, Output, Pump};
+use crate::server::websocket::{self, Socket, Text};
 use axum::http::StatusCode;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
@@ -236,20 +237,7 @@ pub async fn start(mut call: Call, server: &Server, id: &str) -> Outcome {
         request.attach_stdin = false;
     }
     let tty = request.tty;
-    let action = format!("exec_start: {}", request.command.join(" "));
-    let session = match call.ports.local.exec(&container, request).await {
-        Ok(session) => session,
-        Err(failure) => {
-            server.execs.set(id, Progress::Ended { exit_code: None }).await;
-            return Err(failure.into());
-        }
-    };
-    note_running(server, id, session.pid, session.resize.clone()).await;
-    call.ports.local.tell(&container, &action, &[("execID", id.to_owned())]);
-    if let (Some(size), Some(resize)) = (console, session.resize) {
-        // It may have ended already; then its size is no matter.
-        let _ = resize.send(size).await;
-    }
+    let session = spawn(&call, server, id, &container, request, console).await?;
     let end = End { server: server.clone(), id: id.to_owned(), container, exit: session.exit };
     let output = stream::frames(session.output, raw);
     if detach {
@@ -269,6 +257,80 @@ pub async fn start(mut call: Call, server: &Server, id: &str) -> Outcome {
             Ok(stream::plain(output.chain(noted).boxed(), media_type))
         }
     }
+}
+
+/// `GET /exec/{id}/ws`: starts an exec with its streams over a WebSocket. Browsers hide the response to a failed
+/// handshake, so the reason why it cannot start is sent as a message.
+pub async fn websocket(mut call: Call, server: &Server, id: &str) -> Outcome {
+    let console = match (call.query.text("h"), call.query.text("w")) {
+        ("", "") => None,
+        (height, width) => Some(size(height, width)?),
+    };
+    let (response, upgrade) = websocket::accept(&mut call)?;
+    let (container, request, _) = begin(server, id).await?;
+    let started = spawn(&call, server, id, &container, request, console).await;
+    let (server, id) = (server.clone(), id.to_owned());
+    tokio::spawn(async move {
+        match (started, Socket::open(upgrade).await) {
+            (Ok(session), socket) => serve_websocket(socket, session, server, id, container).await,
+            (Err(error), Some(socket)) => socket.close(Some(json!({ "Error": error.message }))).await,
+            (Err(_), None) => {}
+        }
+    });
+    Ok(response)
+}
+
+async fn serve_websocket(socket: Option<Socket>, session: ExecSession, server: Server, id: String, container: String) {
+    let ExecSession { output, input, exit, resize, .. } = session;
+    let (has_terminal, shutdown) = (resize.is_some(), server.shutdown.clone());
+    let end = End { server, id, container, exit };
+    let pump = Pump { output: stream::frames(output, true), input, detach: None, shutdown };
+    let output = match socket {
+        Some(mut socket) => match socket.pump(pump, Text::Size(resize)).await {
+            (Ended::Output, _) => return socket.close(Some(json!({ "ExitCode": end.finish().await }))).await,
+            (_, output) => {
+                socket.close(None).await;
+                output
+            }
+        },
+        None => {
+            drop((pump.input, resize));
+            pump.output
+        }
+    };
+    if !has_terminal {
+        return drain(output, end).await;
+    }
+    // Closing the terminal sends SIGHUP, so that a closed browser tab leaves no shell behind.
+    drop(output);
+    note_running(&end.server, &end.id, session.pid, None).await;
+    end.note().await;
+}
+
+/// Starts the process of an exec that [`begin`] has taken.
+async fn spawn(
+    call: &Call,
+    server: &Server,
+    id: &str,
+    container: &str,
+    request: ExecRequest,
+    console: Option<(u16, u16)>,
+) -> Result<ExecSession, ApiError> {
+    let action = format!("exec_start: {}", request.command.join(" "));
+    let session = match call.ports.local.exec(container, request).await {
+        Ok(session) => session,
+        Err(failure) => {
+            server.execs.set(id, Progress::Ended { exit_code: None }).await;
+            return Err(failure.into());
+        }
+    };
+    note_running(server, id, session.pid, session.resize.clone()).await;
+    call.ports.local.tell(container, &action, &[("execID", id.to_owned())]);
+    if let (Some(size), Some(resize)) = (console, &session.resize) {
+        // It may have ended already; then its size is no matter.
+        let _ = resize.send(size).await;
+    }
+    Ok(session)
 }
 
 /// Rows and columns; API `ConsoleSize`.
@@ -323,6 +385,11 @@ struct End {
 
 impl End {
     async fn note(self) {
+        self.finish().await;
+    }
+
+    /// Returns the exit code.
+    async fn finish(self) -> Option<i64> {
         let exit_code = match self.exit.await {
             Ok(code) => Some(code),
             Err(failure) => {
@@ -331,8 +398,9 @@ impl End {
             }
         };
         self.server.execs.set(&self.id, Progress::Ended { exit_code }).await;
-        let exit_code = exit_code.map_or_else(String::new, |code| code.to_string());
-        self.server.ports.local.tell(&self.container, "exec_die", &[("execID", self.id), ("exitCode", exit_code)]);
+        let code = exit_code.map_or_else(String::new, |code| code.to_string());
+        self.server.ports.local.tell(&self.container, "exec_die", &[("execID", self.id), ("exitCode", code)]);
+        exit_code
     }
 }
 

@@ -28,10 +28,6 @@ pub async fn attestations() -> Outcome {
     reject("image attestations are not supported: query the registry instead (docker buildx imagetools inspect)")
 }
 
-pub async fn websocket_attach() -> Outcome {
-    reject("attaching over a websocket is not supported: use POST /containers/{id}/attach")
-}
-
 pub async fn volume_update() -> Outcome {
     reject("cluster volumes (CSI) are not supported, and local volumes cannot be updated")
 }

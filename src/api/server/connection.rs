@@ -4,7 +4,7 @@
 //! only while the server waits for a request, and at shutdown.
 
 use crate::backend::{Connections, Duplex, Io};
-use crate::server::{dispatch, drain};
+use crate::server::{dashboard, dispatch, drain};
 use crate::{Caller, Server};
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
@@ -28,12 +28,15 @@ pub(crate) const SILENT_MAX: usize = 256;
 const NEXT_REQUEST: Duration = Duration::from_secs(100);
 /// Time for a manager to send the head of its request.
 const MANAGER_REQUEST: Duration = Duration::from_secs(10);
+/// Time for a browser that is not logged in to send its one request and read the response.
+const ANONYMOUS_REQUEST: Duration = Duration::from_secs(30);
 /// Time to finish a response at shutdown. A client that does not read must not keep the daemon from stopping.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 
 /// `silent` has [`SILENT_MAX`] permits, shared by all connections.
 pub(crate) async fn serve(io: impl Duplex, caller: Caller, server: Server, silent: Arc<Semaphore>) {
     let shutdown = server.shutdown.clone();
+    let is_anonymous = matches!(caller, Caller::Browser { anonymous: true, .. });
     let (caller, requested) = (Arc::new(caller), CancellationToken::new());
     let stalled = requested.clone().run_until_cancelled_owned(async move {
         sleep(SILENT_AFTER).await;
@@ -47,7 +50,8 @@ pub(crate) async fn serve(io: impl Duplex, caller: Caller, server: Server, silen
         let enough = CancellationToken::new();
         let request = request.map(|body| drain::hear_out(Body::new(body), enough.clone()));
         async move {
-            let response = dispatch::respond(&server, request, Some(&caller)).await;
+            let api = |request| dispatch::respond(&server, request, Some(&caller));
+            let response = dashboard::respond(&server, request, &caller, api).await;
             if response.status() == StatusCode::UNAUTHORIZED {
                 enough.cancel(); // An unauthenticated client does not keep a connection by writing to it.
             }
@@ -62,6 +66,7 @@ pub(crate) async fn serve(io: impl Duplex, caller: Caller, server: Server, silen
         biased;
         ended = connection.as_mut() => ended,
         Some(()) = stalled => Ok(()),
+        () = sleep(ANONYMOUS_REQUEST), if is_anonymous => Ok(()),
         () = shutdown.cancelled() => {
             connection.as_mut().graceful_shutdown();
             timeout(SHUTDOWN_GRACE, connection).await.unwrap_or(Ok(()))

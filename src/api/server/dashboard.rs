@@ -23,6 +23,8 @@ where
     let (headers, path) = (&parts.headers, parts.uri.path());
     let wants_subprotocol = browser::subprotocols(headers).any(|offered| offered == SUBPROTOCOL);
     let (is_browser, is_session) = (matches!(caller, Caller::Browser { .. }), path == SESSION_PATH);
+    // A browser with a client certificate is an ordinary caller, but its responses need the same headers.
+    let is_from_browser = is_browser || headers.contains_key("sec-fetch-site");
     let is_login = headers.contains_key(AUTHORIZATION);
 
     let own = if let Caller::Browser { host, .. } = caller
@@ -53,7 +55,7 @@ where
         if wants_subprotocol {
             headers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(SUBPROTOCOL));
         }
-    } else if is_own || is_browser {
+    } else if is_own || is_from_browser {
         browser::protect(headers);
         // Only a client that is known to be logged in keeps its connection.
         if is_own || is_session || !status.is_success() {

@@ -21,6 +21,8 @@ pub struct World {
     pub socket: PathBuf,
     /// Sent with every request.
     pub headers: std::sync::Mutex<Vec<(&'static str, String)>>,
+    /// Who the next connections are from.
+    pub caller: Arc<std::sync::Mutex<Caller>>,
     /// Where managers bring connections to.
     pub carried: mpsc::Sender<Io>,
     stop: CancellationToken,
@@ -28,14 +30,14 @@ pub struct World {
 }
 
 /// Whoever can open the socket may do everything.
-struct Socket(tokio::net::UnixListener);
+struct Socket(tokio::net::UnixListener, Arc<std::sync::Mutex<Caller>>);
 
 impl Listener for Socket {
     type Io = tokio::net::UnixStream;
     type Addr = Caller;
 
     async fn accept(&mut self) -> (tokio::net::UnixStream, Caller) {
-        (Listener::accept(&mut self.0).await.0, Caller::Administrator)
+        (Listener::accept(&mut self.0).await.0, self.1.lock().unwrap().clone())
     }
 
     fn local_addr(&self) -> std::io::Result<Caller> {
@@ -76,7 +78,8 @@ impl World {
         let local = Arc::new(FakeLocal::default());
         let unique = super::fake::draw();
         let socket = std::env::temp_dir().join(format!("swarm-api-{}-{unique:032x}.sock", std::process::id()));
-        let listener = Socket(tokio::net::UnixListener::bind(&socket).unwrap());
+        let caller = Arc::new(std::sync::Mutex::new(Caller::Administrator));
+        let listener = Socket(tokio::net::UnixListener::bind(&socket).unwrap(), caller.clone());
         let ports = Ports { cluster: cluster.clone(), local: local.clone() };
         let stop = CancellationToken::new();
         let (carried, connections) = mpsc::channel(8);
@@ -84,7 +87,7 @@ impl World {
             connections.recv().await.map(|connection| (connection, connections))
         });
         let served = Some(tokio::spawn(serve(listener, connections.boxed(), ports, stop.clone())));
-        Self { cluster, local, socket, headers: Default::default(), carried, stop, served }
+        Self { cluster, local, socket, headers: Default::default(), caller, carried, stop, served }
     }
 
     /// The only manager of a swarm.

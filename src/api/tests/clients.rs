@@ -38,7 +38,6 @@ async fn what_will_not_be_is_refused_by_name_with_a_remedy() {
         (Method::POST, "/session", "docker buildx"),
         (Method::GET, "/images/search?term=x", "registry's own search"),
         (Method::GET, "/images/library/redis/attestations", "query the registry"),
-        (Method::GET, "/containers/web/attach/ws", "POST /containers/{id}/attach"),
         (Method::PUT, "/volumes/data?version=1", "cluster volumes (CSI)"),
     ];
     for (method, path, remedy) in refused {

@@ -15,6 +15,8 @@ pub struct Target {
     port: Option<u16>,
     /// Path of the socket over there, where it is not the usual one.
     socket: Option<String>,
+    /// ssh must fail instead of asking for a password or about a host key.
+    unattended: bool,
 }
 
 impl Target {
@@ -36,11 +38,17 @@ impl Target {
             return Err(wrong("the host is missing"));
         }
         let socket = (!path.is_empty()).then(|| format!("/{path}"));
-        Ok(Self { user: user.map(str::to_owned), host: host.to_owned(), port, socket })
+        Ok(Self { user: user.map(str::to_owned), host: host.to_owned(), port, socket, unattended: false })
+    }
+
+    /// The same user, port and socket on another host, for a connection that the user has not asked for.
+    pub(crate) fn unattended_at(&self, host: std::net::IpAddr) -> Self {
+        Self { host: host.to_string(), unattended: true, ..self.clone() }
     }
 
     fn command(&self) -> Vec<String> {
         let mut words = vec!["-o".to_owned(), "ConnectTimeout=30".to_owned(), "-T".to_owned()];
+        words.extend(self.unattended.then(|| "-oBatchMode=yes".to_owned()));
         words.extend(self.user.iter().flat_map(|user| ["-l".to_owned(), user.clone()]));
         words.extend(self.port.iter().flat_map(|port| ["-p".to_owned(), port.to_string()]));
         words.extend(["--".to_owned(), self.host.clone(), "swarm".to_owned()]);

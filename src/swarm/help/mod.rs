@@ -21,7 +21,7 @@ const GROUPS: Sections = &[
         "Containers",
         "container create start stop restart kill rm attach cp stats top port pause unpause rename wait diff export",
     ),
-    ("Images", "image images pull push tag rmi load save import commit history login logout"),
+    ("Images", "image images build pull push tag rmi load save import commit history login logout"),
     ("This host", "daemon doctor info version system dev completion man"),
 ];
 

@@ -1,29 +1,45 @@
 //! `POST /containers/{id}/attach`: the streams of a container's own program, and the size of its terminal.
 
 use super::find;
-use crate::backend::{AttachRequest, ContainerState, LogOptions, LogStream};
+use crate::backend::{AttachRequest, ContainerRecord, ContainerState, LogOptions, LogStream};
 use crate::detach::DetachKeys;
 use crate::server::error::ApiError;
 use crate::server::logs::not_kept;
 use crate::server::request::{Call, Outcome, empty};
 use crate::server::stream::{self, Ended, Pump};
+use crate::server::version::ApiVersion;
+use crate::server::websocket::{self, Socket, Text};
 use axum::http::StatusCode;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
+use tokio::sync::mpsc;
 
 type Pieces = BoxStream<'static, std::io::Result<(LogStream, Bytes)>>;
 
-pub async fn attach(mut call: Call, id: &str) -> Outcome {
-    let keys = DetachKeys::parse(call.query.text("detachKeys"))?;
-    let container = find(&call, id).await?;
+/// Before this version, a WebSocket is attached to all three streams.
+const WEBSOCKET_SELECTS_SINCE: ApiVersion = ApiVersion { major: 1, minor: 42 };
+
+fn selected(call: &Call) -> AttachRequest {
+    AttachRequest {
+        stdin: call.query.flag("stdin"),
+        stdout: call.query.flag("stdout"),
+        stderr: call.query.flag("stderr"),
+    }
+}
+
+/// The container, its output and its input.
+async fn open(
+    call: &Call,
+    id: &str,
+    request: AttachRequest,
+) -> Result<(ContainerRecord, Pieces, Option<mpsc::Sender<Bytes>>), ApiError> {
+    let container = find(call, id).await?;
     if container.state == ContainerState::Paused {
         let message = format!("container {id} is paused, unpause the container before attach");
         return Err(ApiError::new(StatusCode::CONFLICT, message));
     }
     let (streams, logs) = (call.query.flag("stream"), call.query.flag("logs"));
-    let (stdout, stderr) = (call.query.flag("stdout"), call.query.flag("stderr"));
-    let request = AttachRequest { stdin: call.query.flag("stdin"), stdout, stderr };
     if logs && container.host.log_off {
         return Err(not_kept());
     }
@@ -35,9 +51,15 @@ pub async fn attach(mut call: Call, id: &str) -> Outcome {
         let session = call.ports.local.attach(&container.id, request).await?;
         (live, input) = (session.output, session.input);
     }
-    let pieces = if logs { past(&call, &container.id, request).await?.chain(live).boxed() } else { live };
+    let pieces = if logs { past(call, &container.id, request).await?.chain(live).boxed() } else { live };
+    call.ports.local.tell(&container.id, "attach", &[]);
+    Ok((container, pieces, input))
+}
+
+pub async fn attach(mut call: Call, id: &str) -> Outcome {
+    let keys = DetachKeys::parse(call.query.text("detachKeys"))?;
+    let (container, pieces, input) = open(&call, id, selected(&call)).await?;
     let local = call.ports.local.clone();
-    local.tell(&container.id, "attach", &[]);
     let (output, media_type) = (stream::frames(pieces, container.tty), stream::media_type(call.version, container.tty));
     let Some(upgrade) = stream::upgrade(&mut call) else { return Ok(stream::plain(output, media_type)) };
     let detach = container.tty.then_some(keys);
@@ -52,6 +74,25 @@ pub async fn attach(mut call: Call, id: &str) -> Outcome {
         }
     });
     Ok(stream::switching(media_type))
+}
+
+/// `GET /containers/{id}/attach/ws`. As in Docker, stdout and stderr are merged without frames.
+pub async fn websocket(mut call: Call, id: &str) -> Outcome {
+    let keys = DetachKeys::parse(call.query.text("detachKeys"))?;
+    let (response, upgrade) = websocket::accept(&mut call)?;
+    let all = AttachRequest { stdin: true, stdout: true, stderr: true };
+    let request = if call.version < WEBSOCKET_SELECTS_SINCE { all } else { selected(&call) };
+    let (container, pieces, input) = open(&call, id, request).await?;
+    let (output, detach) = (stream::frames(pieces, true), container.tty.then_some(keys));
+    let (pump, local) = (Pump { output, input, detach, shutdown: call.shutdown }, call.ports.local);
+    tokio::spawn(async move {
+        let Some(mut socket) = Socket::open(upgrade).await else { return };
+        if socket.pump(pump, Text::Input).await.0 == Ended::Detached {
+            local.tell(&container.id, "detach", &[]);
+        }
+        socket.close(None).await;
+    });
+    Ok(response)
 }
 
 /// What the container has written so far.

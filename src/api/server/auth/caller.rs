@@ -1,5 +1,6 @@
 //! Who is at the other end of a connection.
 
+use std::net::IpAddr;
 use swarm_core::trust::Credential;
 
 /// What the listener has made sure of.
@@ -11,12 +12,20 @@ pub enum Caller {
     NodeTool,
     /// Has shown this. What it is good for is asked with each request.
     Bearer(Credential),
+    /// A client of the dashboard on the TLS listener. It is not authenticated: each API request must carry a session.
+    Browser {
+        /// The `Host` header of its first request, which names this server.
+        host: String,
+        address: IpAddr,
+        /// Its first request needs no session. The connection has a deadline and ends with the response.
+        anonymous: bool,
+    },
 }
 
 impl Caller {
     pub(super) fn credential(&self) -> Option<&Credential> {
         match self {
-            Self::Administrator | Self::NodeTool => None,
+            Self::Administrator | Self::NodeTool | Self::Browser { .. } => None,
             Self::Bearer(credential) => Some(credential),
         }
     }

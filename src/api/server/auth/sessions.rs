@@ -1,25 +1,32 @@
 //! What goes on in the name of access tokens: ended when the token is removed or expires.
 
+use super::login::{Login, not_logged_in};
 use crate::Ports;
 use crate::backend::Watched;
+use crate::server::error::ApiError;
+use axum::http::StatusCode;
 use futures_util::StreamExt as _;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use swarm_core::AccessId;
 use swarm_core::model::Cluster;
 use swarm_core::store::{Event, Object};
 use swarm_core::trust::Credential;
+use swarm_core::{AccessId, WallTime};
 use tokio_util::sync::CancellationToken;
 
 /// Between two looks at the clock: how much longer than its token a stream may last that was begun before.
 const EXPIRY_LOOK: Duration = Duration::from_secs(5);
+/// Unexpired dashboard sessions of one token on one manager, including those that were logged out.
+const LOGINS_MAX: usize = 1000;
 
 /// Handle; clones are the same.
 #[derive(Clone, Default)]
 pub struct Sessions {
     /// Held for a moment only.
     ends: Arc<Mutex<BTreeMap<AccessId, CancellationToken>>>,
+    /// Dashboard sessions until they expire. Those that were logged out are cancelled.
+    logins: Arc<Mutex<BTreeMap<Login, CancellationToken>>>,
 }
 
 impl Sessions {
@@ -48,6 +55,35 @@ impl Sessions {
             });
         }
         end
+    }
+
+    fn logins(&self) -> MutexGuard<'_, BTreeMap<Login, CancellationToken>> {
+        self.logins.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// What is cancelled when the dashboard session ends. `token_end` is from [`Self::begin`].
+    pub fn resume(&self, login: Login, token_end: &CancellationToken) -> Result<CancellationToken, ApiError> {
+        let mut logins = self.logins();
+        if !logins.contains_key(&login)
+            && logins.keys().filter(|other| other.token == login.token).count() >= LOGINS_MAX
+        {
+            let message = format!("this token has reached its limit of {LOGINS_MAX} sessions in 12 hours: use another");
+            return Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, message));
+        }
+        let end = logins.entry(login).or_insert_with(|| token_end.clone());
+        if end.is_cancelled() { Err(not_logged_in()) } else { Ok(end.child_token()) }
+    }
+
+    pub fn end(&self, login: Login) {
+        self.logins().entry(login).or_default().cancel();
+    }
+
+    pub fn has_ended(&self, login: Login) -> bool {
+        self.logins().get(&login).is_some_and(CancellationToken::is_cancelled)
+    }
+
+    fn expire(&self, now: WallTime) {
+        self.logins().extract_if(.., |login, _| login.expires <= now).for_each(|(_, end)| end.cancel());
     }
 
     /// Ends those of tokens that are no more.
@@ -82,6 +118,7 @@ async fn watch(sessions: Sessions, ports: Ports) {
                 None => return,
             },
         };
+        sessions.expire(ports.cluster.now());
         match changed {
             Some(cluster) => sessions.keep(|id| valid(Some(&cluster), id)),
             None => {

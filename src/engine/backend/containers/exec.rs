@@ -39,7 +39,10 @@ pub async fn start(containers: &Containers, id: &str, request: ExecRequest) -> R
         Err(error) => return Err(internal(&error)),
     };
     let pid = i64::from(handle.pid);
-    let (output, stdin, resize) = match &mut handle.streams {
+    // Taken out of the handle, so that the terminal hangs up when the session's streams are dropped.
+    let mut streams =
+        std::mem::replace(&mut handle.streams, ExecStreams::Pipes { stdin: None, stdout: None, stderr: None });
+    let (output, stdin, resize) = match &mut streams {
         ExecStreams::Tty(terminal) => {
             (pieces(terminal.clone(), LogStream::Stdout), Some(terminal.clone()), Some(sizes(terminal.clone())))
         }

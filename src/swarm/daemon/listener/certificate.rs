@@ -4,7 +4,7 @@
 //! Only managers have one. A node's own certificate would not do: a worker has one too, and could stand for a manager
 //! before its clients. And who holds a token is known to managers alone.
 
-use super::{Reception, Settings};
+use super::{Names, Reception, Settings};
 use cli::tls::ALPN;
 use nix::ifaddrs::getifaddrs;
 use node::node::{MemberStatus, Node, NodeStatus};
@@ -74,7 +74,8 @@ impl Keeper {
         match issuer.serving(cluster, &due.names) {
             Ok(mut tls) => {
                 tls.alpn_protocols = vec![ALPN.to_vec()];
-                self.settings.send_replace(Some(Reception { tls: Arc::new(tls), operators_own: false }));
+                let names = Names::Listed(Arc::new(due.names.clone()));
+                self.settings.send_replace(Some(Reception { tls: Arc::new(tls), operators_own: false, names }));
                 if self.made.replace((due, Instant::now())).is_none() {
                     tracing::info!("the API's TCP listener has a server certificate from the cluster CA");
                 }

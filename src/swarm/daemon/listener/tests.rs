@@ -40,7 +40,11 @@ impl World {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let mut doors = Doors::new();
-        doors.add_tls(listener, watch::Sender::new(Some(Reception { tls, operators_own })).subscribe());
+        doors.add_tls(
+            listener,
+            watch::Sender::new(Some(Reception { tls, operators_own, names: Names::Listed(Arc::new(names)) }))
+                .subscribe(),
+        );
         let dir = tempfile::tempdir().unwrap();
         doors.add_socket(UnixListener::bind(dir.path().join("sock")).unwrap());
         std::fs::write(dir.path().join("ca.pem"), pem("CERTIFICATE", ca.certificate_der())).unwrap();
@@ -181,7 +185,11 @@ async fn an_operator_s_own_authority_vouches_for_whom_it_likes() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let mut doors = Doors::new();
-    doors.add_tls(listener, watch::Sender::new(Some(Reception { tls, operators_own: true })).subscribe());
+    doors.add_tls(
+        listener,
+        watch::Sender::new(Some(Reception { tls, operators_own: true, names: Names::Listed(Arc::default()) }))
+            .subscribe(),
+    );
     let dial = async |ca: Option<&Path>, own: Option<&Pair>| {
         let tls = Some(tls::client(ca, own).unwrap());
         Endpoint { host: Host::Tcp(address.to_string()), tls, token: None }.dial().await

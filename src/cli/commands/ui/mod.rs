@@ -1,0 +1,100 @@
+//! `swarm ui`: serves the dashboard on loopback and forwards its requests to the current context.
+
+mod gateway;
+mod peer;
+mod upstream;
+
+use crate::Context;
+use crate::error::{CliError, Result};
+use api::browser::Page;
+use clap::Args;
+use gateway::Gateway;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use std::convert::Infallible;
+use std::net::Ipv4Addr;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+use upstream::Upstream;
+
+/// Connections served at the same time. A browser opens six, and one per shell.
+const CONNECTIONS_MAX: usize = 256;
+/// The pause after a failed `accept`, as when no file descriptor is left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Args)]
+pub struct UiArgs {
+    /// Port to listen on, at 127.0.0.1 [default: a free one]
+    #[arg(short, long)]
+    port: Option<u16>,
+    /// Print the link without opening a browser
+    #[arg(long)]
+    no_open: bool,
+}
+
+/// Runs until it is interrupted.
+pub async fn run(context: &Context, args: UiArgs, page: Page) -> Result<()> {
+    if !page.is_included() {
+        let (message, hint) = Page::MISSING.trim_end().split_once('\n').unwrap_or_default();
+        return Err(CliError::hinted(message, hint.replace('\n', " ")));
+    }
+    let session = context.client().await?.get(api::browser::SESSION_PATH).await.map_err(|error| {
+        let message = format!("the daemon at {} does not support the dashboard", context.endpoint.host);
+        if error.is_not_found() { CliError::hinted(message, "upgrade swarm on that host") } else { error }
+    })?;
+    let port = args.port.unwrap_or(0);
+    let failed =
+        |error| CliError::hinted(format!("cannot listen on 127.0.0.1:{port}: {error}"), "choose another --port");
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(failed)?;
+    let address = listener.local_addr().map_err(failed)?;
+
+    let upstream = Arc::new(Upstream::new(context.endpoint.clone()));
+    tokio::spawn(upstream.clone().supervise(session));
+    let opener = opener().filter(|_| !args.no_open);
+    let gateway = Arc::new(Gateway::new(page, upstream, context.name.clone(), address, opener.is_some()));
+    eprintln!("Serving the dashboard for {}. This link works once. Press Ctrl-C to stop.", context.endpoint.host);
+    let link = gateway.print_link();
+    if let Some(opener) = opener {
+        open(&opener, &link);
+    }
+
+    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    while let Ok(place) = places.clone().acquire_owned().await {
+        let Ok((stream, client)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        // Without it, keystrokes in a shell are only delayed.
+        let _ = stream.set_nodelay(true);
+        let gateway = gateway.clone();
+        let service = hyper::service::service_fn(move |request| {
+            let gateway = gateway.clone();
+            async move { Ok::<_, Infallible>(gateway.respond(request, client).await) }
+        });
+        tokio::spawn(async move {
+            let mut http = hyper::server::conn::http1::Builder::new();
+            // With a timer, hyper closes a connection that sends no request for 30 s.
+            let served = http.timer(TokioTimer::new()).serve_connection(TokioIo::new(stream), service).with_upgrades();
+            drop((served.await, place));
+        });
+    }
+    Ok(())
+}
+
+/// The program that opens a link on this user's desktop, if there is one. Under sudo it would run the browser as root.
+fn opener() -> Option<String> {
+    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let desktop = || variable("DISPLAY").or_else(|| variable("WAYLAND_DISPLAY")).map(|_| "xdg-open".to_owned());
+    variable("BROWSER").or_else(desktop).filter(|_| variable("SUDO_UID").is_none())
+}
+
+fn open(opener: &str, link: &str) {
+    let mut command = tokio::process::Command::new(opener);
+    // In a process group of its own, the browser survives Ctrl-C.
+    command.arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+    if let Err(error) = command.spawn() {
+        eprintln!("Cannot start {opener}: {error}. Open the link in your browser.");
+    }
+}
