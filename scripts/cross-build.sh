@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds swarm for an architecture with a cargo profile, and prints the path of the binary.
+# Builds swarm, with the dashboard, for an architecture with a cargo profile, and prints the path of the binary.
 # usage: scripts/cross-build.sh x86_64|aarch64 PROFILE
 # Another architecture needs `scripts/setup.sh cross` and Rust's standard library for that target. Where rustup
 # cannot add it, Debian's rustc-web is unpacked into target/tools and used instead.
@@ -33,6 +33,8 @@ fetch_debian_rust() {
     for package in "$work"/debs/*.deb; do dpkg-deb -x "$package" "$work/root" || return; done
     mv "$work/root" "$into"; rm -rf "$work"
 }
+
+make --silent ui >&2
 
 if [ "$arch" = "$(uname -m)" ]; then
     cargo build --locked --profile "$profile" -p swarm

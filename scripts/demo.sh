@@ -67,6 +67,7 @@ $(addresses | sed "s|.*|  http://&:$PORT|")
 What to try next ($([ "$(id -u)" = 0 ] && echo "as root"); the docker command line works as well):
   export DOCKER_HOST=unix://$first
   export PATH=\$PATH:$(cd "$(dirname "$swarm")" && pwd)
+  swarm ui                            # open the dashboard
   swarm node ls
   swarm service logs -f ${name}_worker
   swarm service scale ${name}_web=6

@@ -1,0 +1,45 @@
+// Uses the dashboard in Chromium against a real cluster. Run it with: cargo nextest run --profile cluster dashboard::
+import { launch } from "../bench/browser";
+import { logInReadOnly, logOut, openLink, revoke } from "./access";
+import { host, hosts, startUi } from "./cluster";
+import { killManager, managerOf, partition } from "./faults";
+import { Tab } from "./tab";
+import { deploy, drain, logs, promote, scale, shell, visitEverySection } from "./workloads";
+
+async function step(name: string, tab: Tab, run: (tab: Tab) => Promise<void>) {
+  const started = Date.now();
+  try {
+    await run(tab);
+  } catch (error) {
+    console.error(`FAILED: ${name}\n${await tab.describe()}`);
+    throw error;
+  }
+  console.log(`ok: ${name} (${Date.now() - started} ms)`);
+}
+
+const browser = await launch(hosts.map(({ address }) => address));
+const ui = startUi(host(2));
+try {
+  const admin = await Tab.open(browser, "light");
+  await step("the link of swarm ui works once", admin, async () => openLink(admin, await ui.nextLink()));
+  await step("deploy a pasted file after its plan", admin, deploy);
+  await step("scale", admin, scale);
+  await step("logs, with a line of HTML", admin, logs);
+  await step("canary and promote", admin, promote);
+  await step("shell", admin, async () => shell(admin, (await managerOf(admin)).name));
+  await step("drain", admin, drain);
+  await step("every section", admin, visitEverySection);
+
+  const [viewer, manager] = [await Tab.open(browser, "dark"), await managerOf(admin)];
+  await step("a read-only token on the TLS listener", viewer, () => logInReadOnly(viewer, manager));
+  await step("a manager dies", admin, () => killManager(admin, viewer, manager));
+  await step("removing a token ends its session", viewer, revoke);
+  await step("a partition appears and heals", admin, partition);
+  await step("log out, and in with the next link", admin, async () => {
+    await logOut(admin);
+    await openLink(admin, await ui.nextLink());
+  });
+} finally {
+  ui.stop();
+  await browser.close();
+}
