@@ -86,7 +86,7 @@ function State({ row: { name, node, volume, copy } }: { row: Row }) {
   const recorded =
     nodes.get(node)?.State !== "ready" ? "unreachable" : copy?.State === "missing" ? "missing" : "current";
   return (
-    <Detailed detail={volume?.Error && `The last move failed: ${volume.Error}`}>
+    <Detailed detail={volume?.Error && `The last move did not finish: ${volume.Error}`}>
       <StateBadge state={volume ? recorded : (copy?.State ?? "")} />
     </Detailed>
   );

@@ -2,6 +2,7 @@
 // Importing this module makes `document.createElement` return elements that apply the same rules through the CSS
 // object model, which the policy allows. The option `documentOverride` is not enough: parts of xterm.js ignore it.
 
+// eslint-disable-next-line @typescript-eslint/no-deprecated -- only the overload for obsolete tags is deprecated
 const create = document.createElement.bind(document) as (tag: string) => HTMLElement;
 
 function styleSheetElement(): HTMLElement {

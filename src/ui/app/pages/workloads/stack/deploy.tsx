@@ -15,7 +15,7 @@ import {
   Page,
   toast,
 } from "../../../components";
-import { errorMessage, plural } from "../../../lib/format";
+import { errorMessage } from "../../../lib/format";
 import { href } from "../../../lib/url";
 import { navigate, param, setParams } from "../../../state/router";
 import { session, whyNot } from "../../../state/session";
@@ -301,7 +301,7 @@ function Apply({ name, draft, plan, ticket, replan }: ApplyProps) {
         done={`Deployed ${name}`}
       >
         <p>
-          This creates {plural(amount("create"), "object")} and updates {amount("update")}, as the plan shows.
+          This applies the plan: {amount("create")} to create, {amount("update")} to update, {removed.length} to remove.
         </p>
         {removed.length > 0 && (
           <Notice tone="warn" title="It removes:">
