@@ -10,6 +10,8 @@ use swarm_core::{NodeId, ServiceId, TaskId};
 pub enum LogSelector {
     /// Every task of the service, also those made while it is followed.
     Service(ServiceId),
+    /// The same for each of these services.
+    Services(Vec<ServiceId>),
     Task(TaskId),
 }
 

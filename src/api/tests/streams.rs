@@ -73,6 +73,24 @@ async fn logs_are_framed_with_details_and_cut_to_the_tail() {
 }
 
 #[tokio::test]
+async fn the_logs_of_a_stack_cover_its_services_only_and_are_always_framed() {
+    let world = World::manager();
+    let node = world.cluster.view().nodes().next().unwrap().id;
+    let mut records = Vec::new();
+    for (name, stack) in [("shop_web", "shop"), ("blog_web", "blog"), ("shop_db", "shop")] {
+        let spec = json!({ "Name": name, "Labels": { "com.docker.stack.namespace": stack },
+            "TaskTemplate": { "ContainerSpec": { "Image": "redis:7", "TTY": true } } });
+        let service = world.create("/services/create", spec).await.parse().unwrap();
+        let source = Some(LogSource { node, service, task: world.cluster.run_task(service, 1) });
+        records.push(LogRecord { time_ns: 1, stream: LogStream::Stdout, source, line: Bytes::from(name) });
+    }
+    world.cluster.set_logs(records);
+    let answer = world.get("/stacks/shop/logs?stdout=1").await;
+    assert_eq!(&answer.body[..], b"\x01\0\0\0\0\0\0\x08shop_web\x01\0\0\0\0\0\0\x07shop_db");
+    assert_eq!(world.get("/stacks/none/logs?stdout=1").await.message(), "stack none not found");
+}
+
+#[tokio::test]
 async fn events_follow_what_is_committed_and_can_be_read_back() {
     let world = World::manager();
     let mut live = world.open(Method::GET, "/events?filters=%7B%22type%22%3A%5B%22service%22%5D%7D", Vec::new()).await;

@@ -94,6 +94,9 @@ impl Gatherer {
         };
         match self.selector {
             LogSelector::Service(service) => view.tasks_of_service(service).for_each(|task| add(task)),
+            LogSelector::Services(ref services) => {
+                services.iter().flat_map(|service| view.tasks_of_service(*service)).for_each(|task| add(task));
+            }
             LogSelector::Task(task) => view.task(task).into_iter().for_each(|task| add(task)),
         }
         let query = LogQuery {
