@@ -2,8 +2,7 @@
 // Importing this module makes `document.createElement` return elements that apply the same rules through the CSS
 // object model, which the policy allows. The option `documentOverride` is not enough: parts of xterm.js ignore it.
 
-// eslint-disable-next-line @typescript-eslint/no-deprecated -- only the overload for obsolete tags is deprecated
-const create = document.createElement.bind(document) as (tag: string) => HTMLElement;
+const create = (tag: string) => document.createElementNS("http://www.w3.org/1999/xhtml", tag.toLowerCase());
 
 function styleSheetElement(): HTMLElement {
   const sheet = new CSSStyleSheet();
