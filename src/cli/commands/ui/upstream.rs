@@ -103,18 +103,20 @@ impl Manager {
         Ok(response)
     }
 
-    /// The response to `GET /ui/session`, which may be an error's. `None` if the daemon does not respond.
+    /// The response to `GET /ui/session`, if this is a manager that has a leader.
     async fn probe(self: &Arc<Self>) -> Option<Value> {
         let probe = async {
             let response = self.send(self.request().uri(SESSION_PATH), full(Bytes::new())).await?;
             read_json(response.map(Body::new)).await
         };
-        timeout(PROBE_TIMEOUT, probe).await.ok()?.ok()
+        timeout(PROBE_TIMEOUT, probe).await.ok()?.ok().filter(|session| session["HasLeader"] == true)
     }
-}
 
-fn is_healthy(session: &Value) -> bool {
-    session["HasLeader"] == true
+    /// Unlike a probe, this does not wait for a quorum.
+    async fn responds(self: &Arc<Self>) -> bool {
+        let ping = self.send(self.request().uri("/_ping"), full(Bytes::new()));
+        matches!(timeout(PROBE_TIMEOUT, ping).await, Ok(Ok(_)))
+    }
 }
 
 /// The managers that the context can reach.
@@ -182,9 +184,7 @@ impl Upstream {
         let (mut checked, mut failures) = (Manager::new(self.context.clone()), 0);
         loop {
             sleep(PROBE_INTERVAL).await;
-            let response = checked.probe().await;
-            let responds = response.is_some();
-            if let Some(response) = response.filter(is_healthy) {
+            if let Some(response) = checked.probe().await {
                 (session, failures) = (response, 0);
                 continue;
             }
@@ -192,14 +192,13 @@ impl Upstream {
             if failures < FAILURES_MAX {
                 continue;
             }
-            if !responds {
-                // A silent host closes no stream, and the page would wait for events.
-                self.switch_to(&checked.endpoint);
-            }
             if let Some(other) = self.find_healthy(&session, &checked.endpoint.host).await {
                 eprintln!("The manager at {} is unavailable; using {}.", checked.endpoint.host, other.endpoint.host);
                 self.switch_to(&other.endpoint);
                 (checked, failures) = (other, 0);
+            } else if !checked.responds().await {
+                // A silent host closes no stream, and the page would wait for events.
+                self.switch_to(&checked.endpoint);
             }
         }
     }
@@ -214,7 +213,7 @@ impl Upstream {
         let hosts = addresses.filter_map(|address| sibling(&self.context, address)).chain([self.context.host.clone()]);
         let probe = |host| async move {
             let manager = Manager::new(Endpoint { host, ..self.context.clone() });
-            manager.probe().await.filter(is_healthy).map(|_| manager)
+            manager.probe().await.map(|_| manager)
         };
         let probes: FuturesUnordered<_> = hosts.filter(|host| host != failed).map(probe).collect();
         probes.filter_map(std::future::ready).next().await
