@@ -1,12 +1,13 @@
 //! UDP and Unix datagram sockets to a collector.
 
+use super::resolve::resolve;
 use super::sink::queued;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
-use tokio::net::{UdpSocket, UnixDatagram, lookup_host};
+use tokio::net::{UdpSocket, UnixDatagram};
 use tokio::time::sleep;
 
 /// UDP has no flow control, and a default receive buffer holds about 200 KiB. So the sender pauses after each burst.
@@ -30,7 +31,7 @@ type FileId = (u64, i64, i64);
 impl Datagrams {
     pub async fn udp(host: &str, port: u16) -> io::Result<Self> {
         // Nothing shows which address is served, so prefer IPv4, as Docker does.
-        let peer = lookup_host((host, port)).await?.min_by_key(SocketAddr::is_ipv6);
+        let peer = resolve(host, port).await?.into_iter().min_by_key(SocketAddr::is_ipv6);
         let peer = peer.ok_or(io::ErrorKind::AddrNotAvailable)?;
         let any = if peer.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
         let socket = UdpSocket::bind(SocketAddr::new(any, 0)).await?;

@@ -1,5 +1,6 @@
 //! Loki's JSON push API.
 
+use super::resolve::Resolver;
 use super::sink::Rejected;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, Proxy, StatusCode};
@@ -23,7 +24,7 @@ pub(super) fn client(options: &Loki, tls: rustls::ClientConfig) -> io::Result<Cl
         Some(url) => builder.proxy(Proxy::all(url.expose()).map_err(failed)?),
         None => builder.no_proxy(),
     };
-    builder.timeout(options.timeout).build().map_err(failed)
+    builder.dns_resolver(Resolver).timeout(options.timeout).build().map_err(failed)
 }
 
 pub(super) async fn push(
@@ -32,23 +33,33 @@ pub(super) async fn push(
     labels: &Labels,
     entries: &[LogEntry],
 ) -> io::Result<Rejected> {
-    let Some(body) = body(labels, entries) else { return Ok(Rejected::default()) };
-    // reqwest turns the URL's user and password into a header.
-    let mut request = client.post(options.url.expose()).header(CONTENT_TYPE, "application/json").body(body);
-    if let Some(tenant) = &options.tenant {
-        request = request.header("X-Scope-OrgID", tenant);
-    }
-    let mut response = request.send().await.map_err(failed)?;
-    match response.status() {
-        status if status.is_success() => Ok(Rejected::default()),
-        // These are about the lines, so a retry would hold up all later ones for ever.
-        status @ (StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE | StatusCode::UNPROCESSABLE_ENTITY) => {
-            let text = response.chunk().await.ok().flatten().unwrap_or_default();
-            let text: String = String::from_utf8_lossy(&text).trim().chars().take(REASON_CHARS_MAX).collect();
-            Ok(Rejected { count: entries.len() as u64, reason: format!("HTTP {status}: {text}") })
+    let (mut batches, mut rejected) = (vec![entries], Rejected::default());
+    while let Some(batch) = batches.pop() {
+        let Some(body) = body(labels, batch) else { continue };
+        // reqwest turns the URL's user and password into a header.
+        let mut request = client.post(options.url.expose()).header(CONTENT_TYPE, "application/json").body(body);
+        if let Some(tenant) = &options.tenant {
+            request = request.header("X-Scope-OrgID", tenant);
         }
-        status => Err(io::Error::other(format!("HTTP {status}"))),
+        let mut response = request.send().await.map_err(failed)?;
+        match response.status() {
+            status if status.is_success() => {}
+            // The backlog of an outage can exceed a reverse proxy's limit, which is 1 MiB in nginx.
+            StatusCode::PAYLOAD_TOO_LARGE if batch.len() > 1 => {
+                let (older, newer) = batch.split_at(batch.len() / 2);
+                batches.extend([newer, older]);
+            }
+            // These are about the lines, so a retry would hold up all later ones for ever.
+            status @ (StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE | StatusCode::UNPROCESSABLE_ENTITY) => {
+                let text = response.chunk().await.ok().flatten().unwrap_or_default();
+                let text: String = String::from_utf8_lossy(&text).trim().chars().take(REASON_CHARS_MAX).collect();
+                rejected.count += batch.len() as u64;
+                rejected.reason = format!("HTTP {status}: {text}");
+            }
+            status => return Err(io::Error::other(format!("HTTP {status}"))),
+        }
     }
+    Ok(rejected)
 }
 
 /// One stream for each output. Blank lines are left out, as by Grafana's plugin.

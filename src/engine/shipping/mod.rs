@@ -8,6 +8,7 @@ mod format;
 #[cfg(test)]
 mod format_tests;
 mod loki;
+mod resolve;
 mod shipper;
 mod sink;
 mod stream;
@@ -76,6 +77,11 @@ pub(crate) fn shown_driver(spec: &ContainerSpec) -> LogDriver {
     let mut driver = Choice::of(spec).driver;
     driver.options.retain(|key, value| !logging::may_have_credentials(key, value));
     driver
+}
+
+/// Before a container starts again: release 0.1.0 keeps its driver when it rewrites the specification, but not this flag.
+pub(crate) fn restore_numbering(spec: &mut ContainerSpec) {
+    spec.log.numbered = Kind::of(&Choice::of(spec).driver).is_some();
 }
 
 /// The shippers of this host; clones are the same.

@@ -125,7 +125,9 @@ impl Shipper {
         let format = self.log.format();
         let (bytes_max, age_max) = Sink::window_limits(&format);
         let mut at_end = false;
-        if self.window.bytes < bytes_max {
+        // While the collector is down the backlog stays on disk: a node may have a thousand logs waiting.
+        let is_retry = self.backoff.is_some() && !self.window.entries.is_empty();
+        if self.window.bytes < bytes_max && !is_retry {
             let batch = self.with_cursor(LogCursor::read).await?;
             at_end = batch.is_none();
             let batch = batch.unwrap_or_default();

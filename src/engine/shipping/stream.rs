@@ -1,5 +1,6 @@
 //! TCP, TLS and Unix stream connections to a collector.
 
+use super::resolve::resolve;
 use super::sink::{queued, tls};
 use futures_util::FutureExt as _;
 use rustls::pki_types::ServerName;
@@ -36,11 +37,11 @@ impl Stream {
     pub async fn connect(collector: &Collector) -> io::Result<Self> {
         match &collector.address {
             Address::Unix(path) => UnixStream::connect(path).await.map(Self::Unix),
-            Address::Tcp(host, port) => TcpStream::connect((host.as_str(), *port)).await.map(Self::Tcp),
+            Address::Tcp(host, port) => TcpStream::connect(resolve(host, *port).await?.as_slice()).await.map(Self::Tcp),
             Address::Tls(host, port) => {
                 let name = ServerName::try_from(host.clone()).map_err(io::Error::other)?;
                 let connector = TlsConnector::from(Arc::new(tls(&collector.tls).await?));
-                let tcp = TcpStream::connect((host.as_str(), *port)).await?;
+                let tcp = TcpStream::connect(resolve(host, *port).await?.as_slice()).await?;
                 Ok(Self::Tls(Box::new(connector.connect(name, tcp).await?)))
             }
             Address::Udp(..) => Err(ErrorKind::Unsupported.into()),

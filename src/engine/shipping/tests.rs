@@ -131,6 +131,10 @@ async fn loki_gets_streams_and_its_credentials_stay_out_of_errors() {
     for (status, rejected) in [("400 Bad", Some(2)), ("401 Who", None), ("429 Later", None), ("503 Down", None)] {
         assert_eq!(tokio::join!(deliver(&mut sink, &format), respond(status)).0.ok(), rejected, "{status}");
     }
+    let in_halves = async { [respond("413 Large").await, respond("204 OK").await, respond("413 Large").await] };
+    let (rejected, requests) = tokio::join!(deliver(&mut sink, &format), in_halves);
+    assert_eq!(rejected.ok(), Some(1));
+    assert_eq!(requests.map(|(_, body)| body["streams"][0]["values"][0][1].clone()), ["one", "one", "two"]);
     let (error, ()) = tokio::join!(deliver(&mut sink, &format), async { drop(listener.accept().await) });
     let error = error.expect_err("no response");
     assert!(!format!("{error:?} {}", node::error::chain(&error)).contains("hunter"));
@@ -182,4 +186,28 @@ async fn lines_wait_for_the_collector_and_those_that_never_arrive_are_counted() 
     removed.push(CancellationToken::new(), 1);
     task.await.expect("it ends");
     assert_eq!(totals(&counters), [0, 0, 2, 0]);
+}
+
+#[tokio::test]
+async fn retries_do_not_read_the_backlog_into_memory() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let (log, counters, task) = ship(dir.path(), &(1..=5_000).collect::<Vec<_>>());
+    while counters.errors.load(Relaxed) < 3 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    assert!(lock(&log.cursor).unread() > 0);
+    log.done.cancel();
+    task.await.expect("it ends");
+    assert_eq!(counters.expired.load(Relaxed), 5_000);
+}
+
+#[test]
+fn a_container_that_an_older_daemon_restarted_ships_again() {
+    for (name, ships) in [("syslog", true), ("local", false)] {
+        let choice = Choice { driver: LogDriver { name: name.to_owned(), ..LogDriver::default() }, created_ns: 0 };
+        let mut spec = ContainerSpec::default();
+        spec.annotations.insert(ANNOTATION.to_owned(), serde_json::to_string(&choice).expect("JSON"));
+        restore_numbering(&mut spec);
+        assert_eq!(format_of("id", &spec).expect("valid options").is_some(), ships);
+    }
 }

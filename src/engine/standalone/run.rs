@@ -130,6 +130,7 @@ impl Maker {
         self.join_others(record, &mut spec).await?;
         self.engine.own_api.renew(&mut spec).map_err(|error| failed(&error))?;
         self.wire(record, &mut spec).await?;
+        crate::shipping::restore_numbering(&mut spec);
         containers.describe(id, &spec).await.map_err(|error| failed(&error))?;
         containers.make_again(id).await.map_err(|error| failed(&error))?;
         for client in attaching {

@@ -80,10 +80,7 @@ impl Containers {
 impl LogCursor {
     /// Continues after the position that was last saved in `dir`.
     pub fn open(dir: PathBuf) -> Self {
-        let last = match std::fs::read(dir.join(POSITION_FILE)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Some(LogPosition::default()),
-            read => read.ok().and_then(|text| serde_json::from_slice(&text).ok()),
-        };
+        let last = saved(&dir);
         let file = last.and_then(|last| log_files(&dir).iter().find_map(|path| open_at(path, last)));
         let offset = last.filter(|_| file.is_some()).map_or(0, |last| last.offset);
         Self { dir, file, offset, last, end: 0 }
@@ -137,12 +134,15 @@ impl LogCursor {
     }
 
     /// Links the log of a container that is about to be removed into the new directory `dir`, and reads on from there.
+    /// Files before the saved position are left out.
     pub fn move_to(&mut self, dir: &Path) -> io::Result<()> {
         self.measure();
         builder().recursive(true).create(dir)?;
+        let files = log_files(&self.dir);
+        let first = saved(&self.dir).and_then(|last| files.iter().rposition(|path| open_at(path, last).is_some()));
         // The specification comes last: a directory that has one is complete.
         let others = [POSITION_FILE, SPEC_FILE].map(|name| self.dir.join(name));
-        for path in log_files(&self.dir).into_iter().chain(others).filter(|path| path.exists()) {
+        for path in files.into_iter().skip(first.unwrap_or(0)).chain(others).filter(|path| path.exists()) {
             let target = dir.join(path.file_name().unwrap_or_default());
             std::fs::hard_link(&path, &target).or_else(|_| std::fs::copy(&path, &target).map(drop))?;
         }
@@ -164,6 +164,14 @@ impl LogCursor {
     /// The specification of the log's container.
     pub fn spec(&self) -> io::Result<ContainerSpec> {
         Ok(serde_json::from_slice(&std::fs::read(self.dir.join(SPEC_FILE))?)?)
+    }
+}
+
+/// `None` if the saved position is damaged.
+fn saved(dir: &Path) -> Option<LogPosition> {
+    match std::fs::read(dir.join(POSITION_FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Some(LogPosition::default()),
+        read => read.ok().and_then(|text| serde_json::from_slice(&text).ok()),
     }
 }
 
@@ -270,6 +278,20 @@ mod tests {
         drop(container);
         assert_eq!(cursor.unread(), 15);
         assert_eq!((numbers(&drain(&mut cursor)), cursor.unread()), ((0..15).collect(), 0));
+    }
+
+    #[test]
+    fn a_moved_log_keeps_only_the_files_that_are_not_shipped() {
+        let (container, kept) = (tempfile::tempdir().expect("temp dir"), tempfile::tempdir().expect("temp dir"));
+        write(&mut writer(container.path(), 500, 50), 0..100);
+        let mut cursor = LogCursor::open(container.path().to_owned());
+        let confirmed = drain(&mut cursor).entries[89].position;
+        cursor.save(confirmed).expect("save");
+        cursor.move_to(kept.path()).expect("move");
+        assert!(cursor.measure() <= 1_500);
+        assert!(drain(&mut cursor).entries.is_empty());
+        let resumed = drain(&mut LogCursor::open(kept.path().to_owned()));
+        assert_eq!((numbers(&resumed), resumed.lost), ((90..100).collect(), 0));
     }
 
     #[test]

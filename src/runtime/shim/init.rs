@@ -39,6 +39,8 @@ fn reap(program: libc::pid_t) -> ! {
                 libc::close(fd);
             }
         }
+        // This is a fork of the shim: it maps the host's program and libraries, and its memory can hold the node's log
+        // credentials. The price is that the container cannot open /proc/1/fd/1.
         libc::prctl(libc::PR_SET_DUMPABLE, 0, 0, 0, 0);
         libc::prctl(libc::PR_SET_NAME, c"init".as_ptr(), 0, 0, 0);
     }
