@@ -1,7 +1,8 @@
 //! Bounds what the files of a stack expand to.
 //!
-//! Aliases, `extends`, `include`, variables, environment files and port ranges each multiply their input, and they
-//! multiply each other. So they all draw on one budget for the whole stack. The text of each file is free once.
+//! Aliases, `extends`, `include`, variables, environment files, port ranges and references to declarations each multiply
+//! their input, and they multiply each other. So they all draw on one budget for the whole stack. The text of each file
+//! is free once.
 
 use super::value::{Node, Value};
 use std::collections::BTreeSet;

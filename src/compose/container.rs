@@ -291,12 +291,14 @@ fn volume(
             subpath,
         });
     }
+    let name = context.reference("volumes", source, item.pos, at)?;
     let declared = context.declared("volumes", source, item, at)?.clone();
+    context.report.spend(super::budget::cost(&declared), item.pos, at)?;
     let external = flag(&declared, "external");
     let mut labels = if external { Default::default() } else { context.labels(declared.get("labels")) };
     labels.extend(stateful::placement_label(context, Some(&declared), &join("volumes", source)));
     Some(MountSource::Volume {
-        name: context.full_name("volumes", source),
+        name,
         driver: if external { String::new() } else { text(&declared, "driver") },
         driver_options: if external { Default::default() } else { pairs(declared.get("driver_opts")) },
         labels,

@@ -6,6 +6,9 @@ use super::value::{Node, Pos};
 use std::collections::BTreeSet;
 use swarm_core::model::{LABEL_NAMESPACE, Labels};
 
+/// Errors after which no similar name is suggested. Each suggestion reads every declaration.
+const SUGGESTIONS_MAX: usize = 20;
+
 /// What the conversion of a stack works with.
 pub(crate) struct Context<'a> {
     pub root: &'a Node,
@@ -24,7 +27,8 @@ impl Context<'_> {
         if let Some(entry) = members.iter().find(|entry| entry.key == key) {
             return Some(&entry.node);
         }
-        let hint = match closest(key, members.iter().map(|entry| entry.key.as_str())) {
+        let candidates = if self.report.errors() < SUGGESTIONS_MAX { members } else { &[] };
+        let hint = match closest(key, candidates.iter().map(|entry| entry.key.as_str())) {
             Some(meant) => format!("did you mean {meant}?"),
             // A service that is extended brings nothing of its file along but itself.
             None if at.pos.file != self.root.pos.file => {
@@ -41,6 +45,13 @@ impl Context<'_> {
         let declared = self.root.get(section).and_then(|members| members.get(key));
         let named = declared.and_then(|node| node.get("name")).and_then(Node::as_text).filter(|name| !name.is_empty());
         named.map_or_else(|| format!("{}_{key}", self.stack), str::to_owned)
+    }
+
+    /// [`Self::full_name`] for one use by a service, charged to the budget.
+    pub fn reference(&mut self, section: &str, key: &str, pos: Pos, path: &str) -> Option<String> {
+        self.report.spend(0, pos, path)?;
+        let name = self.full_name(section, key);
+        self.report.spend(name.len(), pos, path).map(|()| name)
     }
 
     /// Labels of `node`, and the stack's.

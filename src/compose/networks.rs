@@ -3,6 +3,7 @@
 //! Called by `service` and `stack` with trees in canonical form.
 
 use super::accessors::{pairs, parsed, texts};
+use super::budget::VALUE_BYTES;
 use super::context::Context;
 use super::interpolate::join;
 use super::parse::brief;
@@ -73,25 +74,32 @@ pub(crate) fn attachments(context: &mut Context<'_>, entry: &Entry, path: &str) 
     }
     let mut out = Vec::new();
     if written.is_empty() {
-        out.push(attachment(context, "default", None, &entry.key, path));
+        out.extend(attachment(context, "default", None, entry, path));
     }
     for network in written {
         let at = format!("{path}.networks.{}", network.key);
         if network.key != "default" && context.declared("networks", &network.key, &network.node, &at).is_none() {
             continue;
         }
-        out.push(attachment(context, &network.key, Some(&network.node), &entry.key, &at));
+        out.extend(attachment(context, &network.key, Some(&network.node), entry, &at));
     }
     out.sort_by(|a, b| a.network.cmp(&b.network));
     out
 }
 
-fn attachment(context: &mut Context<'_>, key: &str, node: Option<&Node>, service: &str, at: &str) -> Attachment {
+fn attachment(
+    context: &mut Context<'_>,
+    key: &str,
+    node: Option<&Node>,
+    service: &Entry,
+    at: &str,
+) -> Option<Attachment> {
     context.used_networks.insert(key.to_owned());
-    let network = context.full_name("networks", key);
+    let network = context.reference("networks", key, service.pos, at)?;
+    context.report.spend(service.key.len(), service.pos, at)?;
     let mut aliases = node.map(|node| texts(node, "aliases")).unwrap_or_default();
     if !OF_NODES.contains(&network.as_str()) {
-        aliases.push(service.to_owned());
+        aliases.push(service.key.clone());
     }
     let address = node.and_then(|node| node.get("ipv4_address"));
     let address = parsed::<Ipv4Addr>(context, address, &join(at, "ipv4_address"), "an IPv4 address");
@@ -102,13 +110,13 @@ fn attachment(context: &mut Context<'_>, key: &str, node: Option<&Node>, service
         let value = node.and_then(|node| node.get(key)?.as_text()).filter(|value| !value.is_empty());
         driver_options.extend(value.map(|value| (option.to_owned(), value.to_owned())));
     }
-    Attachment {
+    Some(Attachment {
         network,
         aliases,
         driver_options,
         address: address.map(Into::into),
         address6: address6.map(Into::into),
-    }
+    })
 }
 
 /// `links: [db:database]`: the service is found by that name, too, on the networks that both are on. Others there find it
@@ -116,10 +124,14 @@ fn attachment(context: &mut Context<'_>, key: &str, node: Option<&Node>, service
 pub(crate) fn link(context: &mut Context<'_>, services: &mut [StackService]) {
     let root = context.root;
     for entry in root.get("services").map_or(&[][..], Node::entries) {
-        let path = format!("services.{}.links", entry.key);
+        let path = join(&join("services", &entry.key), "links");
+        let networks = entry.node.get("networks").map_or(0, |networks| networks.entries().len());
         for (index, item) in entry.node.get("links").map_or(&[][..], Node::items).iter().enumerate() {
             let written = item.as_text().unwrap_or_default();
             let (target, name) = written.split_once(':').unwrap_or((written, written));
+            if context.report.spend(networks * (VALUE_BYTES + name.len()), item.pos, &path).is_none() {
+                return;
+            }
             if let Err(message) = link_one(context.stack, services, &entry.key, target, name) {
                 context.report.error(item.pos, &format!("{path}[{index}]"), message);
             }
@@ -146,7 +158,7 @@ fn link_one(stack: &str, services: &mut [StackService], from: &str, target: &str
         return Err(format!(
             "{} is already a name of {} on the same network; choose another alias",
             brief(name),
-            other.1.spec.name
+            brief(&other.1.spec.name)
         ));
     }
     for network in services[to].networks.iter_mut().filter(|network| shared.contains(&&network.network)) {

@@ -9,6 +9,8 @@ use std::fmt;
 
 /// Most errors, and most warnings, kept of one run; a person reads no more, and a hostile file must not grow them without end.
 pub(crate) const NOTES_MAX: usize = 1000;
+/// Longer paths and messages are cut off.
+const NOTE_BYTES_MAX: usize = 4096;
 
 /// One line about one place of a file: `stack.yml:12:7: services.web.prots: unknown key (did you mean ports?)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,7 +90,7 @@ impl Report {
         self.budget.spend(bytes);
         if self.budget.is_exceeded() {
             let message = format!(
-                "the stack expands to more than {EXPANDED_BYTES_MAX} bytes through aliases, extends, include, variables and ranges; split it, or move large values into configs"
+                "the stack expands to more than {EXPANDED_BYTES_MAX} bytes through aliases, extends, include, variables, references and ranges; split it, or move large values into configs"
             );
             self.error(pos, path, message);
             return None;
@@ -115,12 +117,14 @@ impl Report {
 
     /// `kept`: how many there are already.
     fn note(&mut self, kept: usize, pos: Pos, path: &str, message: String) -> Option<Note> {
+        // Many notes may quote the same long value.
+        let [path, message] = [path, &message].map(|text| text[..text.floor_char_boundary(NOTE_BYTES_MAX)].to_owned());
         // An aliased node is walked once for each use: say it once.
         if kept >= NOTES_MAX || !self.seen.insert((pos, message.clone())) {
             return None;
         }
         let file = self.files.get(pos.file).cloned().unwrap_or_default();
-        Some(Note { file, line: pos.line, column: pos.column, path: path.to_owned(), message })
+        Some(Note { file, line: pos.line, column: pos.column, path, message })
     }
 
     pub fn error(&mut self, pos: Pos, path: &str, message: impl Into<String>) {

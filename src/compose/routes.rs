@@ -88,5 +88,5 @@ fn secret(context: &mut Context<'_>, node: &Node, at: &str) -> Option<RouteSecre
     }
     context.declared("secrets", key, node, at)?;
     context.used_secrets.insert(key.to_owned());
-    Some(RouteSecret { id: SecretId(0), name: context.full_name("secrets", key) })
+    Some(RouteSecret { id: SecretId(0), name: context.reference("secrets", key, node.pos, at)? })
 }

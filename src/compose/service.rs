@@ -426,7 +426,7 @@ fn file_uses(context: &mut Context<'_>, node: &Node, section: &'static str, path
             gid: or("gid", "0"),
             mode: mode.unwrap_or(FILE_MODE_DEFAULT),
         };
-        out.push(FileUse { name: context.full_name(section, &source), file });
+        out.extend(context.reference(section, &source, item.pos, &at).map(|name| FileUse { name, file }));
     }
     out.sort_by(|a, b| a.name.cmp(&b.name));
     out

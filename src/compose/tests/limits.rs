@@ -21,7 +21,16 @@ fn read(text: &str) -> Result<Loaded, Vec<ComposeError>> {
 fn every_way_to_expand_draws_on_one_budget() {
     let configs: String = (0..100).map(|n| format!("  c{n}: {{file: big.env}}\n")).collect();
     let uses: String = (0..100).map(|n| format!("c{n},")).collect();
+    let big = "x".repeat(100_000);
+    let networks: String = (0..100).map(|n| format!("n{n}: {{}},")).collect();
+    let on_all = format!("image: x, networks: {{{networks}}}");
+    let declaring = |declaration: &str, body: &str| format!("{declaration}\n{}", services(100, body));
     let cases = [
+        ("volumes", declaring(&format!("volumes: {{v: {{labels: {{a: {big}}}}}}}"), "volumes: ['v:/v']")),
+        ("secrets", declaring(&format!("secrets: {{s: {{external: true, name: {big}}}}}"), "secrets: [s]")),
+        ("networks", declaring(&format!("networks: {{default: {{name: {big}}}}}"), "")),
+        ("service names", format!("networks: {{{networks}}}\nservices:\n  ? {big}\n  : {{{on_all}}}\n")),
+        ("links", format!("networks: {{{networks}}}\nservices: {{a: {{{on_all}, links: ['a:{big}']}}}}\n")),
         ("aliases", format!("x-a: &a {}\n{}", "x".repeat(100_000), services(100, "labels: {a: *a}"))),
         ("variables", services(100, "labels: {a: $BIG}")),
         ("inherited variables", services(100, "environment: [BIG]")),
