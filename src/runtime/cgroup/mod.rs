@@ -13,6 +13,7 @@ mod stats;
 
 pub use devices::{DeviceKind, DeviceRule, default_rules, everything};
 pub use pressure::Pressure;
+pub(crate) use stats::read_at_once;
 pub use stats::{BlockFigures, Stats, Usage};
 
 use std::io;
@@ -371,7 +372,7 @@ impl Cgroup {
             Hierarchy::V1 { .. } => self.v1("memory").map(|dir| dir.join("memory.oom_control")),
             Hierarchy::V2 { root } => Some(root.join(&self.path).join("memory.events")),
         };
-        let text = file.and_then(|file| std::fs::read_to_string(file).ok()).unwrap_or_default();
+        let text = file.and_then(|file| read_at_once(&file)).unwrap_or_default();
         field(&text, "oom_kill").unwrap_or(0)
     }
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Cgroup, Hierarchy};
+use super::{Cgroup, Hierarchy, read_at_once};
 
 /// The time that tasks have waited for one resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +22,7 @@ impl Pressure {
     }
 
     fn read(path: impl Fn(&str) -> PathBuf) -> Vec<Self> {
-        let one = |resource| Self::parse(resource, &std::fs::read_to_string(path(resource)).ok()?);
+        let one = |resource| Self::parse(resource, &read_at_once(&path(resource))?);
         ["cpu", "memory", "io"].into_iter().map_while(one).collect()
     }
 

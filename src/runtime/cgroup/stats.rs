@@ -1,7 +1,9 @@
 //! Figures of a running container, read from its cgroup.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::fs::File;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
 
 use super::{Cgroup, Hierarchy, field};
 
@@ -51,16 +53,19 @@ pub struct Usage {
 
 /// v1 shows "no limit" as the largest multiple of a page.
 const V1_UNLIMITED: u64 = i64::MAX as u64 & !0xffff;
+/// Anonymous memory, the page cache and its inactive part, on v1 and on v2.
+const SAMPLED_COUNTERS: [&str; 6] =
+    ["total_rss", "total_cache", "total_inactive_file", "anon", "file", "inactive_file"];
 
 impl Cgroup {
     /// Reads every figure; none of them fails the others.
     pub fn stats(&self) -> Stats {
-        let mut stats = match &self.hierarchy {
-            Hierarchy::V1 { .. } => self.stats_v1(),
-            Hierarchy::V2 { root } => stats_v2(&root.join(&self.path)),
-        };
-        stats.oom_kills = self.oom_kills();
-        stats
+        self.read_stats(true)
+    }
+
+    /// What metrics need of [`Cgroup::stats`]: no `percpu_ns` or `pids_limit`, and three counters of `memory.stat`.
+    pub(crate) fn sampled_stats(&self) -> Stats {
+        self.read_stats(false)
     }
 
     /// CPU time and memory; `None` when the host does not keep them, or the cgroup is gone.
@@ -97,38 +102,47 @@ impl Cgroup {
         }
     }
 
-    fn stats_v1(&self) -> Stats {
-        let text = |controller: &str, file: &str| self.v1(controller).map(|dir| text(&dir, file)).unwrap_or_default();
-        let number = |controller: &str, file: &str| text(controller, file).trim().parse::<u64>().unwrap_or(0);
-        let cpu = text("cpu", "cpu.stat");
-        let bytes = text("blkio", "blkio.throttle.io_service_bytes");
-        let operations = text("blkio", "blkio.throttle.io_serviced");
-        let percpu = text("cpuacct", "cpuacct.usage_percpu");
-        let limit = number("memory", "memory.limit_in_bytes");
+    fn read_stats(&self, is_full: bool) -> Stats {
+        match &self.hierarchy {
+            Hierarchy::V1 { .. } => self.stats_v1(is_full),
+            Hierarchy::V2 { root } => stats_v2(&root.join(&self.path), is_full),
+        }
+    }
+
+    fn stats_v1(&self, is_full: bool) -> Stats {
+        let [cpu, cpuacct, memory, pids, blkio] = ["cpu", "cpuacct", "memory", "pids", "blkio"].map(|it| self.v1(it));
+        let text = |dir: &Option<PathBuf>, file: &str| dir.as_ref().map(|dir| text(dir, file)).unwrap_or_default();
+        let number = |dir, file| text(dir, file).trim().parse::<u64>().unwrap_or(0);
+        let text_if = |is_needed: bool, dir, file| if is_needed { text(dir, file) } else { String::new() };
+        let cpu = text(&cpu, "cpu.stat");
+        let bytes = text(&blkio, "blkio.throttle.io_service_bytes");
+        let operations = text_if(is_full || field(&bytes, "Total") != Some(0), &blkio, "blkio.throttle.io_serviced");
+        let percpu = text_if(is_full, &cpuacct, "cpuacct.usage_percpu");
+        let limit = number(&memory, "memory.limit_in_bytes");
         Stats {
-            cpu_total_ns: number("cpuacct", "cpuacct.usage"),
-            cpu_user_ns: number("cpuacct", "cpuacct.usage_user"),
-            cpu_system_ns: number("cpuacct", "cpuacct.usage_sys"),
+            cpu_total_ns: number(&cpuacct, "cpuacct.usage"),
+            cpu_user_ns: number(&cpuacct, "cpuacct.usage_user"),
+            cpu_system_ns: number(&cpuacct, "cpuacct.usage_sys"),
             periods: field(&cpu, "nr_periods").unwrap_or(0),
             throttled_periods: field(&cpu, "nr_throttled").unwrap_or(0),
             throttled_ns: field(&cpu, "throttled_time").unwrap_or(0),
-            memory_usage: number("memory", "memory.usage_in_bytes"),
-            memory_max_usage: number("memory", "memory.max_usage_in_bytes"),
+            memory_usage: number(&memory, "memory.usage_in_bytes"),
+            memory_max_usage: number(&memory, "memory.max_usage_in_bytes"),
             memory_limit: (limit > 0 && limit < V1_UNLIMITED).then_some(limit),
-            memory_stat: table(&text("memory", "memory.stat")),
-            oom_kills: 0,
-            pids_current: number("pids", "pids.current"),
-            pids_limit: text("pids", "pids.max").trim().parse().ok(),
+            memory_stat: memory_counters(&text(&memory, "memory.stat"), is_full),
+            oom_kills: self.oom_kills(),
+            pids_current: number(&pids, "pids.current"),
+            pids_limit: text_if(is_full, &pids, "pids.max").trim().parse().ok(),
             blocks: v1_blocks(&bytes, &operations),
             percpu_ns: percpu.split_whitespace().filter_map(|word| word.parse().ok()).collect(),
-            memory_failures: number("memory", "memory.failcnt"),
+            memory_failures: number(&memory, "memory.failcnt"),
         }
     }
 }
 
-fn stats_v2(dir: &Path) -> Stats {
+fn stats_v2(dir: &Path, is_full: bool) -> Stats {
     let number = |file: &str| text(dir, file).trim().parse::<u64>().ok();
-    let cpu = text(dir, "cpu.stat");
+    let (cpu, events) = (text(dir, "cpu.stat"), text(dir, "memory.events"));
     let micros = |key: &str| field(&cpu, key).unwrap_or(0).saturating_mul(1_000);
     Stats {
         cpu_total_ns: micros("usage_usec"),
@@ -140,24 +154,36 @@ fn stats_v2(dir: &Path) -> Stats {
         memory_usage: number("memory.current").unwrap_or(0),
         memory_max_usage: number("memory.peak").unwrap_or(0),
         memory_limit: number("memory.max"),
-        memory_stat: table(&text(dir, "memory.stat")),
-        oom_kills: 0,
+        memory_stat: memory_counters(&text(dir, "memory.stat"), is_full),
+        oom_kills: field(&events, "oom_kill").unwrap_or(0),
         pids_current: number("pids.current").unwrap_or(0),
-        pids_limit: number("pids.max"),
+        pids_limit: if is_full { number("pids.max") } else { None },
         blocks: v2_blocks(&text(dir, "io.stat")),
         percpu_ns: Vec::new(),
-        memory_failures: field(&text(dir, "memory.events"), "max").unwrap_or(0),
+        memory_failures: field(&events, "max").unwrap_or(0),
     }
 }
 
 fn text(dir: &Path, file: &str) -> String {
-    std::fs::read_to_string(dir.join(file)).unwrap_or_default()
+    read_at_once(&dir.join(file)).unwrap_or_default()
 }
 
-fn table(text: &str) -> BTreeMap<String, u64> {
+/// Reads a file whose end a short read shows, such as a cgroup's counters. This takes three system calls, where
+/// `read_to_string` takes five to ten for a file of unknown size, and a scrape reads about 2,000 of them.
+pub(crate) fn read_at_once(path: &Path) -> Option<String> {
+    let (mut file, mut buffer) = (File::open(path).ok()?, [0; 4096]);
+    let length = file.read(&mut buffer).ok()?;
+    let mut bytes = buffer[..length].to_vec();
+    if length == buffer.len() {
+        file.read_to_end(&mut bytes).ok()?;
+    }
+    String::from_utf8(bytes).ok()
+}
+
+fn memory_counters(text: &str, is_full: bool) -> BTreeMap<String, u64> {
     text.lines()
         .filter_map(|line| {
-            let (key, value) = line.split_once(' ')?;
+            let (key, value) = line.split_once(' ').filter(|(key, _)| is_full || SAMPLED_COUNTERS.contains(key))?;
             Some((key.to_owned(), value.trim().parse().ok()?))
         })
         .collect()
@@ -252,6 +278,17 @@ mod tests {
         let hierarchy = Hierarchy::V1 { mounts, others: Vec::new() };
         let usage = Cgroup::new(hierarchy, "/a").expect("path").usage();
         assert_eq!(usage, Some(Usage { cpu_total_ns: 7000, memory_bytes: 4000 }));
+    }
+
+    #[test]
+    fn a_sample_leaves_out_what_metrics_do_not_use_and_reads_long_files_to_their_end() {
+        let root = tempfile::tempdir().expect("temp dir");
+        std::fs::create_dir(root.path().join("a")).expect("mkdir");
+        let counters = format!("{}anon 7\n", "unused 1\n".repeat(1_000));
+        std::fs::write(root.path().join("a/memory.stat"), counters).expect("write");
+        let cgroup = Cgroup::new(Hierarchy::V2 { root: root.path().into() }, "/a").expect("path");
+        assert_eq!(cgroup.sampled_stats().memory_stat, [("anon".to_owned(), 7)].into());
+        assert_eq!(cgroup.stats().memory_stat.len(), 2);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::figures::{Figures, network_devices};
 use super::{Containers, Result, io_error};
-use crate::cgroup::Pressure;
+use crate::cgroup::{Pressure, read_at_once};
 use crate::shim::protocol::PID_FILE;
 
 /// One reading of a container.
@@ -13,7 +13,7 @@ use crate::shim::protocol::PID_FILE;
 pub struct Sample {
     /// The path of its cgroup.
     pub cgroup: String,
-    /// The host's fields are 0.
+    /// The host's fields are 0, and what only `docker stats` shows is left out.
     pub figures: Figures,
     /// The CFS quota and period in microseconds.
     pub cpu_limit: Option<(u64, u64)>,
@@ -25,7 +25,7 @@ impl Containers {
     pub fn runs(&self) -> Result<BTreeMap<String, String>> {
         let dir = &self.inner.options.run_dir;
         let runs = std::fs::read_dir(dir).map_err(io_error("read", dir))?.flatten().filter_map(|entry| {
-            Some((entry.file_name().into_string().ok()?, std::fs::read_to_string(entry.path().join(PID_FILE)).ok()?))
+            Some((entry.file_name().into_string().ok()?, read_at_once(&entry.path().join(PID_FILE))?))
         });
         Ok(runs.collect())
     }
@@ -33,7 +33,7 @@ impl Containers {
     /// `None` if the container's first process, `pid`, has exited.
     pub fn sample(&self, id: &str, pid: i32, with_network: bool) -> Option<Sample> {
         let cgroup = self.cgroup(id).ok()?;
-        let container = cgroup.stats();
+        let container = cgroup.sampled_stats();
         let cpu_limit = if container.periods > 0 { cgroup.cpu_limit() } else { None };
         let pressure = cgroup.pressure();
         // Last: a cgroup that was removed meanwhile reads as zeros, which would look like a counter reset.

@@ -47,5 +47,5 @@ async fn respond(request: Request<Incoming>, ports: Ports) -> Result<Response, I
         return Ok(ApiError::not_found("this port serves only GET /metrics").into_response());
     }
     let format = Format::accepted(request.headers());
-    Ok(super::with_cluster_if_leader(ports, &Scope::default(), None, format).await.into_response())
+    Ok(super::with_cluster_if_leader((ports.clone(), None), &ports, &Scope::default(), format).await.into_response())
 }

@@ -41,16 +41,17 @@ const NODE_BYTES_MAX: usize = 64 << 20;
 
 /// `GET /metrics`.
 pub async fn own(call: Call) -> Outcome {
-    let visible = visible(&call);
-    with_cluster_if_leader(call.ports, &call.scope, visible, Format::accepted(&call.headers)).await
+    let node = (call.unscoped.clone(), visible(&call));
+    with_cluster_if_leader(node, &call.ports, &call.scope, Format::accepted(&call.headers)).await
 }
 
-async fn with_cluster_if_leader(ports: Ports, scope: &Scope, visible: Visible, format: Format) -> Outcome {
+/// `ports` are narrowed to `scope`.
+async fn with_cluster_if_leader(node: (Ports, Visible), ports: &Ports, scope: &Scope, format: Format) -> Outcome {
     let status = ports.cluster.status();
     let is_leader = status.manager && status.leader == status.node;
-    let cluster = if is_leader { read_cluster(&ports, scope).await.ok() } else { None };
+    let cluster = if is_leader { read_cluster(ports, scope).await.ok() } else { None };
     // A leader that no quorum confirms may already have a successor.
-    scrape(Some((ports, visible)), cluster.filter(|cluster| cluster.is_confirmed), format).await
+    scrape(Some(node), cluster.filter(|cluster| cluster.is_confirmed), format).await
 }
 
 /// `GET /metrics/cluster`.
@@ -64,7 +65,7 @@ pub async fn of_node(call: Call, name: &str) -> Outcome {
     let view = replica(&call)?;
     let node = lookup::node(&view, name)?;
     if call.ports.cluster.status().node == Some(node.id) {
-        return scrape(Some((call.ports, visible)), None, format).await;
+        return scrape(Some((call.unscoped, visible)), None, format).await;
     }
     let there = Elsewhere::metrics(node.id, node.display_name());
     let text = tokio::time::timeout(NODE_TIMEOUT, fetch(&call, &there, visible, format)).await.map_err(|_| {

@@ -15,6 +15,9 @@ use std::time::Duration;
 /// For all shims together. A container whose shim takes longer is left out of this sample.
 const SHIMS_TIMEOUT: Duration = Duration::from_secs(2);
 const SHIMS_AT_ONCE: usize = 32;
+/// Reading cgroup files is most of the time of a scrape, so several threads share it.
+const READERS_MAX: usize = 4;
+const RUNS_PER_READER_MIN: usize = 16;
 
 /// What stays the same while a container runs.
 pub struct Run {
@@ -77,25 +80,48 @@ async fn describe(containers: Containers, id: String, key: String) -> Result<Opt
     .await
 }
 
-/// Blocks. Containers that have exited meanwhile are left out.
-pub fn read(containers: &Containers, mut runs: Vec<Arc<Run>>, time_ns: i64) -> Vec<ContainerSample> {
+/// Containers that have exited meanwhile are left out.
+pub async fn read(
+    containers: &Containers,
+    mut runs: Vec<Arc<Run>>,
+    time_ns: i64,
+) -> Result<Vec<ContainerSample>, Failure> {
     runs.sort_by_key(|run| run.identity.started_ms);
     let mut namespaces = BTreeSet::new();
-    let samples = runs.iter().filter_map(|run| {
+    let runs = runs.iter().map(|run| {
         let with_network = match &run.network {
             Network::New => true,
             Network::Host => false,
             Network::Path(path) => namespaces.insert(path),
         };
-        let sample = containers.sample(&run.identity.id, run.pid, with_network)?;
-        Some(ContainerSample {
-            cgroup: sample.cgroup,
-            cpu_limit: sample.cpu_limit,
-            oom_kills: sample.figures.container.oom_kills,
-            pressure: super::pressure(sample.pressure),
-            stats: stats(sample.figures, time_ns),
-            ..run.identity.clone()
-        })
+        (run.clone(), with_network)
     });
-    samples.collect()
+    let runs: Vec<_> = runs.collect();
+    let mut shares = Vec::new();
+    for share in runs.chunks(runs.len().div_ceil(READERS_MAX).max(RUNS_PER_READER_MIN)) {
+        let (containers, share) = (containers.clone(), share.to_vec());
+        shares.push(tokio::task::spawn_blocking(move || {
+            let samples =
+                share.iter().filter_map(|(run, with_network)| sample(&containers, run, *with_network, time_ns));
+            samples.collect::<Vec<_>>()
+        }));
+    }
+    let mut samples = Vec::with_capacity(runs.len());
+    for share in shares {
+        samples.extend(share.await.map_err(|error| internal(&error))?);
+    }
+    Ok(samples)
+}
+
+/// Blocks.
+fn sample(containers: &Containers, run: &Run, with_network: bool, time_ns: i64) -> Option<ContainerSample> {
+    let sample = containers.sample(&run.identity.id, run.pid, with_network)?;
+    Some(ContainerSample {
+        cgroup: sample.cgroup,
+        cpu_limit: sample.cpu_limit,
+        oom_kills: sample.figures.container.oom_kills,
+        pressure: super::pressure(sample.pressure),
+        stats: stats(sample.figures, time_ns),
+        ..run.identity.clone()
+    })
 }

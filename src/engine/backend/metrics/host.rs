@@ -5,11 +5,33 @@ use api::backend::{BlockStats, FilesystemSample, HostSample, ProcessSample};
 use runtime::container::network_devices;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
 /// `USER_HZ`, the unit of times in `/proc` on every supported architecture.
 const TICKS_PER_SECOND: f64 = 100.0;
 /// The unit of `/proc/diskstats`, whatever the device's sector size.
 const SECTOR_BYTES: u64 = 512;
+/// A CPU time that falls by more than this has been reset, as when the CPU was offline.
+const CPU_RESET_SECONDS: f64 = 3.0;
+
+/// The CPU times that were last reported. The kernel's idle and iowait times can step back a little (proc_stat(5)), which
+/// Prometheus would take for a reset, and so for the whole uptime spent in one interval.
+#[derive(Default)]
+pub struct CpuTimes(Mutex<BTreeMap<u32, [f64; 8]>>);
+
+impl CpuTimes {
+    pub fn keep_from_falling(&self, cpus: &mut BTreeMap<u32, [f64; 8]>) {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        for (cpu, times) in cpus {
+            for (now, before) in times.iter_mut().zip(last.get(cpu).into_iter().flatten()) {
+                if before - *now <= CPU_RESET_SECONDS {
+                    *now = now.max(*before);
+                }
+            }
+            last.insert(*cpu, *times);
+        }
+    }
+}
 
 /// Blocks.
 pub fn read(data_dir: &Path) -> HostSample {
@@ -104,6 +126,17 @@ fn process(stat: &str, status: &str, boot_time_s: u64) -> ProcessSample {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cpu_time_falls_only_when_it_is_reset() {
+        let times = CpuTimes::default();
+        let reported = [500.0, 499.99, 501.0, 2.0].map(|seconds| {
+            let mut cpus = BTreeMap::from([(0, [seconds; 8])]);
+            times.keep_from_falling(&mut cpus);
+            cpus[&0][4]
+        });
+        assert_eq!(reported, [500.0, 500.0, 501.0, 2.0]);
+    }
 
     #[test]
     fn proc_files_are_read_in_seconds_and_bytes() {

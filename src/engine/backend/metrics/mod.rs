@@ -13,23 +13,23 @@ use std::time::{SystemTime, UNIX_EPOCH};
 #[derive(Default)]
 pub(super) struct Sampler {
     runs: containers::Runs,
+    cpus: host::CpuTimes,
     overlay: overlay::Totals,
 }
 
 impl Sampler {
     pub async fn sample(&self, local: &BoundLocal, data_dir: PathBuf) -> Result<NodeSample, Failure> {
         let (runs, is_complete) = self.runs.refresh(&local.engine.containers).await?;
-        let (runtime, standalone) = (local.engine.containers.clone(), local.standalone.all());
-        blocking(move || {
-            let time_ns = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as i64;
-            let mut containers = containers::read(&runtime, runs, time_ns);
-            for container in &mut containers {
-                // It may have been renamed.
-                standalone.get(&container.id).into_iter().for_each(|own| container.name.clone_from(&own.record.name));
-            }
-            Ok(NodeSample { time_ns, host: host::read(&data_dir), containers, is_complete })
-        })
-        .await
+        let time_ns = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as i64;
+        let host = blocking(move || Ok(host::read(&data_dir)));
+        let (host, containers) = tokio::join!(host, containers::read(&local.engine.containers, runs, time_ns));
+        let (mut host, mut containers, standalone) = (host?, containers?, local.standalone.all());
+        self.cpus.keep_from_falling(&mut host.cpus);
+        for container in &mut containers {
+            // It may have been renamed.
+            standalone.get(&container.id).into_iter().for_each(|own| container.name.clone_from(&own.record.name));
+        }
+        Ok(NodeSample { time_ns, host, containers, is_complete })
     }
 
     pub async fn counters(&self, local: &BoundLocal) -> NodeCounters {
