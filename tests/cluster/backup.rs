@@ -57,6 +57,9 @@ fn a_backup_restores_at_a_new_address_and_the_worker_keeps_its_containers() {
     });
 
     assert_eq!(join_token(3), token);
+    let audited = |action| cluster.swarm(3, &["audit", "--action", action, "--format", "{{.Object}} {{.Result}}"]);
+    assert_eq!(audited("token.create"), "reader success\n", "the backup has the audit log");
+    wait_until("the restore is recorded", SOON, || audited("swarm.restore").contains("success"));
     assert_success("the access token of before", &as_reader(3, &["service", "ls"]));
     cluster.swarm(3, &["service", "scale", "-d", "shop_web=3"]);
     let (kept, new): (Vec<_>, Vec<_>) =

@@ -68,6 +68,9 @@ fn a_locked_manager_waits_for_its_key_and_one_goes_on_without_the_others() {
     let made = cluster.docker(2, &["swarm", "init", "--force-new-cluster"]);
     assert!(made.contains(&node), "{made}");
     assert_eq!(wait_for("a leader", SOON, || cluster.leader(2)), 2);
+    let audited = |action| cluster.swarm(2, &["audit", "--action", action, "--format", "{{.Result}}"]);
+    assert_eq!(audited("stack.deploy"), "success\n", "the audit log is kept");
+    wait_until("the locked manager's records arrive", SOON, || audited("swarm.unlock") == "denied\nsuccess\n");
     // Those of the others count as running until they are known to be lost.
     let after = wait_for("all tasks run here", SOON, || {
         let running = cluster.running(2, "shop_web");

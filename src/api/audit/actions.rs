@@ -2,6 +2,7 @@
 //! recorded without a line here, under a name made from its path.
 
 use crate::server::auth::Access;
+use crate::server::request::Query;
 use crate::server::routes::{Proxy, Route};
 use swarm_core::audit_log::Class;
 
@@ -50,13 +51,16 @@ const NAMED: &[(&str, &str, &str, Class)] = &[
 const OF_A_HOST: [&str; 7] = ["containers", "exec", "images", "volumes", "networks", "build", "plugins"];
 
 /// Whether a request for the route is recorded even if it is not denied.
-pub(crate) fn is_recorded(route: &Route, method: &str, is_dry_run: bool) -> bool {
+pub(crate) fn is_recorded(route: &Route, method: &str, query: &Query) -> bool {
     let is_read =
         matches!(method, "GET" | "HEAD") && (matches!(route.access, Access::Read(_)) || route.method == "ANY");
-    // Elsewhere the parameter is ignored, and must not hide the request.
-    let has_dry_run = ["services/", "stacks/", "cluster-images/prune"].iter().any(|at| route.pattern.starts_with(at));
+    // Read as the route's handler reads it: where that ignores the parameter, it must not hide the request.
+    let is_dry_run = match route.pattern {
+        "cluster-images/prune" => query.strict_flag("dryRun").unwrap_or(false),
+        pattern => ["services/", "stacks/*/"].iter().any(|at| pattern.starts_with(at)) && query.flag("dryRun"),
+    };
     let is_exempt = route.proxy == Proxy::Internal || EXEMPT.contains(&(route.method, route.pattern));
-    !(is_read || is_exempt || (is_dry_run && has_dry_run))
+    !(is_read || is_exempt || is_dry_run)
 }
 
 /// The route's action, `KIND.VERB`, and the class of its records unless it writes to the store.

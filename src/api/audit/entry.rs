@@ -44,6 +44,10 @@ const PARAMETERS: &[(&str, &str, &str)] = &[
     ("cluster-image.publish", "name", "digest"),
 ];
 
+/// The requests of `run` and `exec`, whose responses do not wait for the commit of their records.
+const NOT_AWAITED: [&str; 5] =
+    ["container.create", "container.attach", "container.start", "container.exec", "exec.start"];
+
 /// The record of a request that is being served. Dropping it before [`Entry::finish`] records an unknown outcome.
 pub(crate) struct Entry {
     recorder: Recorder,
@@ -99,7 +103,7 @@ impl Entry {
                 record.detail = values(detail).join(" ");
             }
         }
-        let is_recorded = found.is_some_and(|(route, _)| actions::is_recorded(route, method, query.flag("dryRun")));
+        let is_recorded = found.is_some_and(|(route, _)| actions::is_recorded(route, method, query));
         *self.draft() = Draft { record, is_recorded, ..Draft::default() };
     }
 
@@ -245,7 +249,7 @@ impl Entry {
     fn records_of(&self, view: &View, txn: &Txn) -> Vec<Record> {
         let mut changed: Vec<Changed> = txn.changes.iter().filter_map(|one| changes::describe(view, one)).collect();
         let mut draft = self.draft();
-        let mut own = Record { key: 0, class: Class::Cluster, ..draft.record.clone() };
+        let mut own = self.recorder.stamped(Record { class: Class::Cluster, ..draft.record.clone() });
         let is_own = |one: &Changed| one.kind == kind_of(&own) && !own.action.ends_with(".prune");
         if let Some(at) = changed.iter().position(is_own) {
             let Changed { name, stack, fields, .. } = changed.remove(at);
@@ -269,7 +273,8 @@ impl Entry {
         if !draft.is_committed {
             records.insert(0, own);
         }
-        let records: Vec<Record> = records.into_iter().map(|record| self.recorder.stamped(record)).collect();
+        let keyed = |record| Record { key: self.recorder.new_key(), ..record }.sanitized();
+        let records: Vec<Record> = records.into_iter().map(keyed).collect();
         // If the outcome stays unknown, the report of that is dropped where this record exists.
         draft.record.key = records.first().map_or(0, |first| first.key);
         records
@@ -282,12 +287,16 @@ impl Entry {
             self.created(response).await;
         }
         let Some(record) = self.conclude(Some(status)) else { return };
-        // These hand the connection over, and follow the recorded creation of their container or exec.
-        let waits = record.outcome == Outcome::Success && !matches!(&*record.action, "exec.start" | "container.attach");
+        let waits = record.outcome == Outcome::Success && !NOT_AWAITED.contains(&&*record.action);
         let key = self.recorder.record(record);
         if waits {
             self.recorder.committed(key).await;
         }
+    }
+
+    /// Waits briefly for the commit of this node's earlier records, so that a client reads those of its own requests.
+    pub async fn flushed(&self) {
+        self.recorder.flushed().await;
     }
 
     /// Learns the ID of a new exec, or the name that a new container was given.

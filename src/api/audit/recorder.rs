@@ -99,10 +99,14 @@ impl Recorder {
         User { kind: UserKind::Token, name: token.to_owned(), login: login.clone() }
     }
 
+    pub(super) fn new_key(&self) -> u64 {
+        self.ports().cluster.random() as u64
+    }
+
     /// The record as it is stored: with the time, this node's name, and a key unless it has one.
     pub(super) fn stamped(&self, record: Record) -> Record {
         let cluster = &self.ports().cluster;
-        let key = if record.key == 0 { cluster.random() as u64 } else { record.key };
+        let key = if record.key == 0 { self.new_key() } else { record.key };
         // On a worker it stays empty, and the leader fills it in.
         let node = cluster.known().zip(cluster.status().node).map(|(view, node)| view.node_name(node));
         Record { key, time: cluster.now(), node: node.unwrap_or_default(), ..record }.sanitized()
@@ -141,6 +145,14 @@ impl Recorder {
             async { while *is_fast.borrow_and_update() && is_waiting() && is_fast.changed().await.is_ok() {} };
         if timeout(COMMIT_WAIT, delivered).await.is_err() {
             self.shared.is_fast.send_replace(false);
+        }
+    }
+
+    /// As [`Self::committed`], for all records so far.
+    pub(super) async fn flushed(&self) {
+        let newest = self.state().spool.backlog.records().last().map(|record| record.key);
+        if let Some(key) = newest {
+            self.committed(key).await;
         }
     }
 

@@ -150,6 +150,7 @@ pub async fn list(call: Call) -> Outcome {
     // A scoped view has no audit log, so the filter applies the scope.
     let cluster = call.unscoped.cluster.clone();
     require_manager(&cluster.status())?;
+    call.audit.flushed().await;
     let (view, is_stale) = match cluster.read().await {
         Ok(view) => (view, false),
         Err(error) => (cluster.known().ok_or(error)?, true),

@@ -153,6 +153,23 @@ async fn an_exec_is_followed_by_name_without_its_arguments() {
     assert_eq!(record["ID"], 2, "a parameter that a route ignores does not hide it");
 }
 
+#[test]
+fn only_a_real_dry_run_is_left_out() {
+    for (method, path, is_recorded) in [
+        ("POST", "/stacks/shop/deploy?dryRun=1", false),
+        ("DELETE", "/services/web?dryRun=1", false),
+        ("POST", "/cluster-images/prune?dryRun=1", false),
+        ("POST", "/cluster-images/prune?dryRun=f", true),
+        ("DELETE", "/stacks/shop?dryRun=1", true),
+    ] {
+        let uri: axum::http::Uri = path.parse().unwrap();
+        let segments: Vec<&str> = uri.path().split('/').skip(1).collect();
+        let (route, _) = crate::server::routes::find(method, &segments).unwrap();
+        let query = crate::server::request::Query::parse(&uri).unwrap();
+        assert_eq!(actions::is_recorded(route, method, &query), is_recorded, "{method} {path}");
+    }
+}
+
 #[tokio::test]
 async fn records_wait_for_feature_level_2() {
     let world = World::manager();

@@ -9,9 +9,10 @@ use crate::transport::{CONTROL, Endpoint, Expect, Refusal, TransportError};
 use std::net::SocketAddr;
 use std::time::Duration;
 use swarm_core::NodeId;
+use swarm_core::audit_log::Record;
 use swarm_core::consensus::limits::PROPOSAL_BYTES_MAX;
 use swarm_core::control;
-use swarm_core::store::{Conflict, Txn, View};
+use swarm_core::store::{Change, Conflict, Txn, View};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use wire::{Message, Wire, encode_entry, pb};
 
@@ -52,6 +53,15 @@ const TXN_BYTES_MAX: usize = 3 * 1024 * 1024;
 /// A removal repeats its object with what the cluster has added to it, so it may fill the frame.
 const REMOVAL_BYTES_MAX: usize = CONTROL.frame_bytes_max as usize - 1024;
 
+/// The limit of a transaction that is no removal. Its audit records come on top, so that they make no change too large.
+fn bytes_max(txn: &Txn) -> usize {
+    let audit = txn.changes.iter().map(|change| match change {
+        Change::Audit(records) => records.iter().map(Record::bytes).sum(),
+        _ => 0,
+    });
+    REMOVAL_BYTES_MAX.min(TXN_BYTES_MAX + audit.sum::<usize>())
+}
+
 /// Writes and reads at this manager.
 #[derive(Clone)]
 pub struct Writer {
@@ -79,7 +89,7 @@ impl Writer {
     pub async fn submit(&self, txn: &Txn) -> Result<u64, WriteError> {
         let entry = encode_entry(txn);
         let is_removal = is_removal(txn);
-        let limit = if is_removal { REMOVAL_BYTES_MAX } else { TXN_BYTES_MAX };
+        let limit = if is_removal { REMOVAL_BYTES_MAX } else { bytes_max(txn) };
         if entry.len() > limit {
             return Err(WriteError::TooLarge { bytes: entry.len(), limit });
         }
@@ -216,5 +226,22 @@ fn not_carried_out(error: &TransportError) -> bool {
         TransportError::Lost { .. } | TransportError::Deadline { .. } | TransportError::EndedEarly { .. } => false,
         TransportError::Refused { refusal, .. } => *refusal != Refusal::Abandoned,
         _other => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use swarm_core::audit_log::BATCH_MAX;
+
+    #[test]
+    fn the_largest_audit_records_leave_a_change_its_whole_limit() {
+        let long = || "x".repeat(1000);
+        let user = swarm_core::audit_log::User { name: long(), login: long(), ..Default::default() };
+        let (node, object, stack, detail, fields) = (long(), long(), long(), long(), vec!["x".repeat(100); 20]);
+        let record = Record { user, node, object, stack, detail, fields, ..Record::default() }.sanitized();
+        let txn = Txn { changes: vec![Change::Audit(vec![record; BATCH_MAX + 2])], ..Txn::default() };
+        assert_eq!(bytes_max(&Txn::default()), TXN_BYTES_MAX);
+        assert!(bytes_max(&txn) >= TXN_BYTES_MAX + encode_entry(&txn).len());
     }
 }
