@@ -76,7 +76,11 @@ fn records_name_the_caller_hold_no_secrets_and_outlive_the_leader() {
     }
     assert_eq!(only(&cluster, leader, &["--object", "alone"])["Node"], name_of(third));
 
-    cluster.wait_all_vote(leader);
+    // A demotion counts only managers that are ready, and the first one killed may be recorded as down.
+    let states = || cluster.swarm(leader, &["node", "ls", "--format", "{{.Status}} {{.ManagerStatus}}"]);
+    wait_until("all managers are back", SOON, || {
+        states().lines().all(|line| matches!(line, "Ready Leader" | "Ready Reachable"))
+    });
     cluster.swarm(leader, &["node", "demote", &name_of(third)]);
     wait_until("it is a worker", SOON, || cluster.api(third, "/info")["Swarm"]["ControlAvailable"] == false);
     cluster.swarm(third, &["volume", "rm", "alone"]);

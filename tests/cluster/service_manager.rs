@@ -63,7 +63,7 @@ fn sighup_applies_a_valid_configuration_and_ignores_an_invalid_one() {
     assert!(info().contains("zone=a") && !info().contains("reg.lan"));
 
     // This warning also shows that the log level is no longer `error`.
-    reload(r#"{"labels": ["zone=b"], "insecure-registries": ["reg.lan:5000"]}"#, "keys=\"labels\"");
+    reload(r#"{"labels": ["zone=b"], "insecure-registries": ["reg.lan:5000"]}"#, "keys=labels");
     assert!(info().contains("zone=a") && info().contains("reg.lan:5000"), "{}", info());
 
     reload(r#"{"insecure-registry": []}"#, "the previous settings stay in effect");
