@@ -1,6 +1,7 @@
 //! The series of the cluster as a whole, computed from one view of the store.
 
 use super::series::{Labelled, Series};
+use crate::json::update_state;
 use std::collections::BTreeMap;
 use swarm_core::certificate::{self, State};
 use swarm_core::dispatch::conditions;
@@ -173,12 +174,7 @@ fn update(of: &mut Labelled, service: &Service) {
     let Some(status) = &service.update_status else { return };
     let state = match status.state {
         UpdateState::Updating if service.canaries().is_some() => "canary",
-        UpdateState::Updating => "updating",
-        UpdateState::Paused => "paused",
-        UpdateState::Completed => "completed",
-        UpdateState::RollbackStarted => "rollback_started",
-        UpdateState::RollbackPaused => "rollback_paused",
-        UpdateState::RollbackCompleted => "rollback_completed",
+        state => update_state(state),
     };
     of.with(&[("state", state)]).add("swarm_service_update_state", "The state of the last update.", true);
     of.add("swarm_service_update_start_timestamp_seconds", "When the last update started.", status.started);
