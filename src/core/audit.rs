@@ -368,7 +368,11 @@ fn placed_where_allowed(view: &View, found: &mut Vec<String>) {
             serves(task) && (moving || slots.values().flatten().any(|other| follows(&other)))
         };
         // One in another's network goes when that one does, which is looked at in its turn: see `beside_their_lenders`.
-        let stays = || volume::anchor(view, task).is_some() || plan::stay(view, service, task).is_some();
+        let stays = || {
+            volume::anchor(view, task).is_some()
+                || plan::stay(view, service, task).is_some()
+                || crate::maintenance::keeps_serving(view, task)
+        };
         if (!fits || lost) && task.network_of.is_none() && !waits_its_turn() && !stays() {
             found.push(format!("task {} on node {}", task.id, node.id));
         }

@@ -15,6 +15,7 @@ pub mod error;
 pub mod gossip;
 pub mod gossip_view;
 pub mod logs;
+pub mod maintenance;
 pub mod manager;
 pub mod managers;
 mod member;

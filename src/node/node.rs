@@ -32,6 +32,8 @@ pub struct NodeOptions {
     pub carrier: Carrier,
     /// Receives the certificates of routes.
     pub certificates: Received,
+    /// Receives the instructions of maintenance runs.
+    pub maintenance: crate::maintenance::Steps,
 }
 
 impl NodeOptions {
@@ -312,7 +314,11 @@ impl Owner {
             engine.stop(task, DISCARD_GRACE).await;
             engine.clean(task).await;
         }
+        if let Err(error) = self.options.fabric.close().await {
+            tracing::debug!(%error, "failed to clean up the node's network");
+        }
         engine.close().await;
+        engine.set_image_policy(Default::default());
         self.dir.forget_cluster()?;
         self.damage = None;
         Ok(())
@@ -473,6 +479,7 @@ impl Owner {
                     tracing::warn!(%error, "failed to remove the node's network completely");
                 }
                 self.options.engine.close().await;
+                self.options.engine.set_image_policy(Default::default());
                 Ok(self.dir.forget_cluster()?)
             }
             Err((member, error)) => {

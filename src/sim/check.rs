@@ -80,6 +80,8 @@ pub struct Checks {
     pub volumes: Volumes,
     pub attempts: Attempts,
     pub started: crate::runs::Started,
+    /// When each node was last demoted.
+    pub demoted: BTreeMap<NodeId, u64>,
     pub hosts: BTreeMap<NodeId, HostId>,
     /// When tasks were made for a slot, lately.
     made: BTreeMap<Slot, VecDeque<u64>>,
@@ -180,6 +182,9 @@ impl Checks {
                     }
                 }
                 Event::Updated { old: Object::Service(old), new: Object::Service(new) } => self.runs_changed(old, new),
+                Event::Updated { old: Object::Node(old), new: Object::Node(new) } => {
+                    self.role_changed(entry.source, before, old, new);
+                }
                 Event::Created(Object::Task(new)) => {
                     if entry.source != Source::Decision {
                         self.fail(ONE_OWNER, format!("task {} is made by {:?}", new.id, entry.source));
@@ -469,6 +474,7 @@ fn summary(object: &Object) -> String {
         Object::Stack(o) => format!("stack:{}@{version}", o.name),
         Object::Certificate(o) => format!("certificate:{}@{version}", o.host),
         Object::Issuers(_) => format!("issuers@{version}"),
+        Object::Maintenance(o) => format!("maintenance@{version} {:?} {:?}", o.run.state, o.run.step),
         Object::Attachment(o) => format!("container:{}@{version}", o.name),
         Object::Image(o) => format!("image:{}@{version}", o.name),
         Object::Volume(o) => {

@@ -59,6 +59,7 @@ fn content_of(object: &Object) -> Option<(ContentId, u64, Written)> {
         | Object::Stack(_)
         | Object::Attachment(_)
         | Object::Certificate(_)
+        | Object::Maintenance(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => None,

@@ -156,6 +156,7 @@ fn object_hash(object: &Object) -> u64 {
         Object::Image(o) => (20, serde_json::to_vec(&**o)),
         Object::Certificate(o) => (20, serde_json::to_vec(&**o)),
         Object::Issuers(o) => (21, serde_json::to_vec(&**o)),
+        Object::Maintenance(o) => (110, serde_json::to_vec(&**o)),
         Object::Volume(o) => (10, serde_json::to_vec(&**o)),
     };
     let mut fnv = Fnv::default();

@@ -24,6 +24,7 @@ impl Wire for Object {
             Object::Volume(o) => Kind::Volume(o.to_wire()),
             Object::Certificate(o) => Kind::Certificate(o.to_wire()),
             Object::Issuers(o) => Kind::Issuers(o.to_wire()),
+            Object::Maintenance(o) => Kind::Maintenance(o.to_wire()),
         };
         pb::Object { object: Some(object) }
     }
@@ -43,6 +44,7 @@ impl Wire for Object {
             Kind::Volume(o) => Object::Volume(Wire::from_wire(o)?),
             Kind::Certificate(o) => Object::Certificate(Wire::from_wire(o)?),
             Kind::Issuers(o) => Object::Issuers(Wire::from_wire(o)?),
+            Kind::Maintenance(o) => Object::Maintenance(Wire::from_wire(o)?),
         })
     }
 }
@@ -66,6 +68,7 @@ impl Wire for ObjectRef {
             ObjectRef::Volume(id) => (Kind::Volume, id.to_wire()),
             ObjectRef::Certificate(id) => (Kind::Certificate, id.to_wire()),
             ObjectRef::Issuers => (Kind::Issuers, Vec::new()),
+            ObjectRef::Maintenance => (Kind::Maintenance, Vec::new()),
         };
         pb::ObjectRef { kind: kind as i32, id }
     }
@@ -86,6 +89,7 @@ impl Wire for ObjectRef {
             Ok(Kind::Volume) => ObjectRef::Volume(Wire::from_wire(pb.id)?),
             Ok(Kind::Certificate) => ObjectRef::Certificate(Wire::from_wire(pb.id)?),
             Ok(Kind::Issuers) => ObjectRef::Issuers,
+            Ok(Kind::Maintenance) => ObjectRef::Maintenance,
             Ok(Kind::Unspecified) | Err(_) => return Err(unknown),
         })
     }
@@ -164,6 +168,9 @@ impl Wire for Change {
             Change::FeatureLevel { level } => Kind::FeatureLevel(*level),
             Change::TaskSuperseded { task } => Kind::TaskSuperseded(task.to_wire()),
             Change::TaskRevived { task } => Kind::TaskRevived(task.to_wire()),
+            Change::ServicePaused { service, paused } => {
+                Kind::ServicePaused(pb::ServicePausedChange { service: service.to_wire(), paused: *paused })
+            }
             Change::TaskPull { task, pull } => {
                 Kind::TaskPull(pb::TaskPullChange { task: task.to_wire(), pull: Some(pull.to_wire()) })
             }
@@ -268,6 +275,7 @@ impl Wire for Change {
             Kind::FeatureLevel(level) => Change::FeatureLevel { level },
             Kind::TaskSuperseded(task) => Change::TaskSuperseded { task: Wire::from_wire(task)? },
             Kind::TaskRevived(task) => Change::TaskRevived { task: Wire::from_wire(task)? },
+            Kind::ServicePaused(c) => Change::ServicePaused { service: Wire::from_wire(c.service)?, paused: c.paused },
             Kind::TaskPull(c) => {
                 Change::TaskPull { task: Wire::from_wire(c.task)?, pull: required(c.pull, "TaskPullChange.pull")? }
             }

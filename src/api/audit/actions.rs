@@ -9,6 +9,8 @@ use swarm_core::audit_log::Class;
 /// Routes that need more than read access, or are not `GET`, but neither change anything nor reveal any content.
 pub(crate) const EXEMPT: &[(&str, &str)] = &[
     ("GET", "tokens"),
+    ("GET", "image-policy"),
+    ("POST", "image-policy/check"),
     ("GET", "distribution/**/json"),
     ("GET", "exec/*/json"),
     ("HEAD", "containers/*/archive"),
@@ -19,6 +21,8 @@ pub(crate) const EXEMPT: &[(&str, &str)] = &[
     ("POST", "stacks/*/plan"),
     ("POST", "cluster-images/missing"),
     ("POST", "swarm/doctor"),
+    ("POST", "swarm/upgrade/plan"),
+    ("POST", "maintenance/plan"),
 ];
 
 /// Routes whose path gives the wrong name or class.
@@ -40,9 +44,13 @@ const NAMED: &[(&str, &str, &str, Class)] = &[
     ("GET", "volumes/*/archive", "volume.export", Class::Access),
     ("PUT", "volumes/*/archive", "volume.import", Class::Host),
     ("DELETE", "cluster-volumes/*/move", "volume.cancel-move", Class::Cluster),
+    ("POST", "swarm/join-tokens", "join-token.create", Class::Cluster),
     ("GET", "swarm/unlockkey", "swarm.unlock-key", Class::Cluster),
     ("POST", "networks/ping", "network.ping", Class::Access),
     ("POST", "networks/trace", "network.trace", Class::Access),
+    ("POST", "image-policy/rules", "image-policy.set", Class::Cluster),
+    ("POST", "image-policy/hook", "image-policy.set-hook", Class::Cluster),
+    ("DELETE", "image-policy/hook", "image-policy.remove-hook", Class::Cluster),
     ("POST", "stacks/*/apply", "stack.deploy", Class::Cluster),
     ("POST", "rehearsal", "service.dry-run", Class::Cluster),
 ];

@@ -45,6 +45,7 @@ pub(super) fn describe(view: &View, change: &Change) -> Option<Changed> {
         Object::Config(o) => ("config", o.spec.name.clone(), stack_of(&o.spec.labels)),
         Object::Image(o) => ("cluster-image", o.name.clone(), None),
         Object::Volume(o) => ("volume", o.name.clone(), None),
+        Object::Maintenance(_) => return None,
         Object::Task(_) | Object::Stack(_) | Object::Attachment(_) | Object::Certificate(_) | Object::Issuers(_) => {
             return None;
         }

@@ -27,18 +27,21 @@ pub fn is_wanted(call: &Call) -> bool {
 
 /// What this transaction, decided on `view`, would lead to.
 pub async fn answer(call: &Call, view: &View, txn: &Txn) -> Outcome {
-    answer_all(call, view, std::slice::from_ref(txn)).await
+    answer_with(call, view, std::slice::from_ref(txn), Vec::new()).await
 }
 
-/// As above, of several that are written one after the other.
-pub async fn answer_all(call: &Call, view: &View, txns: &[Txn]) -> Outcome {
+/// As above, of several that are written one after the other, and with the image policy's warnings.
+pub async fn answer_with(call: &Call, view: &View, txns: &[Txn], warnings: Vec<String>) -> Outcome {
     let mut change = Change::new(call, view);
     txns.iter().try_for_each(|txn| change.apply(txn))?;
-    if call.query.text("dryRun") == OBJECTS {
-        let objects = change.rehearsal.objects();
-        return ok(json!({ "Objects": objects.iter().map(write_object).collect::<Vec<_>>() }));
+    let mut report = match call.query.text("dryRun") {
+        OBJECTS => json!({ "Objects": change.rehearsal.objects().iter().map(write_object).collect::<Vec<_>>() }),
+        _ => change.play().await?,
+    };
+    if !warnings.is_empty() {
+        report["Warnings"] = warnings.into();
     }
-    change.tell().await
+    ok(report)
 }
 
 /// The body of a full dry run of `txns`.
@@ -192,6 +195,7 @@ fn words(object: &store::Object) -> (&'static str, String, String) {
         store::Object::Image(o) => ("image", o.id.to_string(), o.name.clone()),
         store::Object::Certificate(o) => ("certificate", o.id.to_string(), o.host.clone()),
         store::Object::Issuers(_) => ("issuers", String::new(), String::new()),
+        store::Object::Maintenance(_) => ("maintenance", String::new(), String::new()),
         store::Object::Volume(o) => ("volume", o.id.to_string(), o.name.clone()),
         store::Object::Attachment(o) => ("container", o.id.to_string(), o.name.clone()),
     }
@@ -211,6 +215,7 @@ fn spec(object: &store::Object) -> Value {
         | store::Object::Stack(_)
         | store::Object::Attachment(_)
         | store::Object::Certificate(_)
+        | store::Object::Maintenance(_)
         | store::Object::Issuers(_)
         | store::Object::Image(_)
         | store::Object::Volume(_) => Value::Null,
@@ -229,6 +234,7 @@ fn data(object: &store::Object) -> &[u8] {
         | store::Object::Stack(_)
         | store::Object::Attachment(_)
         | store::Object::Certificate(_)
+        | store::Object::Maintenance(_)
         | store::Object::Issuers(_)
         | store::Object::Image(_)
         | store::Object::Volume(_) => &[],

@@ -22,6 +22,7 @@ pub async fn show(call: Call) -> Outcome {
             "Quorum": confirmed,
             "Leader": leader.unwrap_or_default(),
             "Total": health.quorum.voters,
+            "Wanted": swarm_core::managers::policy(&view).count,
             "Reachable": health.quorum.reachable,
             "Needed": health.quorum.needed,
             "MayFail": health.quorum.may_fail,
@@ -29,6 +30,7 @@ pub async fn show(call: Call) -> Outcome {
         "Nodes": { "Total": health.nodes, "Ready": health.nodes_ready },
         "Services": { "Total": health.services, "Complete": health.services_complete },
         "Store": { "Bytes": measured.store_bytes, "QuotaBytes": measured.quota_bytes },
+        "Maintenance": swarm_core::maintenance::active(&view).map(|run| crate::json::write_maintenance(run, &view)),
         "Problems": health.problems.iter().map(problem).collect::<Vec<Value>>(),
     }))
 }

@@ -81,6 +81,7 @@ pub fn describe(event: &Event, wall: WallTime) -> Option<Record> {
         | Object::Stack(_)
         | Object::Attachment(_)
         | Object::Certificate(_)
+        | Object::Maintenance(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => {
@@ -114,6 +115,7 @@ fn is_removing(object: &Object) -> bool {
         | Object::Stack(_)
         | Object::Attachment(_)
         | Object::Certificate(_)
+        | Object::Maintenance(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => false,
@@ -130,7 +132,8 @@ fn changed(attributes: &mut BTreeMap<String, String>, name: &str, old: String, n
 /// `None` when nothing a user asked for or waits for has changed.
 fn service_changes(old: &Service, new: &Service, attributes: &mut BTreeMap<String, String>) -> Option<()> {
     let state = |service: &Service| service.update_status.as_ref().map(|status| update_state(status.state).to_owned());
-    if old.spec == new.spec && state(old) == state(new) && old.wanted_replicas() == new.wanted_replicas() {
+    let is_as_before = old.spec == new.spec && state(old) == state(new) && old.paused == new.paused;
+    if is_as_before && old.wanted_replicas() == new.wanted_replicas() {
         return None;
     }
     let replicas = |service: &Service| match &service.spec.mode {
@@ -140,6 +143,7 @@ fn service_changes(old: &Service, new: &Service, attributes: &mut BTreeMap<Strin
     };
     let image = |service: &Service| service.spec.task.container.image.clone();
     changed(attributes, "replicas", replicas(old), replicas(new));
+    changed(attributes, "paused", old.paused.is_some().to_string(), new.paused.is_some().to_string());
     changed(attributes, "image", image(old), image(new));
     changed(attributes, "updatestate", state(old).unwrap_or_default(), state(new).unwrap_or_default());
     Some(())
@@ -153,5 +157,7 @@ fn node_changes(old: &Node, new: &Node, attributes: &mut BTreeMap<String, String
     changed(attributes, "state", state_name(old.status.state).to_owned(), state_name(new.status.state).to_owned());
     changed(attributes, "role", role_name(old.spec.role).to_owned(), role_name(new.spec.role).to_owned());
     changed(attributes, "availability", availability(old), availability(new));
+    let eligible = |node: &Node| node.spec.manager_eligible.to_string();
+    changed(attributes, "managereligible", eligible(old), eligible(new));
     Some(())
 }

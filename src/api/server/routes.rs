@@ -7,10 +7,12 @@ use super::auth::Access::{self, Full, Read, Write};
 use super::auth::Level::{Cluster, Stacks};
 use super::request::{Call, Outcome};
 use crate::Server;
+use crate::handlers::image_policy;
 use crate::handlers::{
     audit, backup, certificates, cluster_images, configs, containers, disk_usage, doctor, dry_run, events, exec,
-    images, metrics, networks, nodes, plugins, rebalance, registry, routes, secrets, service_history, services,
-    session, stack_logs, stacks, status, swarm, system, tasks, tokens, unsupported, usage, volumes, watch,
+    images, maintenance, metrics, networks, nodes, plugins, rebalance, registry, routes, secrets, service_history,
+    services, session, stack_logs, stacks, status, swarm, system, tasks, tokens, unsupported, upgrade, usage, volumes,
+    watch,
 };
 use futures_util::future::BoxFuture;
 
@@ -76,6 +78,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "swarm"                     Read(Cluster),  Never     => swarm::inspect(call);
     POST   "swarm/init"                Full,           Never     => swarm::init(call);
     POST   "swarm/join"                Full,           Never     => swarm::join(call);
+    POST   "swarm/join-tokens"         Full,           Never     => swarm::create_join_token(call);
     POST   "swarm/leave"               Full,           Never     => swarm::leave(call);
     POST   "swarm/update"              Full,           Never     => swarm::update(call);
     GET    "swarm/unlockkey"           Full,           Never     => swarm::unlock_key(call);
@@ -88,6 +91,9 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "swarm/rebalance"           Write(Cluster), Never     => rebalance::carry_out(call);
     POST   "swarm/backup"              Full,           Never     => backup::create(call);
     POST   "swarm/restore"             Full,           Never     => backup::restore(call);
+    POST   "swarm/upgrade"             Full,           Never     => upgrade::start(call);
+    POST   "swarm/upgrade/plan"        Full,           Never     => upgrade::plan(call);
+    POST   "binary/*"                  Full,           Internal  => upgrade::peer::serve(call, name);
 
     // A stack's token gets only the series of its stacks.
     GET    "metrics"                   Read(Stacks),   Never     => metrics::own(call);
@@ -101,6 +107,13 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     DELETE "tokens/*"                  Full,           Never     => tokens::remove(call, name);
     POST   "tokens/*/certificate"      Full,           Never     => tokens::certificate(call, name);
 
+    GET    "image-policy"              Full,           Never     => image_policy::inspect(call);
+    POST   "image-policy/rules"        Full,           Never     => image_policy::set_rule(call);
+    DELETE "image-policy/rules"        Full,           Never     => image_policy::remove_rule(call);
+    POST   "image-policy/hook"         Full,           Never     => image_policy::set_hook(call);
+    DELETE "image-policy/hook"         Full,           Never     => image_policy::remove_hook(call);
+    POST   "image-policy/check"        Full,           Never     => image_policy::check(call);
+
     GET    "ui/session"                Read(Stacks),   Never     => session::inspect(call);
     POST   "ui/session"                Read(Stacks),   Never     => session::log_in(call);
     DELETE "ui/session"                Read(Stacks),   Never     => session::log_out(call, server);
@@ -110,6 +123,16 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "nodes/*/update"            Write(Cluster), Never     => nodes::update(call, name);
     DELETE "nodes/*"                   Write(Cluster), Never     => nodes::remove(call, name);
 
+    // A run executes commands as root on the hosts. The lock alone allows no more than a drain does.
+    GET    "maintenance"               Read(Cluster),  Never     => maintenance::inspect(call);
+    POST   "maintenance/plan"          Full,           Never     => maintenance::plan(call);
+    POST   "maintenance/start"         Full,           Never     => maintenance::start(call);
+    POST   "maintenance/resume"        Full,           Never     => maintenance::resume(call);
+    POST   "maintenance/skip"          Full,           Never     => maintenance::skip(call);
+    POST   "maintenance/cancel"        Full,           Never     => maintenance::cancel(call);
+    POST   "maintenance/lock"          Write(Cluster), Never     => maintenance::lock(call);
+    POST   "maintenance/release"       Write(Cluster), Never     => maintenance::release(call);
+
     GET    "services"                  Read(Stacks),   Never     => services::list(call);
     POST   "services/create"           Write(Stacks),  Never     => services::create(call);
     GET    "services/*"                Read(Stacks),   Never     => services::inspect(call, name);
@@ -118,6 +141,8 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "services/*/update"         Write(Stacks),  Never     => services::update(call, name);
     POST   "services/*/promote"        Write(Stacks),  Never     => service_history::promote(call, name);
     POST   "services/*/run"            Write(Stacks),  Never     => services::run(call, name);
+    POST   "services/*/pause"          Write(Stacks),  Never     => services::pause(call, name, true);
+    POST   "services/*/unpause"        Write(Stacks),  Never     => services::pause(call, name, false);
     DELETE "services/*"                Write(Stacks),  Never     => services::remove(call, name);
 
     POST   "rehearsal"                 Write(Stacks),  Never     => dry_run::several(call);

@@ -6,6 +6,8 @@ use crate::client::{Client, segment};
 use crate::commands::cluster::{Availability, Role};
 use crate::commands::common::{InspectArgs, ListArgs, capitalized, each, label_lines, natural, own_node, pairs, tell};
 use crate::commands::drain;
+use crate::commands::maintenance::{self, MaintainArgs, lock};
+use crate::commands::managers::ELIGIBLE;
 use crate::commands::tasks::{self, TaskListArgs};
 use crate::commands::top;
 use crate::error::{CliError, Result};
@@ -28,6 +30,7 @@ const NODES: Table = Table {
         ("EngineVersion", "ENGINE VERSION"),
         ("TLSStatus", "TLS STATUS"),
         ("TasksLeft", "TASKS LEFT"),
+        ("ManagerEligible", "MANAGER ELIGIBLE"),
     ],
     template: "{{.ID}} {{if .Self}}*{{else}} {{ end }}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}\t{{.ManagerStatus}}\t{{.EngineVersion}}",
     quiet: "ID",
@@ -56,6 +59,10 @@ pub enum NodeCommand {
     Promote(Names),
     /// Demote managers to workers
     Demote(Names),
+    /// Drain one node at a time, run its maintenance command, and wait for it to recover
+    Maintain(MaintainArgs),
+    /// Run a command while holding the cluster's maintenance lock
+    Lock(lock::LockArgs),
     /// Remove nodes that are down or have left
     #[command(visible_alias = "remove")]
     Rm(RemoveArgs),
@@ -103,6 +110,9 @@ pub struct UpdateArgs {
     /// New role for the node
     #[arg(long, value_enum)]
     role: Option<Role>,
+    /// Allow the cluster to elect this node a manager, which gives it the CA and all secrets
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    manager_eligible: Option<bool>,
     #[arg(value_name = "NODE")]
     node: String,
 }
@@ -123,6 +133,8 @@ pub async fn run(context: &Context, command: NodeCommand) -> Result<()> {
         NodeCommand::Inspect(args) => inspect(&client, args).await,
         NodeCommand::Ps(args) => ps(&client, args).await,
         NodeCommand::Top(args) => top::nodes(&client, args).await,
+        NodeCommand::Maintain(args) => maintenance::run(&client, args).await,
+        NodeCommand::Lock(args) => lock::run(&client, args).await,
         NodeCommand::Update(args) => update(&client, args).await,
         NodeCommand::Promote(args) => change_role(&client, &args.nodes, Role::Manager).await,
         NodeCommand::Demote(args) => change_role(&client, &args.nodes, Role::Worker).await,
@@ -146,6 +158,10 @@ async fn list(client: &Client, args: ListArgs) -> Result<()> {
     NODES.print(&rows, &args.output())?;
     if !args.quiet && args.format.is_none() {
         nodes.iter().filter_map(left).for_each(|words| eprintln!("{words}"));
+        if let Some(count) = super::managers::count(&info["Swarm"]["Cluster"]["Spec"]) {
+            let standby = nodes.iter().filter(|node| flag(node, ELIGIBLE) && text(node, "/Spec/Role") == "worker");
+            eprintln!("Elected managers: {count} wanted; eligible workers: {}", standby.count());
+        }
         for node in &nodes {
             conditions(node).for_each(|condition| eprintln!("{}: {condition}", text(node, "/Description/Hostname")));
         }
@@ -190,6 +206,7 @@ fn row(node: &Value, info: &Value) -> Value {
         "TLSStatus": tls_status(node, info),
         // Ours: of a node that is drained.
         "TasksLeft": int(node, "/Swarm/TasksLeft").to_string(),
+        "ManagerEligible": flag(node, ELIGIBLE),
     })
 }
 
@@ -240,6 +257,9 @@ fn describe(node: &Value) -> String {
     match int(node, "/Swarm/TasksLeft") {
         0 => {}
         tasks => line(" Tasks Left:\t\t", &tasks.to_string()),
+    }
+    if flag(node, ELIGIBLE) {
+        line(" Manager Eligible:\t", "Yes");
     }
     line(" Address:\t\t", text(node, "/Status/Addr"));
     conditions(node).for_each(|condition| line(" Condition:\t\t", &condition));
@@ -323,7 +343,11 @@ async fn ps(client: &Client, args: NodePsArgs) -> Result<()> {
 }
 
 /// Reads, changes and writes a node; once more when somebody else wrote it in between.
-async fn modify(client: &Client, name: &str, mut change: impl FnMut(&mut Value) -> Result<bool>) -> Result<bool> {
+pub(super) async fn modify(
+    client: &Client,
+    name: &str,
+    mut change: impl FnMut(&mut Value) -> Result<bool>,
+) -> Result<bool> {
     let path = path(client, name).await?;
     let mut last = None;
     for _ in 0..WRITE_TRIES {
@@ -353,6 +377,9 @@ async fn update(client: &Client, args: UpdateArgs) -> Result<()> {
     modify(client, &args.node, |node| {
         if let Some(availability) = availability {
             set(node, "/Spec/Availability", availability.name());
+        }
+        if let Some(eligible) = args.manager_eligible {
+            set(node, ELIGIBLE, eligible);
         }
         if let Some(role) = role {
             set(node, "/Spec/Role", role.name());

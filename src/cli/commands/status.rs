@@ -53,8 +53,12 @@ fn render(status: &Value) -> Result<String> {
         ),
         false => format!("NO QUORUM ({} needed)", number("/Managers/Needed")),
     };
+    let elected = match number("/Managers/Wanted") {
+        0 => String::new(),
+        wanted => format!(" (elected, {wanted} wanted)"),
+    };
     let mut out = format!(
-        "Managers:  {} of {} reachable, {quorum}\nNodes:     {} of {} ready\nServices:  {} of {} at their replica \
+        "Managers:  {} of {} reachable{elected}, {quorum}\nNodes:     {} of {} ready\nServices:  {} of {} at their replica \
          count\nStore:     {} of {}\n\n",
         number("/Managers/Reachable"),
         number("/Managers/Total"),
@@ -65,6 +69,9 @@ fn render(status: &Value) -> Result<String> {
         binary_size(number("/Store/Bytes")),
         binary_size(number("/Store/QuotaBytes")),
     );
+    if status["Maintenance"].is_object() {
+        out += &format!("In progress: {}\n\n", super::maintenance::summary(&status["Maintenance"]));
+    }
     let problems = list(status, "/Problems");
     if problems.is_empty() {
         return Ok(out + "Nothing needs attention.\n");

@@ -30,6 +30,7 @@ pub(super) fn is_own(scope: &Scope, object: &Object) -> bool {
         | Object::Node(_)
         | Object::Attachment(_)
         | Object::Certificate(_)
+        | Object::Maintenance(_)
         | Object::Issuers(_)
         | Object::Volume(_) => false,
     }
@@ -63,6 +64,7 @@ pub fn visible(view: &View, scope: &Scope) -> View {
         Object::Image(image) => crate::image::is_usable(scope, image),
         // The API shows only their status.
         Object::Issuers(_) => true,
+        Object::Maintenance(_) => false,
         Object::Certificate(certificate) => {
             view.routes_of_host(&certificate.host).any(|(service, _)| scope.has(stack_of_service(service)))
         }

@@ -44,6 +44,7 @@ fn check_change(view: &View, scope: &Scope, change: &Change) -> Result<(), Denie
         }
         // Added by the server, never taken from a request.
         Change::Audit(_) => Ok(()),
+        Change::ServicePaused { service, .. } => own(view, scope, ObjectRef::Service(*service)),
         // A job is run now.
         Change::ServiceRuns { service, .. } => own(view, scope, ObjectRef::Service(*service)),
         // A canary is promoted.
@@ -85,6 +86,7 @@ fn name(object: &Object) -> String {
         Object::Image(image) => format!("cluster image {}", image.name),
         Object::Certificate(certificate) => format!("renewing the certificate of {}", certificate.host),
         Object::Issuers(_) => "the cluster's ACME account".to_owned(),
+        Object::Maintenance(_) => "node maintenance".to_owned(),
         Object::Volume(volume) => format!("volume {}", volume.name),
     }
 }
@@ -149,6 +151,7 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
         | Object::Task(_)
         | Object::Attachment(_)
         | Object::Certificate(_)
+        | Object::Maintenance(_)
         | Object::Issuers(_)
         | Object::Volume(_) => Err(scope.outside(&name(object))),
     }

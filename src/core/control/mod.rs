@@ -7,9 +7,12 @@
 mod access;
 mod cluster;
 mod content;
+mod image_policy;
+pub mod maintenance;
 mod names;
 mod network;
 mod node;
+mod pause;
 mod reach;
 mod references;
 mod rollback;
@@ -23,12 +26,14 @@ pub use cluster::{KeyRotation, rotate_join_secrets, update_cluster};
 pub use content::{
     ContentWish, create_config, create_secret, remove_config, remove_secret, update_config, update_secret,
 };
+pub use image_policy::change_image_policy;
 pub use names::fresh_service_name;
 pub use network::{
     attach_container, create_network, keep_containers, predefined_networks, remove_network, set_network_policy,
     without_containers,
 };
 pub use node::{check_demotion, only_manager, remove_node, update_node};
+pub use pause::pause_service;
 pub use rollback::{promote_service, rollback_service, rollback_service_to};
 pub use run::run_job;
 pub use service::{create_service, remove_service, update_service};

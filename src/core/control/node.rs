@@ -17,8 +17,16 @@ fn find(view: &View, id: NodeId) -> Result<&Arc<Node>, Refusal> {
 pub fn update_node(view: &View, id: NodeId, version: u64, spec: NodeSpec, now: WallTime) -> Result<Txn, Refusal> {
     let old = find(view, id)?;
     check_version(version, old.meta.version)?;
+    let spec = crate::managers::on_update(view, old, spec)?;
     spec::node(&spec)?;
     fits::node(view, &spec, id)?;
+    if spec.availability != old.spec.availability && crate::maintenance::has_drained(view, id) {
+        return Err(Refusal::NotNow(format!(
+            "node {} is drained for maintenance, which restores its availability; to end that early, run \"swarm node \
+             maintain\" with --skip or --cancel",
+            old.display_name()
+        )));
+    }
     let mut preconditions = vec![Precondition::Version(ObjectRef::Node(id), version)];
     if old.spec.role == NodeRole::Manager && spec.role == NodeRole::Worker {
         check_demotion(view, old, |_| true)?;
@@ -65,7 +73,9 @@ pub fn only_manager(view: &View, id: NodeId, availability: Option<Availability>,
     };
     let changed = view.nodes().map(|node| Node { spec: spec(node), ..(**node).clone() });
     let changed = changed.filter(|new| view.node(new.id).is_some_and(|old| old.spec != new.spec));
-    Txn { wall: now, changes: changed.map(|node| Change::Replace(node.into())).collect(), ..Txn::default() }
+    let mut txn = super::maintenance::pause(view, "the cluster was recovered with --force-new-cluster", now);
+    txn.changes.extend(changed.map(|node| Change::Replace(node.into())));
+    txn
 }
 
 /// Forgets a node, and what containers it has on networks: one that is down, or any worker with `force`. It knows the

@@ -60,6 +60,7 @@ pub enum Kind {
     Service,
     Certificate,
     Store,
+    Maintenance,
 }
 
 impl Kind {
@@ -72,6 +73,7 @@ impl Kind {
             Self::Service => "service",
             Self::Certificate => "certificate",
             Self::Store => "store",
+            Self::Maintenance => "maintenance",
         }
     }
 }
@@ -115,6 +117,12 @@ pub fn assess(view: &View, confirmed: bool, measured: &Measurements, now: WallTi
             "unreachable: its Raft log is not advancing; if its host is up, see \"swarm info\" and the log there";
         report(Kind::Manager, node.display_name(), message.to_owned());
     }
+    if let Some(message) = crate::managers::problem(view, &measured.replicating).filter(|_| confirmed) {
+        report(Kind::Manager, cluster(), message);
+    }
+    if let Some(message) = crate::maintenance::problem(view) {
+        report(Kind::Maintenance, cluster(), message);
+    }
     for node in view.nodes() {
         node_problems(node).into_iter().for_each(|message| report(Kind::Node, node.display_name(), message));
     }
@@ -122,12 +130,18 @@ pub fn assess(view: &View, confirmed: bool, measured: &Measurements, now: WallTi
     for service in view.services().filter(|service| !service.removing && !service.spec.mode.is_job()) {
         let (up, wanted) = replicas(view, service);
         services += 1;
+        if service.paused.is_some() {
+            continue;
+        }
         services_complete += usize::from(up >= wanted);
         let problem = match up < wanted {
             true => Some(format!("{up}/{wanted} replicas: {}", reasons(view, service, now))),
             false => paused_update(service),
         };
         problem.into_iter().for_each(|message| report(Kind::Service, service.spec.name.clone(), message));
+    }
+    for service in view.services().filter(|service| !service.removing && service.paused.is_some()) {
+        report(Kind::Service, service.spec.name.clone(), service_reason(view, service).unwrap_or_default());
     }
     for job in view.services().filter(|service| !service.removing && service.spec.schedule.is_some()) {
         if let Some(message) = blocked_run(view, job, now).or_else(|| crate::schedule::problem(job)) {

@@ -31,6 +31,10 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
     for node in nodes.into_iter().filter_map(|node| node.both().next()) {
         services.extend(view.tasks_of_node(node.id).map(|task| task.service));
     }
+    // A step holds back and stops the tasks of its node.
+    for step in delta.maintenance.iter().flat_map(Changed::both).filter_map(|stored| stored.run.step.as_ref()) {
+        services.extend(view.tasks_of_node(step.node).map(|task| task.service));
+    }
     let secrets = delta.secrets.iter().flat_map(Changed::both).map(|secret| ObjectRef::Secret(secret.id));
     let configs = delta.configs.iter().flat_map(Changed::both).map(|config| ObjectRef::Config(config.id));
     for object in secrets.chain(configs) {

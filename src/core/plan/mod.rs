@@ -35,10 +35,12 @@ pub use absence::{Stay, stay};
 pub use canary::update_message;
 pub use contents::{reap_contents, released_contents};
 pub use evict::evict;
+pub(crate) use moves::starts_first;
 pub use reap::{reap_attachments, reap_networks, reap_service, reap_strays};
 pub use rebalance::{BUDGET_TIME, Budget, ROUND_MOVES_MAX, Shift, even_out, rebalance, rebalance_round};
 pub use slots::Memo;
 pub use stacks::{bereft_stacks, reap_stacks};
+pub(crate) use update::is_under_way;
 pub use version::is_current;
 pub use volumes::{reap_volumes, touched_volumes};
 pub use waits::{service_reason, waiting_reason};
@@ -178,6 +180,8 @@ fn run_phase<R: RngCore>(view: &View, service: &Service, phase: Phase, now: Wall
         (Phase::Volumes, _) => volumes::record(view, service, plan),
         (Phase::Reap, _) => reap::reap_service(view, service, now, plan),
         (_, false) => {}
+        // Tasks that are lost are replaced all the same. Their nodes hold the replacements back.
+        (Phase::Schedule | Phase::Scale | Phase::Update | Phase::Move, true) if service.paused.is_some() => {}
         (Phase::Revive, true) => absence::revive(view, service, plan),
         (Phase::Schedule, true) => runs::advance(view, service, now, plan),
         (Phase::Restart, true) => {

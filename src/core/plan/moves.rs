@@ -17,13 +17,15 @@ use std::sync::Arc;
 
 /// Whether the tasks of a service may be there twice while they move. Global ones belong to their node, jobs would do
 /// their work twice, what is to run once at most has said so, and those in another's network go where that one is.
-pub(super) fn starts_first(service: &Service) -> bool {
+/// While a service is paused, the new task would never come up.
+pub(crate) fn starts_first(service: &Service) -> bool {
     let replicated = match service.spec.mode {
         ServiceMode::Replicated { .. } => true,
         ServiceMode::Global | ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob => false,
     };
     let order = service.spec.update.as_ref().map(|update| update.order).unwrap_or_default();
     replicated
+        && service.paused.is_none()
         && order == UpdateOrder::StartFirst
         && service.spec.task.at_most_one.is_none()
         && service.spec.task.network_of.is_empty()

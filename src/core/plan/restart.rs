@@ -216,11 +216,15 @@ fn loss(view: &View, service: &Service, key: SlotKey, task: &Task) -> Option<Los
     if volume::is_live(task) && volume::in_cutover(view, task).is_some_and(|moved| Some(moved.node) == task.node) {
         return Some(Loss::Node(Ground::Leaving));
     }
+    if crate::maintenance::stops(view, task) {
+        return Some(Loss::Node(Ground::Leaving));
+    }
     let stays = || matches!(absence::stay(view, service, task), Some(Stay::Volume(_) | Stay::Never));
     match (ground(view, service, task), key) {
         (Ground::Firm, _) => None,
         (Ground::Down, SlotKey::Number(_)) if stays() => None,
         (Ground::Leaving, SlotKey::Number(_)) if moves::stays_until_moved(view, service, task) => None,
+        (Ground::Leaving, SlotKey::Number(_)) if crate::maintenance::keeps_serving(view, task) => None,
         // The task of a global service belongs to its node: it goes on there when the node comes back.
         (Ground::Down, SlotKey::Node(id)) => {
             let node = view.node(id).filter(|node| must_leave(view, service, task, node));

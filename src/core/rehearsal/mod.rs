@@ -160,6 +160,7 @@ impl Rehearsal {
                 | Object::Stack(_)
                 | Object::Attachment(_)
                 | Object::Certificate(_)
+                | Object::Maintenance(_)
                 | Object::Issuers(_)
                 | Object::Image(_)
                 | Object::Volume(_) => None,
@@ -220,6 +221,7 @@ fn objects(before: &View, after: &View, events: &[Event]) -> Vec<Event> {
                 | ObjectRef::Stack(_)
                 | ObjectRef::Attachment(_)
                 | ObjectRef::Certificate(_)
+                | ObjectRef::Maintenance
                 | ObjectRef::Issuers
                 | ObjectRef::Image(_)
                 | ObjectRef::Volume(_)
@@ -251,6 +253,7 @@ fn is_going(object: &Object) -> bool {
         | Object::Stack(_)
         | Object::Attachment(_)
         | Object::Certificate(_)
+        | Object::Maintenance(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => false,

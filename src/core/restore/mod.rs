@@ -73,11 +73,21 @@ pub fn restore(
     gossip_key: Sensitive<[u8; 32]>,
     now: WallTime,
 ) -> Result<Restored, Conflict> {
-    let mut changes: Vec<Change> = backup.nodes().filter_map(|node| demoted(node)).collect();
-    changes.push(Change::Create(manager.into()));
-    changes.extend(begin_gossip_rotation(backup, gossip_key).map(|(_, rotation)| rotation));
+    let base = without_maintenance(backup, now)?;
+    let mut changes: Vec<Change> = base.nodes().filter_map(|node| demoted(node)).collect();
+    let spec = NodeSpec { manager_eligible: crate::managers::policy(backup).is_on(), ..manager.spec };
+    changes.push(Change::Create(Node { spec, ..manager }.into()));
+    let cluster = match begin_gossip_rotation(backup, gossip_key) {
+        Some((_, Change::Replace(Object::Cluster(rotating)))) => Some(rotating),
+        _ => backup.cluster().cloned(),
+    };
+    changes.extend(cluster.map(|mut cluster| {
+        // They may have been used since the backup.
+        Arc::make_mut(&mut cluster).single_use_tokens.clear();
+        Change::Replace(Object::Cluster(cluster))
+    }));
 
-    let mut tasks = Tasks::new(backup, survivors);
+    let mut tasks = Tasks::new(&base, survivors);
     let mut displaced = Vec::new();
     for (survivor, task) in newer_tasks(backup, survivors) {
         if let Err(reason) = tasks.adopt(survivor.node, task, now) {
@@ -93,11 +103,21 @@ pub fn restore(
     changes.extend(volumes::update_records(backup, survivors));
     changes.extend(backup.services().filter_map(|service| crate::schedule::restored(service, now)));
 
-    let mut store = Store::from_view(backup.clone());
+    let mut store = Store::from_view(base.clone());
     let index = backup.index().checked_add(INDEX_GAP);
     let index = index.ok_or_else(|| Conflict::Refused(crate::spec::Refusal::Invalid("log index overflow".into())))?;
     store.apply(index, 0, &Txn { wall: now, changes, ..Txn::default() })?;
     Ok(Restored { store, adopted, displaced })
+}
+
+/// The backup with its maintenance run cancelled, and the node that the run had drained in service again.
+fn without_maintenance(backup: &View, now: WallTime) -> Result<View, Conflict> {
+    let mut store = Store::from_view(backup.clone());
+    let cancel = crate::control::maintenance::abandon(backup, "the cluster was restored from a backup", now);
+    if let Some((txn, index)) = cancel.zip(backup.index().checked_add(1)) {
+        store.apply(index, 0, &txn)?;
+    }
+    Ok(store.view())
 }
 
 fn demoted(node: &Node) -> Option<Change> {
@@ -255,6 +275,7 @@ fn as_in_backup<'a>(
         on_host_network: reported.on_host_network,
         network_of: reported.network_of,
         restricted_image: reported.restricted_image,
+        paused: service.paused.is_some(),
         host_ports: reported.host_ports.clone(),
         assigned_resources: reported.assigned_resources.clone(),
         up_since: reported.is_up().then_some(now),

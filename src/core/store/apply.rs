@@ -76,6 +76,16 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             edit_task(view, stamp, *id, events, |task| (task.desired, task.revivable) = (TaskState::Running, false));
             Ok(())
         }
+        Change::ServicePaused { service, paused } => {
+            edit_service(view, stamp, *service, events, |service| {
+                service.paused = paused.then(|| service.paused.unwrap_or(stamp.wall));
+            });
+            let tasks: Vec<TaskId> = view.tasks_of_service(*service).map(|task| task.id).collect();
+            for task in tasks {
+                edit_task(view, stamp, task, events, |task| task.paused = *paused && !task.status.state.is_terminal());
+            }
+            Ok(())
+        }
         Change::TaskPull { task, pull } => {
             edit_task(view, stamp, *task, events, |task| task.pull = Some(Arc::clone(pull)));
             Ok(())
@@ -177,7 +187,7 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
         }
         Change::ServiceScaled { service, spec_written, scaled } => {
             edit_service(view, stamp, *service, events, |service| {
-                let asked = service.spec.autoscale.is_some() && !service.removing;
+                let asked = service.spec.autoscale.is_some() && !service.removing && service.paused.is_none();
                 if asked && service.spec_written.index == *spec_written {
                     service.scaled = Some(scaled.clone());
                 }
@@ -393,6 +403,7 @@ fn create(view: &mut View, stamp: Stamp, object: &Object, events: &mut Vec<Event
     check_references(view, object)?;
     let mut object = stamped(object, None, Meta { version: stamp.index, created: stamp, updated: stamp });
     if let Object::Task(task) = &mut object {
+        Arc::make_mut(task).paused = view.service(task.service).is_some_and(|service| service.paused.is_some());
         let siblings = view.tasks_of_service(task.service).rev().take(SIBLINGS_MAX);
         if let Some(sibling) = siblings.into_iter().find(|sibling| sibling.spec_version == task.spec_version) {
             share_spec(task, &sibling.spec);
@@ -457,6 +468,7 @@ fn stamped(object: &Object, old: Option<&Object>, meta: Meta) -> Object {
             if service.spec_written.index == 0 {
                 service.spec_written = meta.updated;
             }
+            service.paused = service_of(old).map_or(service.paused, |old| old.paused);
             let old = service_of(old).and_then(|old| old.update_status.as_ref());
             if let Some(status) = &mut service.update_status {
                 stamp_update(status, old, meta.updated);
@@ -473,6 +485,7 @@ fn stamped(object: &Object, old: Option<&Object>, meta: Meta) -> Object {
         Object::Volume(o) => with_meta!(Volume, o),
         Object::Certificate(o) => with_meta!(Certificate, o),
         Object::Issuers(o) => with_meta!(Issuers, o),
+        Object::Maintenance(o) => with_meta!(Maintenance, o),
     }
 }
 
@@ -509,6 +522,7 @@ fn check_references(view: &View, object: &Object) -> Result<(), Conflict> {
         | Object::Config(_)
         | Object::Stack(_)
         | Object::Certificate(_)
+        | Object::Maintenance(_)
         | Object::Issuers(_)
         | Object::Volume(_) => Ok(()),
     }

@@ -24,6 +24,7 @@ impl<T> Changed<T> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Delta {
     pub cluster: bool,
+    pub maintenance: Option<Changed<Maintenance>>,
     pub nodes: Vec<Changed<Node>>,
     pub services: Vec<Changed<Service>>,
     pub tasks: Vec<Changed<Task>>,
@@ -40,6 +41,8 @@ impl Delta {
     pub fn between(old: &View, new: &View) -> Self {
         Self {
             cluster: old.cluster != new.cluster,
+            maintenance: (old.maintenance != new.maintenance)
+                .then(|| Changed { old: old.maintenance.clone(), new: new.maintenance.clone() }),
             nodes: changed(&old.nodes, &new.nodes),
             services: changed(&old.services, &new.services),
             tasks: changed(&old.tasks, &new.tasks),

@@ -33,6 +33,7 @@ pub fn writes_spec(change: &Change) -> bool {
             | Object::Stack(_)
             | Object::Attachment(_)
             | Object::Certificate(_)
+            | Object::Maintenance(_)
             | Object::Issuers(_)
             | Object::Image(_)
             | Object::Volume(_) => false,
@@ -52,6 +53,7 @@ pub fn writes_spec(change: &Change) -> bool {
         | Change::ServiceRollback { .. }
         | Change::ServiceScaled { .. }
         | Change::ServiceRuns { .. }
+        | Change::ServicePaused { .. }
         | Change::ServiceContents { .. }
         | Change::ContentDropped { .. }
         | Change::StackDropped { .. }
@@ -97,6 +99,7 @@ pub(super) fn change(view: &View, change: &Change, rules: u32) -> Result<(), Ref
             | Object::Stack(_)
             | Object::Attachment(_)
             | Object::Certificate(_)
+            | Object::Maintenance(_)
             | Object::Issuers(_)
             | Object::Image(_)
             | Object::Volume(_) => Ok(()),
@@ -124,6 +127,9 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     }
     if !(spec.task.container.seccomp_profile.is_empty() && spec.task.container.apparmor_profile.is_empty()) {
         feature::require(view, "a seccomp or AppArmor profile")?;
+    }
+    if !spec.task.container.host.userns.is_host() {
+        feature::require(view, "userns_mode auto")?;
     }
     if spec.mode.is_job() && spec.task.restart.condition == RestartCondition::Any {
         feature::require(view, "a job with the restart condition \"any\"")?;
@@ -227,6 +233,9 @@ pub fn network(view: &View, spec: &NetworkSpec, id: NetworkId, rules: u32) -> Re
 
 /// Of a node: its name is its own.
 pub fn node(view: &View, spec: &NodeSpec, id: NodeId) -> Result<(), Refusal> {
+    if spec.manager_eligible {
+        feature::require(view, "Swarm.ManagerEligible")?;
+    }
     let Some(name) = spec.name.as_deref().filter(|name| !name.is_empty()) else { return Ok(()) };
     let taken = |node: &&Arc<Node>| node.id != id && node.spec.name.as_deref() == Some(name);
     match view.nodes().find(taken) {
@@ -242,6 +251,9 @@ pub fn cluster(view: &View, spec: &ClusterSpec) -> Result<(), Refusal> {
     }
     if *spec.acme != AcmeSettings::default() {
         feature::require(view, "Swarm.ACME")?;
+    }
+    if spec.managers != ManagerPolicy::default() {
+        feature::require(view, "Swarm.Managers")?;
     }
     if spec.restart_grace.is_some() {
         feature::require(view, "Swarm.RestartGrace")?;

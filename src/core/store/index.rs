@@ -27,6 +27,7 @@ pub(super) fn get(view: &View, reference: ObjectRef) -> Option<Object> {
         ObjectRef::Volume(id) => view.volumes.get(&id).cloned().map(Object::Volume),
         ObjectRef::Certificate(id) => view.certificate(id).cloned().map(Object::Certificate),
         ObjectRef::Issuers => view.issuers.clone().map(Object::Issuers),
+        ObjectRef::Maintenance => view.maintenance.clone().map(Object::Maintenance),
     }
 }
 
@@ -47,6 +48,7 @@ pub(super) fn put(view: &mut View, object: Object, old: Option<&Object>) {
         Object::Volume(o) => drop(view.volumes.insert(o.id, o)),
         Object::Certificate(o) => drop(view.certificates.insert(o.id, o)),
         Object::Issuers(o) => view.issuers = Some(o),
+        Object::Maintenance(o) => view.maintenance = Some(o),
     }
 }
 
@@ -67,6 +69,7 @@ pub(super) fn remove(view: &mut View, object: &Object) {
         Object::Volume(o) => drop(view.volumes.remove(&o.id)),
         Object::Certificate(o) => drop(view.certificates.remove(&o.id)),
         Object::Issuers(_) => view.issuers = None,
+        Object::Maintenance(_) => view.maintenance = None,
     }
 }
 
@@ -86,6 +89,7 @@ pub(super) fn name_of(object: &Object) -> Option<(Named, &'static str, &str, u12
         | Object::Task(_)
         | Object::Attachment(_)
         | Object::Certificate(_)
+        | Object::Maintenance(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => None,
@@ -152,17 +156,53 @@ macro_rules! as_kind {
 as_kind!(
     task_of,
     Task,
-    Cluster | Node | Service | Network | Secret | Config | Stack | Image | Attachment | Volume | Certificate | Issuers
+    Cluster
+        | Node
+        | Service
+        | Network
+        | Secret
+        | Config
+        | Stack
+        | Image
+        | Attachment
+        | Volume
+        | Certificate
+        | Issuers
+        | Maintenance
 );
 as_kind!(
     service_of,
     Service,
-    Cluster | Node | Task | Network | Secret | Config | Stack | Image | Attachment | Volume | Certificate | Issuers
+    Cluster
+        | Node
+        | Task
+        | Network
+        | Secret
+        | Config
+        | Stack
+        | Image
+        | Attachment
+        | Volume
+        | Certificate
+        | Issuers
+        | Maintenance
 );
 as_kind!(
     network_of,
     Network,
-    Cluster | Node | Service | Task | Secret | Config | Stack | Image | Attachment | Volume | Certificate | Issuers
+    Cluster
+        | Node
+        | Service
+        | Task
+        | Secret
+        | Config
+        | Stack
+        | Image
+        | Attachment
+        | Volume
+        | Certificate
+        | Issuers
+        | Maintenance
 );
 
 fn rename(view: &mut View, old: Option<&Object>, new: Option<&Object>) {

@@ -114,6 +114,7 @@ impl Store {
         all.extend(view.images().cloned().map(Object::Image));
         all.extend(view.volumes.values().cloned().map(Object::Volume));
         all.extend(view.issuers.iter().cloned().map(Object::Issuers));
+        all.extend(view.maintenance.iter().cloned().map(Object::Maintenance));
         all.extend(view.certificates().cloned().map(Object::Certificate));
         all
     }

@@ -23,6 +23,7 @@ pub enum Object {
     Volume(Arc<Volume>),
     Certificate(Arc<RouteCertificate>),
     Issuers(Arc<Issuers>),
+    Maintenance(Arc<Maintenance>),
 }
 
 /// Names a stored object.
@@ -41,6 +42,7 @@ pub enum ObjectRef {
     Volume(VolumeId),
     Certificate(CertificateId),
     Issuers,
+    Maintenance,
 }
 
 impl ObjectRef {
@@ -60,6 +62,7 @@ impl ObjectRef {
             ObjectRef::Volume(id) => ("volume", id.to_string()),
             ObjectRef::Certificate(id) => ("certificate", id.to_string()),
             ObjectRef::Issuers => ("issuers", String::new()),
+            ObjectRef::Maintenance => ("maintenance run", String::new()),
         }
     }
 }
@@ -81,6 +84,7 @@ impl Object {
             Object::Volume(o) => ObjectRef::Volume(o.id),
             Object::Certificate(o) => ObjectRef::Certificate(o.id),
             Object::Issuers(_) => ObjectRef::Issuers,
+            Object::Maintenance(_) => ObjectRef::Maintenance,
         }
     }
 
@@ -100,6 +104,7 @@ impl Object {
             Object::Volume(o) => o.meta,
             Object::Certificate(o) => o.meta,
             Object::Issuers(o) => o.meta,
+            Object::Maintenance(o) => o.meta,
         }
     }
 }
@@ -185,6 +190,8 @@ pub enum Change {
     TaskRevived { task: TaskId },
     /// By the leader, and by a user who starts a run; both require the service's version.
     ServiceRuns { service: ServiceId, job: JobStatus, runs: Box<Runs> },
+    /// By users: sets [`Service::paused`], and [`Task::paused`] of its tasks.
+    ServicePaused { service: ServiceId, paused: bool },
     /// By the updater: sets [`Task::pull`].
     TaskPull { task: TaskId, pull: Arc<ImagePull> },
     /// Appends to the audit log. It changes no object, and so causes no event.

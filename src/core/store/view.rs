@@ -35,6 +35,7 @@ pub struct View {
     pub(super) volumes: OrdMap<VolumeId, Arc<Volume>>,
     pub(super) certificates: OrdMap<CertificateId, Arc<RouteCertificate>>,
     pub(super) issuers: Option<Arc<Issuers>>,
+    pub(super) maintenance: Option<Arc<Maintenance>>,
     pub(super) audit: Arc<crate::audit_log::Log>,
     pub(super) names: OrdMap<(Named, String), u128>,
     pub(super) tasks_by_service: OrdMap<ServiceId, OrdSet<TaskId>>,
@@ -108,6 +109,11 @@ impl View {
     /// The audit log. A view that was narrowed to a scope has none.
     pub fn audit(&self) -> &crate::audit_log::Log {
         &self.audit
+    }
+
+    /// `None` until the first maintenance run.
+    pub fn maintenance(&self) -> Option<&Arc<Maintenance>> {
+        self.maintenance.as_ref()
     }
 
     /// `None` until a route has needed an ACME account or the route CA.
@@ -301,6 +307,7 @@ impl View {
             ObjectRef::Volume(id) => self.volumes.get(&id).map(|o| o.meta),
             ObjectRef::Certificate(id) => self.certificate(id).map(|o| o.meta),
             ObjectRef::Issuers => self.issuers().map(|o| o.meta),
+            ObjectRef::Maintenance => self.maintenance().map(|o| o.meta),
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::clock::Clock;
 use crate::managers::{Managers, ManagersWatch};
 use crate::transport::{DISPATCH, Endpoint, Expect, FrameReceiver, FrameSender, Refusal, TransportError};
 use decode::{Heard, read};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use swarm_core::autoscale::{Loads, Sampling};
@@ -43,6 +43,11 @@ pub enum FromSession {
     Leased {
         sent: Mono,
     },
+    /// These tasks are out of load balancing. Without `confirmed`, some node could not acknowledge that.
+    TasksRemoved {
+        tasks: Vec<TaskId>,
+        confirmed: bool,
+    },
     /// Reports up to this sequence are committed.
     Acked(u64),
     Cluster(ClusterInfo),
@@ -63,6 +68,7 @@ pub struct ClusterInfo {
     /// Certificates (DER) of the authorities to trust, first that of the one to have a certificate of. None from a
     /// manager of an earlier version.
     pub authorities: Vec<Vec<u8>>,
+    pub image_policy: std::sync::Arc<swarm_core::model::ImagePolicy>,
 }
 
 /// What the agent tells.
@@ -76,6 +82,11 @@ pub struct Report {
 pub struct Outgoing {
     pub reports: mpsc::Receiver<Report>,
     pub loads: mpsc::Receiver<Loads>,
+    /// The tasks that wait for [`FromSession::TasksRemoved`].
+    pub draining: watch::Receiver<BTreeSet<TaskId>>,
+    /// The index of the network state that the leader has asked about, and the answers.
+    pub network_asked: watch::Sender<u64>,
+    pub network_applied: watch::Receiver<pb::dispatch::NetworkApplied>,
 }
 
 /// Who this node says it is.
@@ -267,6 +278,7 @@ struct Opened {
     receiver: FrameReceiver,
     period: Duration,
     accepts_restart: bool,
+    confirms_removals: bool,
 }
 
 enum Answer {
@@ -298,7 +310,14 @@ async fn try_one(
     match reply.message {
         Some(pb::dispatch::to_node::Message::Opened(opened)) => {
             let period = Duration::from_nanos(opened.heartbeat_period).max(Duration::from_millis(100));
-            Ok(Answer::Open(Box::new(Opened { sender, receiver, period, accepts_restart: opened.accepts_restart })))
+            let confirms_removals = opened.confirms_removals;
+            Ok(Answer::Open(Box::new(Opened {
+                sender,
+                receiver,
+                period,
+                confirms_removals,
+                accepts_restart: opened.accepts_restart,
+            })))
         }
         Some(pb::dispatch::to_node::Message::Failure(failure)) => match failure.leader {
             Some(leader) => Ok(Answer::Elsewhere(NodeId::from_wire(leader.node)?, SocketAddr::from_wire(leader.addr)?)),
@@ -370,7 +389,7 @@ impl Pulse {
 }
 
 async fn converse(
-    Opened { mut sender, receiver, accepts_restart, .. }: Opened,
+    Opened { mut sender, receiver, accepts_restart, confirms_removals, .. }: Opened,
     mut pulse: Pulse,
     outgoing: &mut Outgoing,
     inbox: &mpsc::Sender<FromSession>,
@@ -387,6 +406,8 @@ async fn converse(
     let mut heard = Instant::now();
     let (control, mut announced) = (wishes.control.clone(), false);
     let mut applied = control.certificates.confirmations();
+    let mut step_reports = control.maintenance.reports();
+    outgoing.draining.mark_changed();
     let over = loop {
         tokio::select! {
             report = outgoing.reports.recv() => {
@@ -401,9 +422,34 @@ async fn converse(
                     break Over::Peer(error.to_string());
                 }
             }
+            Ok(()) = outgoing.draining.changed() => {
+                let tasks: Vec<TaskId> = outgoing.draining.borrow_and_update().iter().copied().collect();
+                if confirms_removals {
+                    let draining = pb::dispatch::Draining { tasks: tasks.iter().map(Wire::to_wire).collect() };
+                    if let Err(error) = send(&mut sender, pb::dispatch::from_node::Message::Draining(draining)).await {
+                        break Over::Peer(error.to_string());
+                    }
+                } else if inbox.send(FromSession::TasksRemoved { tasks, confirmed: false }).await.is_err() {
+                    break Over::Agent;
+                }
+            }
+            Ok(()) = outgoing.network_applied.changed() => {
+                let answer = *outgoing.network_applied.borrow_and_update();
+                if let Err(error) = send(&mut sender, pb::dispatch::from_node::Message::NetworkApplied(answer)).await {
+                    break Over::Peer(error.to_string());
+                }
+            }
             Ok(()) = applied.changed() => {
                 let message = pb::dispatch::from_node::Message::CertificatesApplied(*applied.borrow_and_update());
                 if let Err(error) = send(&mut sender, message).await {
+                    break Over::Peer(error.to_string());
+                }
+            }
+            Ok(()) = step_reports.changed() => {
+                let report = step_reports.borrow_and_update().to_wire();
+                if let Some(message) = report.map(pb::dispatch::from_node::Message::Maintenance)
+                    && let Err(error) = send(&mut sender, message).await
+                {
                     break Over::Peer(error.to_string());
                 }
             }
@@ -423,6 +469,8 @@ async fn converse(
                     control.clock_offset_ms.send_replace(pulse.clock.wall().0.saturating_sub(time.0));
                 }
                 Some(Ok(Some(Heard::Certificates(changes)))) => control.certificates.receive(changes),
+                Some(Ok(Some(Heard::Maintenance(instruction)))) => control.maintenance.instruct(instruction),
+                Some(Ok(Some(Heard::ConfirmNetwork(index)))) => drop(outgoing.network_asked.send_replace(index)),
                 Some(Ok(Some(Heard::RestartAck))) => {
                     control.restart.send_replace(Restart::Committed);
                     break Over::Agent;
@@ -457,6 +505,7 @@ async fn converse(
         }
     };
     reader.abort();
+    control.maintenance.instruct(None);
     over
 }
 

@@ -9,6 +9,7 @@ mod membership;
 mod probes;
 mod refusals;
 mod restore;
+mod single_use;
 mod store;
 mod tasks;
 
@@ -70,6 +71,7 @@ impl Host {
             ..NodeDescription::default()
         };
         let options = NodeOptions {
+            maintenance: Default::default(),
             engine: Arc::new(Shared(self.engine.clone())),
             fabric: Arc::new(SharedFabric(self.fabric.clone())),
             description,

@@ -25,6 +25,8 @@ pub struct LeaderParts {
     pub addresses: Addresses,
     pub clock: TermClock,
     pub certificates: Distribution,
+    /// The newest report of the node that has a maintenance instruction.
+    pub maintenance_report: watch::Sender<Option<swarm_core::maintenance::Report>>,
 }
 
 /// The tasks of one term. Dropping it stops all of them; when one ends by itself, the others are
@@ -43,11 +45,12 @@ impl LeaderTerm {
         let (loads, told) = mpsc::channel(LOADS);
         let (sampling, sampling_seen) = watch::channel(Arc::default());
         let load = sessions::LoadParts { loads, sampling: sampling_seen };
-        let tasks: [(&str, tokio::task::JoinHandle<()>); 5] = [
+        let tasks: [(&str, tokio::task::JoinHandle<()>); 6] = [
             ("orchestration", spawn(&stop, orchestrate::run(term, parts.clone()))),
             ("dispatch", spawn(&stop, sessions::run(term, parts.clone(), offered, load))),
             ("autoscale", spawn(&stop, autoscale::run(term, parts.clone(), told, sampling))),
             ("certificates", spawn(&stop, certificates::run(term, parts.clone()))),
+            ("maintenance", spawn(&stop, super::maintenance::run(term, parts.clone()))),
             ("members", spawn(&stop, members::run(term, parts))),
         ];
         for (name, task) in tasks {

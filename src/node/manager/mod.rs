@@ -11,6 +11,7 @@ mod control;
 mod join;
 mod leader;
 mod machine;
+mod maintenance;
 mod measure;
 mod members;
 mod orchestrate;
@@ -147,6 +148,7 @@ impl Manager {
             addresses: parts.addresses,
             clock,
             certificates: Distribution::default(),
+            maintenance_report: watch::Sender::default(),
         };
         tokio::spawn(lead(leader_parts, term.clone(), stop.clone()));
         let serving = serve(&parts.endpoint, answering, term, log);

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::autoscale::{Loads, Sampling};
 use swarm_core::dispatch::{Dispatch, Effects, Input, Liveness, Message as ToNode, SessionId, heartbeat_interval};
+use swarm_core::maintenance::{self, Instruction, Report};
 use swarm_core::membership::Absence;
 use swarm_core::model::{NodeDescription, NodeRole, NodeStatus, TaskStatus};
 use swarm_core::store::{Change, Txn, View};
@@ -42,7 +43,9 @@ pub struct SessionOffer {
 struct Open {
     node: NodeId,
     outbox: mpsc::Sender<pb::dispatch::ToNode>,
-    told: Option<pb::dispatch::ClusterInfo>,
+    instruction: Option<Instruction>,
+    /// The policy is kept apart, where comparing it at each commit costs nothing.
+    told: Option<(pb::dispatch::ClusterInfo, Arc<swarm_core::model::ImagePolicy>)>,
 }
 
 /// The autoscaler's side: what nodes tell of their tasks goes there, and from there comes of which services.
@@ -56,6 +59,7 @@ enum Seen {
     Input(Input),
     CertificatesApplied(SessionId, u64),
     Loads(SessionId, Loads),
+    Maintenance(SessionId, Report),
 }
 
 struct Shell {
@@ -99,6 +103,7 @@ pub async fn run(
                 let view = views.borrow_and_update().clone();
                 shell.input(Input::Committed(view.clone()));
                 shell.tell_cluster(&view);
+                shell.instruct(&view);
             }
             Some(input) = seen.recv() => shell.seen(input),
             Ok(()) = sampling.changed() => {
@@ -165,6 +170,14 @@ impl Shell {
                 }
                 return;
             }
+            Seen::Maintenance(session, report) => {
+                // A node speaks for its own step only.
+                let asked = self.sessions.get(&session).and_then(|open| open.instruction.as_ref());
+                if asked.is_some_and(|instruction| instruction.step == report.step) {
+                    self.parts.maintenance_report.send_replace(Some(report));
+                }
+                return;
+            }
             Seen::Loads(session, loads) => {
                 if let Some(open) = self.sessions.get(&session) {
                     // Told again soon: nothing waits for it.
@@ -224,16 +237,32 @@ impl Shell {
         tokio::spawn(send_all(sender, waiting, certificates));
         tokio::spawn(read_all(session, receiver, self.parts.clock.host().clone(), self.inputs.clone()));
         let view = self.parts.writer.feed.view();
-        let opened =
-            pb::dispatch::Opened { heartbeat_period: heartbeat_interval(&view).to_wire(), accepts_restart: true };
+        let opened = pb::dispatch::Opened {
+            heartbeat_period: heartbeat_interval(&view).to_wire(),
+            accepts_restart: true,
+            confirms_removals: true,
+        };
         let _ = outbox.try_send(frame(pb::dispatch::to_node::Message::Opened(opened)));
         if !self.sampling.services.is_empty() {
             let _ = outbox.try_send(frame(pb::dispatch::to_node::Message::Sampling(self.sampling.to_wire())));
         }
-        self.sessions.insert(session, Open { node: offer.node, outbox, told: None });
+        self.sessions.insert(session, Open { node: offer.node, outbox, instruction: None, told: None });
         let (node, addr, description) = (offer.node, offer.addr, offer.description);
         self.tell_cluster(&view);
         self.input(Input::Opened { session, node, source, addr, description });
+        self.instruct(&view);
+    }
+
+    /// Sends the maintenance instructions that changed. One that does not fit is sent after the next commit.
+    fn instruct(&mut self, view: &View) {
+        for open in self.sessions.values_mut() {
+            let instruction = maintenance::instruction(view, open.node);
+            let message = || pb::dispatch::Maintenance { instruction: instruction.to_wire() };
+            let send = || open.outbox.try_send(frame(pb::dispatch::to_node::Message::Maintenance(message())));
+            if instruction != open.instruction && send().is_ok() {
+                open.instruction = instruction;
+            }
+        }
     }
 
     fn send(&mut self, session: SessionId, message: ToNode) {
@@ -248,6 +277,10 @@ impl Shell {
             })],
             ToNode::Lease { sequence } => vec![To::Lease(pb::dispatch::Lease { sequence })],
             ToNode::ReportsAck { sequence } => vec![To::StatusesAck(pb::dispatch::StatusesAck { sequence })],
+            ToNode::ConfirmNetwork { index } => vec![To::ConfirmNetwork(index)],
+            ToNode::Removed { tasks, confirmed } => {
+                vec![To::Removed(pb::dispatch::Removed { tasks: tasks.iter().map(Wire::to_wire).collect(), confirmed })]
+            }
             ToNode::RestartAck => vec![To::RestartAck(pb::dispatch::RestartAck {})],
             ToNode::Duplicate { original } => {
                 tracing::warn!(node = %open.node, %original, "rejected a second daemon with this node's identity");
@@ -300,11 +333,15 @@ impl Shell {
                 gossip_keys: cluster.gossip_keys.to_wire(),
                 role: role.to_wire(),
                 authorities: authorities.clone(),
+                image_policy: None,
             };
-            if open.told.as_ref() != Some(&info)
-                && open.outbox.try_send(frame(pb::dispatch::to_node::Message::Cluster(info.clone()))).is_ok()
-            {
-                open.told = Some(info);
+            let current = (info, cluster.image_policy.clone());
+            let message = || {
+                let image_policy = (!current.1.is_empty()).then(|| current.1.to_wire());
+                pb::dispatch::to_node::Message::Cluster(pb::dispatch::ClusterInfo { image_policy, ..current.0.clone() })
+            };
+            if open.told.as_ref() == Some(&current) || open.outbox.try_send(frame(message())).is_ok() {
+                open.told = Some(current);
             }
         }
     }
@@ -423,6 +460,14 @@ fn understand(session: SessionId, heard: Mono, frame: &[u8]) -> Result<Option<Se
             Some(Seen::Input(Input::Reported { session, heard, sequence: statuses.sequence, reports }))
         }
         Some(From::CertificatesApplied(sequence)) => Some(Seen::CertificatesApplied(session, sequence)),
+        Some(From::Maintenance(report)) => Some(Seen::Maintenance(session, Report::from_wire(report)?)),
+        Some(From::Draining(draining)) => {
+            let tasks = draining.tasks.into_iter().map(TaskId::from_wire).collect::<Result<_, _>>()?;
+            Some(Seen::Input(Input::Draining { session, tasks }))
+        }
+        Some(From::NetworkApplied(pb::dispatch::NetworkApplied { index, complete })) => {
+            Some(Seen::Input(Input::NetworkApplied { session, index, complete }))
+        }
         Some(From::Restarting(_)) => Some(Seen::Input(Input::Restarting { session })),
         Some(From::Open(_)) | None => None,
     })

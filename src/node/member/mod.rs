@@ -245,7 +245,8 @@ impl Member {
         let mut gossip = Gossip::start(node, role, &description, &state, dir, &options.clock).await?;
         gossip.handle().set_absence(vault.is_locked().then_some(Absence::Locked)).await;
         let (gossip_view, gossip_seen) = watch::channel(gossip.view());
-        let session = SessionControl::new(gossip_seen.clone(), options.certificates.clone());
+        let session =
+            SessionControl::new(gossip_seen.clone(), options.certificates.clone(), options.maintenance.clone());
         let addresses =
             Addresses { managers: managers.clone(), gossip: gossip_seen, own: (node, watch::Sender::new(control)) };
         let overlay = FabricMember {

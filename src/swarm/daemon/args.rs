@@ -28,6 +28,9 @@ pub struct DaemonArgs {
     /// Check the configuration and exit
     #[arg(long, conflicts_with_all = ["stop_containers", "cleanup"])]
     pub validate: bool,
+    /// Check the configuration, print this binary's version and feature level as JSON, and exit
+    #[arg(long, hide = true, conflicts_with_all = ["validate", "stop_containers", "cleanup"])]
+    pub self_check: bool,
     /// Stop all containers gracefully and exit; no daemon may be running
     #[arg(long, conflicts_with = "cleanup")]
     pub stop_containers: bool,
@@ -87,6 +90,15 @@ pub struct DaemonArgs {
     /// hosts
     #[arg(long, env = "SWARM_NO_BIG_TSO")]
     pub no_big_tso: bool,
+    /// Host user and group IDs for containers with userns_mode auto, each of which takes 65536
+    #[arg(long, value_name = "FIRST:COUNT", default_value_t)]
+    pub userns_pool: runtime::userns::Pool,
+    /// Shell command that "swarm node maintain" runs on this node, as root, once it is drained
+    #[arg(long, value_name = "COMMAND")]
+    pub maintenance_command: Option<String>,
+    /// Let administrators of the cluster replace this host's swarm binary with "swarm upgrade"
+    #[arg(long)]
+    pub allow_upgrade: bool,
     /// Default log driver for containers
     #[arg(long, value_name = "DRIVER")]
     pub log_driver: Option<String>,
@@ -160,7 +172,13 @@ impl DaemonArgs {
             Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
             Some(_) | None => Err(format!("--label {label} is not KEY=VALUE")),
         };
-        self.labels.iter().map(one).collect()
+        let command = self.maintenance_command().map(|_| format!("{}=true", swarm_core::maintenance::LABEL_COMMAND));
+        self.labels.iter().chain(&command).map(one).collect()
+    }
+
+    /// A blank command is none.
+    pub(super) fn maintenance_command(&self) -> Option<&str> {
+        self.maintenance_command.as_deref().filter(|command| !command.trim().is_empty())
     }
 
     pub(super) fn add_generic_resources(&self, resources: &mut Resources) -> Result<(), String> {

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::dispatch::conditions;
-use swarm_core::model::{Node, NodeState, RunState, Service, Task, TaskState, UpdateState};
+use swarm_core::model::{
+    MaintenanceRun, MaintenanceState, Node, NodeState, RunState, Service, Task, TaskState, UpdateState,
+};
 use swarm_core::store::{Changed, Delta, View};
 use tracing::{info, warn};
 
@@ -44,6 +46,9 @@ fn report(before: &View, after: &View, own: Option<NodeId>) {
             (None, None) => {}
         }
     }
+    if let Some(Changed { old, new: Some(new) }) = &delta.maintenance {
+        maintenance_changed(old.as_ref().map(|old| &old.run).filter(|old| old.id == new.run.id), &new.run, after);
+    }
     for changed in &delta.tasks {
         if let Some(new) = &changed.new {
             task_changed(changed.old.as_deref(), new, after, own);
@@ -58,6 +63,20 @@ fn report(before: &View, after: &View, own: Option<NodeId>) {
             [Some(old), None] => info!(service = old.spec.name, "service removed"),
             [None, None] => {}
         }
+    }
+}
+
+fn maintenance_changed(old: Option<&MaintenanceRun>, new: &MaintenanceRun, view: &View) {
+    let (kind, reason) = (swarm_core::maintenance::kind(new), Some(&new.reason).filter(|reason| !reason.is_empty()));
+    match new.state {
+        state if old.is_some_and(|old| old.state == state) => {}
+        MaintenanceState::Paused => warn!(kind, reason, "maintenance run paused"),
+        MaintenanceState::Failed => warn!(kind, reason, "maintenance run failed"),
+        state => info!(kind, reason, "maintenance run is {}", api::json::maintenance_state_name(state)),
+    }
+    let position = |run: &MaintenanceRun| run.step.as_ref().map(|step| (step.node, step.phase));
+    if let Some((node, phase)) = position(new).filter(|now| old.and_then(position) != Some(*now)) {
+        info!(kind, node = view.node_name(node), ?phase, "maintenance step advanced");
     }
 }
 

@@ -71,6 +71,9 @@ struct File {
     node_generic_resources: Option<Vec<String>>,
     data_path_shards: Option<u8>,
     no_big_tso: Option<bool>,
+    allow_upgrade: Option<bool>,
+    maintenance_command: Option<String>,
+    userns_pool: Option<runtime::userns::Pool>,
     debug: Option<bool>,
     log_driver: Option<String>,
     log_opts: Option<BTreeMap<String, String>>,
@@ -116,6 +119,9 @@ pub(super) fn changes_that_need_a_restart(old: &DaemonArgs, new: &DaemonArgs) ->
         ("node-generic-resources", old.generic_resources != new.generic_resources),
         ("data-path-shards", old.data_path_shards != new.data_path_shards),
         ("no-big-tso", old.no_big_tso != new.no_big_tso),
+        ("maintenance-command", old.maintenance_command != new.maintenance_command),
+        ("userns-pool", old.userns_pool != new.userns_pool),
+        ("allow-upgrade", old.allow_upgrade != new.allow_upgrade),
         ("log-driver", old.log_driver != new.log_driver),
         ("log-opts", old.log_opts != new.log_opts),
         ("log-format", old.log_format != new.log_format),
@@ -149,6 +155,9 @@ fn merge(flags: &DaemonArgs, file: File) -> DaemonArgs {
     fill(flags, "generic_resources", &mut args.generic_resources, file.node_generic_resources);
     fill(flags, "data_path_shards", &mut args.data_path_shards, file.data_path_shards.map(Some));
     fill(flags, "no_big_tso", &mut args.no_big_tso, file.no_big_tso);
+    fill(flags, "maintenance_command", &mut args.maintenance_command, file.maintenance_command.map(Some));
+    fill(flags, "userns_pool", &mut args.userns_pool, file.userns_pool);
+    fill(flags, "allow_upgrade", &mut args.allow_upgrade, file.allow_upgrade);
     fill(flags, "log_driver", &mut args.log_driver, file.log_driver.map(Some));
     let options = file.log_opts.map(|options| options.iter().map(|(key, value)| format!("{key}={value}")).collect());
     fill(flags, "log_opts", &mut args.log_opts, options);

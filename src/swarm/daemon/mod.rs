@@ -10,6 +10,7 @@ mod log;
 mod offline;
 mod reload;
 mod systemd;
+mod upgrade;
 
 pub use args::{DaemonArgs, TlsArgs};
 pub use config::configured_data_dir;
@@ -42,6 +43,7 @@ use systemd::Notifier;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use upgrade::{Handover, Launcher, Restart, Role};
 
 /// `EX_CONFIG` of sysexits(3). The systemd unit does not restart a daemon that exits with it.
 const EXIT_BAD_CONFIG: u8 = 78;
@@ -50,7 +52,17 @@ const OPEN_FILES_MAX: u64 = 1 << 20;
 
 /// Runs the daemon until SIGTERM or SIGINT. Containers keep running when it exits, unless the host is shutting down.
 pub fn run(flags: DaemonArgs) -> ExitCode {
-    let sockets = close_inherited();
+    // SAFETY: the process has one thread.
+    let handover = match unsafe { Handover::take() } {
+        Ok(handover) => {
+            handover.unwrap_or_else(|| Handover { sockets: listener::count_given(), ..Handover::default() })
+        }
+        Err(error) => {
+            eprintln!("swarm daemon: cannot read the state that an upgrade passed on: {error}");
+            return ExitCode::FAILURE;
+        }
+    };
+    let sockets = close_inherited(handover.sockets);
     // SAFETY: the process still has one thread.
     let notifier = unsafe { Notifier::take_from_environment() };
     let args = match flags.stop_containers || flags.cleanup {
@@ -58,11 +70,11 @@ pub fn run(flags: DaemonArgs) -> ExitCode {
         false => config::apply(&flags),
     };
     let (result, failure) = match args {
-        Ok(args) => (start(flags, args, sockets, notifier), ExitCode::FAILURE),
+        Ok(args) => (start(flags, args, sockets, notifier, handover), ExitCode::FAILURE),
         Err(error) => (Err(error.to_string()), ExitCode::from(EXIT_BAD_CONFIG)),
     };
     match result {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(status) => ExitCode::from(status),
         Err(message) => {
             eprintln!("swarm daemon: {message}");
             failure
@@ -70,12 +82,26 @@ pub fn run(flags: DaemonArgs) -> ExitCode {
     }
 }
 
-/// `args` is `flags` merged with the configuration file.
-fn start(flags: DaemonArgs, args: DaemonArgs, sockets: Vec<OwnedFd>, notifier: Notifier) -> Result<(), String> {
-    if args.validate {
-        return args.check().map(|()| cli::output::table::write_out("configuration OK\n"));
+/// `args` is `flags` merged with the configuration file. Returns the exit status.
+fn start(
+    flags: DaemonArgs,
+    args: DaemonArgs,
+    sockets: Vec<OwnedFd>,
+    notifier: Notifier,
+    handover: Handover,
+) -> Result<u8, String> {
+    if args.validate || args.self_check {
+        args.check()?;
+        let report = if args.validate { "configuration OK\n".to_owned() } else { upgrade::self_check_report() };
+        cli::output::table::write_out(&report);
+        return Ok(0);
     }
-    let (log, _flush_at_exit) = log::start(&args)?;
+    let launcher = Launcher::new(notifier.clone(), &sockets).map_err(|error| line("-H fd://", &error))?;
+    if let Role::Guard(plan) = handover.role {
+        return upgrade::guard::run(&args, plan, handover.unlock_key, &launcher).map(|()| 0);
+    }
+    let (log, flush_at_exit) = log::start(&args)?;
+    upgrade::reap_inherited_children();
     if !nix::unistd::geteuid().is_root() {
         return Err("must run as root to create namespaces, mounts and cgroups".to_owned());
     }
@@ -83,9 +109,12 @@ fn start(flags: DaemonArgs, args: DaemonArgs, sockets: Vec<OwnedFd>, notifier: N
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
     if args.stop_containers || args.cleanup {
-        return runtime.block_on(offline::run(&args));
+        return runtime.block_on(offline::run(&args)).map(|()| 0);
     }
-    runtime.block_on(async { serve(Reloader::new(flags, args.clone(), log)?, args, sockets, notifier).await })
+    let served = async { serve(Reloader::new(flags, args.clone(), log)?, args, sockets, notifier, handover).await };
+    let restart = runtime.block_on(served)?;
+    drop((runtime, flush_at_exit));
+    restart.map_or(Ok(0), |restart| restart.carry_out(&launcher))
 }
 
 /// A login shell's soft limit of 1,024 would be reached at about 300 tasks.
@@ -99,8 +128,7 @@ fn raise_open_files_limit() {
 
 /// What its caller left open is none of the daemon's: a lock or the end of a pipe would be held for weeks, by
 /// every shim too. Gives back the sockets that systemd has for it.
-fn close_inherited() -> Vec<OwnedFd> {
-    let given = listener::count_given();
+fn close_inherited(given: u32) -> Vec<OwnedFd> {
     // SAFETY: the process has one thread and has opened nothing yet. An error (Linux before 5.9) leaves all as it was.
     unsafe {
         libc::syscall(libc::SYS_close_range, 3 + given, libc::c_uint::MAX, 0);
@@ -116,7 +144,15 @@ fn line(what: &str, error: &dyn std::error::Error) -> String {
     format!("{what}: {}", node::error::chain(error))
 }
 
-async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, notifier: Notifier) -> Result<(), String> {
+/// Returns what is to follow if the daemon stopped for an upgrade.
+async fn serve(
+    reloader: Reloader,
+    args: DaemonArgs,
+    sockets: Vec<OwnedFd>,
+    notifier: Notifier,
+    handover: Handover,
+) -> Result<Option<Restart>, String> {
+    let installation = upgrade::Installation::open(&args, &handover.role)?;
     let addresses = args.addresses()?;
     let group = Group::find(args.group.as_deref())?;
     let given = args.tls.given()?;
@@ -144,16 +180,24 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
         }
     }
     let (carrier, carried) = node::carry::carrier(api::ApiVersion::MAX.to_string());
+    let maintenance = node::maintenance::Runner {
+        steps: node::maintenance::Steps::default(),
+        dir: args.data_dir.join("maintenance"),
+        command: args.maintenance_command().map(str::to_owned),
+        upgrader: None,
+    };
     let options = NodeOptions {
+        maintenance: maintenance.steps.clone(),
         engine: Arc::new(engine.clone()),
         fabric: Arc::new(engine.net.clone()),
-        description: description.clone(),
+        description: handover.role.limit_feature_level(description.clone()),
         clock: clock.clone(),
         carrier,
         certificates: node::certificates::Received::default(),
     };
     let (node, done) = Node::start(options, dir, stop.clone()).await.map_err(|error| node::error::chain(&error))?;
     tokio::spawn(stop.clone().run_until_cancelled_owned(engine.distribution.clone().run(node.watch())));
+    upgrade::unlock(&node, handover.unlock_key).await;
     let info = host::info(&args, &description, labels);
     let standalone = StandaloneOptions {
         engine: engine.clone(),
@@ -173,9 +217,17 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
         None => watch::Sender::new(None).subscribe(),
     };
     let ports = api::Ports {
-        cluster: Arc::new(BoundCluster::new(node.clone(), clock).on_host(args.data_dir.clone(), engine.net.clone())),
+        cluster: Arc::new(
+            BoundCluster::new(node.clone(), clock)
+                .with_binaries(installation.clone())
+                .on_host(args.data_dir.clone(), engine.net.clone()),
+        ),
         local: Arc::new(BoundLocal::new(engine.clone(), standalone, info)),
     };
+    let (restart, mut restarts) = tokio::sync::mpsc::channel(1);
+    let upgrader =
+        Arc::new(upgrade::Upgrader { installation: installation.clone(), cluster: ports.cluster.clone(), restart });
+    let maintenance = node::maintenance::Runner { upgrader: Some(upgrader), ..maintenance };
     let audit = api::audit::Recorder::start(ports.clone(), Some(args.data_dir.join("audit-backlog")), stop.clone());
     let mut doors = open_doors(&addresses, sockets, group, &settings, audit.clone()).await?;
     doors.add_socket(inner_door);
@@ -190,16 +242,24 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
     tokio::spawn(stop.clone().run_until_cancelled_owned(changes::run(ports.cluster.clone())));
     tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_image_keeper(ports.clone())));
     tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_volume_mover(ports.clone())));
+    tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_upgrade_sweeper(ports.clone())));
+    tokio::spawn(stop.clone().run_until_cancelled_owned(installation.clone().expire_staged()));
     let doors = listener::Identified::new(doors);
     let api =
         tokio::spawn(api::serve_with_page(doors, connections(carried), ports, crate::DASHBOARD, audit, stop.clone()));
     tokio::spawn(reloader.run(engine.images.clone()));
     // Before systemd learns that the daemon is ready, and may stop it.
-    let end = wait_for_end()?;
+    let mut end = std::pin::pin!(wait_for_end()?);
     notifier.ready();
-    end.await;
-    notifier.stopping();
-    let host_stops = notifier.host_is_shutting_down().await;
+    tokio::spawn(stop.clone().run_until_cancelled_owned(maintenance.run()));
+    let restart = tokio::select! {
+        () = &mut end => None,
+        Some(restart) = restarts.recv() => Some(restart),
+    };
+    let host_stops = restart.is_none() && {
+        notifier.stopping();
+        notifier.host_is_shutting_down().await
+    };
     tracing::info!("shutting down; {}", if host_stops { "stopping all containers" } else { "containers keep running" });
     stop.cancel();
     done.wait().await;
@@ -208,14 +268,17 @@ async fn serve(reloader: Reloader, args: DaemonArgs, sockets: Vec<OwnedFd>, noti
     }
     close_doors(addresses, &engine);
     if host_stops {
-        // Here and not only in swarm-containers.service, because this process carries their traffic to other hosts.
+        // Here and not only in swarm-containers.service, so that the network is looked after until they have stopped.
         notifier.allow_time_to_stop_containers();
         engine.net.proxy().stop().await;
         offline::stop_containers(&engine.containers).await?;
     }
     engine.shipping.close().await;
     drop(run_lock);
-    Ok(())
+    Ok(match restart {
+        Some(restart) => restart.unless(end).await,
+        None => None,
+    })
 }
 
 fn close_doors(addresses: Vec<Address>, engine: &LocalEngine) {
@@ -355,9 +418,23 @@ async fn start_engine(
         engine::shipping::Shipping::start(containers.clone(), args.default_log_driver()?, removed_logs).await;
     let (events, secrets) = (Events::default(), SecretFiles::new(args.run_dir.join("secrets")));
     let run_dir = args.run_dir.clone();
+    let image_policy = engine::image_policy::Enforcer::open(images.clone(), data.join("image-policy.json"));
     let distribution = engine::distribution::Distribution::new(images.clone(), events.clone());
     Ok((
-        LocalEngine { images, distribution, shipping, containers, volumes, net, events, secrets, run_dir, own_api },
+        LocalEngine {
+            images,
+            image_policy,
+            distribution,
+            shipping,
+            containers,
+            volumes,
+            net,
+            events,
+            secrets,
+            run_dir,
+            own_api,
+            userns_pool: args.userns_pool,
+        },
         description,
     ))
 }

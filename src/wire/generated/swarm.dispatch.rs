@@ -2,7 +2,7 @@
 /// From the node.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FromNode {
-    #[prost(oneof = "from_node::Message", tags = "1, 2, 3, 4, 5, 20")]
+    #[prost(oneof = "from_node::Message", tags = "1, 2, 3, 4, 5, 20, 110, 135, 136")]
     pub message: ::core::option::Option<from_node::Message>,
 }
 /// Nested message and enum types in `FromNode`.
@@ -22,6 +22,13 @@ pub mod from_node {
         /// The proxy serves the `Certificates` with this sequence number.
         #[prost(uint64, tag = "20")]
         CertificatesApplied(u64),
+        /// Feature level 2.
+        #[prost(message, tag = "110")]
+        Maintenance(super::MaintenanceReport),
+        #[prost(message, tag = "135")]
+        Draining(super::Draining),
+        #[prost(message, tag = "136")]
+        NetworkApplied(super::NetworkApplied),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -43,6 +50,20 @@ pub struct Heartbeat {
 /// The daemon is about to stop and will be back.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Restarting {}
+/// All tasks of the node that wait for `Removed`. Sent when they change, and only if `Opened.confirms_removals`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Draining {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub tasks: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+}
+/// Answers `confirm_network`. Without `complete`, part of the state could not be applied.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkApplied {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(bool, tag = "2")]
+    pub complete: bool,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TaskReport {
     #[prost(bytes = "vec", tag = "1")]
@@ -97,7 +118,10 @@ pub struct Loads {
 /// To the node.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ToNode {
-    #[prost(oneof = "to_node::Message", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20")]
+    #[prost(
+        oneof = "to_node::Message",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 110, 135, 136"
+    )]
     pub message: ::core::option::Option<to_node::Message>,
 }
 /// Nested message and enum types in `ToNode`.
@@ -126,6 +150,14 @@ pub mod to_node {
         Duplicate(super::Duplicate),
         #[prost(message, tag = "20")]
         Certificates(super::Certificates),
+        /// Feature level 2.
+        #[prost(message, tag = "110")]
+        Maintenance(super::Maintenance),
+        /// Asks for `NetworkApplied` once the `Fabric` with this index is in effect. Only to nodes of feature level 2.
+        #[prost(uint64, tag = "135")]
+        ConfirmNetwork(u64),
+        #[prost(message, tag = "136")]
+        Removed(super::Removed),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -135,6 +167,17 @@ pub struct Opened {
     /// The leader answers `Restarting`.
     #[prost(bool, tag = "2")]
     pub accepts_restart: bool,
+    /// The leader answers `Draining`.
+    #[prost(bool, tag = "135")]
+    pub confirms_removals: bool,
+}
+/// These tasks are out of load balancing. Without `confirmed`, some node could not acknowledge that.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Removed {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub tasks: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(bool, tag = "2")]
+    pub confirmed: bool,
 }
 /// The announced restart is committed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -191,6 +234,30 @@ pub struct ClusterInfo {
     /// Certificates (DER) of the authorities to trust, first that of the one to have a certificate of.
     #[prost(bytes = "vec", repeated, tag = "4")]
     pub authorities: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Feature level 2. Absent: there is none.
+    #[prost(message, optional, tag = "125")]
+    pub image_policy: ::core::option::Option<super::objects::ImagePolicy>,
+}
+/// What the node is to do for a maintenance run, if anything. A session begins without an instruction.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Maintenance {
+    #[prost(message, optional, tag = "1")]
+    pub instruction: ::core::option::Option<MaintenanceInstruction>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MaintenanceInstruction {
+    #[prost(fixed64, tag = "1")]
+    pub step: u64,
+    #[prost(message, optional, tag = "2")]
+    pub action: ::core::option::Option<super::objects::MaintenanceAction>,
+}
+/// Sent in each session in which the step's instruction arrives.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MaintenanceReport {
+    #[prost(fixed64, tag = "1")]
+    pub step: u64,
+    #[prost(message, optional, tag = "2")]
+    pub result: ::core::option::Option<super::objects::StepResult>,
 }
 /// What a node serves for one host name. Chain and key are PEM, and empty until there is a certificate.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -71,6 +71,19 @@ pub struct ClusterSpec {
     /// Feature level 2.
     #[prost(message, optional, tag = "30")]
     pub acme: ::core::option::Option<AcmeSettings>,
+    /// Feature level 2. Absent: the operator chooses the managers.
+    #[prost(message, optional, tag = "100")]
+    pub managers: ::core::option::Option<ManagerPolicy>,
+}
+/// Absent waits have their defaults.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ManagerPolicy {
+    #[prost(uint32, tag = "1")]
+    pub count: u32,
+    #[prost(uint64, optional, tag = "2")]
+    pub lost_after: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "3")]
+    pub stable_after: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClusterCa {
@@ -93,6 +106,18 @@ pub struct JoinSecret {
     pub secret: ::prost::alloc::string::String,
     #[prost(int64, optional, tag = "2")]
     pub expires: ::core::option::Option<i64>,
+}
+/// Both hashes are SHA-256: of the secret, and of the certificate signing request that used the token.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SingleUseToken {
+    #[prost(bytes = "vec", tag = "1")]
+    pub digest: ::prost::alloc::vec::Vec<u8>,
+    #[prost(enumeration = "NodeRole", tag = "2")]
+    pub role: i32,
+    #[prost(int64, tag = "3")]
+    pub expires: i64,
+    #[prost(bytes = "vec", optional, tag = "4")]
+    pub used_by: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GossipKey {
@@ -149,6 +174,12 @@ pub struct Cluster {
     /// 0 stands for level 1.
     #[prost(uint32, tag = "11")]
     pub feature_level: u32,
+    /// Feature level 2.
+    #[prost(message, optional, tag = "125")]
+    pub image_policy: ::core::option::Option<ImagePolicy>,
+    /// Feature level 2.
+    #[prost(message, repeated, tag = "105")]
+    pub single_use_tokens: ::prost::alloc::vec::Vec<SingleUseToken>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSpec {
@@ -163,6 +194,9 @@ pub struct NodeSpec {
     pub role: i32,
     #[prost(enumeration = "Availability", tag = "4")]
     pub availability: i32,
+    /// Feature level 2.
+    #[prost(bool, tag = "100")]
+    pub manager_eligible: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ResourceNames {
@@ -615,6 +649,9 @@ pub struct HostAccess {
     pub cgroup: ::core::option::Option<i32>,
     #[prost(bool, tag = "7")]
     pub unmasked: bool,
+    /// Feature level 2.
+    #[prost(enumeration = "UsernsMode", optional, tag = "120")]
+    pub userns: ::core::option::Option<i32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Hook {
@@ -1165,6 +1202,9 @@ pub struct Service {
     /// Feature level 2.
     #[prost(string, repeated, tag = "22")]
     pub token_images: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Feature level 2.
+    #[prost(int64, optional, tag = "135")]
+    pub paused: ::core::option::Option<i64>,
 }
 /// --- stack ---
 /// `own` is there when the network is the stack's.
@@ -1253,6 +1293,9 @@ pub struct TaskStatus {
     pub host_ports: ::prost::alloc::vec::Vec<PortConfig>,
     #[prost(message, optional, tag = "7")]
     pub pulled: ::core::option::Option<PullResult>,
+    /// Feature level 2.
+    #[prost(enumeration = "PauseState", optional, tag = "135")]
+    pub pause: ::core::option::Option<i32>,
 }
 /// Feature level 2: the node of a running task pulls the image of its replacement. `error` is empty on success.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1363,6 +1406,9 @@ pub struct Task {
     /// Feature level 2.
     #[prost(bool, tag = "29")]
     pub restricted_image: bool,
+    /// Feature level 2.
+    #[prost(bool, tag = "135")]
+    pub paused: bool,
 }
 /// --- container without a service ---
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1587,6 +1633,168 @@ pub struct RouteCertificate {
     pub forced: bool,
     #[prost(int64, optional, tag = "8")]
     pub unused_since: ::core::option::Option<i64>,
+}
+/// A SubjectPublicKeyInfo.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SigningKey {
+    #[prost(bytes = "vec", tag = "1")]
+    pub der: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImageRule {
+    #[prost(string, tag = "1")]
+    pub pattern: ::prost::alloc::string::String,
+    #[prost(enumeration = "ImageRuleMode", tag = "2")]
+    pub mode: i32,
+    #[prost(message, repeated, tag = "3")]
+    pub keys: ::prost::alloc::vec::Vec<SigningKey>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdmissionHook {
+    #[prost(string, tag = "1")]
+    pub url: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub token: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "3")]
+    pub patterns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "4")]
+    pub timeout: u64,
+    #[prost(bool, tag = "5")]
+    pub fail_open: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImagePolicy {
+    #[prost(message, repeated, tag = "1")]
+    pub rules: ::prost::alloc::vec::Vec<ImageRule>,
+    #[prost(message, optional, tag = "2")]
+    pub hook: ::core::option::Option<AdmissionHook>,
+}
+/// Feature level 2, to `FinishedNode`. See `core::maintenance`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Maintenance {
+    #[prost(message, optional, tag = "1")]
+    pub meta: ::core::option::Option<Meta>,
+    #[prost(message, optional, tag = "2")]
+    pub run: ::core::option::Option<MaintenanceRun>,
+    #[prost(message, optional, tag = "3")]
+    pub previous: ::core::option::Option<MaintenanceRun>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpgradeTarget {
+    #[prost(string, tag = "1")]
+    pub sha256: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub size: u64,
+    #[prost(string, tag = "3")]
+    pub version: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "4")]
+    pub source: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "5")]
+    pub ready_timeout: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LockHolder {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub ends_with_reboot: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MaintenanceAction {
+    #[prost(oneof = "maintenance_action::Action", tags = "1, 2, 3")]
+    pub action: ::core::option::Option<maintenance_action::Action>,
+}
+/// Nested message and enum types in `MaintenanceAction`.
+pub mod maintenance_action {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Action {
+        #[prost(bool, tag = "1")]
+        Command(bool),
+        #[prost(message, tag = "2")]
+        Upgrade(super::UpgradeTarget),
+        #[prost(message, tag = "3")]
+        Lock(super::LockHolder),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MaintenanceSpec {
+    #[prost(message, optional, tag = "1")]
+    pub action: ::core::option::Option<MaintenanceAction>,
+    #[prost(bool, tag = "2")]
+    pub drain: bool,
+    #[prost(bool, tag = "3")]
+    pub force: bool,
+    #[prost(uint64, tag = "4")]
+    pub timeout: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MaintenanceRun {
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    #[prost(message, optional, tag = "2")]
+    pub spec: ::core::option::Option<MaintenanceSpec>,
+    #[prost(enumeration = "MaintenanceState", tag = "3")]
+    pub state: i32,
+    #[prost(string, tag = "4")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(bool, tag = "5")]
+    pub cancelling: bool,
+    #[prost(int64, tag = "6")]
+    pub started: i64,
+    #[prost(int64, optional, tag = "7")]
+    pub ended: ::core::option::Option<i64>,
+    #[prost(bytes = "vec", repeated, tag = "8")]
+    pub announced: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(bytes = "vec", repeated, tag = "9")]
+    pub pending: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(message, optional, tag = "10")]
+    pub step: ::core::option::Option<MaintenanceStep>,
+    #[prost(message, repeated, tag = "11")]
+    pub finished: ::prost::alloc::vec::Vec<FinishedNode>,
+    #[prost(uint64, tag = "12")]
+    pub attempts: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MaintenanceStep {
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    #[prost(bytes = "vec", tag = "2")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+    #[prost(enumeration = "StepPhase", tag = "3")]
+    pub phase: i32,
+    #[prost(int64, optional, tag = "4")]
+    pub since: ::core::option::Option<i64>,
+    #[prost(string, tag = "5")]
+    pub waiting: ::prost::alloc::string::String,
+    #[prost(enumeration = "Availability", optional, tag = "6")]
+    pub restore: ::core::option::Option<i32>,
+    #[prost(message, repeated, tag = "7")]
+    pub services: ::prost::alloc::vec::Vec<ServiceBaseline>,
+    #[prost(message, optional, tag = "8")]
+    pub result: ::core::option::Option<StepResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServiceBaseline {
+    #[prost(bytes = "vec", tag = "1")]
+    pub service: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub elsewhere: u64,
+    #[prost(uint64, tag = "3")]
+    pub total: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StepResult {
+    #[prost(enumeration = "StepOutcome", tag = "1")]
+    pub outcome: i32,
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinishedNode {
+    #[prost(bytes = "vec", tag = "1")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "2")]
+    pub result: ::core::option::Option<StepResult>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1816,6 +2024,35 @@ impl IpcMode {
             "IPC_MODE_SHAREABLE" => Some(Self::Shareable),
             "IPC_MODE_NONE" => Some(Self::None),
             "IPC_MODE_HOST" => Some(Self::Host),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum UsernsMode {
+    Unspecified = 0,
+    Host = 1,
+    Auto = 2,
+}
+impl UsernsMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "USERNS_MODE_UNSPECIFIED",
+            Self::Host => "USERNS_MODE_HOST",
+            Self::Auto => "USERNS_MODE_AUTO",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "USERNS_MODE_UNSPECIFIED" => Some(Self::Unspecified),
+            "USERNS_MODE_HOST" => Some(Self::Host),
+            "USERNS_MODE_AUTO" => Some(Self::Auto),
             _ => None,
         }
     }
@@ -2403,6 +2640,38 @@ impl Health {
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
+pub enum PauseState {
+    Unspecified = 0,
+    Unpaused = 1,
+    Changing = 2,
+    Paused = 3,
+}
+impl PauseState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PAUSE_STATE_UNSPECIFIED",
+            Self::Unpaused => "PAUSE_STATE_UNPAUSED",
+            Self::Changing => "PAUSE_STATE_CHANGING",
+            Self::Paused => "PAUSE_STATE_PAUSED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PAUSE_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "PAUSE_STATE_UNPAUSED" => Some(Self::Unpaused),
+            "PAUSE_STATE_CHANGING" => Some(Self::Changing),
+            "PAUSE_STATE_PAUSED" => Some(Self::Paused),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
 pub enum TaskOrigin {
     Unspecified = 0,
     Scale = 1,
@@ -2462,6 +2731,156 @@ impl MovePhase {
             "MOVE_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
             "MOVE_PHASE_COPY" => Some(Self::Copy),
             "MOVE_PHASE_CUTOVER" => Some(Self::Cutover),
+            _ => None,
+        }
+    }
+}
+/// --- image policy; feature level 2 ---
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ImageRuleMode {
+    Unspecified = 0,
+    Enforce = 1,
+    Warn = 2,
+    Allow = 3,
+    Reject = 4,
+}
+impl ImageRuleMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "IMAGE_RULE_MODE_UNSPECIFIED",
+            Self::Enforce => "IMAGE_RULE_MODE_ENFORCE",
+            Self::Warn => "IMAGE_RULE_MODE_WARN",
+            Self::Allow => "IMAGE_RULE_MODE_ALLOW",
+            Self::Reject => "IMAGE_RULE_MODE_REJECT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "IMAGE_RULE_MODE_UNSPECIFIED" => Some(Self::Unspecified),
+            "IMAGE_RULE_MODE_ENFORCE" => Some(Self::Enforce),
+            "IMAGE_RULE_MODE_WARN" => Some(Self::Warn),
+            "IMAGE_RULE_MODE_ALLOW" => Some(Self::Allow),
+            "IMAGE_RULE_MODE_REJECT" => Some(Self::Reject),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum MaintenanceState {
+    Unspecified = 0,
+    Running = 1,
+    Paused = 2,
+    Completed = 3,
+    Failed = 4,
+    Cancelled = 5,
+}
+impl MaintenanceState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "MAINTENANCE_STATE_UNSPECIFIED",
+            Self::Running => "MAINTENANCE_STATE_RUNNING",
+            Self::Paused => "MAINTENANCE_STATE_PAUSED",
+            Self::Completed => "MAINTENANCE_STATE_COMPLETED",
+            Self::Failed => "MAINTENANCE_STATE_FAILED",
+            Self::Cancelled => "MAINTENANCE_STATE_CANCELLED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "MAINTENANCE_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "MAINTENANCE_STATE_RUNNING" => Some(Self::Running),
+            "MAINTENANCE_STATE_PAUSED" => Some(Self::Paused),
+            "MAINTENANCE_STATE_COMPLETED" => Some(Self::Completed),
+            "MAINTENANCE_STATE_FAILED" => Some(Self::Failed),
+            "MAINTENANCE_STATE_CANCELLED" => Some(Self::Cancelled),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum StepPhase {
+    Unspecified = 0,
+    Checking = 1,
+    Draining = 2,
+    Stopping = 3,
+    Running = 4,
+    Verifying = 5,
+}
+impl StepPhase {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "STEP_PHASE_UNSPECIFIED",
+            Self::Checking => "STEP_PHASE_CHECKING",
+            Self::Draining => "STEP_PHASE_DRAINING",
+            Self::Stopping => "STEP_PHASE_STOPPING",
+            Self::Running => "STEP_PHASE_RUNNING",
+            Self::Verifying => "STEP_PHASE_VERIFYING",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STEP_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
+            "STEP_PHASE_CHECKING" => Some(Self::Checking),
+            "STEP_PHASE_DRAINING" => Some(Self::Draining),
+            "STEP_PHASE_STOPPING" => Some(Self::Stopping),
+            "STEP_PHASE_RUNNING" => Some(Self::Running),
+            "STEP_PHASE_VERIFYING" => Some(Self::Verifying),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum StepOutcome {
+    Unspecified = 0,
+    Succeeded = 1,
+    Failed = 2,
+    RolledBack = 3,
+    Declined = 4,
+    Skipped = 5,
+}
+impl StepOutcome {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "STEP_OUTCOME_UNSPECIFIED",
+            Self::Succeeded => "STEP_OUTCOME_SUCCEEDED",
+            Self::Failed => "STEP_OUTCOME_FAILED",
+            Self::RolledBack => "STEP_OUTCOME_ROLLED_BACK",
+            Self::Declined => "STEP_OUTCOME_DECLINED",
+            Self::Skipped => "STEP_OUTCOME_SKIPPED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STEP_OUTCOME_UNSPECIFIED" => Some(Self::Unspecified),
+            "STEP_OUTCOME_SUCCEEDED" => Some(Self::Succeeded),
+            "STEP_OUTCOME_FAILED" => Some(Self::Failed),
+            "STEP_OUTCOME_ROLLED_BACK" => Some(Self::RolledBack),
+            "STEP_OUTCOME_DECLINED" => Some(Self::Declined),
+            "STEP_OUTCOME_SKIPPED" => Some(Self::Skipped),
             _ => None,
         }
     }

@@ -3,7 +3,7 @@
 pub struct Object {
     #[prost(
         oneof = "object::Object",
-        tags = "1, 2, 3, 4, 5, 6, 7, 12, 8, 14, 13, 20, 21"
+        tags = "1, 2, 3, 4, 5, 6, 7, 12, 8, 14, 13, 20, 21, 110"
     )]
     pub object: ::core::option::Option<object::Object>,
 }
@@ -38,6 +38,9 @@ pub mod object {
         Certificate(super::super::objects::RouteCertificate),
         #[prost(message, tag = "21")]
         Issuers(super::super::objects::Issuers),
+        /// Feature level 2.
+        #[prost(message, tag = "110")]
+        Maintenance(super::super::objects::Maintenance),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -222,6 +225,13 @@ pub struct AttachmentAllocatedChange {
     pub reason: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServicePausedChange {
+    #[prost(bytes = "vec", tag = "1")]
+    pub service: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bool, tag = "2")]
+    pub paused: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TaskPullChange {
     #[prost(bytes = "vec", tag = "1")]
     pub task: ::prost::alloc::vec::Vec<u8>,
@@ -290,7 +300,7 @@ pub struct AuditRecords {
 pub struct Change {
     #[prost(
         oneof = "change::Change",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 30, 31, 32, 33, 40, 60, 61, 62, 63, 64, 80, 90"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 30, 31, 32, 33, 40, 60, 61, 62, 63, 64, 80, 90, 135"
     )]
     pub change: ::core::option::Option<change::Change>,
 }
@@ -355,6 +365,8 @@ pub mod change {
         ServiceRuns(super::ServiceRunsChange),
         #[prost(message, tag = "90")]
         Audit(super::AuditRecords),
+        #[prost(message, tag = "135")]
+        ServicePaused(super::ServicePausedChange),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -416,6 +428,7 @@ pub enum ObjectKind {
     Volume = 13,
     Certificate = 20,
     Issuers = 21,
+    Maintenance = 110,
 }
 impl ObjectKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -438,6 +451,7 @@ impl ObjectKind {
             Self::Volume => "OBJECT_KIND_VOLUME",
             Self::Certificate => "OBJECT_KIND_CERTIFICATE",
             Self::Issuers => "OBJECT_KIND_ISSUERS",
+            Self::Maintenance => "OBJECT_KIND_MAINTENANCE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -457,6 +471,7 @@ impl ObjectKind {
             "OBJECT_KIND_VOLUME" => Some(Self::Volume),
             "OBJECT_KIND_CERTIFICATE" => Some(Self::Certificate),
             "OBJECT_KIND_ISSUERS" => Some(Self::Issuers),
+            "OBJECT_KIND_MAINTENANCE" => Some(Self::Maintenance),
             _ => None,
         }
     }

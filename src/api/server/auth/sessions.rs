@@ -142,6 +142,7 @@ fn cluster_of(event: &Event) -> Option<Arc<Cluster>> {
         | Object::Stack(_)
         | Object::Attachment(_)
         | Object::Certificate(_)
+        | Object::Maintenance(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => None,

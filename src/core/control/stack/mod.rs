@@ -145,6 +145,7 @@ impl Deployment {
             | ObjectRef::Stack(_)
             | ObjectRef::Attachment(_)
             | ObjectRef::Certificate(_)
+            | ObjectRef::Maintenance
             | ObjectRef::Issuers
             | ObjectRef::Image(_)
             | ObjectRef::Volume(_) => self.rest.push(txn),
@@ -467,6 +468,7 @@ fn bytes(txn: &Txn) -> usize {
             | Object::Network(_)
             | Object::Attachment(_)
             | Object::Certificate(_)
+            | Object::Maintenance(_)
             | Object::Issuers(_) => 0,
         },
         Change::SecretSpec { spec, .. } => spec.data.expose().len(),

@@ -2,6 +2,7 @@
 
 use crate::certificates::Received;
 use crate::gossip_view::GossipView;
+use crate::maintenance::Steps;
 use std::net::SocketAddr;
 use std::time::Duration;
 use swarm_core::NodeId;
@@ -26,17 +27,19 @@ pub struct SessionControl {
     pub(super) duplicate: watch::Sender<Option<SocketAddr>>,
     pub(super) clock_offset_ms: watch::Sender<i64>,
     pub(super) certificates: Received,
+    pub(super) maintenance: Steps,
     gossip: watch::Receiver<GossipView>,
 }
 
 impl SessionControl {
     /// The session's timeouts follow what `gossip` measures.
-    pub fn new(gossip: watch::Receiver<GossipView>, certificates: Received) -> Self {
+    pub fn new(gossip: watch::Receiver<GossipView>, certificates: Received, maintenance: Steps) -> Self {
         Self {
             restart: watch::Sender::new(Restart::NotRequested),
             duplicate: watch::Sender::new(None),
             clock_offset_ms: watch::Sender::new(0),
             certificates,
+            maintenance,
             gossip,
         }
     }

@@ -16,6 +16,9 @@ pub(super) enum Heard {
     /// In answer to the heartbeat of this number.
     Lease(u64),
     RestartAck,
+    Maintenance(Option<swarm_core::maintenance::Instruction>),
+    /// The network state with this index is to be acknowledged.
+    ConfirmNetwork(u64),
     Certificates(pb::dispatch::Certificates),
     /// A heartbeat was acknowledged at this time by the leader's clock.
     LeaderTime(WallTime),
@@ -65,7 +68,15 @@ fn understand(frame: &[u8], parts: &mut Option<pb::dispatch::Assignments>) -> Re
         Some(To::Failure(failure)) => return Err(failure.message),
         Some(To::Lease(lease)) => return Ok(Some(Heard::Lease(lease.sequence))),
         Some(To::Certificates(changes)) => return Ok(Some(Heard::Certificates(changes))),
+        Some(To::ConfirmNetwork(index)) => return Ok(Some(Heard::ConfirmNetwork(index))),
+        Some(To::Removed(removed)) => {
+            let tasks = removed.tasks.into_iter().map(Wire::from_wire).collect::<Result<_, _>>().map_err(wrong)?;
+            Some(FromSession::TasksRemoved { tasks, confirmed: removed.confirmed })
+        }
         Some(To::RestartAck(_)) => return Ok(Some(Heard::RestartAck)),
+        Some(To::Maintenance(wanted)) => {
+            return Ok(Some(Heard::Maintenance(Wire::from_wire(wanted.instruction).map_err(wrong)?)));
+        }
         Some(To::Duplicate(duplicate)) => {
             return Ok(Some(Heard::Duplicate(SocketAddr::from_wire(duplicate.original).map_err(wrong)?)));
         }
@@ -98,5 +109,6 @@ fn cluster_info(info: pb::dispatch::ClusterInfo) -> Result<ClusterInfo, WireErro
         gossip_keys: Vec::from_wire(info.gossip_keys)?,
         role: NodeRole::from_wire(info.role)?,
         authorities: info.authorities,
+        image_policy: Option::from_wire(info.image_policy)?.unwrap_or_default(),
     })
 }
