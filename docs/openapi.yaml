@@ -167,6 +167,57 @@ paths:
       responses:
         "200": {description: The moves, schema: {type: array, items: {$ref: "#/definitions/TaskMove"}}}
         default: {$ref: "#/responses/error"}
+  /swarm/upgrade/plan:
+    post:
+      operationId: SwarmUpgradePlan
+      summary: Asks each node whether it would [upgrade](upgrades.md#swarm-upgrade) to a binary. Changes nothing.
+      x-access: full
+      parameters:
+        - {name: sha256, in: query, required: true, type: string, description: Of the binary}
+        - {name: size, in: query, required: true, type: integer, description: At most 256 MiB}
+        - {name: architecture, in: query, required: true, type: string, description: x86_64 or aarch64}
+        - {name: node, in: query, type: array, items: {type: string}, collectionFormat: multi, description: Only these nodes}
+      responses:
+        "200":
+          description: The nodes, or the run that is installing this binary already
+          schema:
+            type: object
+            properties:
+              ID: {type: string, description: "Of that run, or empty"}
+              Nodes:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    ID: {type: string}
+                    Name: {type: string}
+                    Action: {type: string, enum: [upgrade, none, decline]}
+                    Reason: {type: string}
+        default: {$ref: "#/responses/error"}
+  /swarm/upgrade:
+    post:
+      operationId: SwarmUpgrade
+      summary: Copies a binary to the nodes and starts the maintenance run that installs it.
+      x-access: full
+      consumes: [application/octet-stream]
+      parameters:
+        - {name: binary, in: body, required: true, schema: {type: string, format: binary}}
+        - {name: sha256, in: query, required: true, type: string, description: Of the binary}
+        - {name: size, in: query, required: true, type: integer, description: At most 256 MiB}
+        - {name: architecture, in: query, required: true, type: string, description: x86_64 or aarch64}
+        - {name: node, in: query, type: array, items: {type: string}, collectionFormat: multi, description: Only these nodes}
+        - {name: partial, in: query, type: boolean, description: Go ahead although some nodes decline}
+        - {name: timeout, in: query, type: integer, description: "Seconds until a node rolls back, from 5 to 3600; default 45"}
+      responses:
+        "200":
+          description: The run has started
+          schema:
+            type: object
+            properties:
+              ID: {type: string}
+              Version: {type: string}
+              Warnings: {type: array, items: {type: string}}
+        default: {$ref: "#/responses/error"}
   /swarm/backup:
     post:
       operationId: SwarmBackup
@@ -200,6 +251,115 @@ paths:
       x-access: full
       responses:
         "200": {description: The tokens, schema: {type: array, items: {$ref: "#/definitions/Token"}}}
+        default: {$ref: "#/responses/error"}
+  /swarm/join-tokens:
+    post:
+      operationId: JoinTokenCreate
+      summary: Creates a single-use join token and returns it.
+      x-access: full
+      parameters:
+        - name: body
+          in: body
+          required: true
+          schema:
+            type: object
+            properties:
+              Role: {type: string, enum: [worker, manager], description: The default is worker.}
+              ExpiresAfter: {type: integer, format: int64, description: From 1 second to 24 hours. The default is 5 minutes.}
+      responses:
+        "201":
+          description: The token. It cannot be read again.
+          schema: {type: object, required: [Token], properties: {Token: {type: string}}}
+        default: {$ref: "#/responses/error"}
+  /image-policy:
+    get:
+      operationId: ImagePolicyInspect
+      summary: Returns the [image policy](image-policy.md). A node that is not a manager returns its own copy.
+      x-access: full
+      responses:
+        "200": {description: The policy, schema: {$ref: "#/definitions/ImagePolicy"}}
+        default: {$ref: "#/responses/error"}
+  /image-policy/rules:
+    post:
+      operationId: ImagePolicySetRule
+      summary: Adds or replaces the image policy's rule for a pattern.
+      x-access: full
+      parameters:
+        - name: body
+          in: body
+          required: true
+          schema:
+            type: object
+            required: [Pattern]
+            properties:
+              Pattern: {type: string}
+              Mode: {type: string, enum: [enforce, warn, allow, reject], default: enforce}
+              Keys: {type: array, items: {type: string}, description: Public keys in PEM format. None keeps the rule's.}
+      responses:
+        "200":
+          description: The normalised pattern
+          schema: {type: object, required: [Pattern], properties: {Pattern: {type: string}}}
+        default: {$ref: "#/responses/error"}
+    delete:
+      operationId: ImagePolicyRemoveRule
+      summary: Removes a rule of the image policy.
+      x-access: full
+      parameters: [{name: pattern, in: query, required: true, type: string}]
+      responses:
+        "204": {description: Removed}
+        default: {$ref: "#/responses/error"}
+  /image-policy/hook:
+    post:
+      operationId: ImagePolicySetHook
+      summary: Sets or replaces the [admission hook](image-policy.md#admission-hook).
+      x-access: full
+      parameters:
+        - name: body
+          in: body
+          required: true
+          schema:
+            type: object
+            required: [URL]
+            properties:
+              URL: {type: string}
+              Token: {type: string, description: A bearer token. It cannot be read again.}
+              Patterns: {type: array, items: {type: string}, description: None for all images}
+              Timeout: {type: integer, format: int64, description: Nanoseconds; 0 for 10 s}
+              FailOpen: {type: boolean}
+      responses:
+        "204": {description: Set}
+        default: {$ref: "#/responses/error"}
+    delete:
+      operationId: ImagePolicyRemoveHook
+      summary: Removes the admission hook.
+      x-access: full
+      responses:
+        "204": {description: Removed}
+        default: {$ref: "#/responses/error"}
+  /image-policy/check:
+    post:
+      operationId: ImagePolicyCheck
+      summary: Checks an image, or that of a service, against the image policy.
+      x-access: full
+      parameters:
+        - {name: X-Registry-Auth, in: header, type: string, description: Credentials for `Image`}
+        - name: body
+          in: body
+          required: true
+          schema: {type: object, properties: {Image: {type: string}, Service: {type: string}}}
+      responses:
+        "200":
+          description: The verdict
+          schema:
+            type: object
+            required: [Image, Allowed, Messages]
+            properties:
+              Image: {type: string}
+              Allowed: {type: boolean}
+              Rule: {type: string, description: The pattern of the rule that applies}
+              Pinned: {type: string, description: The image with the digest that was checked}
+              SignedBy: {type: string, description: The ID of the key}
+              Messages: {type: array, items: {type: string}, description: The warnings or the reason for the rejection}
         default: {$ref: "#/responses/error"}
   /tokens/create:
     post:
@@ -276,6 +436,24 @@ paths:
       parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
       responses:
         "200": {description: Promoted}
+        default: {$ref: "#/responses/error"}
+  /services/{id}/pause:
+    post:
+      operationId: ServicePause
+      summary: "[Freezes](services.md#pausing) all tasks of a service."
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
+      responses:
+        "200": {description: "Stored, or already so. Nodes confirm it in each task's `Status.Pause`."}
+        default: {$ref: "#/responses/error"}
+  /services/{id}/unpause:
+    post:
+      operationId: ServiceUnpause
+      summary: "Thaws the tasks of a paused service."
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
+      responses:
+        "200": {description: "Stored, or already so. Nodes confirm it in each task's `Status.Pause`."}
         default: {$ref: "#/responses/error"}
   /services/{id}/run:
     post:
@@ -1035,6 +1213,7 @@ definitions:
           Quorum: {type: boolean}
           Leader: {type: string, description: Empty without a quorum}
           Total: {type: integer}
+          Wanted: {type: integer, description: The number of elected managers; 0 if the operator chooses them}
           Reachable: {type: integer}
           Needed: {type: integer}
           MayFail: {type: integer}
@@ -1080,6 +1259,30 @@ definitions:
       Unknown: {type: array, items: {type: string}}
       AdoptedTasks: {type: integer}
       DiscardedTasks: {type: integer}
+  ImagePolicy:
+    type: object
+    required: [Rules]
+    properties:
+      Rules:
+        type: array
+        items:
+          type: object
+          required: [Pattern, Mode, Keys]
+          properties:
+            Pattern: {type: string}
+            Mode: {type: string, enum: [enforce, warn, allow, reject]}
+            Keys:
+              type: array
+              items: {type: object, required: [ID, PEM], properties: {ID: {type: string}, PEM: {type: string}}}
+      Hook:
+        type: object
+        required: [URL, HasToken, Patterns, Timeout, FailOpen]
+        properties:
+          URL: {type: string}
+          HasToken: {type: boolean}
+          Patterns: {type: array, items: {type: string}}
+          Timeout: {type: integer, format: int64}
+          FailOpen: {type: boolean}
   Token:
     type: object
     required: [ID, Name, ReadOnly, Stacks, CreatedAt]
@@ -1552,6 +1755,13 @@ definitions:
           RebalanceMovesPerMinute: {type: integer}
           ReplaceAfter: {type: integer, format: int64, description: -1 for never}
           RestartGrace: {type: integer, format: int64}
+          Managers:
+            type: object
+            description: Elected managers. An absent field keeps its value.
+            properties:
+              Count: {type: integer, enum: [0, 1, 3, 5, 7], description: 0 turns election off}
+              LostAfter: {type: integer, format: int64}
+              StableAfter: {type: integer, format: int64}
           ACME:
             type: object
             description: Where routes get certificates. An absent field keeps its value, and an empty one is reset.
@@ -1565,6 +1775,14 @@ definitions:
     type: object
     additionalProperties: true
     properties:
+      Spec:
+        type: object
+        additionalProperties: true
+        properties:
+          Swarm:
+            type: object
+            properties:
+              ManagerEligible: {type: boolean, description: The cluster may elect the node a manager. An update without it keeps the value.}
       Swarm:
         type: object
         properties:
@@ -1633,12 +1851,14 @@ definitions:
             properties:
               OOMKilled: {type: boolean}
               Ready: {type: boolean, description: The result of the readiness probe}
+          Pause: {type: string, enum: [changing, paused], description: "How far its node has carried out the service's pause; absent while it is not frozen"}
   Service:
     type: object
     additionalProperties: true
     properties:
       Spec: {$ref: "#/definitions/ServiceSpec"}
       Waiting: {type: string, description: Why its tasks do not start}
+      PausedAt: {type: string, format: date-time, description: Present while the service is paused}
       Contents: {type: array, items: {$ref: "#/definitions/ContentUse"}}
       ScheduleStatus:
         type: object
@@ -1759,6 +1979,7 @@ definitions:
           UTSMode: {type: string, enum: [private, host]}
           CgroupnsMode: {type: string, enum: [private, host]}
           Unmasked: {type: boolean, description: No masked or read-only paths in /proc and /sys}
+          UsernsMode: {type: string, enum: [host, auto], description: With auto each task has its own user namespace}
           AppArmorProfile: {type: string}
           CpuShares: {type: integer}
           CpusetCpus: {type: string}

@@ -95,6 +95,7 @@ if [ -n "$uninstall" ]; then
     [ -n "$destdir" ] || "$hook" removing || die "no file was removed; fix the error above and try again"
     remove_listed < "$manifest"
     rm "$manifest"
+    rm -rf "$destdir$prefix/bin/.swarm-upgrade"
     rmdir "${manifest%/*}" "$destdir$prefix/share/doc/swarm-engine" "$destdir$prefix/share/swarm/monitoring" \
         "$destdir$prefix/share/swarm" 2>/dev/null || true
     if [ -z "$destdir" ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi

@@ -21,6 +21,7 @@ pub use axum::serve::Listener;
 pub use backend as ports;
 pub use handlers::cluster_images::keeper::run as run_image_keeper;
 pub use handlers::metrics::listener::serve as serve_metrics;
+pub use handlers::upgrade::staging::sweep as run_upgrade_sweeper;
 pub use handlers::volumes::mover::run as run_volume_mover;
 pub use server::auth::Caller;
 pub use server::error::ApiError;

@@ -21,9 +21,10 @@ pub const LABEL: &str = "swarm.feature-level";
 /// Nodes named in one error at most.
 const NAMED_MAX: usize = 10;
 
-/// The description with this binary's level.
+/// The description with this binary's level, unless it has a lower one already, as that of a binary on trial has.
 pub fn advertise(mut description: NodeDescription) -> NodeDescription {
-    description.engine_labels.insert(LABEL.to_owned(), LEVEL.to_string());
+    let limit = description.engine_labels.get(LABEL).and_then(|level| level.parse().ok());
+    description.engine_labels.insert(LABEL.to_owned(), limit.unwrap_or(LEVEL).clamp(1, LEVEL).to_string());
     description
 }
 
@@ -31,6 +32,11 @@ pub fn advertise(mut description: NodeDescription) -> NodeDescription {
 pub fn supported_by(node: &Node) -> u32 {
     let advertised = node.description.as_ref().and_then(|description| description.engine_labels.get(LABEL));
     advertised.and_then(|level| level.parse().ok()).unwrap_or(1)
+}
+
+/// Whether the node would ignore a field that isolates the task. A worker can be downgraded after the level has risen.
+pub fn would_ignore_isolation(node: &Node, task: &crate::model::Task) -> bool {
+    !task.spec.container.host.userns.is_host() && supported_by(node) < 2
 }
 
 /// The cluster's level.
@@ -80,4 +86,18 @@ pub fn admit(view: &View, supported: u32) -> Result<(), Refusal> {
 pub fn raise(view: &View) -> Option<Change> {
     let is_due = view.cluster().is_some() && level(view) < LEVEL && view.nodes().next().is_some();
     (is_due && outdated(view).next().is_none()).then_some(Change::FeatureLevel { level: LEVEL })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_can_advertise_a_lower_level_than_its_binary_supports_but_no_higher_one() {
+        for (set, advertised) in [("1", 1), ("99", LEVEL), ("nonsense", LEVEL)] {
+            let engine_labels = [(LABEL.to_owned(), set.to_owned())].into();
+            let description = advertise(NodeDescription { engine_labels, ..NodeDescription::default() });
+            assert_eq!(description.engine_labels[LABEL], advertised.to_string());
+        }
+    }
 }

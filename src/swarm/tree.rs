@@ -25,6 +25,9 @@ pub enum Command {
     /// Manage nodes
     #[command(subcommand)]
     Node(node::NodeCommand),
+    /// Add hosts to the cluster or remove them, over SSH
+    #[command(subcommand)]
+    Machine(cli::commands::machine::MachineCommand),
     /// Manage services
     #[command(subcommand)]
     Service(service::ServiceCommand),
@@ -55,6 +58,9 @@ pub enum Command {
     /// Manage images on this host
     #[command(subcommand)]
     Image(ImageCommand),
+    /// Require signed images, and let a scanner veto them
+    #[command(subcommand)]
+    ImagePolicy(cli::commands::image_policy::ImagePolicyCommand),
     /// Manage containers
     #[command(subcommand)]
     Container(ContainerCommand),
@@ -82,6 +88,8 @@ pub enum Command {
     Ui(ui::UiArgs),
     /// Show who did what and when
     Audit(cli::commands::audit::AuditArgs),
+    /// Install a new swarm binary on all nodes, one at a time
+    Upgrade(cli::commands::upgrade::UpgradeArgs),
     /// Show information about this host and its cluster
     Info(info::InfoArgs),
     /// Show the client and daemon versions
@@ -128,6 +136,7 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
     match command {
         Command::Cluster(command) | Command::Swarm(command) => doctor::run_checked(context, command).await,
         Command::Node(command) => node::run(context, command).await,
+        Command::Machine(command) => cli::commands::machine::run(context, command).await,
         Command::Service(command) => service::run(context, command).await,
         Command::Stack(command) => stack::run(context, command).await,
         Command::Task(command) => task::run(context, command).await,
@@ -138,6 +147,7 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
         Command::Token(command) => token::run(context, command).await,
         Command::Volume(command) => volume::run(context, command).await,
         Command::Image(command) => image::run(context, command).await,
+        Command::ImagePolicy(command) => cli::commands::image_policy::run(context, command).await,
         Command::Container(command) => containers::run(context, command).await,
         Command::System(command) => system::run(context, command).await,
         Command::Context(command) => contexts::run(context, command),
@@ -150,6 +160,7 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
         Command::Events(args) => events::run(context, args).await,
         Command::Ui(args) => ui::run(context, args, crate::DASHBOARD).await,
         Command::Audit(args) => cli::commands::audit::run(context, args).await,
+        Command::Upgrade(args) => cli::commands::upgrade::run(context, args).await,
         Command::Info(args) => info::run(context, args).await,
         Command::Version(args) => version::run(context, args).await,
         Command::Login(args) => login::login(&context.client().await?, args).await,

@@ -214,6 +214,9 @@ pub trait Cluster: Send + Sync + 'static {
     /// Checks this host and its ports to other nodes, and returns the report as JSON. Works outside a swarm too.
     fn doctor(&self, request: DoctorRequest) -> Answer<'_, serde_json::Value>;
 
+    /// This node's own executable, for upgrades.
+    fn binaries(&self) -> Result<std::sync::Arc<dyn super::Binaries>, super::Failure>;
+
     /// The plaintext of a backup, taken at a linearizable view.
     fn backup(&self) -> Answer<'_, Sensitive<Vec<u8>>>;
 

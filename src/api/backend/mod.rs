@@ -5,10 +5,12 @@
 //! server is not generic. No method has a default body, so a forgotten one fails to compile.
 
 mod backup;
+mod binaries;
 mod cluster;
 mod containers;
 mod host;
 mod image_data;
+mod image_trust;
 mod images;
 mod logs;
 mod metrics;
@@ -18,10 +20,12 @@ mod volume_data;
 mod volumes;
 
 pub use backup::*;
+pub use binaries::*;
 pub use cluster::*;
 pub use containers::*;
 pub use host::*;
 pub use image_data::*;
+pub use image_trust::*;
 pub use images::*;
 pub use logs::*;
 pub use metrics::*;
@@ -65,6 +69,6 @@ pub enum Failure {
 pub type Answer<'a, T> = BoxFuture<'a, Result<T, Failure>>;
 
 /// What this host keeps.
-pub trait Local: Host + Images + Volumes + Networks + Containers {}
+pub trait Local: Host + Images + ImageTrust + Volumes + Networks + Containers {}
 
-impl<T: Host + Images + Volumes + Networks + Containers> Local for T {}
+impl<T: Host + Images + ImageTrust + Volumes + Networks + Containers> Local for T {}

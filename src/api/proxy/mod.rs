@@ -98,6 +98,11 @@ impl Elsewhere {
         Self { node, name, path: "/node-usage".to_owned() }
     }
 
+    /// The executable of a node's daemon.
+    pub fn binary(node: NodeId, name: String) -> Self {
+        Self { node, name, path: "/binary".to_owned() }
+    }
+
     /// The cluster images on a node.
     pub fn image_data(node: NodeId, name: String) -> Self {
         Self { node, name, path: "/image-data".to_owned() }

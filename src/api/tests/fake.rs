@@ -163,7 +163,9 @@ impl FakeCluster {
             manager_secret: secret(),
             gossip_keys: Vec::new(),
             access_tokens: Vec::new(),
+            single_use_tokens: Vec::new(),
             sealed_unlock_key: Sensitive::default(),
+            image_policy: Arc::default(),
             feature_level: swarm_core::feature::LEVEL,
         };
         let platform = Platform { os: "linux".into(), architecture: "amd64".into() };
@@ -362,6 +364,10 @@ impl crate::backend::Cluster for FakeCluster {
         let records = stream::iter(wanted).map(Ok);
         let records = if options.follow { records.chain(stream::pending()).boxed() } else { records.boxed() };
         Box::pin(async move { Ok(records) })
+    }
+
+    fn binaries(&self) -> Result<std::sync::Arc<dyn crate::backend::Binaries>, Failure> {
+        Err(Failure::NotImplemented("upgrading"))
     }
 
     fn unlock_key(&self) -> Answer<'_, Sensitive<String>> {

@@ -12,6 +12,8 @@ pub(crate) const DAEMON_UNIT: &str = "swarm.service";
 const CONTAINERS_UNIT: &str = "swarm-containers.service";
 /// The same as `TimeoutStopSec` of swarm-containers.service.
 const STOP_CONTAINERS_TIMEOUT: Duration = Duration::from_secs(600);
+/// The same as `TimeoutStartSec` of swarm.service.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 const SYSTEMCTL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sends state changes to the service manager, if there is one.
@@ -46,10 +48,25 @@ impl Notifier {
         let notifier = self.clone();
         tokio::spawn(async move {
             loop {
-                notifier.send("WATCHDOG=1");
+                notifier.feed_watchdog();
                 tokio::time::sleep(timeout / 4).await;
             }
         });
+    }
+
+    pub(super) fn feed_watchdog(&self) {
+        self.send("WATCHDOG=1");
+    }
+
+    /// Holds off the watchdog while the binary that this process executes next is starting.
+    pub(super) fn allow_time_to_start(&self) {
+        self.send(&format!("EXTEND_TIMEOUT_USEC={}", START_TIMEOUT.as_micros()));
+    }
+
+    /// The variables with which that binary takes over the notifications.
+    pub(super) fn environment(&self) -> impl Iterator<Item = (&'static str, OsString)> {
+        let watchdog = self.watchdog.map(|timeout| ("WATCHDOG_USEC", timeout.as_micros().to_string().into()));
+        self.socket.clone().map(|socket| ("NOTIFY_SOCKET", socket)).into_iter().chain(watchdog)
     }
 
     pub(super) fn stopping(&self) {

@@ -43,7 +43,7 @@ pub(super) fn start(cluster: &mut Cluster, index: u8, options: Option<Vec<String
     let log = fs::File::options().create(true).append(true).open(host.log()).map_err(DevError::io(failed()))?;
     writeln!(&log, "{START_MARKER}").map_err(DevError::io(failed()))?;
     let namespace = netns::open(&netns::path(&host.namespace))?;
-    let mut command = Command::new(&cluster.state.swarm);
+    let mut command = Command::new(binary(cluster, host).map_err(DevError::io(failed()))?);
     command
         .arg("daemon")
         .arg("--data-dir")
@@ -77,6 +77,16 @@ pub(super) fn start(cluster: &mut Cluster, index: u8, options: Option<Vec<String
     let child = command.spawn().map_err(DevError::io(failed()))?;
     cluster.host_mut(index)?.daemon = Process::of(child.id().cast_signed());
     cluster.save()
+}
+
+/// A host that allows upgrades has its own copy, which `swarm upgrade` replaces.
+fn binary(cluster: &Cluster, host: &Host) -> std::io::Result<std::path::PathBuf> {
+    let (dir, own) = (host.data_dir.join("bin"), host.data_dir.join("bin/swarm"));
+    if !own.exists() && host.daemon_options.iter().any(|option| option == "--allow-upgrade") {
+        fs::create_dir_all(dir)?;
+        fs::copy(&cluster.state.swarm, &own)?;
+    }
+    Ok(if own.exists() { own } else { cluster.state.swarm.clone() })
 }
 
 /// Starts the daemon of host `index` and waits until it answers. Options it does not come up with are forgotten.

@@ -18,6 +18,13 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
          swarm init --restore cluster.backup",
     ),
     (
+        "upgrade",
+        "# See which nodes would take the binary, try it on one, then upgrade the rest\n\
+         swarm upgrade --dry-run ./swarm\n\
+         swarm upgrade --node host3 ./swarm\n\
+         swarm upgrade ./swarm",
+    ),
+    (
         "audit",
         "# What happened to a service in the last day\n\
          swarm audit --object shop_web --since 24h\n\
@@ -34,7 +41,22 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ),
     ("update", "swarm update --autolock\nswarm update --placement binpack --task-history-limit 2"),
     ("ui", "swarm ui\n# A remote cluster, on a fixed port\nswarm -H ssh://root@192.0.2.1 ui --port 8080 --no-open"),
+    (
+        "machine add",
+        "# Create a cluster that keeps three managers\n\
+         swarm machine add --managers 3 root@host1 root@host2 root@host3\n\
+         # Add a worker to it\n\
+         swarm machine add admin@host4",
+    ),
+    ("machine rm", "swarm machine rm --move-volumes admin@host4"),
     ("backup create", "swarm backup create --passphrase-file backup.key cluster.backup"),
+    (
+        "image-policy set",
+        "# Images of this team must be signed with this key\n\
+         swarm image-policy set --key cosign.pub 'registry.example/team/*'\n\
+         # Reject images that no other rule matches\n\
+         swarm image-policy set --mode reject '*'",
+    ),
     (
         "token create",
         "swarm token create --read-only --expires 30d monitoring\n\

@@ -15,7 +15,7 @@ type Sections = &'static [(&'static str, &'static str)];
 /// The top-level commands. Every visible command is in exactly one group.
 const GROUPS: Sections = &[
     ("Common commands", "init join status ui stack service node ps logs exec run"),
-    ("Cluster", "join-token leave update token backup ca unlock unlock-key rebalance events audit inspect"),
+    ("Cluster", "machine join-token leave update upgrade token image-policy backup ca unlock unlock-key rebalance events audit inspect"),
     ("Services and stacks", "task route network volume secret config"),
     (
         "Containers",
@@ -59,6 +59,7 @@ const WORKLOAD_FLAGS: Sections = &[
 const CLUSTER_FLAGS: Sections = &[
     ("Networking", "advertise-addr listen-addr data-path default-addr-pool"),
     ("Scheduling", "availability placement preemption rebalance dispatcher-heartbeat replace-after restart-grace"),
+    ("Elected managers", "managers manager"),
     ("Security", "autolock cert-expiry external-ca"),
     ("Certificates of routes", "acme"),
     ("History and Raft", "task-history-limit spec-history-limit max-snapshots snapshot-interval"),

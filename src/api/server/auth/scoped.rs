@@ -103,6 +103,10 @@ impl Cluster for Narrowed {
         denied()
     }
 
+    fn binaries(&self) -> Result<Arc<dyn crate::backend::Binaries>, Failure> {
+        Err(Failure::Forbidden("scoped token: an upgrade requires full access".to_owned()))
+    }
+
     fn unlock_key(&self) -> Answer<'_, Sensitive<String>> {
         denied()
     }

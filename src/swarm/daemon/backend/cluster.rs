@@ -41,17 +41,23 @@ pub struct BoundCluster {
     clock: Clock,
     /// The data directory and the overlay, for `swarm doctor`.
     host: Option<(PathBuf, Net)>,
+    binaries: Option<Arc<dyn api::backend::Binaries>>,
 }
 
 impl BoundCluster {
     /// Binds `node`.
     pub fn new(node: Node, clock: Clock) -> Self {
-        Self { node, clock, host: None }
+        Self { node, clock, host: None, binaries: None }
     }
 
     /// Adds what `swarm doctor` needs. Without it, that request is rejected.
     pub fn on_host(self, data_dir: PathBuf, net: Net) -> Self {
         Self { host: Some((data_dir, net)), ..self }
+    }
+
+    /// Adds what `swarm upgrade` needs. Without it, the node declines.
+    pub fn with_binaries(self, binaries: Arc<dyn api::backend::Binaries>) -> Self {
+        Self { binaries: Some(binaries), ..self }
     }
 
     fn member(&self) -> Result<MemberStatus, Failure> {
@@ -290,6 +296,10 @@ impl Cluster for BoundCluster {
             let node::manager::IssuedClient { certificate, authority, expires } = issued;
             Ok(IssuedClient { certificate, authority, expires })
         })
+    }
+
+    fn binaries(&self) -> Result<Arc<dyn api::backend::Binaries>, Failure> {
+        self.binaries.clone().ok_or(Failure::NotImplemented("upgrading this daemon"))
     }
 
     fn unlock_key(&self) -> Answer<'_, Sensitive<String>> {

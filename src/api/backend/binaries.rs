@@ -1,0 +1,51 @@
+//! The daemon's own executable on one node, for `swarm upgrade`.
+
+use super::{Answer, Archive, Upload};
+use serde::{Deserialize, Serialize};
+
+/// The largest binary that a node accepts.
+pub const BINARY_BYTES_MAX: u64 = 256 << 20;
+
+/// Describes a binary before it is sent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct BinaryOffer {
+    /// In lower-case hex.
+    pub sha256: String,
+    pub size: u64,
+    /// As `uname -m`.
+    pub architecture: String,
+}
+
+/// A node's response to a [`BinaryOffer`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BinaryVerdict {
+    /// It runs that binary already.
+    Current,
+    Accepts,
+    /// With the reason and the remedy.
+    Declines(String),
+}
+
+/// What `swarm daemon --self-check` prints. Older versions read it, so fields may only be added.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct SelfCheck {
+    pub version: String,
+    pub feature_level: u32,
+}
+
+/// Stages binaries on a node. Only an upgrade run in the store makes the node install one.
+pub trait Binaries: Send + Sync + 'static {
+    /// Changes nothing.
+    fn consider<'a>(&'a self, offer: &'a BinaryOffer) -> Answer<'a, BinaryVerdict>;
+
+    /// Keeps `content` if it matches the offer and passes its self-check. It replaces any other staged binary.
+    fn stage<'a>(&'a self, offer: &'a BinaryOffer, content: Upload) -> Answer<'a, SelfCheck>;
+
+    /// The content of a staged binary.
+    fn export<'a>(&'a self, sha256: &'a str) -> Answer<'a, Archive>;
+
+    /// Removes a staged binary, if it is there.
+    fn discard<'a>(&'a self, sha256: &'a str) -> Answer<'a, ()>;
+}
