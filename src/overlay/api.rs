@@ -38,7 +38,8 @@ pub struct FabricOptions {
     pub offloads: Offloads,
     /// Threads of the data path, 1 to [`crate::SHARDS_MAX`].
     pub shards: u8,
-    /// A program that runs [`crate::holder::main`] when its argument is [`crate::holder::COMMAND`].
+    /// A program that runs [`crate::holder::main`] when its argument is [`crate::holder::COMMAND`], and for
+    /// [`crate::Fabric::start_detached`] likewise [`crate::data_path::main`].
     pub holder: PathBuf,
     /// The namespace that is "the host"; `None` is the process's own. Other values are for tests.
     pub host_netns: Option<PathBuf>,
@@ -67,7 +68,22 @@ pub struct AttachSpec {
     /// The settings of those interfaces that have any.
     #[serde(default)]
     pub interfaces: BTreeMap<NetworkId, InterfaceConfig>,
+    /// Used in place of a new namespace, for a task whose user namespace has to own it.
+    #[serde(skip)]
+    pub netns: Option<EmptyNetns>,
 }
+
+/// A network namespace that the caller has just created.
+#[derive(Clone, Debug)]
+pub struct EmptyNetns(pub std::sync::Arc<std::os::fd::OwnedFd>);
+
+impl PartialEq for EmptyNetns {
+    fn eq(&self, other: &Self) -> bool {
+        std::sync::Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for EmptyNetns {}
 
 /// What a task gets.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,11 +9,12 @@
 //! It takes only what the network's own table has marked, and each daemon writes that anew: a bypass that was left behind,
 //! or half made, is never used.
 
-use crate::error::Result;
+use crate::data_path::{DataPath, Request, Resource};
+use crate::error::{FabricError, Result};
 use crate::names::{BYPASS, Names};
 use crate::netlink::{FarEnd, Netlink};
 use crate::netns::Netns;
-use crate::shard::{BIG_BYTES_MAX, MTU_MAX, PacketSocket, Shards};
+use crate::shard::{BIG_BYTES_MAX, MTU_MAX, PacketSocket};
 use crate::{nft, rules};
 
 /// Before it the kernel does not cut a big frame for a link that takes none, or not by the limit for IPv4.
@@ -38,11 +39,18 @@ pub(crate) struct Bypass {
 
 impl Bypass {
     /// Makes the namespace or takes it over, and has the shards read there.
-    pub fn open(names: &Names, shards: &Shards) -> Result<Self> {
+    pub fn open(names: &Names, data_path: &mut DataPath) -> Result<Self> {
+        let is_inherited = Netns::exists(&names.bypass_netns()) && !data_path.descriptors(&Resource::Bypass).is_empty();
         let place = Netns::ensure(names.bypass_netns())?;
         place.sysctl(&[("ipv6/conf/default/disable_ipv6".into(), "1")])?;
         nft::apply(&place, "the BIG TCP support check", &rules::bypass_trial())?;
-        shards.read_bypass(&place)?;
+        if !is_inherited {
+            let failed = |source| FabricError::Socket { what: "open a packet socket".into(), source };
+            let shards = 0..data_path.shards();
+            let open = || shards.map(|_| PacketSocket::open().map(Into::into)).collect::<std::io::Result<_>>();
+            data_path.hold(Resource::Bypass, place.enter(open)?.map_err(failed)?);
+        }
+        data_path.send(Request::Bypass);
         Ok(Self { netlink: Netlink::open(&place)? })
     }
 

@@ -19,7 +19,7 @@ use swarm_core::model::Family;
 /// caller removes what was made.
 pub(crate) async fn wire(host: &Host<'_>, record: &Record, networks: &BTreeMap<u32, Network>) -> Result<Netns> {
     let path = host.names.task_netns(&record.id);
-    let place = Netns::create(&path)?;
+    let place = Netns::adopt(&path, record.spec.netns.as_ref())?;
     place.reset_inherited()?;
     place.sysctl(&[
         // A link has IPv6 only where its network does; on loopback it stays, programs expect ::1.

@@ -125,6 +125,9 @@ pub enum FabricError {
     /// All link addresses of this host are taken.
     #[error("no free address left in {0} for this node's uplinks")]
     NoLinkAddress(String),
+    /// The data path has failed or cannot be started. The daemon keeps trying.
+    #[error("the data path process is not running, so DNS and traffic between hosts do not work: {reason}")]
+    DataPath { reason: String },
     /// The fabric was shut down, or its thread died.
     #[error("this node's network has stopped")]
     Stopped,

@@ -31,6 +31,8 @@ const TICK: Duration = Duration::from_secs(10);
 const REPAIR: Duration = Duration::from_millis(500);
 /// Between two counts of open connections, where those decide; longer where counting would take over a tenth of the time.
 const WEIGH: Duration = Duration::from_millis(500);
+/// Between two checks that the data path responds.
+const PING: Duration = Duration::from_secs(1);
 /// For the answer to a probe: TCP has tried twice by then.
 const PROBE: Duration = Duration::from_secs(2);
 /// Requests after which what they left for later is done, even if more wait.
@@ -44,12 +46,12 @@ enum Request {
     Attach(String, Box<AttachSpec>, AttachAnswer),
     Change(String, Box<AttachSpec>, AttachAnswer),
     Detach(String, oneshot::Sender<Result<()>>),
-    Look(Box<dyn FnOnce(&Manager) + Send>),
+    Look(Box<dyn FnOnce(&mut Manager) + Send>),
     Teardown(oneshot::Sender<Result<()>>),
 }
 
-/// A node's network. Clones are handles of the same one; when the last is dropped the data path stops
-/// and everything in the kernel stays, for the next start to take over.
+/// A node's network. Clones are handles of the same one; when the last is dropped the data path stops,
+/// unless it is detached, and everything in the kernel stays, for the next start to take over.
 #[derive(Clone, Debug)]
 pub struct Fabric {
     requests: mpsc::Sender<Request>,
@@ -63,10 +65,20 @@ impl Fabric {
     /// # Errors
     /// `Socket` when the port is taken, `NftMissing`, `Netns`, `Netlink`, `File`.
     pub async fn start(options: FabricOptions) -> Result<Self> {
+        Self::start_with(options, None).await
+    }
+
+    /// The same with the data path in a process of its own, which goes on for `timeout` after the fabric has ended. That of
+    /// an earlier fabric is adopted, or replaced if it runs another binary.
+    pub async fn start_detached(options: FabricOptions, timeout: Duration) -> Result<Self> {
+        Self::start_with(options, Some(timeout)).await
+    }
+
+    async fn start_with(options: FabricOptions, timeout: Option<Duration>) -> Result<Self> {
         let (requests, inbox) = mpsc::channel(REQUESTS_MAX);
         let (started, start) = oneshot::channel();
         let runtime = tokio::runtime::Handle::current();
-        spawn("fabric", move |own| own.block_on(run(options, runtime, inbox, started)))?;
+        spawn("fabric", move |own| own.block_on(run(options, timeout, runtime, inbox, started)))?;
         start.await.map_err(|_| FabricError::Stopped)??;
         Ok(Self { requests })
     }
@@ -78,7 +90,11 @@ impl Fabric {
     }
 
     async fn look<T: Send + 'static>(&self, look: impl FnOnce(&Manager) -> T + Send + 'static) -> Result<T> {
-        self.ask(|answer| Request::Look(Box::new(move |manager| drop(answer.send(look(manager)))))).await
+        self.call(move |manager| look(manager)).await
+    }
+
+    async fn call<T: Send + 'static>(&self, call: impl FnOnce(&mut Manager) -> T + Send + 'static) -> Result<T> {
+        self.ask(|answer| Request::Look(Box::new(move |manager| drop(answer.send(call(manager)))))).await
     }
 
     /// Waits for firewalld here, so that the fabric's thread goes on serving others.
@@ -137,7 +153,7 @@ impl Fabric {
 
     /// Counters of peers and networks.
     pub async fn status(&self) -> Result<FabricStatus> {
-        self.look(Manager::status).await?
+        self.call(Manager::status).await?
     }
 
     /// Connections to published ports that came in by this node, by the service that publishes them: counters that begin
@@ -173,7 +189,7 @@ impl Fabric {
 
     /// Goes on with another private key. No packet is lost if the peers learn of it within a minute, before or after.
     pub async fn set_key(&self, private: Sensitive<[u8; 32]>) -> Result<()> {
-        self.look(move |manager| manager.set_key(&private)).await?
+        self.call(move |manager| manager.set_key(private)).await
     }
 
     /// What the policies of a network have refused here.
@@ -191,7 +207,7 @@ impl Fabric {
     /// # Errors
     /// `NotAttached`.
     pub async fn resolve(&self, id: String, name: String) -> Result<Vec<IpAddr>> {
-        self.look(move |manager| manager.resolve(id, &name)).await?
+        self.call(move |manager| manager.resolve(id, name)).await?
     }
 
     /// Connects to a TCP port of `addr`, or without one pings it, as `id` would or with `None` the host. Gives the time that
@@ -258,11 +274,12 @@ pub(crate) fn spawn(
 
 async fn run(
     options: FabricOptions,
+    timeout: Option<Duration>,
     runtime: tokio::runtime::Handle,
     mut inbox: mpsc::Receiver<Request>,
     started: oneshot::Sender<Result<()>>,
 ) {
-    let mut manager = match Manager::start(options, runtime).await {
+    let mut manager = match Manager::start(options, timeout, runtime).await {
         Ok(manager) => {
             let _ = started.send(Ok(()));
             manager
@@ -274,12 +291,16 @@ async fn run(
     };
     let mut unsettled = 0;
     let (mut next_tick, mut next_weighing) = (Instant::now() + TICK, Instant::now());
-    let mut next_repair = Instant::now();
+    let (mut next_repair, mut next_ping) = (Instant::now(), Instant::now() + PING);
     loop {
         // Requests may never pause for so long that a wait for them ends.
         if Instant::now() >= next_tick {
             manager.tick().await;
             next_tick = Instant::now() + TICK;
+        }
+        if Instant::now() >= next_ping {
+            manager.supervise();
+            next_ping = Instant::now() + PING;
         }
         let now = Instant::now();
         if now >= next_repair {
@@ -300,8 +321,8 @@ async fn run(
         let due = if manager.weighs() { next_tick.min(next_weighing) } else { next_tick };
         let due = if manager.needs_repairs() { due.min(next_repair) } else { due };
         let request = tokio::select! {
-            request = tokio::time::timeout_at(due, inbox.recv()) => request,
-            () = manager.sizes_changed() => continue,
+            request = tokio::time::timeout_at(due.min(next_ping), inbox.recv()) => request,
+            () = manager.handle_event() => continue,
         };
         // Whoever asked and did not wait for the answer has lost nothing but the answer.
         match request {
@@ -315,7 +336,7 @@ async fn run(
                 drop(answer.send((manager.change(&id, *spec).await, manager.awaits_firewall(&id))));
             }
             Ok(Some(Request::Detach(id, answer))) => drop(answer.send(manager.detach_and_free_ports(&id).await)),
-            Ok(Some(Request::Look(look))) => look(&manager),
+            Ok(Some(Request::Look(look))) => look(&mut manager),
             Ok(Some(Request::Teardown(answer))) => drop(answer.send(manager.teardown().await)),
         }
     }

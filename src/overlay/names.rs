@@ -70,6 +70,10 @@ impl Names {
         format!("{HOST_TABLE_PREFIX}{}", self.tag)
     }
 
+    pub fn run_dir(&self) -> &Path {
+        &self.run_dir
+    }
+
     /// Directory of the bind-mounted namespaces.
     pub fn netns_dir(&self) -> PathBuf {
         self.run_dir.join("netns")

@@ -28,7 +28,7 @@ const INHERITED: [&str; 11] = [
 ];
 
 /// A place to be in.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Netns {
     /// Where the process is.
     Own,
@@ -84,13 +84,21 @@ impl Netns {
 
     /// Makes a new namespace and keeps it at `path`, which must not hold one.
     pub fn create(path: &Path) -> Result<Self> {
+        Self::adopt(path, None)
+    }
+
+    /// As [`Self::create`], but keeps `given` if there is one.
+    pub fn adopt(path: &Path, given: Option<&crate::api::EmptyNetns>) -> Result<Self> {
         let err = |what| move |source| FabricError::Netns { path: path.display().to_string(), what, source };
         OpenOptions::new().write(true).create(true).truncate(false).open(path).map_err(err("create its file"))?;
         std::thread::scope(|scope| {
             let thread = std::thread::Builder::new()
                 .name("netns".into())
                 .spawn_scoped(scope, || {
-                    unshare(CloneFlags::CLONE_NEWNET)?;
+                    match given {
+                        Some(given) => setns(&*given.0, CloneFlags::CLONE_NEWNET)?,
+                        None => unshare(CloneFlags::CLONE_NEWNET)?,
+                    }
                     mount(Some("/proc/thread-self/ns/net"), path, None::<&str>, MsFlags::MS_BIND, None::<&str>)
                 })
                 .map_err(err("start a thread for it"))?;

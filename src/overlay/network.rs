@@ -15,9 +15,10 @@ use crate::netns::Netns;
 use crate::outbound::Outbound;
 use crate::rules::network::{REPLY_MARK, REPLY_TABLE};
 use crate::share::Shares;
-use crate::tun::{self, Tun};
+use crate::tun;
 use crate::uplink::{self, End};
 use std::net::{IpAddr, Ipv6Addr};
+use std::os::fd::OwnedFd;
 use swarm_core::fabric::Offloads;
 use swarm_core::model::Family;
 use swarm_core::spec::IPV6_MTU_MIN;
@@ -39,6 +40,8 @@ pub(crate) struct Network {
     pub uplink: Option<End>,
     pub shares: Shares,
     pub mtu: Mtu,
+    /// Those of its tunnel device.
+    pub offloads: Offloads,
     /// The links of all containers are known to have their sizes of packets and frames, and routes to all its subnets.
     pub is_followed: bool,
     /// Its containers can send big frames.
@@ -73,8 +76,13 @@ pub(crate) struct Host<'a> {
 
 impl Network {
     /// Builds `net`, or takes over what an earlier daemon built, all but the rules. Also gives the
-    /// tunnel's queues.
-    pub async fn build(host: &Host<'_>, net: Net, mtu: Mtu) -> Result<(Self, Vec<Tun>)> {
+    /// tunnel's queues, unless the `inherited` ones are still good.
+    pub async fn build(
+        host: &Host<'_>,
+        net: Net,
+        mtu: Mtu,
+        inherited: &[OwnedFd],
+    ) -> Result<(Self, Option<Vec<OwnedFd>>)> {
         let place = Netns::ensure(host.names.network_netns(net.overlay_id))?;
         let setting = |name: &str| format!("ipv4/conf/{name}");
         let disable_ipv6 = if net.has(Family::V6) { "0" } else { "1" };
@@ -94,16 +102,20 @@ impl Network {
         ])?;
         let netlink = Netlink::open(&place)?;
         let big_tcp = host.offloads.big_tcp && netlink.link("lo").await?.gso_max.is_some();
-        let open = || tun::open(&place, TUN, host.shards, Offloads { big_tcp, ..host.offloads });
-        let queues = match open() {
-            Err(FabricError::Tun { source, .. }) if source.raw_os_error() == Some(libc::EINVAL) => {
+        let allowed = Offloads { big_tcp, ..host.offloads };
+        // Without the device here, they are of a namespace that only they keep alive.
+        let reused = netlink.find(TUN).await?.and_then(|_| tun::reuse(inherited, allowed));
+        let open = || tun::open(&place, TUN, host.shards, allowed);
+        let queues = match reused.is_none().then(open) {
+            Some(Err(FabricError::Tun { source, .. })) if source.raw_os_error() == Some(libc::EINVAL) => {
                 // Its rule goes with the device.
                 netlink.remove(BYPASS).await?;
                 netlink.remove(TUN).await?;
-                open()?
+                Some(open()?)
             }
-            opened => opened?,
+            opened => opened.transpose()?,
         };
+        let offloads = reused.or(queues.iter().flatten().next().map(|queue| queue.offloads)).unwrap_or_default();
         // ICMP errors of other hosts come from the gateway's address, which this one has too.
         place.sysctl(&[(setting(&format!("{TUN}/accept_local")), "1")])?;
         let device = netlink.link(TUN).await?;
@@ -120,6 +132,7 @@ impl Network {
             uplink: None,
             shares,
             mtu: Mtu::default(),
+            offloads,
             is_followed: false,
             has_bypass: false,
             outbound: None,
@@ -127,7 +140,7 @@ impl Network {
         };
         network.set_mtu(mtu).await?;
         network.grow(host, net).await?;
-        Ok((network, queues))
+        Ok((network, queues.map(tun::into_descriptors)))
     }
 
     /// Makes the addresses and routes of `net`, which continues what it is now.

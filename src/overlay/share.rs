@@ -163,6 +163,10 @@ pub(crate) struct Shares {
 }
 
 impl Shares {
+    pub fn routes(&self) -> impl Iterator<Item = (IpAddr, u32)> {
+        self.written.values().flat_map(|share| &share.routes).map(|(addr, slot)| (*addr, *slot))
+    }
+
     /// Derives the touched ones anew. Returns what those that have changed were, and are; without a table, all.
     pub fn renew(
         &mut self,

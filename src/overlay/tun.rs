@@ -7,7 +7,7 @@ use crate::error::{FabricError, Result};
 use crate::netns::Netns;
 use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
 use swarm_core::fabric::Offloads;
 
@@ -51,6 +51,23 @@ pub(crate) fn open(place: &Netns, name: &str, queues: usize, allowed: Offloads) 
     place.enter(|| (0..queues).map(queue).collect())?
 }
 
+/// Each queue's `file`, followed by its `detached` if it has one.
+pub(crate) fn into_descriptors(queues: Vec<Tun>) -> Vec<OwnedFd> {
+    queues.into_iter().flat_map(|tun| [Some(tun.file), tun.detached]).flatten().map(Into::into).collect()
+}
+
+/// The reverse, for a device with so many `queues`.
+pub(crate) fn from_descriptors(descriptors: Vec<OwnedFd>, queues: usize, offloads: Offloads) -> Vec<Tun> {
+    let mut files = descriptors.into_iter().map(File::from);
+    let next = || Some(Tun { file: files.next()?, detached: if queues > 1 { files.next() } else { None }, offloads });
+    std::iter::from_fn(next).collect()
+}
+
+/// Sets the offloads of a device that an earlier daemon opened. `None` without descriptors, or if their device is gone.
+pub(crate) fn reuse(descriptors: &[OwnedFd], allowed: Offloads) -> Option<Offloads> {
+    set_offloads(descriptors.first()?, allowed).ok()
+}
+
 /// One of the requests that take an `ifreq`.
 fn request(file: &File, code: u64, name: &str, flags: libc::c_int) -> io::Result<()> {
     // SAFETY: ifreq is plain data for which all zeroes are a valid value.
@@ -76,13 +93,18 @@ fn attach(name: &str, several: bool, allowed: Offloads) -> Result<Tun> {
     // SAFETY: TUNSETPERSIST takes an integer and touches no memory of ours.
     cvt(unsafe { libc::ioctl(file.as_raw_fd(), libc::TUNSETPERSIST as _, 1 as libc::c_ulong) })
         .map_err(|e| err("make it persistent", e))?;
+    let offloads = set_offloads(&file, allowed).map_err(|e| err("clear its offloads", e))?;
+    Ok(Tun { file, detached: None, offloads })
+}
+
+fn set_offloads(file: &impl AsRawFd, allowed: Offloads) -> io::Result<Offloads> {
     // SAFETY: TUNSETOFFLOAD takes an integer and touches no memory of ours.
     let set = |mask| cvt(unsafe { libc::ioctl(file.as_raw_fd(), libc::TUNSETOFFLOAD as _, libc::c_ulong::from(mask)) });
     // The mask belongs to the device and outlives its opener. One that is refused leaves the last as it is.
-    set(0).map_err(|e| err("clear its offloads", e))?;
+    set(0)?;
     let tso = allowed.tso && set(TSO).is_ok();
     let uso = allowed.uso && set(if tso { TSO | USO } else { USO }).is_ok();
-    Ok(Tun { file, detached: None, offloads: Offloads { tso, uso, ..allowed } })
+    Ok(Offloads { tso, uso, ..allowed })
 }
 
 fn cvt(code: libc::c_int) -> io::Result<()> {

@@ -8,6 +8,11 @@ fn main() -> ExitCode {
     match args.next() {
         Some(word) if word == "shim" => runtime::shim::main(args),
         Some(word) if word == overlay::holder::COMMAND => overlay::holder::main(),
+        Some(word) if word == overlay::data_path::COMMAND => {
+            let warnings = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false);
+            warnings.with_writer(std::io::stderr).init();
+            overlay::data_path::main(args)
+        }
         Some(word) if word == engine::proxy::COMMAND => engine::proxy::main(args),
         Some(_) | None => swarm_cli::run(),
     }

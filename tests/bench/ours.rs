@@ -39,7 +39,7 @@ impl Subject for Ours {
     }
 
     fn daemons(&self) -> Vec<u32> {
-        self.processes("daemon")
+        [self.processes("daemon"), self.processes("data-path")].concat()
     }
 
     /// The shims and the processes they are forked from.

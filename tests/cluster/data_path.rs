@@ -116,7 +116,7 @@ fn a_connection_between_hosts_goes_on_as_soon_as_a_killed_daemon_is_back() {
     // That of the task, and that by which the client comes.
     for host in ["2", "3"] {
         let killed = Instant::now();
-        cluster.dev(&["kill", host]);
+        cluster.kill_with_data_path(host.parse().expect("a number"));
         streams.iter_mut().for_each(|stream| stream.write_all(b"x").expect("written"));
         cluster.dev(&["start", host]);
         let away = killed.elapsed();
@@ -140,7 +140,7 @@ fn the_keys_of_the_overlay_change_with_the_certificates_and_no_request_fails() {
         keys().iter().all(|key| !before.contains(key))
     });
     // Without the sessions of before.
-    cluster.dev(&["kill", "1"]);
+    cluster.kill_with_data_path(1);
     cluster.dev(&["start", "1"]);
     wait_until("all three answer", SOON, || answering(&cluster) == Some(3));
 }

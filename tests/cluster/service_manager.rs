@@ -133,6 +133,7 @@ fn cleanup_leaves_nothing_in_the_kernel_and_keeps_the_data() {
     for _ in 0..2 {
         assert_success("swarm daemon --cleanup", &cleanup());
         assert_eq!(traces(), ["", ""]);
+        wait_until("no data path is left", SOON, || cluster.data_paths(1).is_empty());
     }
     assert_eq!(logged(&cluster), "up\nhook\nclean\n");
 

@@ -17,6 +17,7 @@ use crate::{NetworkId, ServiceId};
 use imbl::OrdMap;
 use ipnet::IpNet;
 use names::{Entry, Rank, normal, slot_of};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -62,7 +63,7 @@ pub enum Answer {
 }
 
 /// A name that only one container knows (`--link`).
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Link {
     pub network: NetworkId,
     pub alias: String,
@@ -71,7 +72,7 @@ pub struct Link {
 }
 
 /// The container that asks.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Asker {
     /// In the order in which they are searched.
     pub networks: Vec<NetworkId>,

@@ -3,6 +3,7 @@
 use crate::fabric::{Catalog, FabricService, Member};
 use crate::model::{EndpointMode, TaskAttachment};
 use crate::{NetworkId, ServiceId};
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -10,7 +11,7 @@ use std::net::IpAddr;
 const SHORT_ID_DIGITS: usize = 12;
 
 /// How strong the claim of an address to a name is, strongest first. Only the strongest are returned.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Rank {
     /// A virtual IP, which stands for the tasks of its service.
     Vip,
@@ -25,7 +26,7 @@ pub(super) enum Rank {
 }
 
 /// What a name stands for in one network.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Entry {
     pub rank: Rank,
     /// Empty for a service that has neither a virtual IP nor a task that takes traffic.
@@ -52,7 +53,7 @@ impl Entry {
 }
 
 /// The names that one owner gives.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Names {
     /// Of the service; empty: none.
     pub(super) stack: String,
@@ -96,6 +97,11 @@ impl Names {
             networks.into_iter().filter(serves).for_each(|network| names.add_service(service, network, &members));
         }
         names
+    }
+
+    /// Whether it gives no name.
+    pub fn is_empty(&self) -> bool {
+        self.forward.is_empty()
     }
 
     fn entry(&mut self, network: NetworkId, name: &str) -> &mut Entry {

@@ -1,12 +1,13 @@
 //! What the data path of a node counts, for people: per peer and per network.
 
 use crate::{NetworkId, NodeId};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 /// Packets dropped, by reason.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drops {
     /// No endpoint has the destination address.
     pub no_route: u64,
@@ -90,7 +91,7 @@ pub struct Denial {
 }
 
 /// Ways to hand many packets to the kernel as one. None depends on another, or on what a peer has.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offloads {
     /// The devices of networks hand over TCP in packets of up to 64 KiB.
     pub tso: bool,
@@ -111,7 +112,7 @@ impl Offloads {
 }
 
 /// One peer.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PeerStatus {
     pub name: String,
     /// Where it was last heard from.

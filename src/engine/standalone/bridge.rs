@@ -54,7 +54,8 @@ impl Bridge {
                 holder: PathBuf::from("/proc/self/exe"),
                 host_netns: None,
             };
-            Fabric::start(options).await.map_err(|error| format!("cannot start the bridge network: {}", chain(&error)))
+            let fabric = Fabric::start_detached(options, overlay::data_path::TIMEOUT).await;
+            fabric.map_err(|error| format!("cannot start the bridge network: {}", chain(&error)))
         };
         self.fabric.get_or_try_init(start).await
     }

@@ -88,7 +88,7 @@ impl AgentFabric for Net {
                 holder: PathBuf::from("/proc/self/exe"),
                 host_netns: None,
             };
-            let fabric = Fabric::start(options).await.map_err(|error| line(&error))?;
+            let fabric = Fabric::start_detached(options, overlay::data_path::TIMEOUT).await.map_err(|error| line(&error))?;
             net.set(Some((member.node, fabric)));
             Ok(())
         })
@@ -98,6 +98,11 @@ impl AgentFabric for Net {
         let net = self.clone();
         Box::pin(async move {
             net.proxy.stop().await;
+            if net.fabric().is_err() {
+                // An earlier daemon's data path would go on with the keys of the cluster.
+                let run_dir = net.settings.run_dir.clone();
+                let _ = tokio::task::spawn_blocking(move || overlay::data_path::terminate(&run_dir)).await;
+            }
             let fabric = net.fabric()?;
             net.set(None);
             fabric.teardown().await.map_err(|error| line(&error))
@@ -117,6 +122,11 @@ impl AgentFabric for Net {
     fn fault(&self) -> BoxFuture<'static, Option<String>> {
         let net = self.clone();
         Box::pin(async move { net.fabric().ok()?.fault().await.ok()? })
+    }
+
+    fn proxy_is_current(&self) -> BoxFuture<'static, bool> {
+        let proxy = self.proxy.clone();
+        Box::pin(async move { proxy.is_current().await })
     }
 
     fn proxy_fault(&self) -> Option<String> {

@@ -1,6 +1,7 @@
 //! What the data path and the rules have counted.
 
 use super::Manager;
+use crate::data_path::Request;
 use crate::error::{FabricError, Result};
 use crate::names::NETWORK_TABLE;
 use crate::network::Network;
@@ -9,6 +10,7 @@ use crate::nft;
 use crate::rules::network::COUNTED;
 use crate::rules::policy::{DENIED, DENIED_FLOWS, REMEMBERED};
 use crate::rules::{numbered, words};
+use crate::shard::Counters;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
@@ -28,13 +30,17 @@ const NFTA_COUNTER_PACKETS: u16 = 2;
 
 impl Manager {
     /// Counters, with the names people know.
-    pub fn status(&self) -> Result<FabricStatus> {
-        let mut counters = self.shards.counters()?;
+    pub fn status(&mut self) -> Result<FabricStatus> {
+        let mut counters = match self.data_path.query::<Option<Counters>>(Request::Counters) {
+            Some(counters) => counters.ok_or(FabricError::Stopped)?,
+            // None is needed, or the troubles say why none runs.
+            None => Counters { offloads: self.options.offloads, ..Counters::default() },
+        };
         let peers = self.peers.keys().filter_map(|id| Some((*id, counters.peers.remove(&self.slots.of(*id)?)?)));
         let mut status = FabricStatus {
             applied_index: self.catalog.state().index,
             troubles: self.troubles.clone(),
-            shards: self.shards.count(),
+            shards: self.data_path.shards(),
             peers: peers.collect(),
             networks: BTreeMap::new(),
             offloads: Offloads { big_tso: self.options.offloads.big_tso, ..counters.offloads },

@@ -50,7 +50,7 @@ impl Manager {
             Passage::Relay { header } => Some((Target { to, header }, &self.relays)),
         };
         if let (_, Protocol::Udp, number) = port {
-            self.shards.vacate(&self.host, self.options.listen.ip(), number)?;
+            self.data_path.vacate(&self.host, number)?;
         }
         self.ports.hold(&self.host, port, relayed).map(|()| relayed.is_none().then_some(to))
     }

@@ -4,6 +4,7 @@
 //! Owned by the fabric's thread.
 
 mod count;
+mod data_path;
 mod host;
 mod peers;
 mod proxy;
@@ -16,6 +17,7 @@ pub(crate) use purge::purge;
 
 use crate::api::FabricOptions;
 use crate::bypass::{self, Bypass, FRAME_BYTES_USUAL};
+use crate::data_path::DataPath;
 use crate::error::{FabricError, Result};
 use crate::files::{load_json, save_json};
 use crate::firewall::Firewalls;
@@ -30,25 +32,24 @@ use crate::ports::Ports;
 use crate::record::Record;
 use crate::relay::Relays;
 use crate::relay::holder::Holder;
-use crate::resolver::{Resolver, ResolverThread};
+use crate::resolver::ResolverOptions;
 use crate::rules::host::HostContent;
-use crate::shard::{MTU_DEFAULT, Shards};
+use crate::shard::MTU_DEFAULT;
 use crate::slots::Slots;
 use crate::stale::Stale;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
-use swarm_core::dns::{self, Zones};
+use std::time::Duration;
 use swarm_core::fabric::{Catalog, Doubts, FabricPeer, FabricState};
 use swarm_core::model::Family;
 use swarm_core::{NodeId, ServiceId};
-use tokio::sync::watch;
 
 /// One attachment: its record, and its name server.
 struct Attachment {
     record: Record,
-    resolver: Option<Resolver>,
+    resolver: Option<ResolverOptions>,
 }
 
 /// All state of the fabric.
@@ -57,13 +58,13 @@ pub(crate) struct Manager {
     names: Names,
     host: Netns,
     host_netlink: Netlink,
-    /// Dropped before the shards: once their port is free, so are the logs that these listen to.
+    /// Dropped before the data path: once its port is free, so are the logs that these listen to.
     networks: BTreeMap<u32, Network>,
-    shards: Shards,
+    data_path: DataPath,
+    /// What an earlier daemon left is being restored, and the data path is left alone until that is complete.
+    is_adopting: bool,
     /// From the first network on that has one.
     bypass: Option<Bypass>,
-    resolver_thread: ResolverThread,
-    zones: watch::Sender<Arc<Zones>>,
     catalog: Catalog,
     journal: Journal,
     plan: Arc<Plan>,
@@ -92,24 +93,28 @@ pub(crate) struct Manager {
 }
 
 impl Manager {
-    /// Takes over what an earlier daemon of this instance left, with the last state it knew.
-    pub async fn start(mut options: FabricOptions, runtime: tokio::runtime::Handle) -> Result<Self> {
+    /// Takes over what an earlier daemon of this instance left, with the last state it knew. For `timeout` see
+    /// [`DataPath::open`].
+    pub async fn start(
+        mut options: FabricOptions,
+        timeout: Option<Duration>,
+        runtime: tokio::runtime::Handle,
+    ) -> Result<Self> {
         options.offloads.big_tso &= bypass::is_possible();
         let names = Names::new(&options.instance, &options.run_dir);
         let host = options.host_netns.clone().map_or(Netns::Own, Netns::At);
         let host_netlink = Netlink::open(&host)?;
         // Found missing now, not with the first task.
         nft::list(&host, &["list", "tables"])?;
-        let shards = Shards::start(&host, &options)?;
+        let data_path = DataPath::open(&host, &options, timeout)?;
         let mut manager = Self {
             firewalls: Firewalls::new(&host, names.link_prefix()),
             names,
             host,
             host_netlink,
-            shards,
+            data_path,
+            is_adopting: true,
             relays: Relays { runtime, holder: Arc::new(Holder::new(options.holder.clone())) },
-            resolver_thread: ResolverThread::start()?,
-            zones: watch::Sender::new(Arc::new(Zones::default())),
             catalog: Catalog::default(),
             journal: Journal::new(&options.state_dir),
             plan: Arc::default(),
@@ -131,6 +136,9 @@ impl Manager {
         };
         manager.make_dirs()?;
         manager.adopt().await?;
+        manager.is_adopting = false;
+        // A failure has been logged, and is retried.
+        manager.unsettled |= manager.sync_data_path().is_err();
         Ok(manager)
     }
 
@@ -154,7 +162,7 @@ impl Manager {
             names: &self.names,
             reaches,
             offloads: self.options.offloads,
-            shards: self.shards.count(),
+            shards: self.data_path.shards(),
         }
     }
 
@@ -174,8 +182,6 @@ impl Manager {
         self.plan = Arc::new(self.load_renumbered());
         self.slots = load_json(&self.names.slots());
         self.catalog = Catalog::of(&self.journal.load());
-        self.touch(&self.catalog.services());
-        self.tell_names();
         self.remove_strays().await?;
         for error in self.reconcile().await {
             tracing::warn!(error = %crate::error::chain(&error), "failed to restore part of the saved network state");
@@ -255,9 +261,9 @@ impl Manager {
 
     /// The names of these services change at once, the rest with the next pass.
     fn touch(&mut self, services: &BTreeSet<ServiceId>) {
-        self.edit_zones(|zones| {
-            services.iter().for_each(|id| zones.put(Some(*id), dns::Names::of(&self.catalog, *id)))
-        });
+        if self.data_path.is_connected() && !services.is_empty() {
+            self.data_path.send(self.service_names(services));
+        }
         self.touch_shares(services);
     }
 
@@ -266,29 +272,7 @@ impl Manager {
         self.networks.values_mut().for_each(|network| network.shares.touched.extend(services));
     }
 
-    /// Containers find each other by what the state says, and by what was said of those that are attached here.
-    fn tell_names(&self) {
-        let specs = || self.attachments.values().map(|attachment| &attachment.record.spec);
-        let mut names = dns::Names::default();
-        for spec in specs() {
-            spec.attachments.iter().for_each(|at| names.add(at, spec.names.get(&at.network).into_iter().flatten()));
-        }
-        // The subnet of a macvlan is that of other machines too.
-        let networks = specs().flat_map(|spec| &spec.networks).chain(&self.catalog.state().networks);
-        let network_names = networks.clone().map(|(id, network)| (*id, network.name.clone())).collect();
-        let ours = networks.filter(|(_, network)| network.parent.is_none());
-        let subnets = ours.map(|(id, network)| (*id, network.subnets().map(|subnet| subnet.net).collect::<Vec<_>>()));
-        self.edit_zones(|zones| {
-            zones.put(None, names);
-            zones.subnets = subnets.collect();
-            zones.network_names = network_names;
-        });
-    }
-
-    /// On a copy: resolvers answer from the old ones meanwhile.
-    fn edit_zones(&self, edit: impl FnOnce(&mut Zones)) {
-        let mut zones = Zones::clone(&self.zones.borrow());
-        edit(&mut zones);
-        self.zones.send_replace(Arc::new(zones));
+    fn tell_names(&mut self) {
+        self.data_path.send(self.other_names());
     }
 }

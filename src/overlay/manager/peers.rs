@@ -2,6 +2,7 @@
 
 use super::Manager;
 use crate::bypass::FRAME_BYTES_USUAL;
+use crate::data_path::Request;
 use crate::error::Result;
 use crate::network::Mtu;
 use crate::shard::{MTU_MAX, MTU_MIN, OVERHEAD_V4, OVERHEAD_V6};
@@ -11,8 +12,8 @@ use std::task::Poll;
 use swarm_core::{NodeId, Sensitive};
 
 impl Manager {
-    pub fn set_key(&self, private: &Sensitive<[u8; 32]>) -> Result<()> {
-        self.shards.set_key(private)
+    pub fn set_key(&mut self, private: Sensitive<[u8; 32]>) {
+        self.data_path.set_key(private);
     }
 
     pub(super) fn sync_peers(&mut self) -> Result<()> {
@@ -22,11 +23,15 @@ impl Manager {
         // Those that go first: a host that joins again brings the key of its former self.
         let gone = self.peers.keys().filter(|id| !wanted.contains_key(*id));
         let other = wanted.keys().filter(|id| self.peers.get(id) != wanted.get(*id));
+        let mut changes = Vec::new();
         for id in gone.chain(other).copied().collect::<Vec<NodeId>>() {
             let Some(slot) = self.slots.of(id).or(before.of(id)) else { continue };
-            self.shards.set_peer(slot, wanted.get(&id).cloned())?;
+            changes.push((slot, wanted.get(&id).cloned()));
             self.touch_shares(&self.catalog.on_node(id).map(|endpoint| endpoint.service).collect());
             self.mtu_unknown = true;
+        }
+        if !changes.is_empty() {
+            self.data_path.send(Request::Peers(changes));
         }
         self.peers = wanted;
         self.save_changed(&self.names.slots(), &before, &self.slots)
@@ -46,19 +51,19 @@ impl Manager {
         let Some(mtu) = links.iter().map(|link| link.mtu).min() else { return Ok(()) };
         self.link_gso_max = links.iter().filter_map(|link| link.gso_max).min().unwrap_or(FRAME_BYTES_USUAL);
         self.link_mtu = u16::try_from(mtu).unwrap_or(u16::MAX).saturating_sub(overhead).clamp(MTU_MIN, MTU_MAX);
-        self.shards.set_link_mtu(self.link_mtu)?;
+        self.data_path.send(Request::LinkMtu(self.link_mtu));
         self.mtu_unknown = false;
         Ok(())
     }
 
     pub(super) fn mtu(&self) -> Mtu {
-        let narrowest = self.shards.narrowest.borrow().unwrap_or(u16::MAX);
+        let narrowest = self.data_path.narrowest.unwrap_or(u16::MAX);
         Mtu { link: self.link_mtu.into(), tunnel: narrowest.min(self.link_mtu).into(), frame: self.link_gso_max }
     }
 
-    /// Waits until probes have found the paths to be narrower or wider, or a container has sent big frames to the outside.
-    /// The next `settle` follows that. May be cancelled.
-    pub async fn sizes_changed(&mut self) {
+    /// Waits until the data path has crashed, and restarts it; or until a container has sent big frames to the outside,
+    /// which the next `settle` follows. May be cancelled.
+    pub async fn handle_event(&mut self) {
         let reported = poll_fn(|context| {
             for network in self.networks.values_mut() {
                 if network.outbound.as_mut().is_some_and(|links| links.poll_news(context).is_ready()) {
@@ -69,12 +74,8 @@ impl Manager {
             Poll::Pending
         });
         tokio::select! {
-            // With an error the data path has ended, and has said why.
-            Ok(()) = self.shards.narrowest.changed() => {
-                tracing::info!(bytes = self.mtu().tunnel, "tunnel MTU changed (smallest path MTU of all peers)");
-            }
-            () = reported => {}
+            () = self.data_path.crashed() => self.supervise(),
+            () = reported => self.unsettled = true,
         }
-        self.unsettled = true;
     }
 }

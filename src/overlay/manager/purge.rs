@@ -1,6 +1,7 @@
 //! The end: everything that carries the instance's names is removed.
 
 use super::Manager;
+use crate::data_path::{self, Resource};
 use crate::error::{FabricError, Result};
 use crate::firewall::Firewalls;
 use crate::forwarding::Uplinks;
@@ -14,7 +15,6 @@ use crate::{forwarding, nft, rules};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
-use swarm_core::dns::Zones;
 use swarm_core::fabric::Catalog;
 use swarm_core::model::Family;
 
@@ -24,10 +24,10 @@ impl Manager {
         self.attachments.clear();
         (self.catalog, self.plan) = (Catalog::default(), Arc::default());
         self.journal = Journal::new(&self.options.state_dir);
-        self.zones.send_replace(Arc::new(Zones::default()));
-        for overlay_id in std::mem::take(&mut self.networks).into_keys() {
-            self.shards.remove_network(overlay_id)?;
-        }
+        self.networks.clear();
+        self.peers.clear();
+        self.data_path.stop();
+        self.data_path.retain(&[Resource::Sockets].into());
         (self.ports, self.bypass) = (Ports::default(), None);
         self.host_contents.clear();
         self.health = Default::default();
@@ -43,6 +43,7 @@ pub(crate) async fn purge(
     state: &Path,
     uplinks: Uplinks,
 ) -> Result<()> {
+    data_path::terminate(names.run_dir());
     let mut result = Ok(());
     let mut keep = |step: Result<()>| {
         if let Err(error) = step {

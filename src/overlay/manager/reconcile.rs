@@ -7,6 +7,7 @@ use super::Manager;
 use crate::api::Net;
 use crate::balance::Loads;
 use crate::bypass::{Bypass, FRAME_BYTES_MAX};
+use crate::data_path::{Request, Resource};
 use crate::error::{FabricError, Result, chain};
 use crate::names::{NETWORK_TABLE, UPLINK};
 use crate::netns::Netns;
@@ -65,6 +66,7 @@ impl Manager {
             }
             self.stale.retain(|id, _| self.networks.contains_key(id));
         }
+        errors.extend(self.sync_data_path().err());
         self.note_rules(&errors, &minor);
         errors.append(&mut minor);
         self.troubles = errors.iter().map(|error| chain(error)).collect();
@@ -96,13 +98,15 @@ impl Manager {
         match self.networks.remove(&overlay_id) {
             Some(mut there) if net.continues(&there.net) => {
                 let grown = there.grow(&self.host(), net.clone()).await;
+                self.data_path.send(there.request());
                 self.networks.insert(overlay_id, there);
-                return grown.and_then(|()| self.shards.set_subnets(net));
+                return grown;
             }
             Some(_) => self.remove_network(overlay_id).await?,
             None => {}
         }
-        let (mut network, queues) = Network::build(&self.host(), net.clone(), self.mtu()).await?;
+        let inherited = self.data_path.descriptors(&Resource::Network(overlay_id));
+        let (mut network, queues) = Network::build(&self.host(), net.clone(), self.mtu(), inherited).await?;
         // Not the network of published ports: its frames go on to clients, by the cards of hosts.
         if self.options.offloads.big_tso
             && !net.ingress
@@ -115,7 +119,10 @@ impl Manager {
             // Or each network would wait for the same refusal.
             self.options.offloads.big_tso = false;
         }
-        self.shards.add_network(net, queues)?;
+        if let Some(queues) = queues {
+            self.data_path.hold(Resource::Network(overlay_id), queues);
+        }
+        self.data_path.send(network.request());
         self.networks.insert(overlay_id, network);
         if net.has_way_out() {
             self.open_firewalls();
@@ -126,7 +133,7 @@ impl Manager {
     async fn connect_bypass(&mut self, network: &mut Network) -> Result<()> {
         let bypass = match &mut self.bypass {
             Some(bypass) => bypass,
-            none => none.insert(Bypass::open(&self.names, &self.shards)?),
+            none => none.insert(Bypass::open(&self.names, &mut self.data_path)?),
         };
         bypass.connect(network.net.overlay_id, &network.place, &network.netlink).await?;
         if network.uplink.is_some() {
@@ -146,7 +153,7 @@ impl Manager {
     }
 
     async fn remove_network(&mut self, overlay_id: u32) -> Result<()> {
-        self.shards.remove_network(overlay_id)?;
+        self.data_path.remove(Resource::Network(overlay_id));
         self.networks.remove(&overlay_id);
         Network::remove(&self.host(), overlay_id).await
     }
@@ -183,7 +190,7 @@ impl Manager {
         let moved = old.routes.keys().chain(new.routes.keys()).filter(|at| old.routes.get(at) != new.routes.get(at));
         let moved: Vec<_> = moved.map(|addr| (*addr, new.routes.get(addr).copied())).collect();
         if !moved.is_empty() {
-            self.shards.route(net.overlay_id, &moved)?;
+            self.data_path.send(Request::Routes { overlay_id: net.overlay_id, changes: moved });
         }
         let mut unsupported = Vec::new();
         let (mut script, before, mut table) = match table {
@@ -262,6 +269,7 @@ impl Manager {
             network.is_followed &= !network.outbound.as_mut().is_some_and(|links| links.release(Instant::now()));
         }
         let mut errors = self.reconcile().await;
+        self.stop_unused_data_path();
         // The version of iptables-legacy misses a change that keeps the table's size.
         self.health.version = None;
         for network in self.networks.values() {

@@ -51,7 +51,12 @@ fn note(fault: &mut Option<String>, now: Option<String>) {
 impl Manager {
     pub fn fault(&self) -> Option<String> {
         let Health { rules, forwarding, blocked, .. } = &self.health;
-        rules.as_ref().or(forwarding.as_ref()).or(blocked.as_ref()).cloned()
+        rules
+            .as_ref()
+            .or(forwarding.as_ref())
+            .or(blocked.as_ref())
+            .cloned()
+            .or_else(|| Some(self.data_path.check().err()?.to_string()))
     }
 
     fn rules_fault(&self) -> Option<&String> {

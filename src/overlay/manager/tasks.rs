@@ -3,13 +3,13 @@
 use super::{Attachment, Manager};
 use crate::api::{AttachSpec, Attached};
 use crate::container;
+use crate::data_path::{Request, Resource};
 use crate::error::{FabricError, Result};
 use crate::netns::Netns;
 use crate::record::Record;
-use crate::resolver::{Resolver, ResolverOptions};
+use crate::resolver::{self, ResolverOptions};
 use std::fs;
 use std::net::IpAddr;
-use swarm_core::dns::{Answer, Question};
 
 impl Manager {
     /// Wires a task. The same id and spec again gives the same answer.
@@ -72,6 +72,9 @@ impl Manager {
             attachment.record = new.clone();
             attachment.resolver = attachment.resolver.take().filter(|_| !new.spec.attachments.is_empty());
         }
+        if new.spec.attachments.is_empty() {
+            self.data_path.remove(Resource::Resolver(id.into()));
+        }
         self.tell_names();
         if let Err(error) = self.start_resolver(id) {
             tracing::error!(
@@ -87,7 +90,7 @@ impl Manager {
     }
 
     /// It came or went.
-    fn named(&self, record: &Record) {
+    fn named(&mut self, record: &Record) {
         if !record.spec.names.is_empty() {
             self.tell_names();
         }
@@ -108,6 +111,7 @@ impl Manager {
         container::wire(&self.host(), record, &self.networks).await?;
         self.named(record);
         self.start_resolver(id)?;
+        self.sync_data_path()?;
         self.unsettled = true;
         let lacks_rules = self.has_fault() || self.networks.values().any(|one| one.shares.table.is_none());
         if !record.spec.host_ports.is_empty() || lacks_rules {
@@ -120,6 +124,7 @@ impl Manager {
     /// Removes a task's links, namespace and ports; one that is not attached is fine.
     pub async fn detach(&mut self, id: &str) -> Result<()> {
         let Some(attachment) = self.attachments.remove(id) else { return Ok(()) };
+        self.data_path.remove(Resource::Resolver(id.into()));
         let record = attachment.record;
         for leg in record.legs()? {
             self.stale.entry(leg.net.overlay_id).or_default().addrs.extend(&leg.addrs);
@@ -175,13 +180,10 @@ impl Manager {
     }
 
     /// What its resolver knows for `name`, IPv4 first.
-    pub fn resolve(&self, id: String, name: &str) -> Result<Vec<IpAddr>> {
+    pub fn resolve(&mut self, id: String, name: String) -> Result<Vec<IpAddr>> {
         let asker = self.attachments.get(&id).ok_or(FabricError::NotAttached(id))?.record.asker();
-        let ask = |question| match self.zones.borrow().answer_to(&asker, name, question, 0) {
-            Answer::Addresses { addresses, .. } => addresses,
-            Answer::Name { .. } | Answer::NoData | Answer::NoName | Answer::Forward => Vec::new(),
-        };
-        Ok([Question::A, Question::Aaaa].map(ask).concat())
+        let addresses = self.data_path.query(Request::Resolve { asker, name });
+        self.data_path.check().map(|()| addresses.unwrap_or_default())
     }
 
     pub(super) fn start_resolver(&mut self, id: &str) -> Result<()> {
@@ -191,16 +193,25 @@ impl Manager {
             return Ok(());
         }
         let host_resolv = fs::read_to_string(&self.options.resolv_conf).unwrap_or_default();
+        let path = self.names.task_netns(id);
+        // The data path process has another working directory.
+        let place = Netns::At(std::path::absolute(&path).unwrap_or(path));
         let options = ResolverOptions {
             searches_first: crate::etc_files::searches_first(&record.spec, &host_resolv),
             asker: record.asker(),
             servers: record.spec.dns.nameservers.clone(),
             forwards: record.legs()?.iter().any(|leg| !leg.default.is_empty()),
+            container: place.clone(),
             host: self.host.clone(),
             host_resolv_conf: self.options.resolv_conf.clone(),
         };
-        let place = Netns::At(self.names.task_netns(id));
-        attachment.resolver = Some(Resolver::start(&place, &self.resolver_thread, options, self.zones.subscribe())?);
+        let resource = Resource::Resolver(id.into());
+        if self.data_path.descriptors(&resource).is_empty() {
+            self.data_path.hold(resource.clone(), resolver::open(&place)?);
+        }
+        resolver::redirect(&place, self.data_path.descriptors(&resource))?;
+        attachment.resolver = Some(options.clone());
+        self.data_path.send(Request::Resolver { id: id.into(), options });
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
-//! The name server of one container: sockets inside its namespace, served by the daemon.
+//! The name server of one container: sockets inside its namespace, served by the data path.
 //!
-//! It answers what it knows from the latest [`Zones`] and forwards the rest. Started by the manager;
+//! It answers what it knows from the latest [`Zones`] and forwards the rest. Started by its server;
 //! dropping it ends it. Every question is bounded in size and time, and their number at once.
 
 mod asker;
@@ -18,6 +18,7 @@ use forward::Upstreams;
 use message::{Reply, Request};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +44,7 @@ const CONNECTION_IDLE: Duration = Duration::from_secs(10);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Whom a container's questions go to.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct ResolverOptions {
     pub asker: Asker,
     /// Servers of the task's own; empty: the host's.
@@ -52,6 +53,7 @@ pub(crate) struct ResolverOptions {
     pub forwards: bool,
     /// `ndots` is above 0. As in Docker, the addresses of a name without a dot are then not asked of other servers.
     pub searches_first: bool,
+    pub container: Netns,
     pub host: Netns,
     pub host_resolv_conf: PathBuf,
 }
@@ -77,34 +79,53 @@ impl Drop for Resolver {
     }
 }
 
+fn socket_error(source: io::Error) -> FabricError {
+    FabricError::Socket { what: "open the DNS resolver's sockets in a container".into(), source }
+}
+
+/// Opens a resolver's UDP and TCP socket in `place`, whose loopback is up.
+pub(crate) fn open(place: &Netns) -> Result<Vec<OwnedFd>> {
+    let open = || -> io::Result<_> {
+        let at = SocketAddr::from((ADDRESS, 0));
+        let (udp, tcp) = (std::net::UdpSocket::bind(at)?, std::net::TcpListener::bind(at)?);
+        udp.set_nonblocking(true)?;
+        tcp.set_nonblocking(true)?;
+        Ok(vec![udp.into(), tcp.into()])
+    };
+    place.enter(open)?.map_err(socket_error)
+}
+
+/// Copies of the sockets that [`open`] returned.
+fn copy(sockets: &[OwnedFd]) -> io::Result<(std::net::UdpSocket, std::net::TcpListener)> {
+    let [udp, tcp] = sockets else { return Err(io::ErrorKind::InvalidInput.into()) };
+    Ok((udp.try_clone()?.into(), tcp.try_clone()?.into()))
+}
+
+/// Sends the queries of the container in `place` to those sockets.
+pub(crate) fn redirect(place: &Netns, sockets: &[OwnedFd]) -> Result<()> {
+    let ports = copy(sockets).and_then(|(udp, tcp)| Ok((udp.local_addr()?.port(), tcp.local_addr()?.port())));
+    let (udp, tcp) = ports.map_err(socket_error)?;
+    nft::apply(place, "a container's DNS resolver", &rules::resolver(CONTAINER_TABLE, udp, tcp))
+}
+
 impl Resolver {
-    /// Opens the sockets in `place`, whose loopback is up, and serves them on `thread`.
+    /// Serves the `sockets` that [`open`] returned on `thread`.
     pub fn start(
-        place: &Netns,
+        sockets: &[OwnedFd],
         ResolverThread { runtime, .. }: &ResolverThread,
         options: ResolverOptions,
         zones: watch::Receiver<Arc<Zones>>,
     ) -> Result<Self> {
-        let open = || -> io::Result<_> {
-            let at = SocketAddr::from((ADDRESS, 0));
-            let (udp, tcp) = (std::net::UdpSocket::bind(at)?, std::net::TcpListener::bind(at)?);
-            udp.set_nonblocking(true)?;
-            tcp.set_nonblocking(true)?;
-            Ok((udp.local_addr()?.port(), tcp.local_addr()?.port(), udp, tcp))
-        };
-        let err =
-            |source| FabricError::Socket { what: "open the DNS resolver's sockets in a container".into(), source };
-        let (udp_port, tcp_port, udp, tcp) = place.enter(open)?.map_err(err)?;
-        nft::apply(place, "a container's DNS resolver", &rules::resolver(CONTAINER_TABLE, udp_port, tcp_port))?;
+        let (udp, tcp) = copy(sockets).map_err(socket_error)?;
         let shared = Arc::new(Shared {
-            upstreams: Upstreams::new(&options, place),
+            upstreams: Upstreams::new(&options, &options.container),
             options,
             zones,
             waiting: Arc::new(Semaphore::new(WAITING_MAX)),
         });
         let guard = runtime.enter();
-        let udp = UdpSocket::from_std(udp).map_err(err)?;
-        let tcp = TcpListener::from_std(tcp).map_err(err)?;
+        let udp = UdpSocket::from_std(udp).map_err(socket_error)?;
+        let tcp = TcpListener::from_std(tcp).map_err(socket_error)?;
         drop(guard);
         let tasks = [runtime.spawn(serve_udp(Arc::new(udp), shared.clone())), runtime.spawn(serve_tcp(tcp, shared))];
         Ok(Self { tasks })

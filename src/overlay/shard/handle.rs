@@ -5,20 +5,22 @@ use super::lanes::{Lanes, Role};
 use super::path::Paths;
 use super::peer::Identity;
 use super::{Command, Counters, Mailbox, run, socket};
-use crate::api::{FabricOptions, Net};
 use crate::error::{FabricError, Result};
 use crate::netns::Netns;
 use crate::tun::Tun;
 use nix::sys::eventfd::{EfdFlags, EventFd};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixDatagram;
 use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use swarm_core::Sensitive;
-use swarm_core::fabric::FabricPeer;
+use swarm_core::fabric::{FabricPeer, Offloads};
+use swarm_core::model::Subnet;
 use tokio::sync::watch;
 
 /// Each has a session with every peer and two descriptors for every network.
@@ -46,16 +48,20 @@ pub(crate) struct Shards {
 }
 
 impl Shards {
+    /// One for each socket, which an earlier process may have used.
+    ///
     /// # Errors
-    /// `Socket`, as when the port is taken.
-    pub fn start(host: &Netns, options: &FabricOptions) -> Result<Self> {
-        let first = bind(host, options.listen)?;
-        let further = (1..options.shards.min(SHARDS_MAX)).map(|_| bind(host, SocketAddr::new(options.listen.ip(), 0)));
-        Self::start_on(first, further.collect::<Result<_>>()?, options)
+    /// `Socket`.
+    pub fn start(sockets: Vec<UdpSocket>, key: &Sensitive<[u8; 32]>, offloads: Offloads) -> Result<Self> {
+        Self::start_on(sockets, key, offloads)
             .map_err(|source| FabricError::Socket { what: "start the overlay's data path".into(), source })
     }
 
-    fn start_on(first: UdpSocket, further: Vec<UdpSocket>, options: &FabricOptions) -> io::Result<Self> {
+    fn start_on(sockets: Vec<UdpSocket>, key: &Sensitive<[u8; 32]>, offloads: Offloads) -> io::Result<Self> {
+        // An inherited flood filter would never be removed. This fails where there is none.
+        sockets.iter().for_each(|socket| drop(socket2::SockRef::from(socket).detach_filter()));
+        let mut further = sockets.into_iter();
+        let (first, options) = (further.next().ok_or(io::ErrorKind::InvalidInput)?, (key, offloads));
         let (pass, passed) = UnixDatagram::pair()?;
         pass.set_nonblocking(true).and(passed.set_nonblocking(true)).and(socket::enlarge(&pass))?;
         let (mut shards, mut lanes) = (
@@ -74,10 +80,16 @@ impl Shards {
         Ok(shards)
     }
 
-    fn spawn(&mut self, lane: u8, socket: UdpSocket, role: Role, options: &FabricOptions) -> io::Result<Mailbox> {
+    fn spawn(
+        &mut self,
+        lane: u8,
+        socket: UdpSocket,
+        role: Role,
+        (key, offloads): (&Sensitive<[u8; 32]>, Offloads),
+    ) -> io::Result<Mailbox> {
         let wake = Arc::new(EventFd::from_value_and_flags(0, EfdFlags::EFD_NONBLOCK | EfdFlags::EFD_CLOEXEC)?);
-        let own = Identity::new(*options.wireguard_private_key.expose(), lane);
-        let paths = Paths::new(socket, own, role, options.offloads, wake.clone())?;
+        let own = Identity::new(*key.expose(), lane);
+        let paths = Paths::new(socket, own, role, offloads, wake.clone())?;
         if lane == 0 {
             self.narrowest = paths.narrowest.subscribe();
         }
@@ -88,33 +100,44 @@ impl Shards {
         Ok(mailbox)
     }
 
-    /// Moves the lane that has `port`, if one has, to another at `listen`: the kernel does not know what will be published.
+    /// Takes a socket for each shard, or none. Further shards move to theirs if it has another port.
     ///
     /// # Errors
-    /// `Socket`; the lane stays then.
-    pub fn vacate(&mut self, host: &Netns, listen: IpAddr, port: u16) -> Result<()> {
-        let Some(index) = self.lane_ports.iter().position(|taken| *taken == port) else { return Ok(()) };
-        let failed = |source| FabricError::Socket { what: format!("move the overlay off the port {port}/udp"), source };
-        let socket = bind(host, SocketAddr::new(listen, 0))?;
-        let (new, (answer, moved)) = (socket.local_addr().map_err(failed)?.port(), sync_channel(1));
-        self.threads[index + 1].0.send(Command::Socket(socket, answer))?;
-        // Without a limit, as for room in its mailbox: it would move all the same, and the peers not be told.
-        moved.recv().map_err(|_| FabricError::Stopped)?.map_err(failed)?;
-        self.lane_ports[index] = new;
-        self.threads[0].0.send(Command::LanePorts(self.lane_ports.clone()))
+    /// `Socket`.
+    pub fn move_lanes(&mut self, sockets: Vec<UdpSocket>) -> Result<()> {
+        let failed = |source| FabricError::Socket { what: "move a shard to another port".into(), source };
+        for (index, socket) in sockets.into_iter().skip(1).take(self.lane_ports.len()).enumerate() {
+            let (port, (answer, moved)) = (socket.local_addr().map_err(failed)?.port(), sync_channel(1));
+            if port == self.lane_ports[index] {
+                continue;
+            }
+            self.threads[index + 1].0.send(Command::Socket(socket, answer))?;
+            // Without a limit, as for room in its mailbox: it would move all the same, and the peers not be told.
+            moved.recv().map_err(|_| FabricError::Stopped)?.map_err(failed)?;
+            self.lane_ports[index] = port;
+            self.threads[0].0.send(Command::LanePorts(self.lane_ports.clone()))?;
+        }
+        Ok(())
     }
 
-    /// Each reads a part of what comes to the links in `place`.
+    /// Takes a packet socket for each shard, or none.
     ///
     /// # Errors
-    /// `Socket`, as of a kernel without packet sockets.
-    pub fn read_bypass(&self, place: &Netns) -> Result<()> {
-        let failed = |source| FabricError::Socket { what: "open a packet socket".into(), source };
-        self.threads.iter().try_for_each(|(mailbox, _)| {
+    /// `Socket`.
+    pub fn read_bypass(&self, sockets: Vec<OwnedFd>) -> Result<()> {
+        let failed = |source| FabricError::Socket { what: "poll a packet socket".into(), source };
+        self.threads.iter().zip(sockets).try_for_each(|((mailbox, _), socket)| {
             let (answer, taken) = sync_channel(1);
-            mailbox.send(Command::Bypass(place.enter(socket::PacketSocket::open)?.map_err(failed)?, answer))?;
+            mailbox.send(Command::Bypass(socket.into(), answer))?;
             taken.recv().map_err(|_| FabricError::Stopped)?.map_err(failed)
         })
+    }
+
+    /// Waits until each shard has taken its commands, for `timeout` at most.
+    pub fn ping(&self, timeout: Duration) -> Result<()> {
+        let (answer, answers) = sync_channel(self.count());
+        self.tell_all(|| Command::Ping(answer.clone()))?;
+        self.threads.iter().try_for_each(|_| answers.recv_timeout(timeout).map_err(|_| FabricError::Stopped))
     }
 
     pub fn count(&self) -> usize {
@@ -138,16 +161,16 @@ impl Shards {
         self.threads[0].0.send(Command::LinkMtu(bytes))
     }
 
-    /// With a queue of its device for each shard.
-    pub fn add_network(&self, net: &Net, queues: Vec<Tun>) -> Result<()> {
-        let (overlay_id, flows) = (net.overlay_id, net.ingress.then(|| Arc::new(Flows::new())));
+    /// With a queue of its device for each shard. Without any it does nothing.
+    pub fn add_network(&self, overlay_id: u32, ingress: bool, queues: Vec<Tun>, subnets: &[Subnet]) -> Result<()> {
+        let flows = (ingress && !queues.is_empty()).then(|| Arc::new(Flows::new()));
         self.threads.iter().zip(queues).try_for_each(|((mailbox, _), tun)| {
-            mailbox.send(Command::Network { overlay_id, tun, subnets: net.subnets.clone(), flows: flows.clone() })
+            mailbox.send(Command::Network { overlay_id, tun, subnets: subnets.to_vec(), flows: flows.clone() })
         })
     }
 
-    pub fn set_subnets(&self, net: &Net) -> Result<()> {
-        self.tell_all(|| Command::Subnets { overlay_id: net.overlay_id, subnets: net.subnets.clone() })
+    pub fn update_network(&self, overlay_id: u32, subnets: &[Subnet], routes: &BTreeMap<IpAddr, u32>) -> Result<()> {
+        self.tell_all(|| Command::UpdateNetwork { overlay_id, subnets: subnets.to_vec(), routes: routes.clone() })
     }
 
     pub fn remove_network(&self, overlay_id: u32) -> Result<()> {
@@ -185,9 +208,10 @@ impl Shards {
     }
 }
 
-fn bind(host: &Netns, at: SocketAddr) -> Result<UdpSocket> {
+/// A socket for a shard.
+pub(crate) fn bind(host: &Netns, at: SocketAddr) -> Result<OwnedFd> {
     let what = format!("bind the overlay's port {at}/udp");
-    host.enter(|| socket::bind(at))?.map_err(|source| FabricError::Socket { what, source })
+    host.enter(|| socket::bind(at))?.map(Into::into).map_err(|source| FabricError::Socket { what, source })
 }
 
 impl Drop for Shards {

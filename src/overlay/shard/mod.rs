@@ -1,7 +1,7 @@
 //! A shard: one plain thread that owns a UDP socket, a WireGuard session per peer and a tunnel
 //! descriptor per network. It holds no lock and waits between turns only.
 //!
-//! Called by the fabric's thread through [`Shards`]: a bounded channel and an eventfd to wake it.
+//! Called by the data path's server through [`Shards`]: a bounded channel and an eventfd to wake it.
 //! It must never do anything that can wait for another thread, a file or the network's other end.
 
 mod arrivals;
@@ -17,7 +17,7 @@ mod peers;
 mod router;
 mod socket;
 
-pub(crate) use handle::Shards;
+pub(crate) use handle::{Shards, bind};
 pub use handle::{SHARDS_MAX, shards_default};
 pub(crate) use offload::{BIG_BYTES_MAX, FRAME_SEGMENTS_MAX};
 pub use peer::has_aes;
@@ -68,9 +68,11 @@ enum Command {
         subnets: Vec<Subnet>,
         flows: Option<Arc<Flows>>,
     },
-    Subnets {
+    /// Replaces both, of a network that is known.
+    UpdateNetwork {
         overlay_id: u32,
         subnets: Vec<Subnet>,
+        routes: BTreeMap<IpAddr, u32>,
     },
     RemoveNetwork {
         overlay_id: u32,
@@ -87,11 +89,12 @@ enum Command {
     /// To the first: the ports of the others.
     LanePorts(Vec<u16>),
     Status(SyncSender<Counters>),
+    Ping(SyncSender<()>),
     Stop,
 }
 
 /// Counters of a shard.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Counters {
     /// By slot.
     pub peers: BTreeMap<u32, PeerStatus>,

@@ -123,7 +123,7 @@ impl Paths {
         self.router.read_device(overlay_id).unwrap_or_else(|error| {
             tracing::debug!(overlay_id, %error, "the network's tunnel device is gone");
             // It would be ready for ever. Mostly the command to remove its network is on the way.
-            self.router.networks.remove(&overlay_id);
+            unpoll(&self.epoll, self.router.networks.remove(&overlay_id).map(|old| old.tun.file));
             0
         })
     }
@@ -151,20 +151,22 @@ impl Paths {
             }
             Command::RemovePeer { slot } => peers.remove(slot),
             Command::Key(private) => peers.set_key(*private.expose(), outbox),
-            Command::Subnets { overlay_id, subnets } => {
+            Command::UpdateNetwork { overlay_id, subnets, routes } => {
                 if let Some(network) = networks.get_mut(&overlay_id) {
-                    network.subnets = subnets;
+                    (network.subnets, network.routes) = (subnets, routes);
                 }
             }
             Command::LinkMtu(mtu) => peers.set_ceiling(mtu),
             Command::Network { overlay_id, tun, subnets, flows } => {
+                unpoll(&self.epoll, networks.remove(&overlay_id).map(|old| old.tun.file));
                 match self.epoll.add(&tun.file, EpollEvent::new(EpollFlags::EPOLLIN, overlay_id.into())) {
                     Ok(()) => drop(networks.insert(overlay_id, Network::new(tun, subnets, flows))),
                     Err(error) => tracing::error!(overlay_id, %error, "failed to poll the network's tunnel device"),
                 }
             }
-            // Closing the descriptor takes it out of epoll.
-            Command::RemoveNetwork { overlay_id } => drop(networks.remove(&overlay_id)),
+            Command::RemoveNetwork { overlay_id } => {
+                unpoll(&self.epoll, networks.remove(&overlay_id).map(|old| old.tun.file));
+            }
             Command::Routes { overlay_id, changes } => {
                 let Some(network) = networks.get_mut(&overlay_id) else { return };
                 for (addr, slot) in changes {
@@ -175,6 +177,7 @@ impl Paths {
                 }
             }
             Command::Bypass(socket, answer) => {
+                unpoll(&self.epoll, self.bypass.take());
                 let added = self.epoll.add(&socket, EpollEvent::new(EpollFlags::EPOLLIN, TOKEN_BYPASS));
                 self.bypass = added.ok().map(|()| socket);
                 drop(answer.try_send(added.map_err(Into::into)));
@@ -188,6 +191,7 @@ impl Paths {
             }
             // Nobody waits for it any more: nothing to do.
             Command::Status(answer) => drop(answer.try_send(self.counters())),
+            Command::Ping(answer) => drop(answer.try_send(())),
             Command::Stop => {}
         }
         self.router.outbox.flush();
@@ -196,6 +200,7 @@ impl Paths {
     fn move_to(&mut self, socket: UdpSocket) -> io::Result<()> {
         let outbox = Outbox::new(socket.try_clone()?, self.router.outbox.gso)?;
         self.epoll.add(&socket, EpollEvent::new(EpollFlags::EPOLLIN, TOKEN_SOCKET))?;
+        unpoll(&self.epoll, Some(&self.inbox.socket));
         self.router.drops.not_sent += std::mem::replace(&mut self.router.outbox, outbox).refused;
         (self.inbox, self.shield) = (Inbox::new(socket, self.inbox.gro), Shield::new());
         Ok(())
@@ -215,6 +220,11 @@ impl Paths {
             offloads: Offloads { gso: outbox.gso, gro: self.inbox.gro, ..devices },
         }
     }
+}
+
+/// Closing it is not enough: epoll keeps a descriptor for as long as any process has a copy.
+fn unpoll(epoll: &Epoll, source: Option<impl std::os::fd::AsFd>) {
+    let _ = source.map(|source| epoll.delete(source));
 }
 
 #[cfg(test)]

@@ -50,7 +50,10 @@ pub(super) async fn run(args: &DaemonArgs) -> Result<(), String> {
     let _lock = lock.map_err(|error| line("the daemon must be stopped first", &error))?;
     engine::proxy::terminate(&ProxyDirs::new(&args.data_dir, &args.run_dir)).await;
     let containers = open_containers(args, String::new()).await?;
-    stop_containers(&containers).await?;
+    let stopped = stop_containers(&containers).await;
+    // Only now: containers may need DNS and other hosts to shut down cleanly.
+    ["network", "bridge"].iter().for_each(|fabric| overlay::data_path::terminate(&args.run_dir.join(fabric)));
+    stopped?;
     if args.cleanup {
         containers.remove_parent_cgroup().await.map_err(|error| line("cannot remove the cgroups", &error))?;
         let instance = instance(&args.data_dir);

@@ -55,7 +55,7 @@ enum DevCommand {
     Down(NameArg),
     /// Run a command in a host's network namespace, with DOCKER_HOST set to its socket
     Exec(ExecArgs),
-    /// Kill a host's daemon with SIGKILL; its containers keep running
+    /// Kill a host's daemon with SIGKILL; its containers and their traffic keep running
     Kill(HostArgs),
     /// Start a host's daemon again
     Start(StartArgs),
@@ -91,6 +91,9 @@ struct UpArgs {
     /// Start the daemons without forming a cluster
     #[arg(long)]
     no_join: bool,
+    /// Let the cluster elect this many managers [default: every host is a manager]
+    #[arg(long, value_name = "N", conflicts_with = "no_join", value_parser = clap::value_parser!(u8).range(1..))]
+    managers: Option<u8>,
     /// Let the hosts reach registries and other networks through this machine (adds NAT rules until "dev down")
     #[arg(long)]
     egress: bool,

@@ -133,8 +133,12 @@ impl Operation {
 impl Fault {
     fn inject(self, cluster: &Cluster, host: u8) {
         match self {
-            Self::Pause => cluster.signal_daemon(host, Signal::SIGSTOP),
-            Self::Kill => cluster.dev(&["kill", &host.to_string()]),
+            Self::Pause => {
+                cluster.signal_daemon(host, Signal::SIGSTOP);
+                cluster.signal_data_path(host, Signal::SIGSTOP);
+            }
+            Self::Kill => cluster.kill_with_data_path(host),
+            // The data path goes on, with a state that becomes stale.
             Self::Stop => cluster.stop_daemon(host),
             Self::Partition => cluster.dev(&["partition", &host.to_string()]),
             Self::FullDisk => {
@@ -148,7 +152,10 @@ impl Fault {
 
     fn repair(self, cluster: &Cluster, host: u8) {
         match self {
-            Self::Pause => cluster.signal_daemon(host, Signal::SIGCONT),
+            Self::Pause => {
+                cluster.signal_data_path(host, Signal::SIGCONT);
+                cluster.signal_daemon(host, Signal::SIGCONT);
+            }
             Self::Kill | Self::Stop => cluster.dev(&["start", &host.to_string()]),
             Self::Partition => cluster.dev(&["heal"]),
             Self::FullDisk => std::fs::remove_file(filler(cluster, host)).expect("the filler exists"),

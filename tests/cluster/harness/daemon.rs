@@ -28,6 +28,31 @@ impl Cluster {
         sent.unwrap_or_else(|error| panic!("{signal} to the daemon of host {index}: {error}"));
     }
 
+    /// A host's data path processes, in ascending order. They outlive its daemon.
+    pub fn data_paths(&self, index: u8) -> Vec<u32> {
+        let run_dir = self.host(index).socket.parent().expect("a folder");
+        let command = format!("swarm\0data-path\0{}/", run_dir.display());
+        let is_one = |pid: &u32| {
+            std::fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.starts_with(command.as_bytes()))
+        };
+        super::pids().into_iter().filter(is_one).collect()
+    }
+
+    /// After SIGKILL, waits until they have exited.
+    pub fn signal_data_path(&self, index: u8, signal: Signal) {
+        for pid in self.data_paths(index) {
+            // One that is not needed may have just exited.
+            let _ = kill(Pid::from_raw(pid.cast_signed()), signal);
+            wait_until("the data path exits", SOON, || signal != Signal::SIGKILL || start_time(pid).is_none());
+        }
+    }
+
+    /// Kills a host's daemon and its data path, so that it no longer responds to other hosts. Containers keep running.
+    pub fn kill_with_data_path(&self, index: u8) {
+        self.dev(&["kill", &index.to_string()]);
+        self.signal_data_path(index, Signal::SIGKILL);
+    }
+
     /// Stops a daemon as a service manager does, and waits until it has exited.
     pub fn stop_daemon(&self, index: u8) {
         let pid = self.daemon_pid(index);
@@ -37,7 +62,7 @@ impl Cluster {
 
     /// Removes what a host loses with its power: processes, mounts and the run directory. The daemon's log stays.
     pub fn power_off(&self, index: u8) {
-        self.dev(&["kill", &index.to_string()]);
+        self.kill_with_data_path(index);
         let host = self.host(index);
         let run_dir = host.socket.parent().expect("a folder").to_owned();
         for container in std::fs::read_dir(run_dir.join("containers")).into_iter().flatten().flatten() {

@@ -4,7 +4,7 @@ use super::{enlarge, raw};
 use crate::shard::offload::{VNET_BYTES, skip_link_header};
 use socket2::{Domain, Socket, Type};
 use std::io::{self, IoSliceMut, Read};
-use std::os::fd::{AsFd, BorrowedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 /// The two addresses and the type.
 const ETHERNET_BYTES: usize = 14;
@@ -51,6 +51,18 @@ impl PacketSocket {
         skip_link_header(vnet, ETHERNET_BYTES as u16);
         let [.., a, b, c, d, _, _] = link;
         Ok((u32::from_be_bytes([a, b, c, d]), bytes.saturating_sub(ETHERNET_BYTES)))
+    }
+}
+
+impl From<OwnedFd> for PacketSocket {
+    fn from(descriptor: OwnedFd) -> Self {
+        Self(descriptor.into())
+    }
+}
+
+impl From<PacketSocket> for OwnedFd {
+    fn from(socket: PacketSocket) -> Self {
+        socket.0.into()
     }
 }
 
