@@ -154,15 +154,17 @@ fn cluster(asks: Asks) -> Cluster {
         manager_secret: secret(),
         gossip_keys: vec![GossipKey { id: 1, key: Sensitive::new([1; 32]) }],
         access_tokens: Vec::new(),
+        single_use_tokens: Vec::new(),
         sealed_unlock_key: Sensitive::default(),
-        feature_level: if asks.volumes { feature::LEVEL } else { 0 },
+        image_policy: Default::default(),
+        feature_level: if asks.volumes || asks.elected { feature::LEVEL } else { 0 },
     }
 }
 
 impl World {
     /// The first manager with a store that has all nodes; the other managers ask to be let in as they start.
     pub fn found(&mut self) {
-        let managers = self.settings.managers;
+        let managers = crate::elected::first_managers(&self.settings);
         for host in 0..self.settings.hosts() {
             let node = NodeId::random(&mut self.rng);
             self.nodes.insert(node, host);
@@ -213,7 +215,9 @@ impl World {
     }
 
     fn first_state(&mut self) -> bytes::Bytes {
-        let mut changes = vec![Change::Create(Object::Cluster(Arc::new(cluster(self.settings.asks))))];
+        let mut cluster = cluster(self.settings.asks);
+        cluster.spec.managers = crate::elected::policy(&self.settings);
+        let mut changes = vec![Change::Create(Object::Cluster(Arc::new(cluster)))];
         let ids = [0; 3].map(|_| NetworkId::random(&mut self.rng));
         let networks = control::predefined_networks(ids);
         changes.extend(networks.into_iter().map(|network| Change::Create(Object::Network(Arc::new(network)))));
@@ -225,6 +229,7 @@ impl World {
                 meta: Meta::default(),
                 spec: NodeSpec {
                     role: here.certificate,
+                    manager_eligible: crate::elected::is_eligible(&self.settings, host),
                     labels: Labels::from([("zone".to_owned(), zone)]),
                     ..NodeSpec::default()
                 },

@@ -12,24 +12,26 @@ message!(ClusterSpec => pb::ClusterSpec {
     name, labels, task_history_limit, snapshot_interval, log_entries_for_slow_followers, heartbeat_period,
     node_cert_expiry, autolock, address_pools, subnet_size, data_path_port, aes_gcm, binpack, preemption,
     rebalance_moves_per_minute, spec_history_limit, force_rotate, replace_after, restart_grace, keep_old_snapshots,
-    election_tick, heartbeat_tick; ; acme
+    election_tick, heartbeat_tick; ; managers, acme
 });
+message!(ManagerPolicy => pb::ManagerPolicy { count, lost_after, stable_after });
 message!(ClusterCa => pb::ClusterCa { certificate_der, sealed_key });
 enumeration!(CaStep => pb::CaStep { Learn, Renew });
 message!(CaRotation => pb::CaRotation { step; other });
 message!(JoinSecret => pb::JoinSecret { secret, expires });
+message!(SingleUseToken => pb::SingleUseToken { digest, role, expires, used_by });
 message!(GossipKey => pb::GossipKey { id, key });
 message!(AccessScope => pb::AccessScope { read_only, stacks });
 message!(AccessToken => pb::AccessToken { id, name, digest, created, expires; scope });
 message!(Cluster => pb::Cluster {
-    id, gossip_keys, access_tokens, sealed_unlock_key, ca_rotation, feature_level;
-    meta, spec, ca, worker_secret, manager_secret
+    id, gossip_keys, access_tokens, single_use_tokens, sealed_unlock_key, ca_rotation, feature_level;
+    meta, spec, ca, worker_secret, manager_secret; image_policy
 });
 
 enumeration!(NodeRole => pb::NodeRole { Worker, Manager });
 enumeration!(Availability => pb::Availability { Active, Pause, Drain });
 enumeration!(NodeState => pb::NodeState { Unknown, Down, Ready, Disconnected });
-message!(NodeSpec => pb::NodeSpec { name, labels, role, availability });
+message!(NodeSpec => pb::NodeSpec { name, labels, role, availability, manager_eligible });
 message!(ResourceNames => pb::ResourceNames { names });
 message!(Resources => pb::Resources { nano_cpus, memory_bytes, generic, named });
 message!(Platform => pb::Platform { os, architecture });
@@ -104,10 +106,11 @@ message!(Ulimit => pb::Ulimit { name, soft, hard });
 message!(DnsConfig => pb::DnsConfig { nameservers, search, options });
 enumeration!(Namespace => pb::Namespace { Private, Host });
 enumeration!(IpcMode => pb::IpcMode { Private, Shareable, None, Host });
+enumeration!(UsernsMode => pb::UsernsMode { Host, Auto });
 enumeration!(Seccomp => pb::Seccomp { Default, Unconfined });
 enumeration!(PullPolicy => pb::PullPolicy { Missing, Always, Never });
 message!(Device => pb::Device { path, target, permissions });
-message!(HostAccess => pb::HostAccess { devices, device_rules, cgroup, unmasked;; pid, ipc, uts });
+message!(HostAccess => pb::HostAccess { devices, device_rules, cgroup, unmasked;; pid, ipc, uts, userns });
 message!(Hook => pb::Hook { command, user, privileged, dir, env });
 message!(ContainerSpec => pb::ContainerSpec {
     image, labels, command, args, hostname, domainname, env, dir, user, groups, tty, open_stdin, read_only, mounts,
@@ -265,7 +268,7 @@ impl Wire for ContentVersion {
 impl ListItem for ContentVersion {}
 message!(Service => pb::Service {
     id, previous_spec, spec_version, previous_spec_version, update_status, job, history, scaled, removing,
-    revision, token_images, held;
+    revision, paused, token_images, held;
     meta, spec, spec_written, endpoint; runs
 });
 
@@ -282,7 +285,8 @@ enumeration!(TaskState => pb::TaskState {
 });
 enumeration!(Health => pb::Health { None, Starting, Healthy, Unhealthy });
 message!(ContainerStatus => pb::ContainerStatus { container_id, pid, exit_code, oom_killed, health, ready });
-message!(TaskStatus => pb::TaskStatus { state, timestamp, message, err, container, host_ports, pulled });
+message!(TaskStatus => pb::TaskStatus { state, timestamp, message, err, container, host_ports, pulled; ; pause });
+enumeration!(PauseState => pb::PauseState { Unpaused, Changing, Paused });
 message!(ImagePull => pb::ImagePull { request, image, policy, auth, restricted });
 message!(PullResult => pb::PullResult { request, error });
 message!(TaskAttachment => pb::TaskAttachment { network, addr, addr6, aliases });
@@ -291,7 +295,7 @@ message!(RestartHistory => pb::RestartHistory { attempts, total, in_a_row });
 message!(Task => pb::Task {
     id, service, slot, node, spec_version, service_name, service_labels, desired, attachments, host_ports,
     start_after, job_iteration, origin, up_since, ended, ended_index, assigned_resources, preempted_by, on_host_network,
-    network_of, revivable, pull, restricted_image, preferred_node, wake_port; meta, spec, status, restarts
+    network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port; meta, spec, status, restarts
 });
 message!(Attachment => pb::Attachment { id, node, name, networks, addresses, pending_reason; meta });
 

@@ -1,10 +1,11 @@
 //! `/swarm`: make, join, leave, settings, tokens, unlock key.
 
 use crate::backend::{InitRequest, JoinRequest, SigningCa, SwarmState, SwarmStatus};
-use crate::json::{Object, merge_cluster_spec, parse_availability, write_cluster};
+use crate::handlers::services::decide_and_submit;
+use crate::json::{Fields, Object, merge_cluster_spec, parse_availability, write_cluster};
 use crate::server::compat::{Answer, Request};
 use crate::server::error::ApiError;
-use crate::server::request::{Call, Outcome, empty, ok};
+use crate::server::request::{Call, Outcome, created, empty, ok};
 use crate::server::role::{LOCKED, NOT_IN_SWARM};
 use axum::http::StatusCode;
 use ipnet::Ipv4Net;
@@ -12,8 +13,8 @@ use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 use swarm_core::Sensitive;
 use swarm_core::control::{self, KeyRotation};
-use swarm_core::model::{Availability, ClusterSpec};
-use swarm_core::trust::TokenSecret;
+use swarm_core::model::{Availability, ClusterSpec, NodeRole};
+use swarm_core::trust::{CaDigest, JoinToken, SINGLE_USE_LIFETIME_DEFAULT, TokenSecret, create_single_use_token};
 
 /// Longest prefix of subnets drawn from the pools: room for a gateway and a few tasks.
 const SUBNET_SIZE_MAX: u8 = 29;
@@ -142,6 +143,20 @@ pub async fn join(mut call: Call) -> Outcome {
     }
     call.ports.cluster.join(request).await?;
     empty(StatusCode::OK)
+}
+
+/// Extension: creates a single-use join token.
+pub async fn create_join_token(mut call: Call) -> Outcome {
+    let mut object = call.object().await?;
+    let role = object.word("Role", &[("worker", NodeRole::Worker), ("manager", NodeRole::Manager)])?;
+    let lifetime = object.duration("ExpiresAfter")?.unwrap_or(SINGLE_USE_LIFETIME_DEFAULT);
+    object.finish()?;
+    let secret = TokenSecret::from_random(call.ports.cluster.random().to_be_bytes());
+    decide_and_submit(&call, |view, now| Ok(create_single_use_token(view, role, &secret, lifetime, now)?)).await?;
+    let view = call.view().await?;
+    let cluster = view.cluster().ok_or_else(|| ApiError::unavailable(NOT_IN_SWARM))?;
+    let token = JoinToken { digest: CaDigest::of(&cluster.ca.certificate_der), secret };
+    created(Fields::new().set("Token", token.to_string()))
 }
 
 pub async fn leave(call: Call) -> Outcome {

@@ -177,8 +177,11 @@ pub struct InitArgs {
 #[derive(Debug, Args)]
 pub struct JoinArgs {
     /// Join token, as printed by "swarm join-token worker" or "swarm join-token manager"
-    #[arg(long, value_name = "TOKEN", hide_env_values = true)]
-    token: String,
+    #[arg(long, value_name = "TOKEN", hide_env_values = true, required_unless_present = "token_stdin")]
+    token: Option<String>,
+    /// Read the join token from standard input, so that it appears on no command line
+    #[arg(long, conflicts_with = "token")]
+    token_stdin: bool,
     #[command(flatten)]
     addresses: Addresses,
     /// Do not check first whether this host can run containers
@@ -219,6 +222,12 @@ pub struct JoinTokenArgs {
     /// Replace the token; the old one can no longer be used to join
     #[arg(long)]
     rotate: bool,
+    /// Create a token that admits one host and expires
+    #[arg(long, conflicts_with = "rotate")]
+    single_use: bool,
+    /// With --single-use: lifetime of the token, at most 24h [default: 5m]
+    #[arg(long, value_name = "DURATION", value_parser = crate::units::parse_duration_ns)]
+    expires: Option<i64>,
     #[arg(value_enum)]
     role: Role,
 }
@@ -245,8 +254,13 @@ pub async fn init(context: &Context, args: InitArgs) -> Result<()> {
     let node = client.post("/swarm/init", &[], Some(&request)).await.map_err(hint_address)?;
     let node = node.as_str().unwrap_or("");
     write_out(&format!("Swarm initialized: current node ({node}) is now a manager.\n\n"));
-    print_join(&client, Role::Worker).await?;
-    write_out("To add a manager to this swarm, run 'swarm join-token manager' and follow the instructions.\n\n");
+    let (first, other) = match super::managers::count(&request["Spec"]) {
+        Some(_) => (Role::Manager, "To add a node that is never elected, run 'swarm join-token worker'"),
+        None => (Role::Worker, "To add a manager to this swarm, run 'swarm join-token manager'"),
+    };
+    print_join(&client, first).await?;
+    write_out(&format!("{other} and follow the instructions.\n\n"));
+    super::managers::warn_of_autolock(&request["Spec"], args.autolock);
     if args.autolock {
         unlock::tell(&client).await?;
     }
@@ -288,14 +302,18 @@ fn hint_address(error: CliError) -> CliError {
 
 /// The token for `role`, and where to join.
 async fn print_join(client: &Client, role: Role) -> Result<()> {
-    let (swarm, info) = (client.get("/swarm").await?, client.get("/info").await?);
-    let token = token(&swarm, role);
+    print_join_with(client, role, &token(&client.get("/swarm").await?, role)).await
+}
+
+async fn print_join_with(client: &Client, role: Role, token: &str) -> Result<()> {
+    let info = client.get("/info").await?;
     let node = client.get(&format!("/nodes/{}", text(&info, "/Swarm/NodeID"))).await?;
     let address = text(&node, "/ManagerStatus/Addr");
-    write_out(&format!(
-        "To add a {} to this swarm, run the following command:\n\n    swarm join --token {token} {address}\n\n",
-        role.name()
-    ));
+    let what = match (role, super::managers::count(&info["Swarm"]["Cluster"]["Spec"])) {
+        (Role::Manager, Some(_)) => "a node that can be elected manager".to_owned(),
+        (Role::Manager | Role::Worker, _) => format!("a {} to this swarm", role.name()),
+    };
+    write_out(&format!("To add {what}, run the following command:\n\n    swarm join --token {token} {address}\n\n"));
     Ok(())
 }
 
@@ -310,7 +328,8 @@ fn token(swarm: &Value, role: Role) -> String {
 pub async fn join(context: &Context, args: JoinArgs) -> Result<()> {
     args.addresses.warn();
     let mut request = args.addresses.request();
-    set(&mut request, "/JoinToken", args.token);
+    let token = args.token.map_or_else(|| crate::output::prompt::line(""), Ok)?;
+    set(&mut request, "/JoinToken", token.trim_start_matches('\u{feff}'));
     set(&mut request, "/RemoteAddrs", vec![with_port(&args.manager)]);
     let client = autostart::connect_or_start(context.endpoint.clone()).await?;
     client.post("/swarm/join", &[], Some(&request)).await?;
@@ -368,8 +387,30 @@ fn left_behind(containers: &[Value], info: &Value) -> Option<String> {
     })
 }
 
+/// Creates a token that admits one host. `lifetime` is in nanoseconds.
+pub(crate) async fn single_use_token(client: &Client, role: Role, lifetime: Option<i64>) -> Result<String> {
+    let request = json!({ "Role": role.name(), "ExpiresAfter": lifetime });
+    match client.post("/swarm/join-tokens", &[], Some(&request)).await {
+        Err(error) if error.is_not_found() => {
+            Err(CliError::hinted("this manager does not support single-use join tokens", "upgrade the cluster first"))
+        }
+        response => Ok(text(&response?, "/Token").to_owned()),
+    }
+}
+
 pub async fn join_token(context: &Context, args: JoinTokenArgs) -> Result<()> {
+    if args.expires.is_some() && !args.single_use {
+        return Err(CliError::flag("--expires requires --single-use"));
+    }
     let client = context.client().await?;
+    if args.single_use {
+        let token = single_use_token(&client, args.role, args.expires).await?;
+        if !args.quiet {
+            return print_join_with(&client, args.role, &token).await;
+        }
+        write_out(&format!("{token}\n"));
+        return Ok(());
+    }
     if args.rotate {
         let swarm = client.get("/swarm").await?;
         let version = crate::json::int(&swarm, "/Version/Index").to_string();

@@ -62,7 +62,13 @@ pub fn update_cluster(
     if new.spec.autolock && new.sealed_unlock_key.expose().is_empty() {
         return invalid("EncryptionConfig.AutoLockManagers: autolock cannot be enabled without an unlock key");
     }
-    Ok(replace(old, new, now))
+    let eligible = crate::managers::on_policy(view, &new.spec.managers);
+    let mut txn = replace(old, new, now);
+    for (precondition, change) in eligible {
+        txn.preconditions.push(precondition);
+        txn.changes.push(change);
+    }
+    Ok(txn)
 }
 
 /// Replaces join secrets: tokens handed out before no longer let anyone in.
@@ -74,9 +80,11 @@ pub fn rotate_join_secrets(view: &View, version: u64, rotation: KeyRotation, now
 fn rotated(mut cluster: Cluster, rotation: KeyRotation) -> Cluster {
     if let Some(secret) = rotation.worker {
         cluster.worker_secret = JoinSecret { secret, expires: None };
+        cluster.single_use_tokens.retain(|token| token.role != NodeRole::Worker);
     }
     if let Some(secret) = rotation.manager {
         cluster.manager_secret = JoinSecret { secret, expires: None };
+        cluster.single_use_tokens.retain(|token| token.role != NodeRole::Manager);
     }
     if !cluster.spec.autolock {
         cluster.sealed_unlock_key = Sensitive::default();

@@ -65,6 +65,9 @@ pub struct ClusterSpec {
     /// Extension: where routes get their certificates.
     #[serde(default)]
     pub acme: Arc<AcmeSettings>,
+    /// Extension: elected managers.
+    #[serde(default)]
+    pub managers: super::ManagerPolicy,
 }
 
 /// Default of [`ClusterSpec::restart_grace`]: enough for a package upgrade, or for an operator to unlock a manager.
@@ -103,6 +106,7 @@ impl Default for ClusterSpec {
             replace_after: None,
             restart_grace: None,
             acme: Arc::default(),
+            managers: super::ManagerPolicy::default(),
         }
     }
 }
@@ -143,6 +147,17 @@ pub struct JoinSecret {
     pub expires: Option<WallTime>,
 }
 
+/// A join token that admits one host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SingleUseToken {
+    /// SHA-256 of the secret.
+    pub digest: [u8; 32],
+    pub role: super::NodeRole,
+    pub expires: WallTime,
+    /// SHA-256 of the certificate signing request that used it.
+    pub used_by: Option<[u8; 32]>,
+}
+
 /// A key of the gossip key ring; the first of the ring seals, all open.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GossipKey {
@@ -162,6 +177,8 @@ pub struct Cluster {
     pub ca_rotation: Option<CaRotation>,
     pub worker_secret: JoinSecret,
     pub manager_secret: JoinSecret,
+    #[serde(default)]
+    pub single_use_tokens: Vec<SingleUseToken>,
     pub gossip_keys: Vec<GossipKey>,
     /// Who may use the API from elsewhere, or for less than everything.
     pub access_tokens: Vec<AccessToken>,
@@ -170,6 +187,9 @@ pub struct Cluster {
     /// Read it with `feature::level`: it is 0 in a cluster that has been at level 1 since it was created.
     #[serde(default)]
     pub feature_level: u32,
+    /// Not part of the spec, which Docker's clients replace as a whole.
+    #[serde(default)]
+    pub image_policy: Arc<super::ImagePolicy>,
 }
 
 impl Cluster {
@@ -187,8 +207,10 @@ impl Cluster {
             manager_secret,
             gossip_keys: Vec::new(),
             access_tokens: Vec::new(),
+            single_use_tokens: Vec::new(),
             sealed_unlock_key: Sensitive::default(),
             feature_level: 0,
+            image_policy: Arc::default(),
         }
     }
 }

@@ -48,6 +48,12 @@ fn backup() -> View {
     let mut cluster = Cluster::new(ClusterId(1), ClusterSpec::default(), ClusterCa::default());
     cluster.feature_level = crate::feature::LEVEL;
     cluster.gossip_keys = vec![GossipKey { id: 1, key: Sensitive::new([1; 32]) }];
+    cluster.single_use_tokens.push(SingleUseToken {
+        digest: [1; 32],
+        role: NodeRole::Worker,
+        expires: NOW,
+        used_by: None,
+    });
     let allocation = NetworkAllocation {
         subnet: "10.0.0.0/24".parse().unwrap(),
         gateway: [10, 0, 0, 1].into(),
@@ -87,6 +93,7 @@ fn the_new_node_is_the_only_manager_and_no_version_is_used_again() {
     assert_eq!(managers.map(|node| node.id).collect::<Vec<_>>(), [NEW]);
     assert_eq!(view.index(), BACKUP_INDEX + INDEX_GAP);
     assert_eq!(view.cluster().unwrap().gossip_keys.iter().map(|key| key.id).collect::<Vec<_>>(), [1, 2]);
+    assert_eq!(view.cluster().unwrap().single_use_tokens, []);
     assert!(view.tasks().eq(backup().tasks()));
 }
 

@@ -25,6 +25,20 @@ pub enum JoinRefusal {
         /// Time since it expired.
         ago: Duration,
     },
+    /// A single-use token that another join has used.
+    #[error(
+        "the single-use join token has already been used (create another on a manager with: swarm join-token --single-use worker)"
+    )]
+    Used,
+    /// A single-use token whose time is up.
+    #[error(
+        "the single-use join token expired {} s ago (create another on a manager with: swarm join-token --single-use worker)",
+        ago.as_secs()
+    )]
+    SingleUseExpired {
+        /// Time since it expired.
+        ago: Duration,
+    },
 }
 
 /// The role that `presented` opens in `cluster` at `now`.

@@ -11,9 +11,10 @@ use std::time::Duration;
 use swarm_core::model::{
     self, AccessToken, Availability, Cluster, Meta, Node, NodeDescription, NodeRole, NodeSpec, NodeState, NodeStatus,
 };
-use swarm_core::store::{Change, ObjectRef, Precondition, Txn, View};
+use swarm_core::store::{Change, Conflict, ObjectRef, Precondition, Txn, View};
 use swarm_core::trust::{
-    IssueRequest, KnownNode, Requester, TokenSecret, Validity, admit, authorities, lasting_authority, may_issue,
+    Admission, IssueRequest, KnownNode, Requester, TokenSecret, Validity, admit_join, authorities, lasting_authority,
+    may_issue,
 };
 use swarm_core::{NodeId, Sensitive, WallTime, feature};
 use tokio::time::timeout;
@@ -27,6 +28,9 @@ const SKEW_MAX: Duration = Duration::from_secs(3600);
 
 /// For a token that was just made to be known at this manager: a round or two of log messages.
 const TOKEN_WAIT: Duration = Duration::from_millis(500);
+
+/// Attempts to store a joining node. Of joins with single-use tokens that overlap, one succeeds in each round.
+const JOIN_TRIES: usize = 64;
 
 /// Life of a client's certificate, when its token does not expire.
 const CLIENT_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -194,37 +198,70 @@ impl Issuer {
         let now = self.clock.wall();
         check_clock(now, WallTime(request.wall))?;
         let secret: TokenSecret = request.secret.parse().map_err(Refusal::denied)?;
-        admit_here(&answering.writer.feed, &secret, now).await?;
+        admit_here(&answering.writer.feed, &secret, &request.csr_der, now).await?;
+        for _ in 0..JOIN_TRIES {
+            if let Some(reply) = self.register(answering, from, &request, &secret).await? {
+                return Ok(reply);
+            }
+        }
+        Err(Refusal {
+            kind: FailureKind::Conflict,
+            message: "too many hosts are joining at once: try again".to_owned(),
+        })
+    }
+
+    /// Stores the joining node. `None`: the cluster object changed meanwhile, and nothing was written.
+    async fn register(
+        &self,
+        answering: &Answering,
+        from: IpAddr,
+        request: &pb::trust::JoinRequest,
+        secret: &TokenSecret,
+    ) -> Result<Option<pb::trust::JoinReply>, Refusal> {
+        let now = self.clock.wall();
         let view = answering.writer.read().await?;
         let cluster = view.cluster().ok_or_else(|| Refusal::invalid("the cluster is not initialized yet"))?;
-        let role = admit(cluster, &secret, now).map_err(Refusal::denied)?;
+        let Admission { role, is_retry, mut txn } =
+            admit_join(cluster, secret, &request.csr_der, now).map_err(Refusal::denied)?;
+        let (role, eligible) = swarm_core::managers::on_join(cluster, role);
         feature::admit(&view, request.feature_level).map_err(Refusal::denied)?;
         let csr = SigningRequest::parse(&request.csr_der).map_err(Refusal::denied)?;
-        let (identity, role) = self.issue(&view, Requester::Token { role }, &csr)?;
+        let requester = if is_retry {
+            Requester::Node { node: csr.node(), cluster: cluster.id }
+        } else {
+            Requester::Token { role }
+        };
+        let (identity, role) = self.issue(&view, requester, &csr)?;
         let availability = Availability::from_wire(request.availability).map_err(Refusal::denied)?;
         let addr = match request.advertise_addr.as_str() {
             "" => from,
             given => given.parse().map_err(|_| Refusal::invalid("the advertise address is not an IP address"))?,
         };
-        let node = new_node(csr.node(), role, availability, request.hostname, addr, now);
-        let changes = vec![Change::Create(node.into())];
+        let mut node = new_node(csr.node(), role, availability, request.hostname.clone(), addr, now);
+        node.spec.manager_eligible = eligible;
+        txn.changes.push(Change::Create(node.into()));
         // The feature level must not rise above an older joiner's in between.
         let unchanged = Precondition::Version(ObjectRef::Cluster, cluster.meta.version);
-        let preconditions = (request.feature_level < feature::LEVEL).then_some(unchanged).into_iter().collect();
-        answering.writer.submit(&Txn { wall: now, preconditions, changes, ..Txn::default() }).await?;
+        txn.preconditions.extend((request.feature_level < feature::LEVEL).then_some(unchanged));
+        if !is_retry {
+            match answering.writer.submit(&Txn { wall: now, ..txn }).await {
+                Err(WriteError::Refused(Conflict::OutOfSequence { .. })) => return Ok(None),
+                written => written?,
+            };
+        }
         let managers = view.nodes().filter(|node| node.raft.is_some());
         let managers = managers.filter_map(|node| {
             let addr = answering.addresses.of(&view, node.id)?;
             Some(pb::trust::ManagerAddress { node: node.id.to_wire(), addr: addr.to_wire() })
         });
-        Ok(pb::trust::JoinReply {
+        Ok(Some(pb::trust::JoinReply {
             identity: Some(identity),
             managers: managers.collect(),
             gossip_keys: cluster.gossip_keys.to_wire(),
             advertise_addr: addr.to_string(),
             data_path_port: cluster.spec.data_path_port.into(),
             authorities: authorities(cluster),
-        })
+        }))
     }
 }
 
@@ -239,14 +276,14 @@ pub fn seal_ca(ca: &ClusterCa, sealing: &SealingKey) -> Result<Sensitive<Vec<u8>
 }
 
 /// Whoever has no token makes no work for the other managers. A new token may be on its way to this one.
-async fn admit_here(feed: &StoreFeed, secret: &TokenSecret, now: WallTime) -> Result<(), Refusal> {
-    let admits = |view: &View| view.cluster().is_none_or(|cluster| admit(cluster, secret, now).is_ok());
+async fn admit_here(feed: &StoreFeed, secret: &TokenSecret, csr: &[u8], now: WallTime) -> Result<(), Refusal> {
+    let admits = |view: &View| view.cluster().is_none_or(|cluster| admit_join(cluster, secret, csr, now).is_ok());
     let mut views = feed.views.clone();
     if timeout(TOKEN_WAIT, views.wait_for(admits)).await.is_ok() {
         return Ok(());
     }
     match feed.view().cluster() {
-        Some(cluster) => admit(cluster, secret, now).map(drop).map_err(Refusal::denied),
+        Some(cluster) => admit_join(cluster, secret, csr, now).map(drop).map_err(Refusal::denied),
         None => Ok(()),
     }
 }

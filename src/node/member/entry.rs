@@ -65,6 +65,7 @@ impl Member {
             now,
         );
         own.raft = Some(RaftMember { raft_id, voter: true });
+        own.spec.manager_eligible = request.spec.managers.is_on();
         own.description = Some(options.description_at(data_path_port));
         let cluster = Cluster {
             id: cluster_id,
@@ -79,11 +80,13 @@ impl Member {
             manager_secret: join_secret()?,
             gossip_keys: gossip_keys.clone(),
             access_tokens: Vec::new(),
+            single_use_tokens: Vec::new(),
             sealed_unlock_key: match &lock {
                 Some(lock) => seal_unlock_key(&SealingKey::new(&keys.sealing), lock)?,
                 None => Sensitive::default(),
             },
             feature_level: swarm_core::feature::LEVEL,
+            image_policy: Default::default(),
         };
         let state = MemberState {
             listen,
