@@ -68,7 +68,8 @@ take_docker_py() {
         || say "cannot install docker-py: tests that need it will be skipped"
 }
 
-# take_conda NAME PACKAGE: a program that Debian does not package, from conda-forge into target/tools.
+# take_conda NAME PACKAGE [PROGRAM]: a program that Debian does not package, from conda-forge into target/tools.
+# PROGRAM is its name in the package, if that is not NAME.
 # Fails if the program is not installed and micromamba is missing or cannot fetch it.
 take_conda() {
     local tools=$top/target/tools work found
@@ -79,7 +80,7 @@ take_conda() {
     say "fetching $1 into target/tools"
     work=$(mktemp -d)
     micromamba create --quiet --yes --root-prefix "$work/root" --prefix "$work/env" --override-channels --channel conda-forge "$2" >&2 \
-        && install -m 755 "$work/env/bin/$1" "$tools/$1"
+        && install -m 755 "$work/env/bin/${3:-$1}" "$tools/$1"
     rm -rf "$work"
     [ -x "$tools/$1" ]
 }
@@ -123,6 +124,21 @@ take_collectors() {
         && mv "$work/root/usr/sbin/rsyslogd" "$tools/rsyslogd"
     rm -rf "$work"
     [ -x "$tools/rsyslogd" ]
+}
+
+# sshd and sudo for the hosts that the tests of `swarm machine` boot, unpacked into target/tools/bare-host.
+take_sshd() {
+    local tools=$top/target/tools work
+    packages ssh=openssh-client /lib/systemd/systemd=systemd setpriv=util-linux strip=binutils useradd=passwd
+    [ -x "$tools/bare-host/usr/sbin/sshd" ] && return
+    say "fetching sshd and sudo (not their services) into target/tools"
+    as_root apt-get -qq update >&2 || return
+    work=$(mktemp -d); mkdir -p "$tools"
+    (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download openssh-server libwrap0 sudo) \
+        && find "$work" -name '*.deb' -exec dpkg-deb -x {} "$tools/bare-host" ';' \
+        && chmod u-s "$tools/bare-host/usr/bin/sudo"
+    rm -rf "$work"
+    [ -x "$tools/bare-host/usr/sbin/sshd" ]
 }
 
 # The peer that `make bench` measures beside: Docker's engine, unpacked into target/tools/peer and not installed,
@@ -239,9 +255,14 @@ for part in "$@"; do
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
             take_out prometheus prometheus; take_out promtool promtool prometheus; take_out etcd etcd-server
             take_collectors || say "cannot get rsyslog: the test of log drivers will be skipped"
+            take_sshd || say "cannot get sshd: the tests of swarm machine will be skipped"
             take_postgres || say "cannot get PostgreSQL: the chaos test will be skipped"
+            take_out nginx nginx; take_out setcap libcap2-bin
             for package in traefik=3 docker-compose=5; do
                 take_conda "${package%=*}" $package || say "cannot get ${package%=*} without micromamba: its test will be skipped"
+            done
+            for package in 2.6 3.0; do
+                take_conda "cosign-$package" "cosign=$package" cosign || say "cannot get cosign without micromamba: its test will be skipped"
             done
             cargo_tool nextest cargo-nextest ;;
         test-docker) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static python3=python3 ps=procps

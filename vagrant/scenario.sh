@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The three-host scenario on virtual machines: `vagrant up` first (see Vagrantfile), then this.
+# The three-host scenario on virtual machines: `make dist` and `vagrant up` first (see Vagrantfile), then this.
 # Fails at the first thing that is not as it should be.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -21,15 +21,22 @@ tasks() { on 1 swarm service ps --filter desired-state=running --format "'{{.Cur
 has_tasks() { [ "$(tasks)" = "$1" ]; }
 
 say "three managers"
-on 1 swarm init --advertise-addr "$(address 1)"
-token=$(on 1 swarm join-token -q manager)
-for i in 2 3; do on $i swarm join --advertise-addr "$(address $i)" --token "$token" "$(address 1):2377"; done
+# A temporary home holds the context, and an ssh that reads Vagrant's configuration.
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+vagrant ssh-config > "$work/config"
+printf '#!/usr/bin/env bash\nexec %q -F %q "$@"\n' "$(command -v ssh)" "$work/config" > "$work/ssh"
+chmod +x "$work/ssh"
+tarballs=(../target/dist/swarm-*-linux-"$(uname -m)".tar.gz)
+tar -xzf "${tarballs[0]}" -C "$work" --strip-components=1
+HOME=$work PATH=$work:$PATH "$work/bin/swarm" machine add --new vagrant --managers 3 --advertise-addr eth1 \
+    --from "${tarballs[0]}" host1 host2 host3
 on 2 swarm node ls
 
 say "the demo's stack, deployed from host 2"
 for i in 1 2 3; do
     on $i /swarm/scripts/demo-images.sh make /tmp/images
-    on $i /swarm/scripts/demo-images.sh load /tmp/images /usr/bin/swarm /run/swarm/swarm.sock
+    on $i /swarm/scripts/demo-images.sh load /tmp/images /usr/local/bin/swarm /run/swarm/swarm.sock
 done
 on 2 swarm stack deploy -c /swarm/compose/demo.yml demo
 await "three tasks of the front end" has_tasks 3

@@ -17,6 +17,8 @@ pub struct Target {
     socket: Option<String>,
     /// ssh must fail instead of asking for a password or about a host key.
     unattended: bool,
+    /// Replaces the arguments of ssh.
+    arguments: Option<Vec<String>>,
 }
 
 impl Target {
@@ -38,7 +40,7 @@ impl Target {
             return Err(wrong("the host is missing"));
         }
         let socket = (!path.is_empty()).then(|| format!("/{path}"));
-        Ok(Self { user: user.map(str::to_owned), host: host.to_owned(), port, socket, unattended: false })
+        Ok(Self { user: user.map(str::to_owned), host: host.to_owned(), port, socket, unattended: false, arguments: None })
     }
 
     /// The same user, port and socket on another host, for a connection that the user has not asked for.
@@ -46,12 +48,26 @@ impl Target {
         Self { host: host.to_string(), unattended: true, ..self.clone() }
     }
 
+    /// The same daemon, reached by running ssh with exactly these arguments.
+    pub(crate) fn with_arguments(&self, arguments: Vec<String>) -> Self {
+        Self { arguments: Some(arguments), ..self.clone() }
+    }
+
+    /// The arguments of ssh that name the host. Only the remote command may follow them.
+    pub(crate) fn destination(&self) -> Vec<String> {
+        let user = self.user.iter().flat_map(|user| ["-l".to_owned(), user.clone()]);
+        let port = self.port.iter().flat_map(|port| ["-p".to_owned(), port.to_string()]);
+        user.chain(port).chain(["--".to_owned(), self.host.clone()]).collect()
+    }
+
     fn command(&self) -> Vec<String> {
+        if let Some(arguments) = &self.arguments {
+            return arguments.clone();
+        }
         let mut words = vec!["-o".to_owned(), "ConnectTimeout=30".to_owned(), "-T".to_owned()];
         words.extend(self.unattended.then(|| "-oBatchMode=yes".to_owned()));
-        words.extend(self.user.iter().flat_map(|user| ["-l".to_owned(), user.clone()]));
-        words.extend(self.port.iter().flat_map(|port| ["-p".to_owned(), port.to_string()]));
-        words.extend(["--".to_owned(), self.host.clone(), "swarm".to_owned()]);
+        words.extend(self.destination());
+        words.push("swarm".to_owned());
         // The shell over there reads it.
         words.extend(self.socket.iter().map(|socket| format!("--host='unix://{}'", socket.replace('\'', r"'\''"))));
         words.extend(["system".to_owned(), "dial-stdio".to_owned()]);

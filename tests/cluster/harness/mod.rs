@@ -4,6 +4,7 @@
 //! daemons wrote. A cluster that leaves something behind fails its test.
 
 pub mod background;
+pub mod bare;
 pub mod builder;
 pub mod capture;
 pub mod daemon;
@@ -13,6 +14,7 @@ pub mod pebble;
 pub mod probe;
 pub mod terminal;
 pub mod witness;
+pub mod wrk;
 
 use std::fs::File;
 use std::net::Ipv4Addr;

@@ -1,0 +1,185 @@
+//! `swarm machine add` and `rm` against hosts with real systemd, sshd and sudo, and single-use join tokens.
+
+use crate::harness::bare::BareHosts;
+use crate::harness::{SOON, assert_success, wait_until};
+use std::time::{Duration, Instant};
+
+const ADD: &str = "swarm machine add --managers 3 --allow-upgrade host1 operator1@host2 root@host3";
+const INSTALLED: &str =
+    "find /usr/local /etc/systemd/system /etc/swarm /var/lib/swarm /var/tmp -type f -o -type l 2>&-";
+
+fn nodes(hosts: &BareHosts) -> String {
+    hosts.sh(0, "swarm node ls --format '{{.Hostname}} {{.Status}} {{.Availability}}'").replace('\n', ", ")
+}
+
+fn files(hosts: &BareHosts, host: usize) -> String {
+    hosts.sh(host, &format!("{INSTALLED}; true"))
+}
+
+#[test]
+fn three_bare_hosts_become_a_cluster_by_one_command_and_one_leaves_again() {
+    let Some(hosts) = BareHosts::boot(3) else { return };
+    let began = Instant::now();
+    let (output, saw_join) = std::thread::scope(|scope| {
+        let add = scope.spawn(|| hosts.try_sh(0, ADD));
+        let mut saw_join = false;
+        while !add.is_finished() {
+            for process in hosts.processes() {
+                assert!(!process.contains("SWMTKN"), "a token is visible: {process}");
+                saw_join |= process.starts_with("swarm join --token-stdin");
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        (add.join().unwrap(), saw_join)
+    });
+    let took = began.elapsed();
+    assert_success(ADD, &output);
+    let printed = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
+    println!("{printed}took {took:.1?}");
+    assert!(saw_join, "the scan of processes missed every join");
+    assert!(printed.contains("3 nodes, including 3 managers") && !printed.contains("SWMTKN"));
+    assert_eq!(nodes(&hosts), "host1 Ready Active, host2 Ready Active, host3 Ready Active");
+    let log = hosts.sh(0, "swarm audit --format json");
+    assert!(log.contains("join-token.create") && !log.contains("SWMTKN"), "{log}");
+    let journal = hosts.sh(2, "journalctl --no-pager");
+    assert!(journal.contains("operator1 : ") && !journal.contains("SWMTKN"), "{journal}");
+    assert_eq!(hosts.sh(2, "systemctl is-enabled swarm"), "enabled");
+    assert!(hosts.sh(2, "cat /etc/swarm/daemon.json").contains("\"allow-upgrade\": true"));
+    assert!(hosts.sh(0, "swarm -H ssh://operator1@host2 status").contains("3 of 3 reachable"));
+
+    let state = || hosts.sh(3, "systemctl show -p MainPID swarm; stat -c %i /usr/local/bin/swarm; swarm node ls -q");
+    let before = state();
+    assert_eq!(hosts.sh(0, &format!("{ADD} 2>&1")).matches("already a member").count(), 3);
+    assert_eq!(state(), before);
+
+    hosts.fails(0, "swarm machine rm host1", &["through that manager", "no host was changed"]);
+    hosts.sh(2, "swarm volume create notes && echo kept > /var/lib/swarm/volumes/notes/_data/file");
+    hosts.sh(0, "swarm machine rm operator1@host2");
+    assert_eq!(nodes(&hosts), "host1 Ready Active, host3 Ready Active");
+    assert_eq!(hosts.sh(2, "cat /var/lib/swarm/volumes/notes/_data/file"), "kept");
+    assert_eq!(hosts.sh(2, "find /usr/local /etc/systemd/system -name '*swarm*' ! -type d; nft list tables"), "");
+    wait_until("no process of swarm is left", SOON, || !hosts.sh(2, "ps -eo comm").contains("swarm"));
+    assert!(took < Duration::from_secs(30), "forming the cluster took {took:?}");
+}
+
+mod long {
+    use super::*;
+    use crate::harness::images::script;
+    use crate::harness::terminal::Terminal;
+
+    #[test]
+    #[ignore = "long"]
+    fn a_host_that_fails_is_left_alone_and_does_not_spoil_the_others() {
+        let Some(hosts) = BareHosts::boot(4) else { return };
+        hosts.sh(1, "mv /usr/sbin/nft /usr/sbin/nft.away");
+        hosts.sh(0, "sed -i '/^host3 /d' ~/.ssh/known_hosts");
+        let add = "swarm machine add host1 host2 host3 guest1@host4 host2:22 host2:1";
+        let texts = [
+            "host1: the host failed its checks and was not changed\n  nftables:",
+            "host2: created the cluster",
+            "host3: Host key verification failed",
+            "guest1@host4: sudo: a password is required",
+            "host2:22: skipped: it is the same host as host2",
+            "Connection refused",
+        ];
+        println!("{}", hosts.fails(0, add, &texts));
+        assert_eq!(nodes(&hosts), "host2 Ready Active");
+        for host in [1, 3, 4] {
+            assert_eq!(files(&hosts, host), "");
+        }
+        hosts.sh(1, "mv /usr/sbin/nft.away /usr/sbin/nft");
+        hosts.sh(0, "swarm machine add host1 host2");
+        assert_eq!(nodes(&hosts), "host1 Ready Active, host2 Ready Active");
+
+        // On a terminal, ssh asks about the host key, and swarm about the cluster.
+        let mut terminal = Terminal::open(hosts.command(0, "exec setsid -wc swarm machine add host3"), (40, 200));
+        terminal.sees("continue connecting");
+        terminal.types("yes\n");
+        terminal.sees("(managers: host2)");
+        terminal.sees("Continue? [y/N]");
+        terminal.types("n\n");
+        assert!(!terminal.end().0.success());
+        assert_eq!(files(&hosts, 3), "");
+
+        // A second cluster, whose hosts the first neither takes nor removes.
+        for _ in 0..2 {
+            hosts.sh(0, "swarm machine add --new other operator1@host3");
+        }
+        assert_eq!(hosts.sh(0, "swarm --context other node ls --format '{{.Hostname}}'"), "host3");
+        hosts.fails(0, "swarm machine add host3", &["in another cluster"]);
+        hosts.fails(0, "swarm machine rm host3", &["in another cluster"]);
+        hosts.fails(0, "swarm machine add --new other host4", &["already exists"]);
+        hosts.fails(0, "swarm machine add --managers 3 host4", &["swarm update --managers 3"]);
+        hosts.fails(0, "swarm --context default machine add host4 host3", &["no cluster is selected"]);
+        hosts.sh(3, "systemctl stop swarm");
+        hosts.fails(0, "swarm machine add host3", &["its daemon is not running"]);
+        hosts.fails(0, "swarm --context other machine add host4", &["cannot use the cluster", "--new NAME"]);
+        assert_eq!(files(&hosts, 4), "");
+        assert_eq!(nodes(&hosts), "host1 Ready Active, host2 Ready Active");
+    }
+
+    #[test]
+    #[ignore = "long"]
+    fn a_single_use_token_admits_one_host_until_it_expires() {
+        let Some(hosts) = BareHosts::boot(3) else { return };
+        hosts.sh(0, "swarm machine add host1 host2 host3 && swarm machine rm --keep-installed host2 host3");
+        let create = |flags: &str| hosts.sh(0, &format!("swarm join-token -q --single-use {flags} worker"));
+        let join = |token: &str| format!("printf '%s\\r\\n' {token} | swarm join --token-stdin 192.0.2.1");
+
+        let short = create("--expires 1s");
+        // Expiry is by the clock, and every attempt before it would use the token up.
+        std::thread::sleep(Duration::from_secs(1));
+        hosts.fails(2, &join(&short), &["the single-use join token expired"]);
+
+        let (join, hosts) = (&join(&create("")), &hosts);
+        let joined = std::thread::scope(|scope| {
+            [2, 3].map(|host| scope.spawn(move || hosts.try_sh(host, join))).map(|thread| thread.join().unwrap())
+        });
+        let refused: Vec<_> = joined.iter().filter(|output| !output.status.success()).collect();
+        assert_eq!(refused.len(), 1, "{joined:?}");
+        assert!(String::from_utf8_lossy(&refused[0].stderr).contains("has already been used"), "{joined:?}");
+        assert_eq!(hosts.sh(0, "swarm node ls -q").lines().count(), 2);
+    }
+
+    #[test]
+    #[ignore = "long"]
+    fn removal_takes_volumes_along_and_deletes_data_only_when_told() {
+        prereq::require!("busybox");
+        let Some(hosts) = BareHosts::boot(2) else { return };
+        hosts.sh(0, "swarm machine add host1 host2");
+        let work = tempfile::tempdir().unwrap();
+        let [rootfs, archive] = ["rootfs", "app.tar"].map(|name| work.path().join(name).display().to_string());
+        script("demo-images.sh", &["base", &rootfs]);
+        script("oci-image.sh", &[&rootfs, "app:1", &archive, "--cmd", r#"["sleep","86400"]"#]);
+        for host in [1, 2] {
+            std::fs::copy(&archive, hosts.path(host, "/root/app.tar")).unwrap();
+            hosts.sh(host, "swarm load -i /root/app.tar");
+        }
+        let create = "swarm service create --no-resolve-image --stop-grace-period 1s --name db";
+        hosts.sh(1, "swarm node update --availability pause host1");
+        hosts.sh(1, &format!("{create} --mount source=data,target=/data app:1"));
+        hosts.sh(1, "swarm node update --availability active host1");
+        hosts.sh(2, "echo rows > /var/lib/swarm/volumes/data/_data/file && swarm run -d --name own app:1");
+
+        hosts.fails(0, "swarm machine rm host2", &["volumes is on the host: data", "no host was changed"]);
+        hosts.fails(0, "swarm machine rm --move-volumes --delete-data host2", &["[y/N]", "no host was changed"]);
+        assert_eq!(nodes(&hosts), "host1 Ready Active, host2 Ready Active");
+        hosts.fails(0, "swarm machine rm --move-volumes host2", &["stays installed for its running containers (1)"]);
+        assert_eq!(nodes(&hosts), "host1 Ready Active");
+        assert_eq!(hosts.sh(1, "cat /var/lib/swarm/volumes/data/_data/file"), "rows");
+        wait_until("the task runs on host1", SOON, || {
+            hosts.sh(1, "swarm service ls --format '{{.Replicas}}'") == "1/1"
+        });
+
+        hosts.sh(2, "swarm rm -f own");
+        hosts.sh(0, "swarm machine rm host2");
+        assert_eq!(hosts.sh(2, "cat /var/lib/swarm/volumes/data/_data/file"), "rows");
+        hosts.sh(2, "mkdir /var/lib/swarm/disk && mount --bind /home /var/lib/swarm/disk");
+        hosts.fails(0, "swarm machine rm --delete-data --yes host2", &["is mounted below"]);
+        hosts.sh(2, "umount /var/lib/swarm/disk");
+        hosts.sh(0, "swarm machine rm --delete-data --yes host2");
+        assert_eq!(files(&hosts, 2), "");
+        hosts.sh(0, "swarm machine add host2");
+        assert_eq!(nodes(&hosts), "host1 Ready Active, host2 Ready Active");
+    }
+}
