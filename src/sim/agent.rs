@@ -52,6 +52,8 @@ pub struct Agent {
     pub held: Held,
     pub network: FabricState,
     pub unsent: BTreeMap<TaskId, TaskStatus>,
+    /// As the session was told.
+    pub draining: BTreeSet<TaskId>,
     sequence: u64,
     pub session: Session,
     pub sampler: Sampler,
@@ -134,6 +136,7 @@ impl World {
             let said = format!("h{host} task {id:.8} {}", status.state.as_str());
             self.note(&said);
             self.check.reported(host, id, &status);
+            self.check_pause(host, id, &status);
             if let Some(daemon) = self.daemon(host) {
                 let ended = daemon.agent.tasks.get_mut(&id).filter(|_| status.state.is_terminal());
                 ended.into_iter().for_each(|local| local.probes.clear());
@@ -170,7 +173,11 @@ impl World {
     pub fn seen(&mut self, host: HostId, seen: Seen) {
         let Seen { task, what } = seen;
         let (started, cleaned) = (matches!(what, Observation::Started { .. }), what == Observation::Cleaned);
+        let thawed = what == Observation::Frozen { frozen: false, error: None };
         self.worker_input(host, Input::Observed { task, what });
+        if thawed {
+            self.begin_probes(host, task, Duration::ZERO);
+        }
         if started {
             self.watch(host, task, Duration::ZERO);
         }
@@ -249,6 +256,10 @@ impl World {
             }
             daemon.agent.sequence += 1;
             frames.push(Frame::Reports { sequence: daemon.agent.sequence, reports });
+        }
+        let draining = daemon.agent.worker.draining();
+        if std::mem::replace(&mut daemon.agent.draining, draining.clone()) != draining {
+            frames.push(Frame::Draining(draining));
         }
         for frame in frames {
             self.stream_send(stream, Side::Leader, frame);

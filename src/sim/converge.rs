@@ -126,9 +126,11 @@ impl World {
         found.extend(audit_settled(&view).into_iter().map(|violation| violation.to_string()));
         self.nodes_settled(&view, &mut found);
         self.rotation_settled(&view, &mut found);
+        self.election_settled(&view, &mut found);
         for service in view.services() {
             self.service_settled(&view, service, &mut found);
         }
+        self.pauses_settled(&view, &mut found);
         self.containers_settled(&view, &mut found);
         self.traffic_settled(&view, &mut found);
         found

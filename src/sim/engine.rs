@@ -113,6 +113,7 @@ struct Container {
     ill_until: u64,
     hangs_at: Option<u64>,
     shim: Kept,
+    frozen: bool,
 }
 
 /// The containers of one host.
@@ -156,6 +157,14 @@ impl Engine {
     pub fn shim(&mut self, task: TaskId) -> Option<(&mut Kept, u64)> {
         let container = self.containers.get_mut(&task)?;
         Some((&mut container.shim, micros(container.task.spec.container.stop_grace())))
+    }
+
+    pub fn freeze(&mut self, task: TaskId, frozen: bool) {
+        self.containers.entry(task).and_modify(|container| container.frozen = frozen);
+    }
+
+    pub fn is_frozen(&self, task: TaskId) -> bool {
+        self.containers.get(&task).is_some_and(|container| container.frozen)
     }
 
     /// Tasks that have anything here.
@@ -210,7 +219,7 @@ impl Container {
             | Fate::NoCommand
             | Fate::Flaky => true,
         };
-        runs && well
+        runs && well && !self.frozen
     }
 }
 
@@ -243,6 +252,7 @@ impl World {
             ill_until: 0,
             hangs_at: None,
             shim: Kept::default(),
+            frozen: false,
         };
         self.hosts[host].engine.containers.insert(task.id, container);
         let health_checked = task.spec.container.health_check.is_some();
@@ -317,6 +327,7 @@ impl World {
 
     /// Sends the stop signal. Returns when the container has ended for sure.
     pub fn signal(&mut self, host: HostId, task: TaskId, grace: u64) -> u64 {
+        self.hosts[host].engine.freeze(task, false);
         let Some(container) = self.hosts[host].engine.containers.get(&task) else { return MS };
         let (State::Running { pid }, fate) = (container.state, container.fate) else { return MS };
         let (after, code) = match fate {

@@ -25,6 +25,9 @@ pub enum Work {
     Stop {
         grace: Duration,
     },
+    Freeze {
+        frozen: bool,
+    },
     Clean,
 }
 
@@ -50,6 +53,11 @@ impl World {
                 self.operate(host, id, Work::Start { lease });
             }
             Command::Stop { task, grace } => self.operate(host, task, Work::Stop { grace }),
+            Command::Freeze { task, frozen } => {
+                let local = self.daemon(host).and_then(|daemon| daemon.agent.tasks.get_mut(&task));
+                local.into_iter().for_each(|local| local.probes.clear());
+                self.operate(host, task, Work::Freeze { frozen });
+            }
             Command::Clean(id) => self.operate(host, id, Work::Clean),
             Command::Pull { task, request } => {
                 let fate = Fate::of(&task.spec.container.image);
@@ -108,7 +116,7 @@ impl World {
             }
             Work::Start { .. } => self.draw(5 * MS, 60 * MS),
             Work::Stop { grace } => self.signal(host, operation.task, micros(*grace)),
-            Work::Clean => self.draw(2 * MS, 20 * MS),
+            Work::Freeze { .. } | Work::Clean => self.draw(2 * MS, 20 * MS),
         };
         self.wake(host, after + slow + hang, Wake::Operation { operation: id });
     }
@@ -142,6 +150,11 @@ impl World {
             Work::Prepare { task, .. } => Some(self.prepare_container(host, &task)),
             Work::Start { lease } => Some(self.start_container(host, task, lease)),
             Work::Stop { .. } => None,
+            Work::Freeze { frozen } => {
+                self.hosts[host].engine.freeze(task, frozen);
+                self.note(&format!("h{host} container {task:.8} is {}", if frozen { "frozen" } else { "thawed" }));
+                Some(Observation::Frozen { frozen, error: None })
+            }
             Work::Clean => {
                 self.remove_container(host, task);
                 Some(Observation::Cleaned)
@@ -181,6 +194,7 @@ impl World {
                 Work::Prepare { task, fetched: true } => drop(self.prepare_container(host, &task)),
                 Work::Start { lease } => drop(self.start_container(host, task, lease)),
                 Work::Clean => self.remove_container(host, task),
+                Work::Freeze { frozen } => self.hosts[host].engine.freeze(task, frozen),
                 Work::Prepare { fetched: false, .. } | Work::Stop { .. } => {}
             }
         }

@@ -68,6 +68,9 @@ pub struct Probe {
 impl World {
     /// Begins the probes of a container that runs since `age`.
     pub fn begin_probes(&mut self, host: HostId, task: TaskId, age: Duration) {
+        if !self.daemon(host).is_some_and(|daemon| daemon.agent.worker.may_probe(task)) {
+            return;
+        }
         let mono = self.mono(host);
         for subject in Subject::ALL {
             let local = self.daemon(host).and_then(|daemon| daemon.agent.tasks.get_mut(&task));

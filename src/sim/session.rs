@@ -175,6 +175,7 @@ impl World {
         agent.session.state = State::Open { stream, leader: asked, since: now, heard: now };
         // Whatever was under way may be lost: everything is told again.
         agent.unsent = agent.worker.statuses().into_iter().collect();
+        agent.draining.clear();
         let stopping = agent.session.stopping;
         daemon.book.leads(asked);
         if stopping {
@@ -230,6 +231,12 @@ impl World {
             Frame::Told(Message::Assign(assignments)) => self.assignments(host, assignments),
             Frame::Told(Message::HeartbeatAck | Message::ReportsAck { .. }) => {}
             Frame::Told(Message::Lease { sequence }) => self.leased(host, sequence),
+            Frame::Told(Message::ConfirmNetwork { index }) => {
+                self.stream_send(stream, Side::Leader, Frame::NetworkApplied(index));
+            }
+            Frame::Told(Message::Removed { tasks, confirmed }) => {
+                self.worker_input(host, Input::Removed { tasks, confirmed });
+            }
             Frame::Told(Message::RestartAck) => self.finish_stop(host),
             Frame::Told(Message::Duplicate { .. }) => panic!("h{host} has one daemon, and is rejected as a duplicate"),
             Frame::Told(Message::End { .. }) => self.session_over(host, stream),
@@ -239,6 +246,8 @@ impl World {
             | Frame::Heartbeat { .. }
             | Frame::Reports { .. }
             | Frame::Loads(_)
+            | Frame::Draining(_)
+            | Frame::NetworkApplied(_)
             | Frame::Restarting
             | Frame::End => {}
         }

@@ -189,6 +189,9 @@ impl World {
             }
             other => other,
         };
+        if let Message::Removed { tasks, confirmed: true } = &message {
+            self.check_removed(host, &view, tasks);
+        }
         let last = matches!(message, Message::End { .. });
         self.stream_send(stream, Side::Agent, Frame::Told(message));
         if last {
@@ -230,6 +233,10 @@ impl World {
             }
             Frame::Reports { sequence, reports } => {
                 self.dispatch(host, number, Input::Reported { session, heard, sequence, reports });
+            }
+            Frame::Draining(tasks) => self.dispatch(host, number, Input::Draining { session, tasks }),
+            Frame::NetworkApplied(index) => {
+                self.dispatch(host, number, Input::NetworkApplied { session, index, complete: true });
             }
             Frame::Restarting => self.dispatch(host, number, Input::Restarting { session }),
             Frame::Loads(loads) => {

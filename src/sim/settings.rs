@@ -85,6 +85,10 @@ pub struct Asks {
     pub old_node: bool,
     /// CA rotations.
     pub ca_rotation: bool,
+    /// Services are paused and unpaused.
+    pub pause: bool,
+    /// The cluster elects its managers.
+    pub elected: bool,
 }
 
 /// Of a host's clock at most, in millionths: half of what leases allow one clock to go ahead of another.
@@ -111,9 +115,12 @@ impl Asks {
             replace_after: some(),
             old_node: some() && some(),
             ca_rotation: some(),
+            pause: some(),
+            elected: some() && some(),
         };
         // Without records a volume does not outlive its service.
-        Self { old_node: asks.old_node && !asks.volumes, ..asks }
+        let old_node = asks.old_node && !asks.volumes;
+        Self { old_node, elected: asks.elected && !old_node, ..asks }
     }
 }
 
@@ -172,15 +179,17 @@ impl Settings {
             skew_ms: 0,
             lag_us: MS,
             scenario: Some(scenario),
-            asks: Asks { old_node: false, ..Asks::draw(1) },
+            asks: Asks { old_node: false, elected: false, ..Asks::draw(1) },
             ..Self::draw(1)
         }
     }
 
     /// The run of this seed with something broken; of a kind that gives it a chance to show.
     pub fn broken(seed: u64, mutation: Option<Mutation>) -> Self {
-        let drawn = Self { mutation, ..Self::draw(seed) };
+        let mut drawn = Self { mutation, ..Self::draw(seed) };
+        drawn.asks.elected &= mutation.is_none();
         match mutation {
+            Some(Mutation::ElectAnyone | Mutation::DemoteFirst) => drawn.elected(true),
             Some(Mutation::VoteTwice) => Self { trouble: Trouble::Elections, ..drawn },
             Some(Mutation::SkipFence) => Self {
                 trouble: Trouble::Leaders,
@@ -229,6 +238,11 @@ impl Settings {
             wish_every_us: SECOND / 2,
             ..drawn
         }
+    }
+
+    /// With `force`, the same run with elected managers.
+    pub fn elected(self, force: bool) -> Self {
+        if force { Self { asks: Asks { elected: true, old_node: false, ..self.asks }, ..self } } else { self }
     }
 
     /// By how many millionths the clock of some host is fast; wall clocks, which are set, may be off by any time.

@@ -53,6 +53,8 @@ pub enum Frame {
     Loads(Loads),
     /// The daemon is about to stop and will be back.
     Restarting,
+    Draining(std::collections::BTreeSet<TaskId>),
+    NetworkApplied(u64),
     /// The other side ended it in order.
     End,
 }

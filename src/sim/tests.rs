@@ -50,6 +50,30 @@ fn runs_rotate_the_ca_and_split_oversized_transactions() {
 }
 
 #[test]
+fn runs_pause_services_and_confirm_removals() {
+    let log = Rc::new(RefCell::new(String::new()));
+    for seed in 30..34 {
+        let small = Settings::small(seed);
+        let asks = Asks { pause: true, probes: true, old_node: false, ..small.asks };
+        let lines = Rc::clone(&log);
+        let sink = Box::new(move |line: &str| lines.borrow_mut().push_str(line));
+        assert_good(&run(Settings { asks, ..small }, Some(sink)));
+    }
+    for event in ["is frozen", "is thawed", "confirms the removal"] {
+        assert!(log.borrow().contains(event), "no run logged {event:?}");
+    }
+}
+
+#[test]
+fn a_cluster_with_elected_managers_grows_from_one_and_keeps_the_invariants() {
+    let log = Rc::new(RefCell::new(String::new()));
+    let lines = Rc::clone(&log);
+    let sink = Box::new(move |line: &str| lines.borrow_mut().push_str(line));
+    assert_good(&run(Settings::small(30).elected(true), Some(sink)));
+    assert!(log.borrow().matches("is a manager now").count() >= 2, "nobody was elected");
+}
+
+#[test]
 fn a_run_up_to_a_line_ends_there() {
     let whole = small(3);
     let part = crate::run::run_until(Settings::small(3), None, 500);

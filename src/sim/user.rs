@@ -44,12 +44,16 @@ pub enum Action {
     RemoveNetwork,
     ClusterSettings,
     RotateCa,
+    /// Change the number of elected managers, or whether a node is eligible.
+    Election,
     ChangeSecret,
     ChangeConfig,
     /// Move a volume, cancel its move or release it.
     Volume,
     /// The work of the leader's volume mover.
     AdvanceMove,
+    Pause,
+    Unpause,
     /// Not asked of a manager: those who use a service come and go.
     Load,
 }
@@ -85,6 +89,8 @@ fn actions(asks: Asks) -> Vec<(Action, u32)> {
     let more = more.chain([(Action::Load, 10)].into_iter().filter(|_| asks.autoscale));
     let more = more.chain([(Action::Volume, 14), (Action::AdvanceMove, 30)].into_iter().filter(|_| asks.volumes));
     let more = more.chain([(Action::RotateCa, 6)].into_iter().filter(|_| asks.ca_rotation));
+    let more = more.chain([(Action::Election, 6)].into_iter().filter(|_| asks.elected));
+    let more = more.chain([(Action::Pause, 8), (Action::Unpause, 8)].into_iter().filter(|_| asks.pause));
     ACTIONS.into_iter().chain(more).collect()
 }
 
@@ -226,6 +232,11 @@ impl World {
                 let service = services().filter(|service| service.canaries().is_some()).choose(rng)?;
                 Some(control::promote_service(view, service.id, now))
             }
+            Action::Pause | Action::Unpause => {
+                let paused = action == Action::Pause;
+                let service = services().filter(|service| service.paused.is_some() != paused).choose(rng)?;
+                Some(control::pause_service(view, service.id, paused, now))
+            }
             Action::Load => None,
             Action::Volume => self.word_volume(host, view),
             Action::AdvanceMove => self.advance_move(host, view),
@@ -249,6 +260,7 @@ impl World {
             | Action::CreateNetwork
             | Action::RemoveNetwork => self.word_content(host, view, action),
             Action::ClusterSettings => word_cluster(rng, view, now),
+            Action::Election => crate::elected::wish(rng, view, now),
             Action::RotateCa => crate::ca::rotate(rng, view, now),
         }
     }

@@ -1,7 +1,7 @@
 //! `/services`.
 
 use crate::backend::{LogSelector, SubmitError};
-use crate::handlers::{dry_run, images, registry, service_history};
+use crate::handlers::{dry_run, image_policy, images, registry, service_history};
 use crate::json::row::mode_name;
 use crate::json::{Fields, Object, ServiceReading, keep_extension, read_service_spec, write_service};
 use crate::server::compat::{Answer, Request};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use swarm_core::dispatch::conditions::has_dead_ports;
 use swarm_core::model::{Service, ServiceMode, TaskState};
-use swarm_core::store::{Conflict, Txn, View};
+use swarm_core::store::{Conflict, ObjectRef, Precondition, Txn, View};
 use swarm_core::{Sensitive, ServiceId, WallTime, control};
 
 const FILTERS: [&str; 5] = ["id", "label", "mode", "name", "runtime"];
@@ -109,13 +109,15 @@ async fn create_at_once(call: &Call, body: Object, auth: Option<Sensitive<String
     let mut reading = read_service_spec(body, &View::default()).ok()?;
     // The name of a cluster image may have just moved.
     let may_be_pinned = known.images().next().is_some() && !reading.spec.task.container.image.contains('@');
-    if reading.spec.name.is_empty() || may_be_pinned || dry_run::is_wanted(call) {
+    if reading.spec.name.is_empty() || may_be_pinned || dry_run::is_wanted(call) || image_policy::is_active(&known) {
         return None;
     }
     reading.spec.task.container.pull_auth = auth;
     let id = ServiceId(call.ports.cluster.random());
     // What this manager knows may be old. That it fits there only saves a refusal its way through the log.
-    let txn = control::create_service(&known, reading.spec, id, call.ports.cluster.now()).ok()?;
+    let mut txn = control::create_service(&known, reading.spec, id, call.ports.cluster.now()).ok()?;
+    // The cluster may have an image policy by now.
+    txn.preconditions.push(Precondition::Version(ObjectRef::Cluster, known.cluster()?.meta.version));
     match call.try_submit(txn).await {
         Ok(()) => Some(created(Fields::new().set("ID", id.to_string()).filled("Warnings", reading.warnings))),
         Err(SubmitError::Conflict(_)) => None,
@@ -139,11 +141,14 @@ pub async fn create(mut call: Call) -> Outcome {
         reading.spec.name = control::fresh_service_name(&view, call.ports.cluster.random());
     }
     let id = ServiceId(call.ports.cluster.random());
-    let txn = control::create_service(&view, reading.spec, id, call.ports.cluster.now())?;
+    let decide = |spec| control::create_service(&view, spec, id, call.ports.cluster.now());
+    let warnings = image_policy::admit_spec(&call, &view, &mut reading.spec, decide).await?;
+    let txn = decide(reading.spec)?;
     if dry_run::is_wanted(&call) {
-        return dry_run::answer(&call, &view, &txn).await;
+        return dry_run::answer_with(&call, &view, &[txn], warnings).await;
     }
     call.submit(txn).await?;
+    reading.warnings.extend(warnings);
     created(Fields::new().set("ID", id.to_string()).filled("Warnings", reading.warnings))
 }
 
@@ -178,11 +183,12 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
                 Some(revision) => control::rollback_service_to(&view, service.id, version, revision, now)?,
                 None => control::rollback_service(&view, service.id, version, now)?,
             };
+            let warnings = image_policy::admit(&call, &view, std::slice::from_ref(&txn)).await?.warnings;
             if dry_run::is_wanted(&call) {
-                return dry_run::answer(&call, &view, &txn).await;
+                return dry_run::answer_with(&call, &view, &[txn], warnings).await;
             }
             call.submit(txn).await?;
-            return ok(Fields::new().set("Warnings", Vec::<String>::new()));
+            return ok(Fields::new().set("Warnings", warnings));
         }
         other => return Err(ApiError::bad(format!("unrecognized rollback option {other}"))),
     }
@@ -199,15 +205,18 @@ pub async fn update(mut call: Call, name: &str) -> Outcome {
         let (new, old) = (&mut reading.spec.task.resources, &service.spec.task.resources);
         (new.swap_bytes, new.swappiness) = (old.swap_bytes, old.swappiness);
     }
-    let decide = |view: &View, now| {
+    let update = |view: &View, spec, now| {
         let rebased = view.service(service.id).filter(|service| service.only_took_contents_since(version));
         let version = rebased.map_or(version, |service| service.meta.version);
-        Ok(control::update_service(view, service.id, version, reading.spec.clone(), now)?)
+        control::update_service(view, service.id, version, spec, now)
     };
+    let warnings = image_policy::admit_spec(&call, &view, &mut reading.spec, |spec| update(&view, spec, now)).await?;
+    let decide = |view: &View, now| Ok::<_, ApiError>(update(view, reading.spec.clone(), now)?);
     if dry_run::is_wanted(&call) {
-        return dry_run::answer(&call, &view, &decide(&view, now)?).await;
+        return dry_run::answer_with(&call, &view, &[decide(&view, now)?], warnings).await;
     }
     decide_and_submit(&call, decide).await?;
+    reading.warnings.extend(warnings);
     ok(Fields::new().set("Warnings", reading.warnings))
 }
 
@@ -219,12 +228,25 @@ pub async fn run(call: Call, name: &str) -> Outcome {
         iteration.store(started, Ordering::Relaxed);
         Ok(txn)
     };
+    let view = call.view().await?;
+    let txn = decide(&view, call.ports.cluster.now())?;
+    let warnings = image_policy::admit_run(&call, &view, lookup::service(&view, name)?).await?;
+    if dry_run::is_wanted(&call) {
+        return dry_run::answer_with(&call, &view, &[txn], warnings).await;
+    }
+    decide_and_submit(&call, decide).await?;
+    ok(Fields::new().set("Iteration", iteration.load(Ordering::Relaxed)).filled("Warnings", warnings))
+}
+
+/// Extension: has all tasks frozen or thawed. Their nodes confirm it in `Status.Pause`.
+pub async fn pause(call: Call, name: &str, paused: bool) -> Outcome {
+    let decide = |view: &View, now| Ok(control::pause_service(view, lookup::service(view, name)?.id, paused, now)?);
     if dry_run::is_wanted(&call) {
         let view = call.view().await?;
         return dry_run::answer(&call, &view, &decide(&view, call.ports.cluster.now())?).await;
     }
     decide_and_submit(&call, decide).await?;
-    ok(Fields::new().set("Iteration", iteration.load(Ordering::Relaxed)))
+    empty(StatusCode::OK)
 }
 
 fn leaves_digests(call: &Call) -> bool {

@@ -145,12 +145,22 @@ fn assigned(task: &Task) -> Vec<Value> {
     given.collect()
 }
 
+/// Beyond the API.
+fn pause_word(pause: PauseState) -> &'static str {
+    match pause {
+        PauseState::Unpaused => "",
+        PauseState::Changing => "changing",
+        PauseState::Paused => "paused",
+    }
+}
+
 fn status(status: &TaskStatus, err: &str, fields: Fields) -> Fields {
     let fields = fields
         .set("Timestamp", rfc3339_ms(status.timestamp))
         .set("State", status.state.as_str())
         .set("Message", status.message.as_str())
-        .filled("Err", err);
+        .filled("Err", err)
+        .filled("Pause", pause_word(status.pause));
     let fields = match &status.container {
         Some(container) => fields.nest("ContainerStatus", |fields| {
             fields

@@ -191,13 +191,14 @@ fn row(task: &Value, name: &str, names: &Names, whole: bool, now: OffsetDateTime
         error => format!("\"{}\"", ellipsis(error, ERROR_WIDTH)),
     };
     let since = units::ago(text(task, "/Status/Timestamp"), now).to_lowercase();
+    let paused = if text(task, "/Status/Pause") == "paused" { " (paused)" } else { "" };
     json!({
         "ID": if whole { id } else { short_id(id) },
         "Name": name,
         "Image": if whole { image } else { image_name(image) },
         "Node": names.node(text(task, "/NodeID")),
         "DesiredState": capitalized(text(task, "/DesiredState")),
-        "CurrentState": format!("{} {since}", capitalized(text(task, "/Status/State"))).trim_end(),
+        "CurrentState": format!("{} {since}{paused}", capitalized(text(task, "/Status/State"))).trim_end(),
         "Error": error,
         "Ports": ports(task),
     })

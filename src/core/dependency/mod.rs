@@ -70,6 +70,9 @@ fn unmet(view: &View, dependency: &Dependency) -> Result<(), String> {
             false => Err(format!("service {name}, which does not exist: create it, or make the dependency optional")),
         };
     };
+    if service.paused.is_some() && dependency.condition != DependencyCondition::Completed {
+        return Err(format!("service {name} to be unpaused"));
+    }
     if service.spec.schedule.is_some() {
         let has_succeeded = service.runs.ended.iter().any(|run| run.state == RunState::Succeeded);
         return match dependency.condition {

@@ -29,8 +29,8 @@ pub struct Assignments {
 #[derive(Debug)]
 pub struct NodeWork {
     node: NodeId,
-    /// By desired state and pull request: the only parts of a task that change for its agent.
-    tasks: BTreeMap<TaskId, (TaskState, Option<u64>)>,
+    /// By desired state, pull request and pause: the only parts of a task that change for its agent.
+    tasks: BTreeMap<TaskId, (TaskState, Option<u64>, bool)>,
     /// By version of the content, which never changes.
     secrets: BTreeSet<(SecretId, u64)>,
     configs: BTreeSet<(ConfigId, u64)>,
@@ -58,6 +58,13 @@ impl Touched {
     }
 }
 
+/// A node that was downgraded since the task was assigned would start it without its user namespace.
+fn is_withheld(view: &View, task: &Task) -> bool {
+    let is_to_start = task.status.state < TaskState::Running && task.desired <= TaskState::Running;
+    let node = || task.node.and_then(|node| view.node(node));
+    is_to_start && node().is_some_and(|node| crate::feature::would_ignore_isolation(node, task))
+}
+
 impl NodeWork {
     /// Nothing sent yet.
     pub fn new(node: NodeId) -> Self {
@@ -68,6 +75,11 @@ impl NodeWork {
             configs: BTreeSet::new(),
             fabric: FabricState::default(),
         }
+    }
+
+    /// The network state that was sent last.
+    pub(super) fn fabric(&self) -> &FabricState {
+        &self.fabric
     }
 
     /// Everything, for the begin of a session.
@@ -110,13 +122,14 @@ impl NodeWork {
         let wanted: BTreeMap<TaskId, Arc<Task>> = view
             .tasks_of_node(self.node)
             .filter(|task| task.status.state >= TaskState::Assigned && task.status.state != TaskState::Orphaned)
+            .filter(|task| !is_withheld(view, task))
             .map(|task| (task.id, task.clone()))
             .collect();
         for (id, task) in &wanted {
             // Ended tasks are named too: the agent keeps their logs for as long as they are.
             // A revivable task runs on until the planner has decided about it.
             let desired = if task.revivable { TaskState::Running } else { task.desired };
-            let sent = (desired, task.pull.as_ref().map(|pull| pull.request));
+            let sent = (desired, task.pull.as_ref().map(|pull| pull.request), task.paused);
             if self.tasks.insert(*id, sent) != Some(sent) {
                 out.tasks.push(if task.revivable {
                     Arc::new(Task { desired, ..(**task).clone() })

@@ -10,16 +10,19 @@ mod assignments;
 pub mod conditions;
 mod duplicates;
 mod leases;
+mod removals;
 mod verdict;
 
 use assignments::Touched;
 pub use assignments::{Assignments, NodeWork};
 use duplicates::Contender;
 use leases::Leases;
+pub use removals::LONG_DOWN;
+use removals::{Acks, Removals};
 use verdict::Grace;
 pub use verdict::{SESSION_DEADLINE, TAKEOVER_GRACE, heartbeat_interval};
 
-use crate::model::{NodeDescription, NodeState, NodeStatus, TaskState, TaskStatus};
+use crate::model::{NodeDescription, NodeState, NodeStatus, Task, TaskState, TaskStatus};
 use crate::store::{Change, View};
 use crate::{Mono, NodeId, TaskId, WallTime};
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,6 +82,17 @@ pub enum Input {
     Restarting {
         session: SessionId,
     },
+    /// All tasks of the node that wait for [`Message::Removed`].
+    Draining {
+        session: SessionId,
+        tasks: BTreeSet<TaskId>,
+    },
+    /// The answer to [`Message::ConfirmNetwork`]. Without `complete`, part of the state could not be applied.
+    NetworkApplied {
+        session: SessionId,
+        index: u64,
+        complete: bool,
+    },
     Closed {
         session: SessionId,
     },
@@ -112,6 +126,15 @@ pub enum Message {
     },
     ReportsAck {
         sequence: u64,
+    },
+    /// Asks for [`Input::NetworkApplied`] once the network state with this index is in effect.
+    ConfirmNetwork {
+        index: u64,
+    },
+    /// These tasks are out of load balancing. Without `confirmed`, some node could not acknowledge that.
+    Removed {
+        tasks: Vec<TaskId>,
+        confirmed: bool,
     },
     /// The announced restart is committed.
     RestartAck,
@@ -147,6 +170,7 @@ struct Session {
     /// It was given the time that this process stood still, once since it was heard.
     spared: bool,
     work: NodeWork,
+    acks: Acks,
 }
 
 #[derive(Debug)]
@@ -212,6 +236,7 @@ pub struct Dispatch {
     writing: Option<Writing>,
     report_due: Option<Mono>,
     leases: Leases,
+    removals: Removals,
     /// Nodes whose verdict may have changed since it was last told.
     dirty: BTreeSet<NodeId>,
     /// Nodes that gossip spoke of, and the view does not know.
@@ -244,6 +269,7 @@ impl Dispatch {
             writing: None,
             report_due: None,
             leases: Leases::default(),
+            removals: Removals::default(),
             dirty: BTreeSet::new(),
             strangers: BTreeSet::new(),
             ticked: now,
@@ -280,6 +306,7 @@ impl Dispatch {
             Input::Opened { session, node, source, addr, description } => {
                 if !self.hold_contender(now, session, node, source) {
                     self.opened(now, session, node, source, (addr, description), out);
+                    self.recheck(wall, [node], out);
                 }
             }
             Input::Heartbeat { session, sequence, heard } => {
@@ -302,6 +329,13 @@ impl Dispatch {
                     self.restarts.insert(session);
                 }
             }
+            Input::Draining { session, tasks } => self.draining(wall, session, tasks, out),
+            Input::NetworkApplied { session, index, complete } => {
+                self.network_applied(wall, session, (index, complete), out);
+                // Every node may send one at the same time, and it moves no deadline.
+                out.wake_at = self.wake_at;
+                return;
+            }
             Input::Closed { session } => self.close(now, session, out),
             Input::Allowances(changes) => {
                 for (node, allowance) in changes {
@@ -317,7 +351,7 @@ impl Dispatch {
                     self.presence(node).gossip = Some(liveness);
                 }
             }
-            Input::Committed(view) => self.committed(now, view, out),
+            Input::Committed(view) => self.committed(now, wall, view, out),
             Input::Written { committed } => self.written(now, committed, out),
             Input::Tick => self.tick(now, out),
         }
@@ -361,7 +395,8 @@ impl Dispatch {
         }
         let mut work = NodeWork::new(node);
         out.sends.push((session, Message::Assign(work.whole(&self.view))));
-        self.sessions.insert(session, Session { node, source, last_heard: now, allowance, spared: false, work });
+        let acks = Acks::default();
+        self.sessions.insert(session, Session { node, source, last_heard: now, allowance, spared: false, work, acks });
     }
 
     /// The last words to a node that was removed: nothing is assigned to it any more.
@@ -387,9 +422,7 @@ impl Dispatch {
             let own = self.view.task(task).is_some_and(|known| known.node == Some(node));
             let newer = self.reports.get(&task).is_none_or(|pending| pending.state <= status.state);
             if own && newer {
-                // Requests are waiting for it, so this report does not wait for others.
-                let is_ready = status.container.as_ref().is_some_and(|container| container.ready == Some(true));
-                if is_ready && self.view.task(task).is_some_and(|known| known.wake_port.is_some() && !known.is_up()) {
+                if self.view.task(task).is_some_and(|known| is_urgent(&self.view, known, &status)) {
                     self.report_due = Some(now);
                 }
                 self.reports.insert(task, status);
@@ -425,7 +458,7 @@ impl Dispatch {
         }
     }
 
-    fn committed(&mut self, now: Mono, view: View, out: &mut Effects) {
+    fn committed(&mut self, now: Mono, wall: WallTime, view: View, out: &mut Effects) {
         let touched = self.look_at(view);
         let mut ended = Vec::new();
         for (id, session) in &mut self.sessions {
@@ -443,6 +476,8 @@ impl Dispatch {
             Self::dismiss(id, out);
             self.close(now, id, out);
         }
+        let changed = touched.delta.nodes.iter().filter_map(|node| node.both().next());
+        self.advance_removals(wall, changed.map(|node| node.id).collect(), out);
         self.strangers.extend(touched.nodes);
         for node in std::mem::take(&mut self.strangers) {
             let session = self.nodes.get(&node).and_then(|presence| presence.session);
@@ -576,9 +611,19 @@ impl Dispatch {
     }
 }
 
+/// Requests or the next step of a rolling update are waiting for this report, so it does not wait for others.
+fn is_urgent(view: &View, known: &Task, status: &TaskStatus) -> bool {
+    let is_ready = status.container.as_ref().is_some_and(|container| container.ready == Some(true));
+    let is_step = status.state >= TaskState::Running && *status != known.status;
+    is_ready && known.wake_port.is_some() && !known.is_up()
+        || is_step && view.service(known.service).is_some_and(|service| crate::plan::is_under_way(service))
+}
+
 #[cfg(test)]
 mod liveness_tests;
 #[cfg(test)]
 mod properties;
+#[cfg(test)]
+mod removal_tests;
 #[cfg(test)]
 mod tests;

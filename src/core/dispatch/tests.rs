@@ -104,6 +104,22 @@ fn a_node_that_opens_a_session_is_ready_and_told_all_its_tasks_and_no_others() {
 }
 
 #[test]
+fn a_report_that_a_rolling_update_waits_for_is_written_at_once() {
+    let mut bench = Bench::new();
+    let out = bench.open(SESSION);
+    bench.commit(out.write.expect("state"));
+    let spec = ServiceSpec::new("web", ServiceMode::Global, ContainerSpec::default());
+    let update_status = Some(UpdateStatus::begun(1, WallTime(0)));
+    let service = Service { update_status, ..Service::new(ServiceId(1), spec) };
+    bench.commit(vec![Change::Create(Object::Service(Arc::new(service)))]);
+    for (state, is_urgent) in [(TaskState::Starting, false), (TaskState::Running, true)] {
+        let reports = vec![(TaskId(5), TaskStatus { state, ..TaskStatus::default() })];
+        let out = bench.give(Input::Reported { session: SESSION, heard: bench.now, sequence: 1, reports });
+        assert_eq!(out.write.is_some(), is_urgent);
+    }
+}
+
+#[test]
 fn reports_are_acknowledged_only_when_they_are_committed() {
     let mut bench = Bench::new();
     let out = bench.open(SESSION);

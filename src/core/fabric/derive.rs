@@ -1,7 +1,7 @@
 //! From committed state to what one node's network must look like.
 
 use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, Routing};
-use crate::model::{Attachment, Node, NodeState, PublishMode, Service, ServiceSpec, Task, TaskState, stack_of};
+use crate::model::{Attachment, Node, NodeState, PauseState, PublishMode, Service, ServiceSpec, Task, TaskState, stack_of};
 use crate::store::View;
 use crate::template::task::fill_hostname;
 use crate::{NetworkId, NodeId, ServiceId};
@@ -174,10 +174,18 @@ pub(super) fn visible_container(
     })
 }
 
-/// New connections go to what is up, is meant to run, and is not on a node that is down.
+/// New connections go to what is up, is meant to run, is not frozen, and is not on a node that is down.
 pub(crate) fn receives(view: &View, task: &Task) -> bool {
     let there = task.node.is_some_and(|node| !view.is_node_lost(node));
-    task.is_up() && task.desired == TaskState::Running && there
+    let is_frozen = task.paused || task.status.pause != PauseState::Unpaused;
+    task.is_up() && task.desired == TaskState::Running && there && !is_frozen
+}
+
+/// Whether the task can be an endpoint on nodes other than its own.
+pub(crate) fn is_shared(view: &View, task: &Task) -> bool {
+    let ingress = view.ingress_network().map(|network| network.id);
+    let is_published = view.service(task.service).is_some_and(|service| publishes(service));
+    task.attachments.iter().any(|place| is_published || ingress != Some(place.network))
 }
 
 #[cfg(test)]

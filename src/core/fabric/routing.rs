@@ -30,7 +30,7 @@ impl Routing {
         let (earlier_version, earlier_ports) = earlier(service).unwrap_or_default();
         Self {
             routes: spec.endpoint.routes.clone(),
-            wake: service.wakes(),
+            wake: service.wakes() && service.paused.is_none(),
             canary_version,
             canary_weight,
             earlier_version,

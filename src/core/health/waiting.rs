@@ -10,7 +10,7 @@ use crate::store::View;
 use std::collections::BTreeMap;
 
 /// Every reason that [`waiting_tasks`] can return.
-pub const WAITING_REASONS: [&str; 16] = [
+pub const WAITING_REASONS: [&str; 17] = [
     "dependency",
     "allocation",
     "scheduling",
@@ -23,6 +23,7 @@ pub const WAITING_REASONS: [&str; 16] = [
     "preparing",
     "restart_delay",
     "predecessor",
+    "paused",
     "starting",
     "not_ready",
     "network",
@@ -65,6 +66,7 @@ fn reason(view: &View, task: &Task, is_gated: bool, now: WallTime) -> Option<&'s
             SCHEDULER_MESSAGES.iter().find(|(text, _)| message.contains(text)).map_or("scheduling", |found| found.1)
         }
         TaskState::Assigned | TaskState::Accepted | TaskState::Preparing => "preparing",
+        TaskState::Ready if task.paused => "paused",
         TaskState::Ready if task.start_after.is_some_and(|due| due > now) => "restart_delay",
         TaskState::Ready if task.desired < TaskState::Running => "predecessor",
         TaskState::Ready | TaskState::Starting => "starting",

@@ -93,6 +93,7 @@ pub(super) fn bytes(change: &Change) -> usize {
         | Change::FeatureLevel { .. }
         | Change::TaskSuperseded { .. }
         | Change::TaskRevived { .. }
+        | Change::ServicePaused { .. }
         | Change::NodeStatus { .. }
         | Change::NodeDescription { .. }
         | Change::NodeRaft { .. }

@@ -45,6 +45,7 @@ impl Subject {
             | Change::ServiceRollback { .. }
             | Change::ServiceScaled { .. }
             | Change::ServiceRuns { .. }
+            | Change::ServicePaused { .. }
             | Change::ServiceContents { .. }
             | Change::SecretSpec { .. }
             | Change::ConfigSpec { .. }

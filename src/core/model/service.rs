@@ -425,6 +425,9 @@ pub struct Service {
     /// The images of its specs and tasks that were chosen with a stack token.
     #[serde(default)]
     pub token_images: Vec<String>,
+    /// Since when its tasks are to be frozen. Only `Change::ServicePaused` changes it.
+    #[serde(default)]
+    pub paused: Option<WallTime>,
     /// Removal was asked for: tasks are stopped, then the service goes.
     pub removing: bool,
 }
@@ -506,6 +509,7 @@ impl Service {
             scaled: None,
             held: Vec::new(),
             token_images: Vec::new(),
+            paused: None,
             removing: false,
         }
     }

@@ -92,6 +92,17 @@ impl Health {
     }
 }
 
+/// How far a task's node has carried out [`Task::paused`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PauseState {
+    #[default]
+    Unpaused,
+    /// The container is being frozen or thawed.
+    Changing,
+    /// The container is frozen, or has not started and is held back.
+    Paused,
+}
+
 /// API `ContainerStatus`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContainerStatus {
@@ -121,6 +132,8 @@ pub struct TaskStatus {
     /// The result of [`Task::pull`].
     #[serde(default)]
     pub pulled: Option<PullResult>,
+    #[serde(default)]
+    pub pause: PauseState,
 }
 
 /// A request to the node of a running task: pull the image of the task that is to replace it.
@@ -154,6 +167,7 @@ impl Default for TaskStatus {
             container: None,
             host_ports: Vec::new(),
             pulled: None,
+            pause: PauseState::Unpaused,
         }
     }
 }
@@ -283,6 +297,9 @@ pub struct Task {
     /// Its service scales to zero, so requests may be waiting for it on this port. It is probed early and often.
     #[serde(default)]
     pub wake_port: Option<u16>,
+    /// Its service is paused. Set by the store.
+    #[serde(default)]
+    pub paused: bool,
 }
 
 impl Task {
@@ -318,6 +335,7 @@ impl Task {
             preferred_node: None,
             restricted_image: false,
             wake_port: None,
+            paused: false,
         }
     }
 

@@ -35,6 +35,7 @@ pub fn waiting_reason(view: &View, task: &Task, now: WallTime) -> Option<String>
         TaskState::New => Some("waiting for address allocation".to_owned()),
         TaskState::Pending => Some("waiting to be scheduled".to_owned()),
         TaskState::Assigned => Some(at_node(task, node, "to accept it")),
+        TaskState::Ready if task.paused => Some("waiting for the service to be unpaused".to_owned()),
         TaskState::Ready if task.desired < TaskState::Running => held(view, task, now),
         TaskState::Ready => Some(at_node(task, node, "to start it")),
         TaskState::Accepted | TaskState::Preparing | TaskState::Starting => Some(at_work(task, node)),
@@ -133,6 +134,9 @@ fn seconds(time: Duration) -> String {
 
 /// Why `service` has fewer tasks than its user may expect, or stands still; `None` when neither is so.
 pub fn service_reason(view: &View, service: &Service) -> Option<String> {
+    if service.paused.is_some() {
+        return Some(format!("paused until \"swarm service unpause {}\"", service.spec.name));
+    }
     if !service.endpoint.pending_reason.is_empty() {
         return Some(service.endpoint.pending_reason.clone());
     }

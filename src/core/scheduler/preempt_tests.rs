@@ -57,6 +57,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         runs: Runs::default(),
         held: Vec::new(),
         token_images: Vec::new(),
+        paused: None,
         revision: 1,
         removing: false,
     }

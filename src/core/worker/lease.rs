@@ -79,9 +79,10 @@ impl Worker {
 }
 
 impl Managed {
-    /// It may start as far as its lease is concerned.
+    /// It is not paused, and has a lease if it needs one.
     pub(super) fn may_start(&self, now: Mono) -> bool {
-        self.task.spec.at_most_one.is_none() || !self.lapsed && self.lease.is_some_and(|until| now < until)
+        let is_leased = !self.lapsed && self.lease.is_some_and(|until| now < until);
+        !self.task.paused && (self.task.spec.at_most_one.is_none() || is_leased)
     }
 
     pub(super) fn lapse_reason(&self) -> String {

@@ -4,23 +4,24 @@
 //!
 //! Order of a task: accepted, preparing, ready, starting, running, and one of the ends. A task is prepared
 //! at once, started when its desired state is `Running`, and stopped when that goes beyond. Before a
-//! running container is signalled its task is left out of the load balancers for [`DRAIN`].
+//! running container is signalled its task is taken out of load balancing (`drain.rs`).
 
+pub mod connections;
+mod drain;
 mod lease;
+mod pause;
 pub mod probe;
 mod pull;
 mod verdict;
 mod volumes;
 
-use crate::model::{ContainerStatus, Health, PortConfig, PullResult, Task, TaskState, TaskStatus};
+pub use drain::{CONFIRM_TIMEOUT, DRAIN};
+
+use crate::model::{ContainerStatus, Health, PauseState, PortConfig, PullResult, Task, TaskState, TaskStatus};
 use crate::{Mono, TaskId, WallTime};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// From the order to stop to the stop signal: time for every node's load balancer to send new
-/// connections elsewhere and for short requests to end. A push to all nodes takes some 10 ms.
-pub const DRAIN: Duration = Duration::from_millis(700);
 
 /// What can happen.
 #[derive(Clone, Debug)]
@@ -31,6 +32,8 @@ pub enum Input {
     Observed { task: TaskId, what: Observation },
     /// The heartbeat sent at this time was answered by a leader that a quorum follows.
     Leased { sent: Mono },
+    /// The leader's answer to [`Worker::draining`]. `confirmed`: every node has stopped sending to these tasks.
+    Removed { tasks: Vec<TaskId>, confirmed: bool },
     /// Time has passed.
     Tick,
 }
@@ -65,6 +68,8 @@ pub enum Observation {
     FoundRunning { container_id: String, pid: u32, health_checked: bool },
     /// The answer to [`Command::Pull`].
     Pulled(PullResult),
+    /// The answer to [`Command::Freeze`].
+    Frozen { frozen: bool, error: Option<String> },
 }
 
 /// What the engine shall do. Each command is answered by an observation.
@@ -86,6 +91,9 @@ pub enum Command {
     /// Pull the image of `task`, a copy of a running task with the image of its replacement, beside whatever else is
     /// done for that task: answered by `Pulled`.
     Pull { task: Arc<Task>, request: u64 },
+    /// End the container's probes, and freeze or thaw it: answered by `Frozen`. Probes start again once
+    /// [`Worker::may_probe`].
+    Freeze { task: TaskId, frozen: bool },
 }
 
 /// I/O to do.
@@ -108,6 +116,7 @@ enum Phase {
     /// Signalled after this time.
     Draining {
         until: Mono,
+        awaits_leader: bool,
     },
     Stopping,
     Ended,
@@ -134,6 +143,7 @@ struct Managed {
     lapsed: bool,
     /// The newest pull request that this process has started.
     pull_request: Option<u64>,
+    freezing: pause::Freezing,
 }
 
 impl Managed {
@@ -143,7 +153,9 @@ impl Managed {
             health_checked: false,
             // One that an earlier daemon saw running had them. In doubt they run again: at least once, as their users
             // know it from elsewhere.
-            hooked: task.spec.container.post_start.is_empty() || status.state >= TaskState::Running,
+            hooked: task.spec.container.post_start.is_empty()
+                || status.state >= TaskState::Running
+                || status.state == TaskState::Starting && status.pause != PauseState::Unpaused,
             task,
             status,
             condemned: None,
@@ -152,6 +164,7 @@ impl Managed {
             lease: None,
             lapsed: false,
             pull_request: None,
+            freezing: pause::Freezing::Idle,
         }
     }
 }
@@ -190,10 +203,12 @@ impl Worker {
             Input::Assigned { complete, tasks, removed } => self.assigned(now, wall, complete, tasks, &removed, out),
             Input::Observed { task, what } => self.observed(now, wall, task, what, out),
             Input::Leased { sent } => self.leased(now, wall, sent, out),
+            Input::Removed { tasks, confirmed } => self.removed(now, &tasks, confirmed),
             Input::Tick => {}
         }
         self.lapse(now, wall, out);
         self.start_with_mounts(now, wall, out);
+        self.follow_pauses(now, out);
         self.drained(now, out);
     }
 
@@ -260,6 +275,7 @@ impl Worker {
         if let Some(found) = found {
             self.observed(now, wall, id, found, out);
         }
+        self.follow_pauses(now, out);
         self.drained(now, out);
     }
 
@@ -271,7 +287,7 @@ impl Worker {
                 managed.phase = Phase::Cleaning;
                 out.commands.push(Command::Clean(id));
             }
-            Phase::Running => managed.phase = Phase::Draining { until: now + drain_of(&managed.task) },
+            Phase::Running => managed.begin_drain(now),
             Phase::Prepared => {
                 managed.phase = Phase::Cleaning;
                 out.commands.push(Command::Clean(id));
@@ -322,6 +338,10 @@ impl Worker {
             }
             Observation::Pulled(result) => self.pulled(wall, id, result, out),
             Observation::Hooked { failed } => self.hooked(now, wall, id, failed, out),
+            Observation::Frozen { frozen, error } => self.frozen(now, id, frozen, error, out),
+            // From a probe that ran into the freeze.
+            Observation::Health(..) | Observation::Readiness { .. } | Observation::NotAlive(_)
+                if managed.status.pause != PauseState::Unpaused => {}
             Observation::Health(health, words) => self.health(now, wall, id, health, &words, out),
             Observation::Readiness { ready, words } => self.readiness(wall, id, ready, &words, out),
             Observation::NotAlive(words) => self.condemn(now, wall, id, format!("liveness probe failed: {words}"), out),
@@ -401,7 +421,7 @@ impl Worker {
                 }
             }
             Phase::Preparing if stop => out.commands.push(Command::GiveUp(id)),
-            Phase::Running if stop => managed.phase = Phase::Draining { until: now + drain_of(&managed.task) },
+            Phase::Running if stop => managed.begin_drain(now),
             Phase::Prepared
             | Phase::Running
             | Phase::Preparing
@@ -422,7 +442,7 @@ impl Worker {
     /// Signals the tasks whose drain is over, and says when the next one is.
     fn drained(&mut self, now: Mono, out: &mut Effects) {
         for (id, managed) in &mut self.tasks {
-            let Phase::Draining { until } = managed.phase else { continue };
+            let Phase::Draining { until, .. } = managed.phase else { continue };
             if until <= now {
                 managed.phase = Phase::Stopping;
                 let grace = managed.task.spec.container.stop_grace();
@@ -450,6 +470,10 @@ impl Worker {
             status.timestamp = wall;
         }
         status.state = state;
+        // A task that was held back is released by its start.
+        if state.is_terminal() || managed.phase == Phase::Starting {
+            status.pause = PauseState::Unpaused;
+        }
         status.message = words.to_owned();
         status.err = reason;
         status.bound();
@@ -464,10 +488,7 @@ pub fn has_run(status: &TaskStatus) -> bool {
     status.state >= TaskState::Running || status.container.as_ref().is_some_and(|container| container.pid != 0)
 }
 
-/// No drain for what nobody can connect to, nor for what is in another's network: connections come to that one.
-fn drain_of(task: &Task) -> Duration {
-    if task.attachments.is_empty() && task.host_ports.is_empty() { Duration::ZERO } else { DRAIN }
-}
-
+#[cfg(test)]
+mod pause_tests;
 #[cfg(test)]
 mod tests;

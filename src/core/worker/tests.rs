@@ -2,7 +2,7 @@ use super::*;
 use crate::model::*;
 use crate::{NodeId, ServiceId};
 
-fn task(id: u128, desired: TaskState) -> Arc<Task> {
+pub(super) fn task(id: u128, desired: TaskState) -> Arc<Task> {
     Arc::new(Task {
         node: Some(NodeId(1)),
         service_name: "web".to_owned(),
@@ -18,42 +18,42 @@ fn task(id: u128, desired: TaskState) -> Arc<Task> {
     })
 }
 
-struct Bench {
-    worker: Worker,
-    now: Mono,
+pub(super) struct Bench {
+    pub worker: Worker,
+    pub now: Mono,
 }
 
 impl Bench {
-    fn new() -> Self {
+    pub fn new() -> Self {
         Self { worker: Worker::new(), now: Mono(1000) }
     }
 
-    fn give(&mut self, input: Input) -> Effects {
+    pub fn give(&mut self, input: Input) -> Effects {
         let mut out = Effects::default();
         self.worker.input(self.now, WallTime(5), input, &mut out);
         out
     }
 
-    fn assign(&mut self, task: &Arc<Task>) -> Effects {
+    pub fn assign(&mut self, task: &Arc<Task>) -> Effects {
         self.give(Input::Assigned { complete: false, tasks: vec![task.clone()], removed: vec![] })
     }
 
-    fn see(&mut self, id: u128, what: Observation) -> Effects {
+    pub fn see(&mut self, id: u128, what: Observation) -> Effects {
         self.give(Input::Observed { task: TaskId(id), what })
     }
 
-    fn run(&mut self, id: u128) {
+    pub fn run(&mut self, id: u128) {
         self.assign(&task(id, TaskState::Running));
         self.see(id, prepared());
         self.see(id, Observation::Started { pid: 7, host_ports: vec![] });
     }
 }
 
-fn prepared() -> Observation {
+pub(super) fn prepared() -> Observation {
     Observation::Prepared { container_id: "c".to_owned(), health_checked: false }
 }
 
-fn exited(code: i32) -> Observation {
+pub(super) fn exited(code: i32) -> Observation {
     Observation::Exited { code, oom_killed: false, error: String::new() }
 }
 
@@ -91,12 +91,36 @@ fn a_task_told_to_stop_is_drained_before_it_is_signalled() {
     bench.run(1);
     let out = bench.assign(&task(1, TaskState::Shutdown));
     assert!(out.commands.is_empty());
-    assert_eq!(out.wake_at, Some(bench.now + DRAIN));
-    bench.now = bench.now + DRAIN;
-    let out = bench.give(Input::Tick);
-    assert!(matches!(out.commands[..], [Command::Stop { .. }]));
+    assert_eq!(bench.worker.draining(), [TaskId(1)].into());
+    let out = bench.give(Input::Removed { tasks: vec![TaskId(1)], confirmed: true });
+    assert!(matches!(out.commands[..], [Command::Stop { .. }]) && bench.worker.draining().is_empty());
     let out = bench.see(1, exited(137));
     assert_eq!(states(&out), [TaskState::Shutdown]);
+}
+
+#[test]
+fn without_a_confirmation_a_task_waits_a_fixed_time() {
+    for (answer, wait) in [(Some(false), DRAIN), (None, CONFIRM_TIMEOUT)] {
+        let mut bench = Bench::new();
+        bench.run(1);
+        let early = bench.give(Input::Removed { tasks: vec![TaskId(1)], confirmed: true });
+        assert!(early.commands.is_empty(), "the leader's word alone stops nothing");
+        bench.assign(&task(1, TaskState::Shutdown));
+        let out =
+            bench.give(answer.map_or(Input::Tick, |confirmed| Input::Removed { tasks: vec![TaskId(1)], confirmed }));
+        assert_eq!((out.commands.len(), out.wake_at), (0, Some(bench.now + wait)));
+        bench.now = bench.now + wait;
+        assert!(matches!(bench.give(Input::Tick).commands[..], [Command::Stop { .. }]));
+    }
+}
+
+#[test]
+fn a_task_that_never_had_traffic_is_stopped_at_once() {
+    let mut bench = Bench::new();
+    bench.assign(&task(1, TaskState::Running));
+    bench.see(1, Observation::Prepared { container_id: "c".to_owned(), health_checked: true });
+    bench.see(1, Observation::Started { pid: 7, host_ports: vec![] });
+    assert!(matches!(bench.assign(&task(1, TaskState::Shutdown)).commands[..], [Command::Stop { .. }]));
 }
 
 #[test]
@@ -157,7 +181,7 @@ fn a_task_stopped_while_it_is_started_is_stopped_when_it_runs() {
     bench.see(1, prepared());
     bench.assign(&task(1, TaskState::Shutdown));
     bench.see(1, Observation::Started { pid: 7, host_ports: vec![] });
-    bench.now = bench.now + DRAIN;
+    bench.now = bench.now + CONFIRM_TIMEOUT;
     assert!(matches!(bench.give(Input::Tick).commands[..], [Command::Stop { .. }]));
 }
 
@@ -209,14 +233,14 @@ fn a_health_checked_task_runs_when_it_is_healthy_and_fails_when_it_is_not() {
     assert_eq!((status.state, status.err.as_str()), (TaskState::Running, "unhealthy container: connection refused"));
     assert!(!up(status), "traffic leaves it");
     assert!(out.commands.is_empty(), "before it is stopped: {:?}", out.commands);
-    bench.now = bench.now + DRAIN;
+    bench.now = bench.now + CONFIRM_TIMEOUT;
     assert!(matches!(bench.give(Input::Tick).commands[..], [Command::Stop { .. }]));
     let out = bench.see(1, exited(0));
     assert_eq!(states(&out), [TaskState::Failed]);
     assert!(out.statuses[0].1.err.contains("connection refused"));
 }
 
-fn hooked(id: u128) -> Arc<Task> {
+pub(super) fn hooked(id: u128) -> Arc<Task> {
     let mut task = (*task(id, TaskState::Running)).clone();
     let post_start = vec![Hook { command: vec!["warm".into()], ..Hook::default() }];
     let container = ContainerSpec { post_start, ..ContainerSpec::default() };
@@ -343,8 +367,8 @@ fn a_task_that_is_not_alive_is_drained_stopped_and_has_failed_with_the_reason() 
     bench.run(1);
     let out = bench.see(1, Observation::NotAlive("GET :80/live answered 500 (3 in a row)".to_owned()));
     assert!(!up(&out.statuses[0].1) && out.commands.is_empty());
-    assert_eq!(out.wake_at, Some(bench.now + DRAIN));
-    bench.now = bench.now + DRAIN;
+    assert_eq!(out.wake_at, Some(bench.now + CONFIRM_TIMEOUT));
+    bench.now = bench.now + CONFIRM_TIMEOUT;
     assert!(matches!(bench.give(Input::Tick).commands[..], [Command::Stop { .. }]));
     let out = bench.see(1, exited(137));
     let status = &out.statuses[0].1;
@@ -386,7 +410,7 @@ fn what_an_earlier_daemon_was_stopping_is_stopped_by_the_next_one() {
     let condemned = bench.see(1, Observation::NotAlive("no".to_owned())).statuses.remove(0).1;
     let (mut next, out) = restarted(&task(1, TaskState::Running), &condemned, found_running());
     assert!(!up(&out.statuses[0].1));
-    next.now = next.now + DRAIN;
+    next.now = next.now + CONFIRM_TIMEOUT;
     assert!(matches!(next.give(Input::Tick).commands[..], [Command::Stop { .. }]));
     let (_, out) = restarted(&task(1, TaskState::Running), &condemned, exited(0));
     let status = &out.statuses[0].1;
@@ -462,7 +486,7 @@ fn a_task_found_running_that_is_to_stop_is_stopped_without_being_told_again() {
     let mut out = Effects::default();
     let found = Observation::FoundRunning { container_id: "c".to_owned(), pid: 7, health_checked: false };
     bench.worker.adopt(bench.now, WallTime(5), task(1, TaskState::Shutdown), Some(found), &mut out);
-    assert_eq!(out.wake_at, Some(bench.now + DRAIN));
+    assert_eq!(out.wake_at, Some(bench.now + CONFIRM_TIMEOUT));
 }
 
 #[test]
@@ -473,7 +497,7 @@ fn long_words_are_cut() {
     assert_eq!(out.statuses[0].1.err.len(), TaskStatus::TEXT_BYTES_MAX);
 }
 
-fn single(id: u128, desired: TaskState) -> Arc<Task> {
+pub(super) fn single(id: u128, desired: TaskState) -> Arc<Task> {
     let mut task = (*task(id, desired)).clone();
     Arc::make_mut(&mut task.spec).at_most_one = Some(Duration::from_secs(30));
     Arc::new(task)

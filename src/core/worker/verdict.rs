@@ -1,10 +1,9 @@
 //! What verdicts on a running container do to its task: healthy lets it be running, ready lets it have traffic, and
 //! what is unhealthy or not alive is stopped, for managers to replace.
 
-use super::{Effects, Managed, Phase, Worker, drain_of};
+use super::{Effects, Managed, Phase, Worker};
 use crate::model::{Health, TaskState, TaskStatus};
 use crate::{Mono, TaskId, WallTime};
-use std::time::Duration;
 
 /// What is said of a task whose first readiness probe has not ended.
 const NOT_PROBED: &str = "not ready: waiting for the first readiness probe";
@@ -117,9 +116,7 @@ impl Worker {
         managed.status.container.get_or_insert_default().health = Health::Unhealthy;
         managed.condemned = Some(reason.clone());
         let (state, words) = (managed.status.state, managed.status.message.clone());
-        let had_traffic = state == TaskState::Running;
-        let drain = if had_traffic { drain_of(&managed.task) } else { Duration::ZERO };
-        managed.phase = Phase::Draining { until: now + drain };
+        managed.begin_drain(now);
         self.report(wall, id, state, &words, reason, out);
     }
 }

@@ -99,6 +99,12 @@ impl Proxy {
         }
     }
 
+    /// Waits until the supervisor has acted on the last [`Self::apply`]. False if a proxy may still have older routes.
+    pub(crate) async fn is_current(&self) -> bool {
+        let (reply, current) = oneshot::channel();
+        self.requests.send(Request::IsCurrent(reply)).await.is_ok() && current.await.unwrap_or(false)
+    }
+
     pub(crate) async fn follow_session(&self, mut connected: watch::Receiver<bool>) {
         while connected.wait_for(|open| !open).await.is_ok() {
             if timeout(OFFLINE_AFTER, connected.wait_for(|open| *open)).await.is_ok_and(|open| open.is_ok()) {

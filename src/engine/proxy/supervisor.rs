@@ -28,6 +28,8 @@ pub(super) enum Request {
     Counters(oneshot::Sender<BTreeMap<ServiceId, Requests>>),
     /// Likewise.
     Traffic(oneshot::Sender<Vec<RouteCounters>>),
+    /// Answered after the next reconciliation.
+    IsCurrent(oneshot::Sender<bool>),
     Stop(oneshot::Sender<()>),
 }
 
@@ -77,11 +79,15 @@ impl Supervisor {
 
     pub async fn run(mut self, mut inputs: watch::Receiver<Inputs>, mut requests: mpsc::Receiver<Request>) {
         let mut certificates = watch::channel(None).1;
+        let mut asking: Option<oneshot::Sender<bool>> = None;
         loop {
             let (current, served) = (inputs.borrow_and_update().clone(), certificates.borrow_and_update().clone());
             let fault = self.reconcile(&current, served).await;
             let pause = if fault.is_some() { RETRY_INTERVAL } else { PING_INTERVAL };
             self.report(fault);
+            if let Some(reply) = asking.take() {
+                let _ = reply.send(self.has_searched && self.running.as_ref().is_none_or(|it| it.has_current_routes));
+            }
             tokio::select! {
                 Ok(()) = inputs.changed() => {}
                 Ok(()) = certificates.changed() => {}
@@ -91,6 +97,7 @@ impl Supervisor {
                     Some(Request::Enable(received)) => certificates = self.received.insert(received).watch(),
                     Some(Request::Counters(reply)) => drop(self.counters().await.map(|counters| reply.send(counters))),
                     Some(Request::Traffic(reply)) => drop(self.traffic().await.map(|traffic| reply.send(traffic))),
+                    Some(Request::IsCurrent(reply)) => asking = Some(reply),
                     Some(Request::Stop(done)) => {
                         (self.table, self.has_searched) = (Table::default(), true);
                         self.release().await;

@@ -1,17 +1,40 @@
-//! Lets a stopping task finish the requests that it has from the HTTP proxies of all nodes.
+//! Lets a task that is out of load balancing finish its requests: those of any client, as far as its sockets show them,
+//! and then those from the HTTP proxies of all nodes.
 //!
 //! A proxy closes its idle connections to a task that is no longer a backend, and each busy one after its request. So the
 //! task's own node can tell from conntrack when all of them are done.
 
-use super::Net;
 use super::hooks::STOP_AFTER_HOOKS_MIN;
+use super::{Net, blocking, container_id, line};
+use runtime::Containers;
+use runtime::spec::Network;
 use std::time::Duration;
 use swarm_core::TaskId;
-use tokio::time::{Instant, sleep, timeout};
+use swarm_core::worker::DRAIN;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// A large conntrack table is listed for at most a tenth of the time.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// A large conntrack or socket table is listed for at most a tenth of the time.
 const POLL_PAUSE_FACTOR: u32 = 10;
+
+/// Waits for as long as [`swarm_core::worker::connections`] says. That does not count against the grace period.
+pub(super) async fn connections(containers: &Containers, task: TaskId) {
+    // The sockets of a namespace that it has only joined are not its own.
+    let own = containers.spec(&container_id(task)).ok().filter(|spec| !spec.joined.network);
+    let Some(Network::Path(netns)) = own.map(|spec| spec.network) else { return };
+    let began = Instant::now();
+    loop {
+        let (polled, netns) = (Instant::now(), netns.clone());
+        match blocking(move || overlay::sockets(&netns).map_err(|error| line(&error))).await {
+            Ok(sockets) if !sockets.delay_stop(polled - began) => return,
+            Ok(_) => sleep(POLL_INTERVAL.max(polled.elapsed() * POLL_PAUSE_FACTOR).min(DRAIN / 4)).await,
+            Err(error) => {
+                tracing::warn!(%task, %error, "cannot list the task's connections; waiting a fixed time for them");
+                return sleep_until(began + DRAIN).await;
+            }
+        }
+    }
+}
 
 /// Waits at most `grace`, and returns the time that the task then has to stop.
 pub(super) async fn requests(net: &Net, task: TaskId, grace: Duration) -> Duration {

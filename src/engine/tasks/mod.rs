@@ -11,15 +11,18 @@ mod events;
 mod exit;
 mod hooks;
 pub(crate) mod host;
+mod image_policy;
 mod metadata;
 mod net;
 mod net_probe;
 pub(crate) mod netns;
+mod pause;
 mod prepare;
 mod probe;
 mod secrets;
 mod shutdown;
 pub(crate) mod spec;
+pub(crate) mod userns;
 
 pub use api_socket::OwnApi;
 pub use events::{Check, Checks, Event, Events, now_ns};
@@ -59,6 +62,7 @@ pub const TASK_LABEL: &str = "com.docker.swarm.task.id";
 pub struct LocalEngine {
     pub images: ImageStore,
     pub distribution: crate::distribution::Distribution,
+    pub image_policy: crate::image_policy::Enforcer,
     pub containers: Containers,
     pub volumes: Volumes,
     pub net: Net,
@@ -68,6 +72,8 @@ pub struct LocalEngine {
     /// For what must be gone after a reboot: contents of configs, files of the network.
     pub run_dir: PathBuf,
     pub own_api: OwnApi,
+    /// The host IDs for containers with a user namespace.
+    pub userns_pool: runtime::userns::Pool,
 }
 
 /// The container of a task: 64 hexadecimal digits.
@@ -166,7 +172,15 @@ fn exited(exit: Exit) -> Exited {
 impl Engine for LocalEngine {
     fn fetch(&self, task: Arc<Task>, progress: Progress) -> BoxFuture<'static, Result<(), EngineError>> {
         let engine = self.clone();
-        Box::pin(async move { engine.distribution.fetch(&task, &progress).await })
+        Box::pin(async move {
+            engine.distribution.fetch(&task, &progress).await?;
+            let checked = progress.given_up.run_until_cancelled(engine.check_task_image(&task)).await;
+            checked.unwrap_or_else(|| Err(EngineError("the check of the image was cancelled".to_owned())))
+        })
+    }
+
+    fn set_image_policy(&self, policy: Arc<swarm_core::model::ImagePolicy>) {
+        self.image_policy.set(policy);
     }
 
     fn prepare(&self, task: Arc<Task>, contents: Contents) -> BoxFuture<'static, Result<Prepared, EngineError>> {
@@ -178,6 +192,9 @@ impl Engine for LocalEngine {
         let engine = self.clone();
         Box::pin(async move {
             let id = container_id(task);
+            // The policy may have changed since the task was prepared.
+            let checked = engine.check_container_image(&id).await;
+            checked.map_err(|error| NotStarted { reason: error.0, exit_code: None })?;
             engine.shipping.follow(&id).await;
             exit::start(&engine.containers, &id).await.map_err(not_started)?;
             if let Ok(spec) = engine.containers.spec(&id) {
@@ -230,6 +247,8 @@ impl Engine for LocalEngine {
         Box::pin(async move {
             let id = container_id(task);
             let signal = stop_signal(&containers, &id);
+            engine.thaw_for_stop(&id).await;
+            drain::connections(&containers, task).await;
             let grace = drain::requests(&engine.net, task, grace).await;
             let grace = hooks::pre_stop(&containers, &id, grace).await;
             engine.tell("kill", &id, &[("signal", signal.to_string())]);
@@ -239,6 +258,11 @@ impl Engine for LocalEngine {
             }
             engine.tell("stop", &id, &[]);
         })
+    }
+
+    fn freeze(&self, task: TaskId, frozen: bool) -> BoxFuture<'static, Result<(), EngineError>> {
+        let engine = self.clone();
+        Box::pin(async move { engine.set_frozen(&container_id(task), frozen).await })
     }
 
     fn release(&self, task: TaskId) -> BoxFuture<'static, ()> {

@@ -154,6 +154,12 @@ pub trait Engine: Send + Sync + 'static {
     /// Runs the task's `pre_stop` commands, sends the stop signal, and kills after `grace` in all. Resolves when the container has ended.
     fn stop(&self, task: TaskId, grace: Duration) -> BoxFuture<'static, ()>;
 
+    /// Freezes or thaws the task's container, and succeeds if it is so already.
+    fn freeze(&self, task: TaskId, frozen: bool) -> BoxFuture<'static, Result<(), EngineError>> {
+        let _ = (task, frozen);
+        Box::pin(std::future::ready(Err(EngineError("this engine cannot freeze containers".to_owned()))))
+    }
+
     /// Gives back what an ended task holds but its log and its writable layer: network and mounts.
     fn release(&self, task: TaskId) -> BoxFuture<'static, ()>;
 
@@ -177,6 +183,11 @@ pub trait Engine: Send + Sync + 'static {
     fn unpaused(&self, task: TaskId) -> BoxFuture<'static, bool> {
         let _ = task;
         Box::pin(std::future::ready(false))
+    }
+
+    /// Applies the policy to every container that starts from now on, also after a restart of the daemon.
+    fn set_image_policy(&self, policy: Arc<swarm_core::model::ImagePolicy>) {
+        drop(policy);
     }
 
     /// What is there of this task.
@@ -231,6 +242,11 @@ pub trait Fabric: Send + Sync + 'static {
     /// Why the network's packet filter rules are not in force, if they are not. Cheap enough to call every second.
     fn fault(&self) -> BoxFuture<'static, Option<String>> {
         Box::pin(std::future::ready(None))
+    }
+
+    /// Waits until the HTTP proxy has been given the state applied last. False if it may still use an older one.
+    fn proxy_is_current(&self) -> BoxFuture<'static, bool> {
+        Box::pin(std::future::ready(true))
     }
 
     /// Why this node does not serve the HTTP routes, if it does not.

@@ -99,6 +99,7 @@ impl Agent {
         let engine = parts.engine.clone();
         let (sessions, wish) = watch::channel(SessionWish::default());
         let sessions = Arc::new(sessions);
+        let (draining, draining_seen) = watch::channel(BTreeSet::new());
         let mut shell = Shell {
             worker: Worker::new(),
             engine: parts.engine,
@@ -110,6 +111,7 @@ impl Agent {
             network: applied.unwrap_or_default(),
             fabric_state,
             down: watch::Sender::default(),
+            draining,
             sampling: Sampling::default(),
             asked,
             observations,
@@ -129,13 +131,25 @@ impl Agent {
         shell.recover().await?;
         let tasks = TaskTracker::new();
         let (doubts, doubts_seen) = watch::channel(Doubts::default());
-        tasks.spawn(network::run(parts.fabric.clone(), fabric_seen.clone(), doubts_seen, stop.clone()));
+        let (applied, network_asked, answers) =
+            (watch::Sender::default(), watch::Sender::new(0), watch::Sender::default());
+        let network_applied = answers.subscribe();
+        let acknowledge =
+            network::acknowledge(parts.fabric.clone(), network_asked.subscribe(), applied.subscribe(), answers);
+        tasks.spawn(stop.clone().run_until_cancelled_owned(acknowledge));
+        tasks.spawn(network::run(parts.fabric.clone(), fabric_seen.clone(), doubts_seen, applied, stop.clone()));
         tasks.spawn(stop.clone().run_until_cancelled_owned(parts.fabric.follow_session(connected_seen.clone())));
         let gossip_run =
             network::follow_gossip(parts.gossip, shell.clock.clone(), fabric_seen, shell.down.subscribe(), doubts);
         tasks.spawn(stop.clone().run_until_cancelled_owned(gossip_run));
         let (endpoint, managers, me, clock) = (parts.endpoint, parts.managers, parts.introduction, shell.clock.clone());
-        let outgoing = session::Outgoing { reports: reports_seen, loads: loads_seen };
+        let outgoing = session::Outgoing {
+            reports: reports_seen,
+            loads: loads_seen,
+            draining: draining_seen,
+            network_asked,
+            network_applied,
+        };
         tasks.spawn(stop.clone().run_until_cancelled_owned(loads::forward_wakes(parts.fabric.wakes(), loads.clone())));
         let loads_run = loads::run(engine, parts.fabric, asked_seen, loads);
         tasks.spawn(stop.clone().run_until_cancelled_owned(loads_run));
@@ -222,6 +236,7 @@ struct Shell {
     fabric_state: watch::Sender<Option<FabricState>>,
     /// The tasks that are not up.
     down: watch::Sender<BTreeSet<TaskId>>,
+    draining: watch::Sender<BTreeSet<TaskId>>,
     /// What the leader asks about, and what that means here.
     sampling: Sampling,
     asked: watch::Sender<loads::Asked>,
@@ -346,6 +361,10 @@ impl Shell {
 
     fn carry_out(&mut self, out: Effects) {
         self.wake_at = out.wake_at;
+        let draining = self.worker.draining();
+        if *self.draining.borrow() != draining {
+            self.draining.send_replace(draining);
+        }
         for (id, status) in out.statuses {
             self.record(id, &status);
             if status.state.is_terminal() {
@@ -413,6 +432,7 @@ impl Shell {
                 }
             }
             Command::Start(id) => self.start(id),
+            Command::Freeze { task, frozen } => self.freeze(task, frozen),
             Command::Pull { task, request } => {
                 let (engine, observations) = (self.engine.clone(), self.observations.clone());
                 // The task's status is about its own container, so progress is not reported.
@@ -503,6 +523,18 @@ impl Shell {
         });
     }
 
+    fn freeze(&mut self, id: TaskId, frozen: bool) {
+        if let Some(local) = self.tasks.get_mut(&id) {
+            local.stop_probing();
+        }
+        let (engine, observations, gate) = (self.engine.clone(), self.observations.clone(), self.gate(id));
+        tokio::spawn(async move {
+            let _alone = gate.lock().await;
+            let error = engine.freeze(id, frozen).await.err().map(|error| error.0);
+            let _ = observations.send(Seen::Worker(id, Observation::Frozen { frozen, error })).await;
+        });
+    }
+
     fn watch_exit(&self, id: TaskId) {
         tokio::spawn(tell_exit(self.engine.clone(), self.observations.clone(), id));
     }
@@ -524,7 +556,7 @@ impl Shell {
 
     /// Begins the probes of a container that runs since `age`.
     fn probe(&mut self, id: TaskId, age: Duration) {
-        let Some(local) = self.tasks.get_mut(&id) else { return };
+        let Some(local) = self.tasks.get_mut(&id).filter(|_| self.worker.may_probe(id)) else { return };
         let spec = &local.task.spec.container;
         let health = local.health.clone().filter(|config| probing::is_on(Some(config))).map(Subject::Health);
         let readiness = local.task.readiness().map(Subject::Readiness);
@@ -551,11 +583,12 @@ impl Shell {
         };
         let (started, cleaned) = (matches!(what, Observation::Started { .. }), what == Observation::Cleaned);
         let hooked = what == Observation::Hooked { failed: None };
+        let thawed = what == Observation::Frozen { frozen: false, error: None };
         self.input(Input::Observed { task: id, what });
         if started {
             self.accompany(id, Duration::ZERO);
         }
-        if hooked {
+        if hooked || thawed {
             self.probe(id, Duration::ZERO);
         }
         if cleaned && !self.worker.statuses().iter().any(|(task, _)| *task == id) {
@@ -582,7 +615,10 @@ impl Shell {
             // Reports are told again whole with the next session; until then nothing is repeated.
             FromSession::Acked(_) => {}
             FromSession::Leased { sent } => self.input(Input::Leased { sent }),
+            FromSession::TasksRemoved { tasks, confirmed } => self.input(Input::Removed { tasks, confirmed }),
             FromSession::Cluster(info) => {
+                // Here, so that it applies to the assignments that follow.
+                self.engine.set_image_policy(info.image_policy.clone());
                 self.cluster.send_replace(Some(info));
             }
             FromSession::Assigned(_) if self.leaving => {}

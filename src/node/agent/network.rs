@@ -12,6 +12,7 @@ use swarm_core::membership::{MemberState, Members, Notice};
 use swarm_core::{NodeId, TaskId};
 use tokio::sync::{broadcast::error::RecvError, watch};
 use tokio_util::sync::CancellationToken;
+use wire::pb::dispatch::NetworkApplied;
 
 /// After a failed attempt, the next one.
 const RETRY: Duration = Duration::from_secs(2);
@@ -72,6 +73,7 @@ pub(super) async fn run(
     fabric: Arc<dyn Fabric>,
     mut states: States,
     mut doubts: watch::Receiver<Doubts>,
+    applied: watch::Sender<NetworkApplied>,
     stop: CancellationToken,
 ) {
     let mut retry = false;
@@ -85,10 +87,36 @@ pub(super) async fn run(
         }
         let avoided = doubts.borrow_and_update().clone();
         let Some(state) = states.borrow_and_update().clone() else { continue };
+        let index = state.index;
         let result = fabric.apply(state, avoided).await;
         retry = result.is_err();
+        applied.send_replace(NetworkApplied { index, complete: result.is_ok() });
         if let Err(error) = result {
             tracing::warn!(%error, "failed to configure the network; retrying");
+        }
+    }
+}
+
+/// Answers the leader's question whether a state is in effect. Separate from [`run`], which a proxy that hangs must not
+/// hold up.
+pub(super) async fn acknowledge(
+    fabric: Arc<dyn Fabric>,
+    mut asked: watch::Receiver<u64>,
+    mut applied: watch::Receiver<NetworkApplied>,
+    answers: watch::Sender<NetworkApplied>,
+) -> Option<()> {
+    asked.changed().await.ok()?;
+    loop {
+        let index = *asked.borrow_and_update();
+        let answer = async {
+            let complete = applied.wait_for(|applied| applied.index >= index).await.ok()?.complete;
+            answers.send_replace(NetworkApplied { index, complete: fabric.proxy_is_current().await && complete });
+            std::future::pending().await
+        };
+        // A new session's question replaces one that is still open.
+        tokio::select! {
+            ended = answer => return ended,
+            changed = asked.changed() => changed.ok()?,
         }
     }
 }

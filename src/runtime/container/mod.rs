@@ -425,6 +425,19 @@ impl Containers {
         self.forget_hold(id)
     }
 
+    /// Freezes or thaws it whatever state it is in, and returns whether that was a change. Fails if the kernel has not
+    /// finished in time, as with a process in uninterruptible sleep.
+    pub async fn set_frozen(&self, id: &str, frozen: bool) -> Result<bool> {
+        let (cgroup, was_frozen) = (self.cgroup(id)?, self.is_paused(id));
+        self.forget_hold(id)?;
+        blocking(move || cgroup.freeze(frozen)).await??;
+        if self.is_paused(id) != frozen {
+            let message = "the cgroup freezer timed out; a process may be blocked on I/O".to_owned();
+            return Err(Error::Refused { id: id.to_owned(), message });
+        }
+        Ok(was_frozen != frozen)
+    }
+
     /// Whether its processes stand still, without asking its shim. A container that is gone does not.
     pub fn is_paused(&self, id: &str) -> bool {
         self.cgroup(id).is_ok_and(|cgroup| cgroup.is_frozen())

@@ -88,6 +88,7 @@ fn container(text: &str, number: u64) -> ContainerSpec {
             uts: Namespace::Host,
             cgroup: Some(Namespace::Private),
             unmasked: true,
+            userns: UsernsMode::Auto,
         },
         post_start: vec![hook(text)],
         pre_stop: vec![hook(text), hook("x")],
@@ -244,6 +245,7 @@ fn service(text: &str, number: u64) -> Service {
         spec_version: 5,
         previous_spec_version: 4,
         token_images: vec![text.into()],
+        paused: Some(WallTime(9)),
         spec_written: stamp(6),
         endpoint: Endpoint {
             spec: spec.endpoint.clone(),
@@ -314,6 +316,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
     let service = service(text, number);
     let status = TaskStatus {
         pulled: Some(PullResult { request: number, error: text.into() }),
+        pause: PauseState::Changing,
         state: TaskState::Failed,
         timestamp: WallTime(1),
         message: text.into(),
@@ -449,6 +452,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             status: 403,
             count: 3,
         }]),
+        Change::ServicePaused { service: ServiceId(3), paused: true },
         Change::TaskPull {
             task: TaskId(4),
             pull: Arc::new(ImagePull {

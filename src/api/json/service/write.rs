@@ -24,7 +24,7 @@ pub fn write_service(service: &Service, view: &View, now: WallTime, fields: Fiel
         .set("Spec", spec_fields(&service.spec))
         .opt("PreviousSpec", service.previous_spec.as_deref().map(spec_fields))
         .set("Endpoint", write_endpoint(service, view));
-    fields = fields.filled("Contents", write_contents(service, view));
+    fields = fields.filled("Contents", write_contents(service, view)).opt("PausedAt", service.paused.map(rfc3339_ms));
     if let Some(status) = &service.update_status {
         fields = fields.set("UpdateStatus", write_update_status(service, status, now));
     }

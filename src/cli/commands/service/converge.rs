@@ -139,6 +139,11 @@ impl<'a> Watch<'a> {
     async fn converge(&mut self) -> Result<()> {
         loop {
             let service = self.client.get(&format!("/services/{}", segment(self.id))).await?;
+            if super::pause::is_paused(&service) {
+                self.report
+                    .without_tasks(text(&service, "/Spec/Name"), "paused; changes take effect when it is unpaused");
+                return Ok(());
+            }
             if schedule::is_scheduled(&service) {
                 let next = format!("next run: {}", schedule::next_run(&service, time::OffsetDateTime::now_utc()));
                 self.report.without_tasks(text(&service, "/Spec/Name"), &format!("scheduled, {next}"));

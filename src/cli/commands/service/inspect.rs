@@ -65,6 +65,7 @@ fn describe(service: &Value, networks: &BTreeMap<String, String>, now: OffsetDat
     if let Some(count) = count {
         page.line(" Replicas:\t", &count.to_string());
     }
+    page.some("Paused:\t\t", &crate::units::ago(text(service, "/PausedAt"), now).to_lowercase());
     page.some("Waiting:\t", text(service, "/Waiting"));
     page.out.push_str(&super::schedule::describe(service, now));
     page.autoscale(now);

@@ -1,6 +1,6 @@
 //! `swarm service ls`, and the table `stack services` shares.
 
-use super::schedule;
+use super::{pause, schedule};
 use crate::client::Client;
 use crate::client::filter;
 use crate::commands::common::{ListArgs, image_name, natural};
@@ -79,7 +79,7 @@ fn row(service: &Value) -> Value {
         "ID": short_id(text(service, "/ID")),
         "Name": text(service, "/Spec/Name"),
         "Mode": mode(service).replace('-', " "),
-        "Replicas": running(service),
+        "Replicas": running(service) + if pause::is_paused(service) { " (paused)" } else { "" },
         "Image": image_name(text(service, "/Spec/TaskTemplate/ContainerSpec/Image")),
         "Ports": ports(list(service, "/Endpoint/Ports")),
     })

@@ -12,6 +12,7 @@ mod lists;
 mod logs;
 pub mod options;
 pub mod parse;
+mod pause;
 pub mod pin;
 mod placement;
 mod probes;
@@ -59,6 +60,10 @@ pub enum ServiceCommand {
     Promote(canary::PromoteArgs),
     /// Run a job now and wait for its result
     Run(run::RunArgs),
+    /// Freeze all tasks of services
+    Pause(pause::PauseArgs),
+    /// Resume the tasks of paused services
+    Unpause(pause::PauseArgs),
     /// Show the logs of a service or task
     Logs(logs::LogsArgs),
     /// Remove services
@@ -97,6 +102,8 @@ pub async fn run(context: &Context, command: ServiceCommand) -> Result<()> {
         ServiceCommand::History(args) => history::run(&client().await?, args).await,
         ServiceCommand::Promote(args) => canary::promote(&client().await?, args).await,
         ServiceCommand::Run(args) => run::run(&client().await?, args).await,
+        ServiceCommand::Pause(args) => pause::run(&client().await?, args, true).await,
+        ServiceCommand::Unpause(args) => pause::run(&client().await?, args, false).await,
         ServiceCommand::Logs(args) => logs::run(&client().await?, args).await,
         ServiceCommand::Rm(args) => {
             let client = &client().await?;

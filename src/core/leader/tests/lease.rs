@@ -290,7 +290,7 @@ impl Run {
                 here.containers.remove(&id);
                 (id, Observation::Cleaned)
             }
-            Command::GiveUp(_) | Command::Pull { .. } => return,
+            Command::GiveUp(_) | Command::Pull { .. } | Command::Freeze { .. } => return,
         };
         self.work(host, worker::Input::Observed { task, what });
     }
@@ -389,6 +389,7 @@ impl Run {
                 }
             }
             Message::End { .. } => self.hosts[host].session = None,
+            Message::ConfirmNetwork { .. } | Message::Removed { .. } => {}
             Message::HeartbeatAck | Message::ReportsAck { .. } | Message::RestartAck | Message::Duplicate { .. } => {}
         }
     }

@@ -374,6 +374,7 @@ impl World {
                 Some((TaskState::Rejected, format!("no such image: {}", task.spec.container.image)))
             }
             TaskState::Preparing => fine(TaskState::Ready),
+            TaskState::Ready if task.paused => None,
             TaskState::Ready if task.desired == TaskState::Running && fate == Fate::CannotStart => {
                 Some((TaskState::Failed, "executable file not found in $PATH".into()))
             }

@@ -34,7 +34,7 @@ pub async fn commit(
         engine.tell("pause", id, &[]);
     }
     let made = make(engine, id, &spec, parts, name, &request).await;
-    if pause {
+    if pause && !engine.is_paused_with_service(id) {
         // One that was killed meanwhile has nothing to go on with.
         if let Err(error) = engine.containers.resume(id).await {
             tracing::warn!(container = id, error = %chain(&error), "failed to unpause the container after commit");

@@ -153,6 +153,10 @@ impl Containers for BoundLocal {
     }
 
     fn unpause<'a>(&'a self, id: &'a str) -> Answer<'a, ()> {
+        if self.engine.is_paused_with_service(id) {
+            let message = format!("container {id} is paused with its service: run \"swarm service unpause\"");
+            return Box::pin(std::future::ready(Err(Failure::Conflict(message))));
+        }
         Box::pin(async move { self.engine.containers.resume(id).await.map_err(failure) })
     }
 

@@ -1,0 +1,178 @@
+use super::tests::{Bench, node, task};
+use super::*;
+use crate::model::*;
+use crate::store::{Object, Store};
+use crate::{NetworkId, feature};
+use std::sync::Arc;
+
+const TASK: TaskId = TaskId(1);
+
+/// Nodes 1 to 3 have a task each, with the node's number, on one network. Node 4 is not on it.
+fn bench(old_nodes: &[u128]) -> Bench {
+    let (subnet, gateway) = ("10.0.1.0/24".parse().unwrap(), "10.0.1.1".parse().unwrap());
+    let mut objects = vec![Object::Network(Arc::new(Network {
+        id: NetworkId(7),
+        meta: Meta::default(),
+        spec: NetworkSpec { name: "shop".to_owned(), ..NetworkSpec::default() },
+        allocation: Some(NetworkAllocation { subnet, gateway, overlay_id: 9, further: Vec::new() }),
+        pending_reason: String::new(),
+        removing: false,
+    }))];
+    objects.extend((1..=4).map(|id| node(NodeId(id))));
+    for id in 1..=3 {
+        let Object::Task(mut task) = task(id, NodeId(id)) else { panic!("a task") };
+        let addr = IpAddr::from([10, 0, 1, 10 + id as u8]);
+        let edited = Arc::make_mut(&mut task);
+        edited.attachments = vec![TaskAttachment { network: NetworkId(7), addr, addr6: None, aliases: Vec::new() }];
+        edited.status.state = TaskState::Running;
+        objects.push(Object::Task(task));
+    }
+    let store = Store::restore(1, objects);
+    let mut bench = Bench { dispatch: Dispatch::new(Mono(0), store.view()), store, now: Mono(0) };
+    for id in 1..=4 {
+        let write = open(&mut bench, id, old_nodes.contains(&id)).write;
+        bench.commit(write.expect("the node is ready"));
+    }
+    bench
+}
+
+fn open(bench: &mut Bench, id: u128, is_old: bool) -> Effects {
+    let (addr, plain) = (IpAddr::from([192, 0, 2, id as u8]), NodeDescription::default());
+    let description = if is_old { plain } else { feature::advertise(plain) };
+    let (session, node, source) = (SessionId(id as u64), NodeId(id), SocketAddr::new(addr, 2377));
+    bench.give(Input::Opened { session, node, source, addr, description })
+}
+
+/// The sessions that are asked to acknowledge, and the answers to tasks' nodes.
+fn sent(out: &Effects) -> (Vec<u64>, Vec<bool>) {
+    let (mut asked, mut answers) = (Vec::new(), Vec::new());
+    for (session, message) in &out.sends {
+        if let Message::ConfirmNetwork { .. } = message {
+            asked.push(session.0);
+        } else if let Message::Removed { confirmed, .. } = message {
+            answers.push(*confirmed);
+        }
+    }
+    (asked, answers)
+}
+
+fn stop(bench: &mut Bench, id: u128) -> Effects {
+    bench.commit(vec![Change::TaskDesired { task: TaskId(id), desired: TaskState::Shutdown }]);
+    bench.give(Input::Draining { session: SessionId(id as u64), tasks: [TaskId(id)].into() })
+}
+
+/// Answers the questions in `asked` to these sessions.
+fn acknowledge(bench: &mut Bench, asked: &Effects, sessions: &[u64], complete: bool) -> Effects {
+    let mut all = Effects::default();
+    for (session, message) in asked.sends.iter().filter(|(session, _)| sessions.contains(&session.0)) {
+        if let Message::ConfirmNetwork { index } = message {
+            let out = bench.give(Input::NetworkApplied { session: *session, index: *index, complete });
+            assert!(out.write.is_none() && !out.confirm, "an acknowledgement costs Raft nothing");
+            all.sends.extend(out.sends);
+        }
+    }
+    all
+}
+
+fn lose(bench: &mut Bench, id: u128, state: NodeState) -> Effects {
+    bench.give(Input::Closed { session: SessionId(id as u64) });
+    let status = NodeStatus { state, since: WallTime(0), ..NodeStatus::default() };
+    bench.commit(vec![Change::NodeStatus { node: NodeId(id), status }])
+}
+
+#[test]
+fn a_removal_is_confirmed_when_every_node_on_the_network_has_applied_it() {
+    let mut bench = bench(&[4]);
+    let asked = stop(&mut bench, 1);
+    assert_eq!(sent(&asked), (vec![1, 2, 3], vec![]));
+    assert_eq!(sent(&acknowledge(&mut bench, &asked, &[1, 3], true)), (vec![], vec![]));
+    let unasked = bench.give(Input::NetworkApplied { session: SessionId(2), index: 1, complete: true });
+    assert_eq!(sent(&unasked), (vec![], vec![]), "an earlier state");
+    let done = acknowledge(&mut bench, &asked, &[2], true);
+    assert_eq!(done.sends, [(SessionId(1), Message::Removed { tasks: vec![TASK], confirmed: true })]);
+}
+
+#[test]
+fn a_node_has_one_question_at_a_time_and_an_answer_does_not_cover_later_removals() {
+    let mut bench = bench(&[]);
+    let first = stop(&mut bench, 1);
+    assert_eq!([sent(&stop(&mut bench, 2)), sent(&stop(&mut bench, 3))], [(vec![], vec![]), (vec![], vec![])]);
+    let second = acknowledge(&mut bench, &first, &[1, 2, 3], true);
+    assert_eq!(sent(&second), (vec![1, 2, 3], vec![true]));
+    assert_eq!(sent(&acknowledge(&mut bench, &second, &[1, 2, 3], true)), (vec![], vec![true, true]));
+}
+
+#[test]
+fn an_unhealthy_task_is_confirmed_only_after_its_report_is_committed() {
+    let mut bench = bench(&[]);
+    let report = |bench: &mut Bench, container| {
+        let status = TaskStatus { state: TaskState::Running, container: Some(container), ..TaskStatus::default() };
+        sent(&bench.commit(vec![Change::TaskStatus { task: TASK, status }]))
+    };
+    assert_eq!(sent(&bench.give(Input::Draining { session: SessionId(1), tasks: [TASK].into() })), (vec![], vec![]));
+    let unready = ContainerStatus { ready: Some(false), ..ContainerStatus::default() };
+    assert_eq!(report(&mut bench, unready), (vec![], vec![]), "an earlier report may still make it ready again");
+    let unhealthy = ContainerStatus { health: Health::Unhealthy, ..ContainerStatus::default() };
+    assert_eq!(report(&mut bench, unhealthy), (vec![1, 2, 3], vec![]));
+}
+
+#[test]
+fn an_older_release_or_a_failure_to_apply_leaves_the_removal_unconfirmed() {
+    let mut mixed = bench(&[3]);
+    let asked = stop(&mut mixed, 1);
+    assert_eq!(sent(&asked), (vec![1, 2], vec![]), "the others are still waited for");
+    assert_eq!(sent(&acknowledge(&mut mixed, &asked, &[1, 2], true)).1, [false]);
+
+    let mut failing = bench(&[]);
+    let asked = stop(&mut failing, 1);
+    acknowledge(&mut failing, &asked, &[2], false);
+    assert_eq!(sent(&acknowledge(&mut failing, &asked, &[1, 3], true)).1, [false]);
+}
+
+#[test]
+fn a_node_without_a_session_is_waited_for_until_it_is_back_or_down() {
+    for returns in [true, false] {
+        let mut bench = bench(&[]);
+        lose(&mut bench, 3, NodeState::Disconnected);
+        let asked = stop(&mut bench, 1);
+        assert_eq!(sent(&acknowledge(&mut bench, &asked, &[1, 2], true)), (vec![], vec![]));
+        let last = if returns {
+            let asked = open(&mut bench, 3, false);
+            acknowledge(&mut bench, &asked, &[3], true)
+        } else {
+            lose(&mut bench, 3, NodeState::Down)
+        };
+        assert_eq!(sent(&last).1, [returns]);
+    }
+}
+
+#[test]
+fn a_node_that_has_long_been_down_does_not_count() {
+    let mut bench = bench(&[]);
+    lose(&mut bench, 3, NodeState::Down);
+    bench.now = bench.now + LONG_DOWN;
+    let asked = stop(&mut bench, 1);
+    assert_eq!(sent(&acknowledge(&mut bench, &asked, &[1, 2], true)).1, [true]);
+}
+
+#[test]
+fn a_new_leader_waits_for_the_nodes_that_have_not_reconnected() {
+    let mut bench = bench(&[]);
+    stop(&mut bench, 1);
+    bench.dispatch = Dispatch::new(bench.now, bench.store.view());
+    open(&mut bench, 1, false);
+    let mut asked = stop(&mut bench, 1);
+    for id in 1..=4 {
+        if id > 1 {
+            asked = open(&mut bench, id.into(), false);
+        }
+        assert_eq!(sent(&acknowledge(&mut bench, &asked, &[id], true)).1, Vec::from_iter((id == 4).then_some(true)));
+    }
+}
+
+#[test]
+fn a_node_gets_no_confirmation_for_a_task_that_is_not_its_own() {
+    let mut bench = bench(&[]);
+    let out = bench.give(Input::Draining { session: SessionId(1), tasks: [TaskId(2), TaskId(99)].into() });
+    assert_eq!(sent(&out), (vec![], vec![false]));
+}

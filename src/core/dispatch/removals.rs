@@ -1,0 +1,187 @@
+//! Confirms to a node that no other node sends new connections to its stopping tasks.
+//!
+//! The node names the tasks. Once the store shows that a task is out of load balancing for good, every node that has it
+//! as an endpoint is asked to acknowledge the network state it was last sent. Nothing is stored: a node names its tasks
+//! again in each new session, and stops waiting by its own timeout.
+//!
+//! A session has at most one question outstanding, and one answer covers every earlier removal. So a node sends no more
+//! acknowledgements than it gets network updates, and none while no task stops.
+
+use super::{Dispatch, Effects, Message, SessionId};
+use crate::model::{Health, NodeState, Task};
+use crate::{NodeId, TaskId, WallTime, fabric, feature};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A node that has been down for this long is not about to reconnect, and no longer slows stops down.
+pub const LONG_DOWN: Duration = Duration::from_secs(60);
+
+/// One session's part in removals.
+#[derive(Debug, Default)]
+pub(super) struct Acks {
+    /// The tasks that it named last.
+    named: BTreeSet<TaskId>,
+    /// The index of the network state that it has acknowledged, and whether all of it was applied.
+    applied: Option<(u64, bool)>,
+    asked: Option<u64>,
+}
+
+/// Tasks of one node that wait for the same acknowledgements.
+#[derive(Debug)]
+struct Round {
+    session: SessionId,
+    tasks: Vec<TaskId>,
+    /// A log index at which they were out of load balancing.
+    index: u64,
+    waiting: BTreeSet<NodeId>,
+    confirmed: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Removals {
+    /// Named, but the store does not show them removed yet: the report of a failed health check is still in flight.
+    early: BTreeMap<SessionId, BTreeSet<TaskId>>,
+    rounds: Vec<Round>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Answer {
+    Applied,
+    Pending,
+    /// The node cannot say: it runs an older release, has just gone down, or failed to apply the state.
+    Unknown,
+}
+
+impl Round {
+    fn take(&mut self, node: NodeId, answer: Answer) {
+        self.confirmed &= answer != Answer::Unknown;
+        if answer == Answer::Pending {
+            self.waiting.insert(node);
+        } else {
+            self.waiting.remove(&node);
+        }
+    }
+}
+
+/// Unlike a task that is merely not ready, it never gets traffic again.
+fn is_removed(task: &Task) -> bool {
+    let is_unhealthy = task.status.container.as_ref().is_some_and(|container| container.health == Health::Unhealthy);
+    !task.is_wanted() || is_unhealthy || task.status.state.is_terminal()
+}
+
+impl Dispatch {
+    /// `tasks` are all that the session's node is waiting for now.
+    pub(super) fn draining(&mut self, wall: WallTime, session: SessionId, tasks: BTreeSet<TaskId>, out: &mut Effects) {
+        let Some(open) = self.sessions.get_mut(&session) else { return };
+        let mut early = self.removals.early.remove(&session).unwrap_or_default();
+        early.retain(|task| tasks.contains(task));
+        early.extend(tasks.difference(&open.acks.named));
+        self.removals.rounds.retain(|round| round.session != session || round.tasks.iter().any(|t| tasks.contains(t)));
+        open.acks.named = tasks;
+        self.begin_round(wall, session, early, out);
+        self.finish_rounds(out);
+    }
+
+    pub(super) fn network_applied(
+        &mut self,
+        wall: WallTime,
+        session: SessionId,
+        (index, complete): (u64, bool),
+        out: &mut Effects,
+    ) {
+        let Some(open) = self.sessions.get_mut(&session).filter(|open| open.acks.asked == Some(index)) else { return };
+        (open.acks.asked, open.acks.applied) = (None, Some((index, complete)));
+        let node = open.node;
+        self.recheck(wall, [node], out);
+    }
+
+    /// After a commit that changed `nodes`, once its assignments have been sent.
+    pub(super) fn advance_removals(&mut self, wall: WallTime, nodes: Vec<NodeId>, out: &mut Effects) {
+        for (session, tasks) in std::mem::take(&mut self.removals.early) {
+            self.begin_round(wall, session, tasks, out);
+        }
+        self.recheck(wall, nodes, out);
+    }
+
+    /// Looks again at the rounds that wait for these nodes.
+    pub(super) fn recheck(&mut self, wall: WallTime, nodes: impl IntoIterator<Item = NodeId>, out: &mut Effects) {
+        let mut rounds = std::mem::take(&mut self.removals.rounds);
+        for node in nodes {
+            for round in rounds.iter_mut().filter(|round| round.waiting.contains(&node)) {
+                round.take(node, self.answer_of(wall, node, round.index, out));
+            }
+        }
+        self.removals.rounds = rounds;
+        self.finish_rounds(out);
+    }
+
+    fn begin_round(&mut self, wall: WallTime, session: SessionId, named: BTreeSet<TaskId>, out: &mut Effects) {
+        let Some(own) = self.sessions.get(&session).map(|open| open.node) else { return };
+        let view = self.view.clone();
+        let (mut tasks, mut unknown) = (Vec::new(), Vec::new());
+        for id in named {
+            // The tasks of a node that is down are in nobody's state, so it is not known who still sends to them.
+            match view.task(id).filter(|task| task.node == Some(own) && !view.is_node_down(own)) {
+                Some(task) if is_removed(task) => tasks.push(id),
+                Some(_) => drop(self.removals.early.entry(session).or_default().insert(id)),
+                None => unknown.push(id),
+            }
+        }
+        if !unknown.is_empty() {
+            out.sends.push((session, Message::Removed { tasks: unknown, confirmed: false }));
+        }
+        if tasks.is_empty() {
+            return;
+        }
+        let is_shared = tasks.iter().filter_map(|id| view.task(*id)).any(|task| fabric::is_shared(&view, task));
+        let mut round = Round { session, tasks, index: view.index(), waiting: BTreeSet::new(), confirmed: true };
+        for node in view.nodes().map(|node| node.id).filter(|node| is_shared || *node == own) {
+            // What a node without a session has is not known.
+            let open = self.session_of(node).and_then(|session| self.sessions.get(&session));
+            if open.is_none_or(|open| round.tasks.iter().any(|task| open.work.fabric().endpoints.contains_key(task))) {
+                round.take(node, self.answer_of(wall, node, round.index, out));
+            }
+        }
+        self.removals.rounds.push(round);
+    }
+
+    fn session_of(&self, node: NodeId) -> Option<SessionId> {
+        self.nodes.get(&node)?.session
+    }
+
+    /// Whether the node has applied the network state of log index `index`. Asks it if that is still open.
+    fn answer_of(&mut self, wall: WallTime, node: NodeId, index: u64, out: &mut Effects) -> Answer {
+        let session = self.session_of(node);
+        let Some(stored) = self.view.node(node) else { return Answer::Applied };
+        if session.is_none() && stored.status.state == NodeState::Down {
+            return if wall.since(stored.status.since) >= LONG_DOWN { Answer::Applied } else { Answer::Unknown };
+        }
+        if feature::supported_by(stored) < 2 {
+            return Answer::Unknown;
+        }
+        let Some((session, open)) = session.and_then(|id| Some((id, self.sessions.get_mut(&id)?))) else {
+            return Answer::Pending;
+        };
+        // Commits that do not concern a node are not sent to it, so its newest state may have a lower index.
+        let sent = open.work.fabric().index;
+        match open.acks.applied.filter(|(applied, _)| *applied >= index.min(sent)) {
+            Some((_, true)) => Answer::Applied,
+            Some((_, false)) => Answer::Unknown,
+            None => {
+                if open.acks.asked.is_none() {
+                    open.acks.asked = Some(sent);
+                    out.sends.push((session, Message::ConfirmNetwork { index: sent }));
+                }
+                Answer::Pending
+            }
+        }
+    }
+
+    fn finish_rounds(&mut self, out: &mut Effects) {
+        let sessions = &self.sessions;
+        self.removals.rounds.retain(|round| sessions.contains_key(&round.session));
+        for Round { session, tasks, confirmed, .. } in self.removals.rounds.extract_if(.., |r| r.waiting.is_empty()) {
+            out.sends.push((session, Message::Removed { tasks, confirmed }));
+        }
+    }
+}
