@@ -152,6 +152,99 @@ paths:
       responses:
         "200": {description: The results, schema: {$ref: "#/definitions/DoctorReport"}}
         default: {$ref: "#/responses/error"}
+  /maintenance:
+    get:
+      operationId: MaintenanceInspect
+      summary: Returns the current or last [maintenance run](maintenance.md), upgrade or lock.
+      x-access: cluster read
+      parameters:
+        - {name: id, in: query, type: string, description: The ID of the last run or of the one before it}
+      responses:
+        "200": {description: The run, schema: {$ref: "#/definitions/MaintenanceRun"}}
+        default: {$ref: "#/responses/error"}
+  /maintenance/plan:
+    post:
+      operationId: MaintenancePlan
+      summary: Returns the warnings or the error that starting a run would give. Changes nothing.
+      x-access: full
+      parameters:
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/MaintenanceRequest"}}
+      responses:
+        "200": {description: Accepted, schema: {$ref: "#/definitions/MaintenanceResponse"}}
+        default: {$ref: "#/responses/error"}
+  /maintenance/start:
+    post:
+      operationId: MaintenanceStart
+      summary: Starts a run of the nodes' maintenance commands. Returns 409 while the lock is held.
+      x-access: full
+      parameters:
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/MaintenanceRequest"}}
+      responses:
+        "200": {description: Accepted, schema: {$ref: "#/definitions/MaintenanceResponse"}}
+        default: {$ref: "#/responses/error"}
+  /maintenance/resume:
+    post:
+      operationId: MaintenanceResume
+      summary: Continues the run, and repeats a step that failed.
+      x-access: full
+      parameters:
+        - {name: force, in: query, type: boolean, description: Drain without spare capacity from now on}
+      responses:
+        "200": {description: Accepted, schema: {$ref: "#/definitions/MaintenanceResponse"}}
+        default: {$ref: "#/responses/error"}
+  /maintenance/skip:
+    post:
+      operationId: MaintenanceSkip
+      summary: Gives up the current node and continues with the next.
+      x-access: full
+      parameters:
+        - {name: force, in: query, type: boolean, description: Even while its command is running}
+      responses:
+        "200": {description: Accepted, schema: {$ref: "#/definitions/MaintenanceResponse"}}
+        default: {$ref: "#/responses/error"}
+  /maintenance/cancel:
+    post:
+      operationId: MaintenanceCancel
+      summary: Ends the run.
+      x-access: full
+      parameters:
+        - {name: force, in: query, type: boolean, description: Do not wait for a command that is running}
+      responses:
+        "200": {description: Accepted, schema: {$ref: "#/definitions/MaintenanceResponse"}}
+        default: {$ref: "#/responses/error"}
+  /maintenance/lock:
+    post:
+      operationId: MaintenanceLock
+      summary: Takes the lock for one node. The work may begin once the node's state is `running`. Returns 409 while the lock is held.
+      x-access: cluster write
+      parameters:
+        - name: body
+          in: body
+          required: true
+          schema:
+            type: object
+            required: [Node, Holder]
+            properties:
+              ID: {type: string, description: As in `MaintenanceRequest`}
+              Node: {type: string, description: Name or ID}
+              Holder: {type: string, description: Shown to operators; one line of at most 200 bytes}
+              ReleaseOnReboot: {type: boolean, description: A reboot of the node ends the work}
+              Drain: {type: boolean}
+              Force: {type: boolean}
+              Timeout: {type: integer, format: int64}
+      responses:
+        "200": {description: Accepted, schema: {$ref: "#/definitions/MaintenanceResponse"}}
+        default: {$ref: "#/responses/error"}
+  /maintenance/release:
+    post:
+      operationId: MaintenanceRelease
+      summary: Releases a lock. It is free once the node has recovered.
+      x-access: cluster write
+      parameters:
+        - {name: id, in: query, type: string, description: "The lock's ID. Without it, any client's lock is freed at once."}
+      responses:
+        "200": {description: Accepted, schema: {$ref: "#/definitions/MaintenanceResponse"}}
+        default: {$ref: "#/responses/error"}
   /swarm/rebalance:
     get:
       operationId: RebalancePlan
@@ -464,7 +557,7 @@ paths:
       responses:
         "200":
           description: Started. The status is 409 if an active run is in the way.
-          schema: {type: object, properties: {Iteration: {type: integer}}}
+          schema: {type: object, properties: {Iteration: {type: integer}, Warnings: {type: array, items: {type: string}}}}
         default: {$ref: "#/responses/error"}
   /rehearsal:
     post:
@@ -1220,13 +1313,53 @@ definitions:
       Nodes: {type: object, properties: {Total: {type: integer}, Ready: {type: integer}}}
       Services: {type: object, properties: {Total: {type: integer}, Complete: {type: integer}}}
       Store: {type: object, properties: {Bytes: {type: integer, format: int64}, QuotaBytes: {type: integer, format: int64}}}
+      Maintenance: {$ref: "#/definitions/MaintenanceRun"}
       Problems:
         type: array
         items:
           type: object
           properties:
-            Kind: {type: string, enum: [quorum, manager, node, service, certificate, store]}
+            Kind: {type: string, enum: [quorum, manager, maintenance, node, service, certificate, store]}
             Name: {type: string}
+            Message: {type: string}
+  MaintenanceRequest:
+    type: object
+    properties:
+      ID: {type: string, description: 16 random hexadecimal digits. With them the request can be repeated safely.}
+      All: {type: boolean}
+      Nodes: {type: array, items: {type: string}, description: "Names or IDs, instead of `All`"}
+      Force: {type: boolean, description: Drain without spare capacity}
+      Timeout: {type: integer, format: int64, description: Of each phase; 30 minutes by default}
+  MaintenanceResponse:
+    type: object
+    properties:
+      ID: {type: string}
+      Warnings: {type: array, items: {type: string}, description: Include the services that the run will interrupt}
+  MaintenanceRun:
+    type: object
+    properties:
+      ID: {type: string}
+      Kind: {type: string, enum: [maintenance, upgrade, lock]}
+      State: {type: string, enum: [running, paused, completed, failed, cancelled]}
+      Reason: {type: string, description: Why it is paused or ended early}
+      Cancelling: {type: boolean, description: It ends after the current node}
+      Drain: {type: boolean}
+      Force: {type: boolean}
+      Timeout: {type: integer, format: int64}
+      StartedAt: {type: string}
+      EndedAt: {type: string}
+      Holder: {type: string, description: Of a lock}
+      Upgrade: {type: object, properties: {SHA256: {type: string}, Version: {type: string}}}
+      Nodes:
+        type: array
+        items:
+          type: object
+          properties:
+            ID: {type: string}
+            Name: {type: string}
+            State:
+              type: string
+              enum: [pending, checking, draining, stopping, running, verifying, succeeded, failed, rolled-back, declined, skipped]
             Message: {type: string}
   DoctorReport:
     type: object
@@ -1543,6 +1676,7 @@ definitions:
     type: object
     required: [Objects]
     properties:
+      Warnings: {type: array, items: {type: string}, description: Those of the image policy}
       Objects:
         type: array
         items:

@@ -4,6 +4,7 @@
 # usage: scripts/demo-images.sh make DIR            write the archives into DIR
 #        scripts/demo-images.sh load DIR SWARM SOCKET...   load them through each daemon's socket
 #        scripts/demo-images.sh postgres SERVER OUT.tar    postgres:test, from the server binary of Debian's package
+#        scripts/demo-images.sh nginx SERVER OUT.tar       nginx:test, which serves /www on port 80
 #        scripts/demo-images.sh shop DIR                   python.tar and postgres.tar for compose/shop; needs `setup.sh test`
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -110,6 +111,25 @@ SCRIPT
     rm -rf "$root"
 }
 
+# Like the public image, it starts as root and serves as another user.
+nginx_image() {
+    local root
+    root=$(mktemp -d)
+    base "$root"
+    with_libs "$root" "$1" /usr/bin/nginx
+    mkdir -p "$root"/{www,etc/nginx,var/lib/nginx}
+    cat > "$root/etc/nginx/nginx.conf" <<'CONFIG'
+daemon off;
+user nobody nobody;
+error_log /dev/stderr;
+events {}
+http { access_log /dev/stdout; server { listen 80; root /www; } }
+CONFIG
+    chmod -R a+rX "$root"
+    "$here/oci-image.sh" "$root" nginx:test "$2" --cmd '["nginx"]'
+    rm -rf "$root"
+}
+
 # python:3-slim, whose pip installs from wheels inside the image.
 shop_python_image() {
     local root library module
@@ -139,7 +159,8 @@ case ${1-} in
     make) make_images "${2:?directory}" ;;
     load) shift; load_images "$@" ;;
     postgres) postgres_image "${2:?server binary}" "${3:?archive}" ;;
+    nginx) nginx_image "${2:?server binary}" "${3:?archive}" ;;
     shop) mkdir -p "${2:?directory}"; shop_postgres_image "$2/postgres.tar"; shop_python_image "$2/python.tar" ;;
     base) base "${2:?directory}" ;;
-    *) sed -n '4,7p' "$0" >&2; exit 2 ;;
+    *) sed -n '4,8p' "$0" >&2; exit 2 ;;
 esac

@@ -54,6 +54,7 @@ const SERVICE: &[(&str, &str)] = &[
     ("Swarm.Host.DeviceCgroupRules", "device_cgroup_rules"),
     ("Swarm.Host.Devices", "devices"),
     ("Swarm.Host.UTSMode", "uts"),
+    ("Swarm.Host.UsernsMode", "userns_mode"),
     ("Swarm.Liveness", "deploy.x-liveness."),
     ("Swarm.NetworkOf", "network_mode"),
     ("Swarm.Policy", "x-policy"),

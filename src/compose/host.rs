@@ -8,7 +8,7 @@ use super::context::Context;
 use super::interpolate::join;
 use super::parse::brief;
 use super::value::Node;
-use swarm_core::model::{Device, Hook, HostAccess, IpcMode, Namespace, PullPolicy, Seccomp};
+use swarm_core::model::{Device, Hook, HostAccess, IpcMode, Namespace, PullPolicy, Seccomp, UsernsMode};
 
 /// What `security_opt` says.
 #[derive(Default)]
@@ -29,7 +29,20 @@ pub(crate) fn access(context: &mut Context<'_>, node: &Node, path: &str, unmaske
         uts: namespace(context, node, path, "uts"),
         cgroup: cgroup(context, node, path),
         unmasked,
+        userns: userns(context, node, path),
     }
+}
+
+/// Other engines have further modes, such as `keep-id`. Files with them deploy, with a warning.
+fn userns(context: &mut Context<'_>, node: &Node, path: &str) -> UsernsMode {
+    let Some(node) = node.get("userns_mode") else { return UsernsMode::Host };
+    let text = node.as_text().unwrap_or_default();
+    let known = UsernsMode::NAMES.into_iter().find(|(name, _)| name.eq_ignore_ascii_case(text));
+    if known.is_none() {
+        let message = "ignored, so the container's root is the host's; use auto for a user namespace of its own";
+        context.report.warn(node.pos, &join(path, "userns_mode"), message);
+    }
+    known.map_or(UsernsMode::Host, |(_, mode)| mode)
 }
 
 /// `host`, or nothing for one of its own.

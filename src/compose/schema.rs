@@ -241,7 +241,7 @@ pub(crate) static SERVICE: &[Key] = &[
     key("tty", Bool),
     key("ulimits", Ulimits),
     key("user", Text),
-    ignored("userns_mode", Text, "ignored; user namespaces are not supported").but_fine(&["host"]),
+    key("userns_mode", Text),
     merged("volumes", Volumes, Merge::By("target")),
     key("working_dir", Text),
     refused("annotations", "use labels"),

@@ -77,6 +77,21 @@ impl Netns {
         })
     }
 
+    /// Whether another user namespace than the daemon's owns it (ioctl_ns(2)).
+    pub fn has_own_user_namespace(&self) -> Result<bool> {
+        use std::os::fd::{AsRawFd, FromRawFd};
+        use std::os::unix::fs::MetadataExt;
+        let file = self.open()?;
+        let compare = || {
+            // SAFETY: NS_GET_USERNS takes no argument.
+            let fd = nix::errno::Errno::result(unsafe { libc::ioctl(file.as_raw_fd(), libc::NS_GET_USERNS) })?;
+            // SAFETY: the kernel returned this new descriptor to us alone.
+            let owner = unsafe { File::from_raw_fd(fd) };
+            Ok(owner.metadata()?.ino() != std::fs::metadata("/proc/self/ns/user")?.ino())
+        };
+        compare().map_err(|source| FabricError::Netns { path: self.text(), what: "find its user namespace", source })
+    }
+
     /// Whether `path` holds a namespace (and is no left-over empty file).
     pub fn exists(path: &Path) -> bool {
         nix::sys::statfs::statfs(path).is_ok_and(|fs| i128::from(fs.filesystem_type().0) == i128::from(NSFS_MAGIC))

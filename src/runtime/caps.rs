@@ -125,6 +125,19 @@ impl CapSet {
         Ok(())
     }
 
+    /// Makes all of this thread's permitted capabilities effective.
+    pub(crate) fn raise_permitted() -> io::Result<()> {
+        let (mut header, mut data): ([u32; 2], [u32; 6]) = ([0x2008_0522, 0], [0; 6]);
+        // SAFETY: header and data are the two arrays that capget(2) version 3 fills, and outlive the call.
+        if unsafe { libc::syscall(libc::SYS_capget, header.as_mut_ptr(), data.as_mut_ptr()) } != 0 {
+            return Err(io::Error::last_os_error());
+        }
+        (data[0], data[3]) = (data[1], data[4]);
+        // SAFETY: the same arrays, which capset(2) reads.
+        let result = unsafe { libc::syscall(libc::SYS_capset, header.as_ptr(), data.as_ptr()) };
+        if result != 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+    }
+
     /// Makes the set this thread's effective and permitted capabilities, with nothing inheritable or ambient.
     /// What the thread itself lacks is left out: a daemon with fewer capabilities cannot give more.
     /// At exec a program of another user than root then loses them, as with Docker.

@@ -14,6 +14,7 @@ pub mod seccomp;
 pub mod shim;
 pub mod signals;
 pub mod spec;
+pub mod userns;
 pub mod volumes;
 
 pub use container::{Containers, ContainersOptions};

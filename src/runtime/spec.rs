@@ -10,6 +10,8 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use crate::userns::{IdMap, IdRange};
+
 /// A container.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -22,6 +24,9 @@ pub struct ContainerSpec {
     pub network: Network,
     pub namespaces_of_host: HostNamespaces,
     pub joined: JoinedNamespaces,
+    /// `None` is the host's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub userns: Option<UserNamespace>,
     /// In the order in which they are mounted.
     pub mounts: Vec<Mount>,
     pub resources: Resources,
@@ -79,6 +84,7 @@ impl Default for ContainerSpec {
             network: Network::New,
             namespaces_of_host: HostNamespaces::default(),
             joined: JoinedNamespaces::default(),
+            userns: None,
             mounts: Vec::new(),
             resources: Resources::default(),
             cgroup_parent: String::new(),
@@ -109,6 +115,27 @@ impl Default for ContainerSpec {
             log: LogLimits::default(),
         }
     }
+}
+
+impl ContainerSpec {
+    /// Between its IDs and the host's.
+    pub fn id_map(&self) -> IdMap {
+        IdMap(self.userns.as_ref().map(|userns| userns.range))
+    }
+
+    /// Whether the mount is ID-mapped.
+    pub(crate) fn is_mapped(&self, mount: &Mount) -> bool {
+        self.userns.as_ref().is_some_and(|userns| userns.volumes.contains(&mount.target))
+    }
+}
+
+/// A container's own user namespace. Its `rootfs` must be mounted with this range, and a [`Network::Path`] must come from
+/// [`crate::userns::network_namespace`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UserNamespace {
+    pub range: IdRange,
+    /// The targets of the mounts to ID-map. The files of the others keep the host's owners.
+    pub volumes: Vec<PathBuf>,
 }
 
 /// A process: the container's first one, or one that joins it.

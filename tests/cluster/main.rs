@@ -44,6 +44,7 @@ mod local_network;
 mod locked;
 mod log_drivers;
 mod machine;
+mod maintenance;
 mod managers;
 mod manual;
 mod metrics;

@@ -123,6 +123,8 @@ pub struct HostSettings {
     /// `host`, or empty for one of its own.
     pub pid_mode: String,
     pub uts_mode: String,
+    /// `auto`, or empty for the host's.
+    pub userns_mode: String,
     /// API `IpcMode`.
     pub ipc_mode: String,
     /// API `CgroupnsMode`.

@@ -63,6 +63,7 @@ pub fn read_standalone(mut config: Object) -> Read<(StandaloneSpec, Vec<String>)
     spec.links = read_links(&mut host, &spec, &mut warnings)?;
     host.finish()?;
     check_shared_network(&spec)?;
+    access::check_userns(&spec)?;
     let publishes = !(spec.ports.is_empty() && spec.port_ranges.is_empty());
     if matches!(spec.network_mode.as_str(), "host" | "none") && publishes {
         warnings.push(format!("Published ports are discarded when using {} network mode", spec.network_mode));
@@ -137,8 +138,7 @@ fn read_host(host: &mut Object, spec: &mut StandaloneSpec, warnings: &mut Vec<St
     // The client writes it.
     host.take("ContainerIDFile")?;
     for (name, words) in [
-        ("UsernsMode", &[("", ()), ("host", ())][..]),
-        ("VolumeDriver", &[("", ()), ("local", ())]),
+        ("VolumeDriver", &[("", ()), ("local", ())][..]),
         ("Isolation", &[("", ()), ("default", ())]),
         ("Runtime", &RUNTIMES),
     ] {

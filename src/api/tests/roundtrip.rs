@@ -273,9 +273,10 @@ fn host() -> impl Strategy<Value = (HostAccess, Vec<Hook>, PullPolicy)> {
     let hook = (words(), word(), any::<bool>(), word(), words())
         .prop_map(|(command, user, privileged, dir, env)| Hook { command, user, privileged, dir, env });
     let devices = proptest::collection::vec(device, 0..3);
+    let userns = prop_oneof![Just(UsernsMode::Host), Just(UsernsMode::Auto)];
     let spaces = (namespace(), ipc, namespace(), proptest::option::of(namespace()));
-    let access = (devices, words(), spaces, any::<bool>()).prop_map(
-        |(devices, device_rules, (pid, ipc, uts, cgroup), unmasked)| HostAccess {
+    let access = (devices, words(), spaces, any::<bool>(), userns).prop_map(
+        |(devices, device_rules, (pid, ipc, uts, cgroup), unmasked, userns)| HostAccess {
             devices,
             device_rules,
             pid,
@@ -283,6 +284,7 @@ fn host() -> impl Strategy<Value = (HostAccess, Vec<Hook>, PullPolicy)> {
             uts,
             cgroup,
             unmasked,
+            userns,
         },
     );
     (access, proptest::collection::vec(hook, 0..3), pull)

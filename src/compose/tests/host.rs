@@ -148,3 +148,11 @@ fn an_image_is_pulled_when_it_is_missing_always_or_never() {
         refused(&format!("pull_policy: {word}"), "services.web.pull_policy: ", remedy);
     }
 }
+
+#[test]
+fn userns_mode_is_host_or_auto() {
+    assert_eq!(task("userns_mode: auto").container.host.userns, UsernsMode::Auto);
+    assert_eq!(task("userns_mode: host").container.host.userns, UsernsMode::Host);
+    assert!(warnings(&service("userns_mode: keep-id"))[0].contains("services.web.userns_mode: ignored"));
+    refused("userns_mode: auto\nprivileged: true", "services.web.userns_mode", "privileged mode");
+}

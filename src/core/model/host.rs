@@ -17,6 +17,27 @@ pub struct HostAccess {
     pub cgroup: Option<Namespace>,
     /// Nothing below `/proc` and `/sys` is hidden or read-only (`systempaths=unconfined`).
     pub unmasked: bool,
+    #[serde(default, skip_serializing_if = "UsernsMode::is_host")]
+    pub userns: UsernsMode,
+}
+
+/// API `HostConfig.UsernsMode`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UsernsMode {
+    /// The container's root is the host's.
+    #[default]
+    Host,
+    /// A user namespace of its own, with host IDs that its node allocates.
+    Auto,
+}
+
+impl UsernsMode {
+    /// As the API and compose files spell them, the default first.
+    pub const NAMES: [(&str, Self); 3] = [("", Self::Host), ("host", Self::Host), ("auto", Self::Auto)];
+
+    pub fn is_host(&self) -> bool {
+        *self == Self::Host
+    }
 }
 
 /// The generic resource whose units are GPUs, where a number of them is asked for.

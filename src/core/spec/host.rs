@@ -43,7 +43,7 @@ pub fn host_access(at: &str, container: &ContainerSpec) -> Result<(), Refusal> {
     if access.uts == Namespace::Host && !(container.hostname.is_empty() && container.domainname.is_empty()) {
         return invalid(format!("{at}.UTSMode: conflicting options: hostname and the UTS mode"));
     }
-    Ok(())
+    super::userns::userns(at, container)
 }
 
 pub(super) fn host(container: &ContainerSpec) -> Result<(), Refusal> {

@@ -31,6 +31,7 @@ mod security;
 mod service;
 mod stack;
 mod templates;
+mod userns;
 mod volume;
 
 pub use cluster::cluster;
@@ -50,6 +51,7 @@ pub use security::security_profiles;
 pub use service::service;
 pub use stack::stack_name;
 pub use templates::{config_of, secret_of};
+pub use userns::userns_excludes;
 pub use volume::volume_options;
 
 use crate::model::{Labels, ServiceSpec, UpdateConfig, UpdateOrder};

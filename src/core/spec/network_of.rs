@@ -14,6 +14,7 @@ pub(super) fn network_of(spec: &ServiceSpec) -> Result<(), Refusal> {
             "Swarm.NetworkOf: a service cannot join its own network namespace: name another service, or remove it",
         );
     }
+    super::userns_excludes("Swarm.Host", container, true, "another service's network namespace")?;
     let own = [
         ("TaskTemplate.Networks[0]", !spec.task.networks.is_empty()),
         ("EndpointSpec.Ports[0]", !spec.endpoint.ports.is_empty()),

@@ -4,7 +4,7 @@
 use super::bridge::Bridge;
 use super::cluster::Places;
 use super::{Record, Refused};
-use crate::tasks::{LocalEngine, Notes, host, spec};
+use crate::tasks::{LocalEngine, Notes, host, spec, userns};
 use node::agent::engine::EngineError;
 use node::trust::random_bytes;
 use overlay::AttachSpec;
@@ -74,8 +74,10 @@ impl Maker {
         let saved = record.save(&self.dir).await;
         saved.map_err(|error| Refused::Failed(format!("cannot save the container's state: {error}")))?;
         let (images, id, kept) = (self.engine.images.clone(), record.id.clone(), image.clone());
-        let prepared =
-            blocking(move || images.prepare_kept(&id, &kept).map_err(|error| Refused::Failed(error.one_line())));
+        let pool = self.engine.pool_for(&task);
+        let prepared = blocking(move || {
+            images.prepare_as(&id, &kept, true, pool).map_err(|error| Refused::Failed(error.one_line()))
+        });
         let spec = self.specify(record, &task, &image, prepared.await?).await?;
         let described = self.engine.containers.describe(&record.id, &spec).await;
         described.map_err(|error| Refused::Failed(node::error::chain(&error)))?;
@@ -96,7 +98,7 @@ impl Maker {
         made.cgroup_parent.clone_from(&asked.cgroup_parent);
         made.writable_cgroups = asked.writable_cgroups;
         // Files may be copied there before the start, which reports a failure.
-        let _ = runtime::rootfs::create_dir(&rootfs.path, Path::new(&made.process.cwd));
+        let _ = rootfs.ids.as_root(|| runtime::rootfs::create_dir(&rootfs.path, Path::new(&made.process.cwd)));
         made.labels = image.config.labels.clone();
         made.labels.extend(asked.container.labels.clone());
         [made.process.tty_rows, made.process.tty_columns] = asked.terminal;
@@ -112,6 +114,7 @@ impl Maker {
             containers: &self.engine.containers,
             own_api: &self.engine.own_api,
             rootfs: &rootfs.path,
+            ids: rootfs.ids,
             // Not the task, which the agent would take for one of its own.
             holder: &record.id,
         };
@@ -119,6 +122,7 @@ impl Maker {
         let new_volumes = self.engine.missing_volumes(&notes).await;
         made.mounts.extend(spec::mounts(&place, image).await.map_err(invalid)?);
         new_volumes.iter().for_each(|name| self.engine.events.tell_volume("create", name, &[]));
+        made.userns = userns::of(rootfs.ids, &notes);
         notes.name = record.name.clone();
         notes.exposed.extend(asked.exposed.iter().filter(|port| !image.config.exposed_ports.contains(port)).cloned());
         notes.put(&mut made).map_err(invalid)?;

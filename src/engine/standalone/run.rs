@@ -4,7 +4,7 @@ use super::builder::{FILES, Maker, blocking};
 use super::ports::{asked_ports, numbered, taken};
 use super::{Attaching, Record, Refused};
 use crate::tasks::netns::host_network;
-use crate::tasks::{NetworkNote, Notes};
+use crate::tasks::{NetworkNote, Notes, userns};
 use node::agent::engine::Engine;
 use node::agent::probing::{self, Turns};
 use node::clock::Clock;
@@ -90,6 +90,7 @@ impl Place {
             extra_hosts: container.hosts.iter().cloned().chain(self.linked.iter().flat_map(Linked::hosts)).collect(),
             names: names.collect(),
             interfaces: self.interfaces.clone(),
+            netns: None,
         }
     }
 
@@ -119,6 +120,7 @@ impl Maker {
     }
 
     async fn try_start(&self, record: &Record, attaching: Vec<Attaching>) -> Result<(), NotStarted> {
+        self.engine.check_container_image(&record.id).await.map_err(|error| Refused::Forbidden(error.0))?;
         let (images, containers, id) = (self.engine.images.clone(), &self.engine.containers, record.id.clone());
         blocking(move || images.remount(&id).map_err(|error| Refused::Failed(error.one_line()))).await?;
         let id = &record.id;
@@ -175,18 +177,20 @@ impl Maker {
             super::links::set_variables(&record.name, &place.linked, &mut notes, spec);
             notes.networks = place.notes();
             notes.on_local_networks = !record.places.is_empty();
-            let (attached, ports) = self.join(record, place, &spec.hostname, &notes.exposed).await?;
+            let (attached, ports) = self.join(record, place, spec, &notes.exposed).await?;
             notes.ports = ports;
             spec.network = Network::Path(attached.netns);
             (attached.hosts, attached.resolv_conf)
         };
         notes.put(spec).map_err(|error| Refused::Failed(error.0))?;
         let (dir, hostname) = (self.engine.files(&record.id), format!("{}\n", spec.hostname));
+        let ids = spec.id_map();
         blocking(move || {
             std::fs::create_dir_all(&dir).map_err(|error| failed(&error))?;
             let texts = [hosts, resolv_conf, hostname];
             let write = |(name, text): (&str, String)| write(&dir, name, &text);
-            FILES.into_iter().zip(texts).try_for_each(write)
+            FILES.into_iter().zip(texts).try_for_each(write)?;
+            FILES.iter().try_for_each(|name| ids.shift_owner(&dir.join(name))).map_err(|error| failed(&error))
         })
         .await
     }
@@ -212,7 +216,7 @@ impl Maker {
         &self,
         record: &Record,
         place: Place,
-        hostname: &str,
+        container: &ContainerSpec,
         exposed: &[String],
     ) -> Result<(Attached, Vec<PortConfig>), Refused> {
         // Of a run that a crash cut short.
@@ -224,7 +228,8 @@ impl Maker {
         loop {
             let host_ports =
                 asked.iter().map(|port| numbered(port, &refused, &record.name)).collect::<Result<Vec<_>, _>>()?;
-            let spec = place.spec(record, hostname, host_ports.clone());
+            let netns = userns::network(container.id_map()).await.map_err(|error| Refused::Failed(error.0))?;
+            let spec = AttachSpec { netns, ..place.spec(record, &container.hostname, host_ports.clone()) };
             tries -= 1;
             match place.fabric.attach(record.task, spec).await {
                 Ok(attached) => return Ok((attached, host_ports)),

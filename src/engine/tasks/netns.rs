@@ -5,6 +5,7 @@ use crate::standalone::ports;
 use overlay::{AttachSpec, Attached, FabricError};
 use runtime::container::Status;
 use runtime::spec::{ContainerSpec, Network};
+use runtime::userns::IdMap;
 use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -60,21 +61,21 @@ impl Wired {
 impl LocalEngine {
     /// Gives the task what it is to have of the network. Ports of the host that were asked for without a number have one
     /// then.
-    pub(super) async fn wire(&self, task: &Task, attach: &mut AttachSpec) -> Result<Wired, EngineError> {
+    pub(super) async fn wire(&self, task: &Task, attach: &mut AttachSpec, ids: IdMap) -> Result<Wired, EngineError> {
         if let Some(lender) = task.network_of {
             return self.network_of(lender).await;
         }
         if !task.on_host_network {
             let set = task.spec.networks.iter().filter(|to| !to.driver_options.is_empty());
             attach.interfaces = set.map(|to| (to.target, InterfaceConfig::of_options(&to.driver_options))).collect();
-            let attached = self.attach(task.id, attach).await?;
+            let attached = self.attach(task.id, attach, ids).await?;
             let (hosts, resolv_conf) = (attached.hosts, attached.resolv_conf);
             return Ok(Wired { network: Network::Path(attached.netns), hosts, resolv_conf, lender: None });
         }
         host_network(&attach.extra_hosts, &attach.dns).await
     }
 
-    async fn attach(&self, task: TaskId, spec: &mut AttachSpec) -> Result<Attached, EngineError> {
+    async fn attach(&self, task: TaskId, spec: &mut AttachSpec, ids: IdMap) -> Result<Attached, EngineError> {
         let asked = spec.host_ports.clone();
         let mut tries = PORT_TRIES;
         loop {
@@ -82,7 +83,8 @@ impl LocalEngine {
                 *port = ports::bound(asked, &container_id(task)[..12]).map_err(|error| line(&error))?;
             }
             tries -= 1;
-            match self.net.fabric()?.attach(task, spec.clone()).await {
+            let netns = super::userns::network(ids).await?;
+            match self.net.fabric()?.attach(task, AttachSpec { netns, ..spec.clone() }).await {
                 // Another got it in between.
                 Err(FabricError::PortInUse { port, .. })
                     if tries > 0 && !asked.iter().any(|asked| asked.published_port == port) => {}

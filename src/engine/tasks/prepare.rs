@@ -5,7 +5,7 @@ use super::{LocalEngine, Notes, blocking, container_id, container_line, contents
 use node::agent::engine::{Contents, EngineError, Prepared};
 use node::agent::probing;
 use overlay::AttachSpec;
-use runtime::image::Image;
+use runtime::image::{Image, Rootfs};
 use runtime::spec::{Mount, MountKind, Propagation};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -21,10 +21,15 @@ impl LocalEngine {
         let task = &contents::fill(task, given)?;
         let image_health = image.config.healthcheck.clone();
         let mut attach = attachment(task, given);
-        let wired = self.wire(task, &mut attach).await?;
+        // First, because the network namespace needs the root's range of IDs.
+        let (images, name, of, pool) = (self.images.clone(), id.clone(), image.clone(), self.pool_for(task));
+        let prepare = move || images.prepare_as(&name, &of, false, pool).map_err(|error| EngineError(error.one_line()));
+        let rootfs = blocking(prepare).await?;
+        let wired = self.wire(task, &mut attach, rootfs.ids).await?;
         let notes = Notes::new(task, &image, &attach);
         let new_volumes = self.missing_volumes(&notes).await;
-        let mut spec = self.specify(&id, &image, task, given, wired).await?;
+        let mut spec = self.specify(&id, &image, &rootfs, task, given, wired).await?;
+        spec.userns = super::userns::of(rootfs.ids, &notes);
         new_volumes.iter().for_each(|name| self.events.tell_volume("create", name, &[]));
         notes.put(&mut spec)?;
         self.shipping.configure(&id, task.spec.log_driver.as_ref(), &mut spec)?;
@@ -37,22 +42,22 @@ impl LocalEngine {
         Ok(Prepared { container_id: id, health })
     }
 
-    /// Root file system, volumes, contents and files of the network, and the specification over them.
+    /// Volumes, contents and files of the network, and the specification over them.
     async fn specify(
         &self,
         id: &str,
         image: &Image,
+        rootfs: &Rootfs,
         task: &Task,
         given: &Contents,
         wired: Wired,
     ) -> Result<runtime::spec::ContainerSpec, EngineError> {
-        let (engine, id, prepared) = (self.clone(), id.to_owned(), image.clone());
+        let (engine, id, ids) = (self.clone(), id.to_owned(), rootfs.ids);
         let container = task.spec.container.clone();
         let hostname = wired.lender.as_ref().map_or_else(|| spec::hostname(task), |lender| lender.hostname.clone());
         let given = contents::files(task, given)?;
         let (hosts, resolv_conf) = (wired.hosts.clone(), wired.resolv_conf.clone());
-        let (rootfs, mut mounts) = blocking(move || {
-            let rootfs = engine.images.prepare(&id, &prepared).map_err(|error| EngineError(error.one_line()))?;
+        let mut mounts = blocking(move || {
             let files = engine.files(&id);
             contents::folder(&files).map_err(|error| line(&error))?;
             let failed = |error| EngineError(format!("cannot set up the tmpfs for secrets: {error}"));
@@ -67,12 +72,17 @@ impl LocalEngine {
                     mounts.push(Mount { read_only: container.read_only, ..file(&files, name, &text)? });
                 }
             }
-            Ok((rootfs, mounts))
+            // These files are the task's alone, and a tmpfs cannot be ID-mapped before Linux 6.3.
+            for mount in &mounts {
+                let shifted = ids.shift_owner(&mount.kind.source().unwrap_or_default());
+                shifted.map_err(|error| EngineError(format!("{}: {error}", mount.target.display())))?;
+            }
+            Ok(mounts)
         })
         .await?;
         let (volumes, containers, own_api) = (&self.volumes, &self.containers, &self.own_api);
         let holder = &task.id.to_string();
-        let place = spec::Place { task, volumes, containers, own_api, rootfs: &rootfs.path, holder };
+        let place = spec::Place { task, volumes, containers, own_api, rootfs: &rootfs.path, ids, holder };
         mounts.extend(spec::mounts(&place, image).await?);
         let mut spec = spec::container(task, image, &rootfs.path)?;
         wired.put(&mut spec);

@@ -148,6 +148,8 @@ pub struct Place<'a> {
     pub own_api: &'a OwnApi,
     /// The container's root directory.
     pub rootfs: &'a Path,
+    /// What `rootfs` is mounted with.
+    pub ids: runtime::userns::IdMap,
     /// Who holds the volumes until it lets go of them.
     pub holder: &'a str,
 }
@@ -267,7 +269,7 @@ impl Volume<'_> {
             let containers = place.containers.clone();
             // A record that cannot be read holds nothing up: the copy takes the directory from nobody.
             let in_use = move |data: &Path| containers.binding(data).is_ok_and(|users| !users.is_empty());
-            let filled = volumes.populate(&made.name, place.rootfs, Path::new(target), in_use).await;
+            let filled = volumes.populate_mapped(&made.name, place.rootfs, Path::new(target), place.ids, in_use).await;
             filled.map_err(|error| line(&error))?;
         }
         let directory = made.mountpoint;

@@ -105,7 +105,8 @@ fn copy(sockets: &[OwnedFd]) -> io::Result<(std::net::UdpSocket, std::net::TcpLi
 pub(crate) fn redirect(place: &Netns, sockets: &[OwnedFd]) -> Result<()> {
     let ports = copy(sockets).and_then(|(udp, tcp)| Ok((udp.local_addr()?.port(), tcp.local_addr()?.port())));
     let (udp, tcp) = ports.map_err(socket_error)?;
-    nft::apply(place, "a container's DNS resolver", &rules::resolver(CONTAINER_TABLE, udp, tcp))
+    let table = if place.has_own_user_namespace()? { rules::resolver_by_nat } else { rules::resolver };
+    nft::apply(place, "a container's DNS resolver", &table(CONTAINER_TABLE, udp, tcp))
 }
 
 impl Resolver {

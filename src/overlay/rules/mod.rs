@@ -91,3 +91,15 @@ pub(crate) fn resolver(table: &str, udp: u16, tcp: u16) -> String {
     line!(s, "}}\n}}");
     s
 }
+
+/// As [`resolver`], by NAT: recent kernels let no rule rewrite a header in a namespace that a user namespace owns.
+pub(crate) fn resolver_by_nat(table: &str, udp: u16, tcp: u16) -> String {
+    let mut s = no_table(Family::V4, table);
+    line!(s, "table ip {table} {{");
+    line!(s, "chain output {{\ntype nat hook output priority -100; policy accept;");
+    for (transport, port) in [("udp", udp), ("tcp", tcp)] {
+        line!(s, "ip daddr 127.0.0.11 {transport} dport 53 dnat to 127.0.0.11:{port}");
+    }
+    line!(s, "}}\n}}");
+    s
+}

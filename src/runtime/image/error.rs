@@ -111,6 +111,9 @@ pub enum ImageError {
     /// A container id that already has a root made from another image.
     #[error("container {id} already has a root file system created from {image}")]
     SnapshotExists { id: String, image: String },
+    /// The root cannot be mounted for a user namespace.
+    #[error(transparent)]
+    Userns(std::sync::Arc<crate::userns::Error>),
     /// Another process has the store open.
     #[error("the image store {} is in use by another process", .path.display())]
     Locked { path: PathBuf },
@@ -134,6 +137,12 @@ pub enum ImageError {
     /// A background task ended without an answer; a bug, or the daemon is stopping.
     #[error("{what} was interrupted")]
     Interrupted { what: &'static str },
+}
+
+impl From<crate::userns::Error> for ImageError {
+    fn from(error: crate::userns::Error) -> Self {
+        Self::Userns(error.into())
+    }
 }
 
 impl ImageError {

@@ -15,8 +15,8 @@ use libcontainer::syscall::syscall::SyscallType;
 
 use super::executor::{Plan, RUNTIME_FAILED, Report, report, reset_signals};
 use super::notes::Notes;
-use super::ulimits;
 use super::within::{self, Held};
+use super::{ulimits, userns};
 use crate::apparmor;
 use crate::cgroup::Cgroup;
 
@@ -31,7 +31,7 @@ pub(crate) type Stdio = Option<[OwnedFd; 3]>;
 /// What to make.
 pub(crate) enum Job {
     /// The container of the bundle in the run directory, once what it mounts is in its place.
-    Container { held: Vec<Held> },
+    Container { held: Vec<Held>, staging: Option<userns::Staging> },
     /// A process in it, described by this file, and in this group below the container's.
     Exec { process: std::path::PathBuf, number: u64, below: Option<String> },
 }
@@ -88,6 +88,9 @@ fn work(run_dir: &Path, job: &Job, plan: Plan, stdio: Stdio, tty: bool) -> Resul
     }
     ulimits::set_defaults(&plan.own_ulimits).map_err(|error| format!("cannot set the default ulimits: {error}"))?;
     new_keyring();
+    if let Some(own) = &plan.userns {
+        own.prepare(plan.oom_score_adj, userns::descriptors(&stdio)).map_err(|error| error.to_string())?;
+    }
     let console = tty.then(|| Console::listen(run_dir, number)).transpose().map_err(|error| error.to_string())?;
     let mut builder = ContainerBuilder::new(NAME.to_owned(), SyscallType::default())
         .with_executor(plan)
@@ -98,8 +101,9 @@ fn work(run_dir: &Path, job: &Job, plan: Plan, stdio: Stdio, tty: bool) -> Resul
         builder = builder.with_stdin(stdin).with_stdout(stdout).with_stderr(stderr);
     }
     let pid = match job {
-        Job::Container { held } => {
+        Job::Container { held, staging } => {
             within::place(held).map_err(|error| format!("cannot mount a volume subpath: {error}"))?;
+            staging.iter().try_for_each(userns::Staging::place).map_err(|error| error.to_string())?;
             let mut container = builder
                 .as_init(run_dir)
                 .with_systemd(false)

@@ -52,6 +52,7 @@ pub(crate) struct Plan {
     pub narrowed_mounts: Vec<(PathBuf, Propagation)>,
     pub late: Late,
     pub init: bool,
+    pub userns: Option<super::userns::Userns>,
     /// Where to report; closed by a successful execve.
     pub report: i32,
 }
@@ -122,6 +123,13 @@ impl Plan {
     }
 
     fn harden(&self) -> Result<(Vec<CString>, Vec<CString>), Failure> {
+        // Before anything of the container's is read with the host's capabilities.
+        if let Some(userns) = self.userns.as_ref().filter(|_| !self.first) {
+            if self.tty_size.is_some() {
+                userns.give_to_root(0);
+            }
+            userns.enter().map_err(io::Error::from).map_err(runtime("enter the user namespace"))?;
+        }
         let strings = |list: &[String]| list.iter().map(|text| CString::new(text.as_str())).collect::<Result<_, _>>();
         let invalid =
             |_| Failure { code: CANNOT_RUN, message: "an argument or environment variable contains a NUL byte".into() };
@@ -137,10 +145,9 @@ impl Plan {
         self.name_core();
         self.late.apply().map_err(runtime("finish the mounts"))?;
         self.narrow_mounts().map_err(runtime("set mount propagation"))?;
-        match std::fs::write("/proc/self/oom_score_adj", self.oom_score_adj.to_string()) {
-            // Nobody asked for the default, and a daemon without CAP_SYS_RESOURCE may not reach it.
-            Err(error) if self.oom_score_adj != 0 => return Err(runtime("set oom_score_adj")(error)),
-            Ok(()) | Err(_) => {}
+        // In a user namespace it is too late for this, so the helper has done it.
+        if self.userns.is_none() {
+            set_oom_score_adj(self.oom_score_adj).map_err(runtime("set oom_score_adj"))?;
         }
         self.enter_cwd()?;
         self.caps.limit_bounding().map_err(runtime("limit the capability bounding set"))?;
@@ -279,6 +286,14 @@ impl Plan {
                 Failure { code: NOT_FOUND, message: format!("exec: \"{shown}\": executable file not found in $PATH") }
             }
         }
+    }
+}
+
+pub(super) fn set_oom_score_adj(score: i32) -> io::Result<()> {
+    match std::fs::write("/proc/self/oom_score_adj", score.to_string()) {
+        // Nobody asked for the default, and a daemon without CAP_SYS_RESOURCE may not reach it.
+        Err(_) if score == 0 => Ok(()),
+        written => written,
     }
 }
 

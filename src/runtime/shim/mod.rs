@@ -29,6 +29,7 @@ mod sysctl;
 mod targets;
 mod ulimits;
 pub(crate) mod user;
+mod userns;
 mod within;
 
 pub use log::Output;

@@ -121,9 +121,9 @@ pub(crate) fn devices(spec: &ContainerSpec) -> Result<Vec<DeviceNode>, SpecError
 }
 
 /// libcontainer creates nodes only below `/dev`, so others are bind mounts. Read-only protects the host's node from
-/// chmod and does not restrict I/O.
-pub(crate) fn device_mounts(devices: &[DeviceNode]) -> impl Iterator<Item = Mount> {
-    devices.iter().filter(|device| !device.path.starts_with("/dev")).map(|device| Mount {
+/// chmod and does not restrict I/O. With `all`, those below `/dev` are bind mounts too.
+pub(crate) fn device_mounts(devices: &[DeviceNode], all: bool) -> impl Iterator<Item = Mount> {
+    devices.iter().filter(move |device| all || !device.path.starts_with("/dev")).map(|device| Mount {
         target: device.path.clone(),
         kind: MountKind::Bind { source: device.host.clone(), propagation: Propagation::Rprivate },
         read_only: true,
@@ -268,6 +268,9 @@ pub(crate) fn process(process: &ProcessSpec, user: &User, ulimits: &[Ulimit]) ->
         "user": { "uid": user.uid, "gid": user.gid, "additionalGids": user.groups },
         "args": process.args,
         "cwd": "/",
+        // Without it libcontainer calls getpwuid(3), which loads NSS modules from the container's files before the
+        // process is confined. The executor sets the real environment.
+        "env": ["HOME=/"],
         "rlimits": rlimits,
     }))
 }
@@ -395,6 +398,11 @@ mod tests {
     #[test]
     fn secrets_of_the_environment_stay_out_of_the_file() {
         assert!(!config(&spec()).expect("valid").to_string().contains("TOKEN"));
+    }
+
+    #[test]
+    fn libcontainer_has_no_reason_to_look_up_the_user_inside_the_container() {
+        assert_eq!(config(&spec()).expect("valid")["process"]["env"], json!(["HOME=/"]));
     }
 
     #[test]

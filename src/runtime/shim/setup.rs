@@ -16,6 +16,7 @@ use super::protocol::{PID_FILE, Response, SOCKET, SPEC_FILE};
 use super::reports::Reports;
 use super::server::{Shim, Streams};
 use super::user::User;
+use super::userns::{self, Userns};
 use super::{Arguments, joined, oci, propagation, user, within};
 use crate::apparmor;
 use crate::caps::CapSet;
@@ -113,19 +114,31 @@ fn create_in(arguments: &Arguments, spec: ContainerSpec, cgroup: &Cgroup, path: 
     let rules = oci::device_rules(&spec, &devices).map_err(|error| invalid(&error))?;
     let user = user::resolve(&spec.rootfs, &spec.process.user, &spec.process.additional_groups)
         .map_err(|error| invalid(&error))?;
+    let ids = spec.id_map();
+    userns::on_host(&user, ids).map_err(|error| invalid(&error))?;
+    let userns = Userns::open(&spec).map_err(|error| invalid(&error))?;
     let mut inside = spec.clone();
-    inside.mounts.extend(oci::device_mounts(&devices));
+    // No device node can be created in a user namespace.
+    inside.mounts.extend(oci::device_mounts(&devices, userns.is_some()));
+    let devices = if userns.is_some() { Vec::new() } else { devices };
     let mut held = within::hold(&mut inside.mounts, &arguments.run_dir).map_err(|error| invalid(&error))?;
     held.extend(joined::hold(&mut inside, &arguments.run_dir).map_err(|error| invalid(&error))?);
-    let (config, late) = oci::container(&inside, &user, cgroup, path, &devices).map_err(|error| invalid(&error))?;
-    std::fs::write("config.json", config.to_string()).map_err(|error| failed("write config.json", error))?;
+    let configured = ids.as_root(|| oci::container(&inside, &user, cgroup, path, &devices));
+    let (mut config, late) = configured.map_err(|error| invalid(&error))?;
+    let write_config =
+        |text: &str| std::fs::write("config.json", text).map_err(|error| failed("write config.json", error));
+    let unstaged = userns.is_some().then(|| config.to_string());
+    let staging = userns.as_ref().map(|userns| userns.configure(&inside, &mut config));
+    let staging = staging.transpose().map_err(|error| invalid(&error))?;
+    write_config(&config.to_string())?;
     cgroup.create(&spec.resources, &rules).map_err(|error| failed("set the limits", chain(&error)))?;
     // Before the root becomes read-only. The executor reports a failure, unless a mount provides the directory.
-    let _ = crate::rootfs::create_dir(&spec.rootfs, Path::new(&spec.process.cwd));
-    let plan = Plan { late, ..plan(&spec, &spec.process, &user).map_err(|error| invalid(&*error))? };
+    let _ = ids.as_root(|| crate::rootfs::create_dir(&spec.rootfs, Path::new(&spec.process.cwd)));
+    let plan = Plan { late, ..plan(&spec, &spec.process, &user, userns.clone()).map_err(|error| invalid(&*error))? };
     let (stdio, streams) = stdio(spec.process.tty, spec.open_stdin).map_err(|error| failed("create pipes", error))?;
-    let helper = create::spawn(&arguments.run_dir, cgroup, Job::Container { held }, plan, stdio, spec.process.tty)
-        .map_err(|error| failed("fork", error))?;
+    let helper =
+        create::spawn(&arguments.run_dir, cgroup, Job::Container { held, staging }, plan, stdio, spec.process.tty)
+            .map_err(|error| failed("fork", error))?;
     let mut reports = Reports::new(helper.report);
     let (pid, master) = reports.wait_for_pid(CREATE_MS_MAX).map_err(|message| Failure {
         code: RUNTIME_FAILED,
@@ -136,12 +149,14 @@ fn create_in(arguments: &Arguments, spec: ContainerSpec, cgroup: &Cgroup, path: 
         unsafe { libc::kill(pid, libc::SIGKILL) };
         failure
     };
+    // An exec, and the daemon, look for its paths on the host.
+    unstaged.as_deref().map_or(Ok(()), write_config).map_err(kill)?;
     let log = LogWriter::open(arguments.state_dir.clone(), spec.log)
         .map_err(|error| kill(failed("open the container log", error)))?;
     let listener = listen().map_err(|error| kill(failed("open shim.sock", error)))?;
     write_pid_file().map_err(|error| kill(failed("write shim.pid", error)))?;
     let streams = Streams { master, ..streams };
-    Shim::new(arguments.clone(), spec, cgroup.clone(), pid, reports, streams, log, listener)
+    Shim::new(arguments.clone(), spec, cgroup.clone(), userns, pid, reports, streams, log, listener)
         .map_err(|error| kill(failed("watch the container", error)))
 }
 
@@ -158,6 +173,7 @@ pub(super) fn plan(
     spec: &ContainerSpec,
     process: &ProcessSpec,
     user: &User,
+    userns: Option<Userns>,
 ) -> Result<Plan, Box<dyn std::error::Error>> {
     let privileged = spec.privileged || process.privileged;
     let caps = CapSet::resolve(&spec.cap_add, &spec.cap_drop, privileged)?;
@@ -182,6 +198,7 @@ pub(super) fn plan(
         narrowed_mounts: propagation::narrowed(spec),
         late: Late::default(),
         init: spec.init && std::ptr::eq(process, &raw const spec.process),
+        userns,
         report: -1,
     })
 }

@@ -28,7 +28,8 @@ pub(super) fn sysctls(spec: &ContainerSpec) -> Result<BTreeMap<String, String>, 
     let own_network = spec.network != Network::Host && !spec.joined.network;
     if own_network {
         out.insert("net.ipv4.ip_unprivileged_port_start".to_owned(), "0".to_owned());
-        out.insert("net.ipv4.ping_group_range".to_owned(), "0 2147483647".to_owned());
+        let last_group = if spec.userns.is_some() { crate::userns::RANGE_SIZE - 1 } else { i32::MAX as u32 };
+        out.insert("net.ipv4.ping_group_range".to_owned(), format!("0 {last_group}"));
     }
     for (key, value) in &spec.sysctls {
         // sysctl(8) takes both; a name with a dot in it, as of a device, has slashes between its parts.

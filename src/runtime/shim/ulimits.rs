@@ -35,3 +35,15 @@ pub(super) fn set_defaults(own: &[String]) -> nix::Result<()> {
     }
     Ok(())
 }
+
+/// Raises this process's hard limits to those of `own`, which libcontainer cannot do from inside a user namespace.
+pub(super) fn raise_hard_limits(own: &[crate::spec::Ulimit]) -> nix::Result<()> {
+    let known = DEFAULTS.iter().map(|(name, resource, ..)| (*name, *resource));
+    for (name, resource) in known.chain([("sigpending", Resource::RLIMIT_SIGPENDING)]) {
+        for limit in own.iter().filter(|limit| limit.name.eq_ignore_ascii_case(name)) {
+            let (soft, hard) = getrlimit(resource)?;
+            setrlimit(resource, soft, hard.max(u64::try_from(limit.hard).unwrap_or(UNLIMITED)))?;
+        }
+    }
+    Ok(())
+}

@@ -9,6 +9,7 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::shim::open;
+use crate::userns::IdMap;
 
 /// Depth of a tree: file systems take paths of 4096 bytes, so no real one is deeper.
 const DEPTH_MAX: usize = 2_048;
@@ -19,15 +20,17 @@ const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
 pub(super) struct Source {
     _dir: File,
     path: PathBuf,
+    /// The copy gets the container's IDs.
+    ids: IdMap,
 }
 
 /// The directory at `target`, with `rootfs` as `/`; `None` when there is none.
-pub(super) fn source(rootfs: &Path, target: &Path) -> io::Result<Option<Source>> {
+pub(super) fn source(rootfs: &Path, target: &Path, ids: IdMap) -> io::Result<Option<Source>> {
     let target = target.to_str().ok_or(io::ErrorKind::InvalidInput)?;
     match open::in_root(rootfs, target, libc::O_RDONLY | libc::O_DIRECTORY) {
         Ok(dir) => {
             let path = PathBuf::from(format!("/proc/self/fd/{}", dir.as_raw_fd()));
-            Ok(Some(Source { _dir: dir, path }))
+            Ok(Some(Source { _dir: dir, path, ids }))
         }
         Err(error) if matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ENOTDIR | libc::ELOOP)) => Ok(None),
         Err(error) => Err(error),
@@ -44,12 +47,19 @@ pub(super) fn tree(source: &Source, target: &Path) -> io::Result<()> {
 pub(super) fn contents(source: &Source, target: &Path) -> io::Result<()> {
     let meta = fs::metadata(&source.path)?;
     let mut links = HashMap::new();
-    directory(&source.path, target, &meta, &mut links, 0)
+    directory(&source.path, target, &meta, &mut links, 0, source.ids)
 }
 
 type Links = HashMap<(u64, u64), PathBuf>;
 
-fn directory(from: &Path, to: &Path, meta: &fs::Metadata, links: &mut Links, depth: usize) -> io::Result<()> {
+fn directory(
+    from: &Path,
+    to: &Path,
+    meta: &fs::Metadata,
+    links: &mut Links,
+    depth: usize,
+    ids: IdMap,
+) -> io::Result<()> {
     if depth > DEPTH_MAX {
         return Err(io::Error::other("directories are nested too deep"));
     }
@@ -59,7 +69,7 @@ fn directory(from: &Path, to: &Path, meta: &fs::Metadata, links: &mut Links, dep
         let meta = fs::symlink_metadata(&from)?;
         if meta.is_dir() {
             fs::create_dir(&to)?;
-            directory(&from, &to, &meta, links, depth + 1)?;
+            directory(&from, &to, &meta, links, depth + 1, ids)?;
             continue;
         }
         if meta.nlink() > 1 {
@@ -69,12 +79,12 @@ fn directory(from: &Path, to: &Path, meta: &fs::Metadata, links: &mut Links, dep
             }
             links.insert((meta.dev(), meta.ino()), to.clone());
         }
-        leaf(&from, &to, &meta)?;
+        leaf(&from, &to, &meta, ids)?;
     }
-    attributes(from, to, meta)
+    attributes(from, to, meta, ids)
 }
 
-fn leaf(from: &Path, to: &Path, meta: &fs::Metadata) -> io::Result<()> {
+fn leaf(from: &Path, to: &Path, meta: &fs::Metadata, ids: IdMap) -> io::Result<()> {
     let kind = meta.file_type();
     if kind.is_symlink() {
         std::os::unix::fs::symlink(fs::read_link(from)?, to)?;
@@ -89,18 +99,18 @@ fn leaf(from: &Path, to: &Path, meta: &fs::Metadata) -> io::Result<()> {
     } else {
         return Ok(()); // A socket has no content and no meaning without its process.
     }
-    attributes(from, to, meta)
+    attributes(from, to, meta, ids)
 }
 
 /// Owner before mode and attributes: a change of owner takes set-user-id bits and file capabilities away.
-pub(super) fn attributes(from: &Path, to: &Path, meta: &fs::Metadata) -> io::Result<()> {
-    std::os::unix::fs::lchown(to, Some(meta.uid()), Some(meta.gid()))?;
+pub(super) fn attributes(from: &Path, to: &Path, meta: &fs::Metadata, ids: IdMap) -> io::Result<()> {
+    std::os::unix::fs::lchown(to, Some(ids.to_container(meta.uid())), Some(ids.to_container(meta.gid())))?;
     if !meta.is_symlink() {
         fs::set_permissions(to, fs::Permissions::from_mode(meta.mode() & 0o7777))?;
     }
     // The source directory itself is named by a link of /proc, which must be followed.
     let from = if meta.is_dir() { from.join(".") } else { from.to_owned() };
-    extended(&from, to)?;
+    extended(&from, to, ids)?;
     let time = |seconds, nanos| libc::timespec { tv_sec: seconds, tv_nsec: nanos };
     let times = [time(meta.atime(), meta.atime_nsec()), time(meta.mtime(), meta.mtime_nsec())];
     let path = c_path(to)?;
@@ -110,7 +120,7 @@ pub(super) fn attributes(from: &Path, to: &Path, meta: &fs::Metadata) -> io::Res
 }
 
 /// Extended attributes. A file system without them copies none.
-fn extended(from: &Path, to: &Path) -> io::Result<()> {
+fn extended(from: &Path, to: &Path, ids: IdMap) -> io::Result<()> {
     let (from, to) = (c_path(from)?, c_path(to)?);
     let mut names = vec![0u8; ATTRIBUTE_BYTES_MAX];
     // SAFETY: the buffer outlives the call and its true length is given.
@@ -125,8 +135,9 @@ fn extended(from: &Path, to: &Path) -> io::Result<()> {
         // SAFETY: the buffer outlives the call and its true length is given.
         let length = unsafe { libc::lgetxattr(from.as_ptr(), name.as_ptr(), value.as_mut_ptr().cast(), value.len()) };
         let Ok(length) = usize::try_from(length) else { continue };
+        let value = ids.attribute_to_container(name.as_bytes(), &value[..length]);
         // SAFETY: names and value outlive the call and the value's true length is given.
-        let set = unsafe { libc::lsetxattr(to.as_ptr(), name.as_ptr(), value.as_ptr().cast(), length, 0) };
+        let set = unsafe { libc::lsetxattr(to.as_ptr(), name.as_ptr(), value.as_ptr().cast(), value.len(), 0) };
         if set != 0 && io::Error::last_os_error().raw_os_error() != Some(libc::EOPNOTSUPP) {
             return Err(io::Error::last_os_error());
         }

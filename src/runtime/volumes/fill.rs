@@ -5,6 +5,7 @@
 //! empty volume or a complete copy, whose name says that the moving was cut short.
 
 use super::{DATA, copy};
+use crate::userns::IdMap;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -16,13 +17,19 @@ const COPIED: &str = "_copied";
 
 /// Fills `_data` of the volume at `dir` from `target` in `rootfs`, with owners, modes and attributes, unless it has
 /// content, is `in_use`, or the image has no directory there.
-pub(super) fn fill(dir: &Path, rootfs: &Path, target: &Path, in_use: impl FnOnce(&Path) -> bool) -> io::Result<()> {
+pub(super) fn fill(
+    dir: &Path,
+    rootfs: &Path,
+    target: &Path,
+    ids: IdMap,
+    in_use: impl FnOnce(&Path) -> bool,
+) -> io::Result<()> {
     let (data, copied) = (dir.join(DATA), dir.join(COPIED));
     if !copied.try_exists()? {
         if fs::read_dir(&data)?.next().is_some() {
             return Ok(());
         }
-        let Some(source) = copy::source(rootfs, target)? else { return Ok(()) };
+        let Some(source) = copy::source(rootfs, target, ids)? else { return Ok(()) };
         if in_use(&data) {
             return Ok(());
         }
@@ -45,12 +52,13 @@ pub(super) fn fill_mounted(
     data: &Path,
     rootfs: &Path,
     target: &Path,
+    ids: IdMap,
     in_use: impl FnOnce(&Path) -> bool,
 ) -> io::Result<()> {
     if fs::read_dir(data)?.next().is_some() {
         return Ok(());
     }
-    let Some(source) = copy::source(rootfs, target)? else { return Ok(()) };
+    let Some(source) = copy::source(rootfs, target, ids)? else { return Ok(()) };
     if in_use(data) {
         return Ok(());
     }
@@ -69,7 +77,7 @@ fn move_in(copied: &Path, data: &Path) -> io::Result<()> {
             fs::rename(entry.path(), place)?;
         }
     }
-    copy::attributes(copied, data, &fs::symlink_metadata(copied)?)?;
+    copy::attributes(copied, data, &fs::symlink_metadata(copied)?, IdMap(None))?;
     fs::remove_dir_all(copied)
 }
 
@@ -105,7 +113,7 @@ mod tests {
         let (_dir, volume, rootfs) = places();
         // As a mount does, an open directory stays the same whatever its path comes to name.
         let mounted = fs::File::open(volume.join(DATA)).expect("open");
-        fill(&volume, &rootfs, Path::new(TARGET), |_| false).expect("fill");
+        fill(&volume, &rootfs, Path::new(TARGET), IdMap(None), |_| false).expect("fill");
         assert!(mounted.metadata().expect("metadata").nlink() > 0, "the directory was removed under its user");
         assert_eq!(names(&volume.join(DATA)), ["other", "sub"]);
         assert_eq!(mounted.metadata().expect("metadata").mode() & 0o7777, 0o2750);
@@ -129,18 +137,18 @@ mod tests {
     fn a_file_system_of_its_own_is_filled_where_it_is() {
         let (_dir, volume, rootfs) = places();
         let data = volume.join(DATA);
-        fill_mounted(&data, &rootfs, Path::new(TARGET), |_| false).expect("fill");
+        fill_mounted(&data, &rootfs, Path::new(TARGET), IdMap(None), |_| false).expect("fill");
         assert_eq!(names(&data), ["other", "sub"]);
         assert_eq!(fs::read_to_string(data.join("sub/file")).expect("read"), "image");
         fs::write(data.join("other"), "own").expect("write");
-        fill_mounted(&data, &rootfs, Path::new(TARGET), |_| false).expect("again");
+        fill_mounted(&data, &rootfs, Path::new(TARGET), IdMap(None), |_| false).expect("again");
         assert_eq!(fs::read_to_string(data.join("other")).expect("read"), "own");
     }
 
     #[test]
     fn a_volume_in_use_is_left_alone() {
         let (_dir, volume, rootfs) = places();
-        fill(&volume, &rootfs, Path::new(TARGET), |path| path == volume.join(DATA)).expect("fill");
+        fill(&volume, &rootfs, Path::new(TARGET), IdMap(None), |path| path == volume.join(DATA)).expect("fill");
         assert_eq!(names(&volume.join(DATA)), [""; 0]);
     }
 
@@ -149,13 +157,13 @@ mod tests {
         let (_dir, volume, rootfs) = places();
         fs::create_dir(volume.join(COPY)).expect("mkdir");
         fs::write(volume.join(COPY).join("half"), "").expect("write");
-        fill(&volume, &rootfs, Path::new(TARGET), |_| false).expect("fill");
+        fill(&volume, &rootfs, Path::new(TARGET), IdMap(None), |_| false).expect("fill");
         assert_eq!(names(&volume.join(DATA)), ["other", "sub"]);
         // As if the crash came after the first of two; the other was then made by a user of the volume.
         fs::create_dir(volume.join(COPIED)).expect("mkdir");
         fs::rename(volume.join(DATA).join("sub"), volume.join(COPIED).join("sub")).expect("rename");
         fs::write(volume.join(COPIED).join("other"), "late").expect("write");
-        fill(&volume, &rootfs, Path::new(TARGET), |_| false).expect("fill");
+        fill(&volume, &rootfs, Path::new(TARGET), IdMap(None), |_| false).expect("fill");
         assert_eq!(names(&volume.join(DATA)), ["other", "sub"]);
         assert_eq!(fs::read_to_string(volume.join(DATA).join("other")).expect("read"), "image");
         assert_eq!(names(&volume), [DATA]);

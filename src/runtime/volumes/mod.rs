@@ -14,6 +14,7 @@ mod watch;
 pub use hold::unmount_all;
 pub use owned::owned_name;
 
+use crate::userns::IdMap;
 use fsutil::Fsync;
 use std::collections::BTreeMap;
 use std::io;
@@ -206,6 +207,18 @@ impl Volumes {
         target: &Path,
         in_use: impl FnOnce(&Path) -> bool + Send + 'static,
     ) -> Result<()> {
+        self.populate_mapped(name, rootfs, target, IdMap(None), in_use).await
+    }
+
+    /// As [`Self::populate`], from a root that is mounted with `ids`. The volume gets the image's owners all the same.
+    pub async fn populate_mapped(
+        &self,
+        name: &str,
+        rootfs: &Path,
+        target: &Path,
+        ids: IdMap,
+        in_use: impl FnOnce(&Path) -> bool + Send + 'static,
+    ) -> Result<()> {
         check(name)?;
         let _guard = self.changing.lock().await;
         let volume = self.read(name)?;
@@ -213,8 +226,8 @@ impl Volumes {
         let (rootfs, target) = (rootfs.to_owned(), target.to_owned());
         let dir = self.dir.join(name);
         let filled = blocking(&dir, move |dir| match volume.options.is_empty() {
-            true => fill::fill(dir, &rootfs, &target, in_use),
-            false => fill::fill_mounted(&dir.join(DATA), &rootfs, &target, in_use),
+            true => fill::fill(dir, &rootfs, &target, ids, in_use),
+            false => fill::fill_mounted(&dir.join(DATA), &rootfs, &target, ids, in_use),
         });
         let filled = filled.await;
         filled.map_err(failed("copy the image's files into", &data))

@@ -31,7 +31,7 @@ pub enum Trial {
 }
 
 impl Trial {
-    fn as_root(work: impl FnOnce() -> Self + Send) -> Self {
+    pub fn as_root(work: impl FnOnce() -> Self + Send) -> Self {
         if !is_root() {
             return Self::NotRun("it needs root".to_owned());
         }
@@ -40,7 +40,7 @@ impl Trial {
         ended.unwrap_or_else(|_| Self::NotRun("the check panicked".to_owned()))
     }
 
-    fn of(result: Result<(), String>) -> Self {
+    pub fn of(result: Result<(), String>) -> Self {
         result.map_or_else(Self::Failed, |()| Self::Passed)
     }
 }
@@ -148,7 +148,7 @@ pub fn firewalls() -> Result<Vec<overlay::preflight::Firewall>, String> {
 }
 
 /// The data directory, or where it would be created.
-fn existing(data_dir: &Path) -> PathBuf {
+pub fn existing(data_dir: &Path) -> PathBuf {
     let path = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
     path.ancestors().find(|path| path.exists()).unwrap_or(&path).to_owned()
 }
@@ -176,17 +176,18 @@ pub fn storage(data_dir: &Path) -> Storage {
         let private = unshare(CloneFlags::CLONE_NEWNS)
             .and_then(|()| mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>));
         match private {
-            Ok(()) => Trial::of(try_overlay(&dir)),
+            Ok(()) => Trial::of(in_scratch(&dir, mount_overlay)),
             Err(error) => Trial::NotRun(format!("cannot create a private mount namespace: {}", error.desc())),
         }
     });
     Storage { file_system, overlay }
 }
 
-fn try_overlay(dir: &Path) -> Result<(), String> {
+/// Runs a trial in a temporary directory below `dir`.
+pub fn in_scratch(dir: &Path, trial: impl FnOnce(&Path) -> Result<(), String>) -> Result<(), String> {
     let scratch = nix::unistd::mkdtemp(&dir.join(".swarm-doctor-XXXXXX"));
     let scratch = scratch.map_err(|error| format!("cannot write to {}: {}", dir.display(), error.desc()))?;
-    let result = mount_overlay(&scratch);
+    let result = trial(&scratch);
     if let Err(error) = fs::remove_dir_all(&scratch) {
         tracing::warn!(path = %scratch.display(), %error, "failed to remove a temporary directory");
     }

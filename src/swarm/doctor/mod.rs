@@ -9,6 +9,7 @@ mod peers;
 mod report;
 #[cfg(test)]
 mod tests;
+mod userns;
 
 use api::backend::{DoctorRequest, Failure};
 use clap::{Args, ValueEnum};
@@ -170,6 +171,7 @@ fn host_checks(subject: &Subject, request: &DoctorRequest, ports_tested: bool) -
             judge::disk(data_dir, &facts::disk(data_dir)),
             judge::conntrack(facts::conntrack()),
             judge::security(&facts::security()),
+            userns::judge(&userns::trial(data_dir)),
             judge::boot(&facts::boot(subject.in_daemon)),
             judge::clock(facts::clock_is_synchronised()),
         ]);

@@ -409,6 +409,29 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
         }))),
         Change::Delete(ObjectRef::Image(swarm_core::ImageNameId::of(text))),
         Change::Delete(ObjectRef::Volume(swarm_core::VolumeId::of(text))),
+        Change::Create(Object::Maintenance(Arc::new(Maintenance {
+            meta: Meta::default(),
+            run: maintenance_run(MaintenanceAction::Command, text),
+            previous: Some(maintenance_run(
+                MaintenanceAction::Lock(LockHolder { name: text.into(), ends_with_reboot: true }),
+                text,
+            )),
+        }))),
+        Change::Replace(Object::Maintenance(Arc::new(Maintenance {
+            meta: Meta::default(),
+            run: maintenance_run(
+                MaintenanceAction::Upgrade(UpgradeTarget {
+                    sha256: text.into(),
+                    size: 7,
+                    version: "1".into(),
+                    source: NodeId(1),
+                    ready_timeout: Duration::from_secs(3),
+                }),
+                text,
+            ),
+            previous: None,
+        }))),
+        Change::Delete(ObjectRef::Maintenance),
         Change::Create(Object::from(Issuers {
             account: Some(AcmeAccount {
                 directory: text.into(),
@@ -587,5 +610,33 @@ fn a_transaction_checked_by_rules_this_binary_does_not_know_is_not_read() {
     for unknown in [0, RULES + 1] {
         let error = decode_entry(&encode_entry(&by(unknown))).expect_err("unknown");
         assert!(error.to_string().contains("Precondition.rules"), "{error}");
+    }
+}
+
+fn maintenance_run(action: MaintenanceAction, text: &str) -> MaintenanceRun {
+    let result = StepResult::new(StepOutcome::RolledBack, text);
+    let step = MaintenanceStep {
+        id: u64::MAX,
+        node: NodeId(1),
+        phase: StepPhase::Stopping,
+        since: Some(WallTime(4)),
+        waiting: text.into(),
+        restore: Some(Availability::Pause),
+        services: vec![ServiceBaseline { service: ServiceId(2), elsewhere: 1, total: 2 }],
+        result: Some(result.clone()),
+    };
+    MaintenanceRun {
+        id: 9,
+        spec: MaintenanceSpec { action, drain: true, force: true, timeout: Duration::from_secs(5) },
+        state: MaintenanceState::Paused,
+        reason: text.into(),
+        cancelling: true,
+        started: WallTime(1),
+        ended: Some(WallTime(2)),
+        announced: vec![ServiceId(2)],
+        pending: vec![NodeId(2)],
+        step: Some(step),
+        finished: vec![FinishedNode { node: NodeId(3), result }],
+        attempts: 3,
     }
 }

@@ -3,7 +3,7 @@
 //! `SWARM_CHAOS_SEED` and `SWARM_CHAOS_SECONDS` set the seed and the duration; `make chaos` passes them on.
 
 mod checks;
-mod postgres;
+pub mod postgres;
 mod round;
 
 use std::time::{Duration, Instant};

@@ -138,7 +138,7 @@ fn write_host_config(container: &ContainerRecord, default_cgroupns: &str) -> Val
         .filled("Sysctls", strings(&host.sysctls))
         .filled("Tmpfs", given("Tmpfs", tmpfs))
         .set("UTSMode", host.uts_mode.as_str())
-        .set("UsernsMode", given("UsernsMode", "".into()))
+        .set("UsernsMode", given("UsernsMode", host.userns_mode.as_str().into()))
         .set("ShmSize", host.shm_bytes)
         .set("Runtime", given("Runtime", "swarm".into()))
         .set("Isolation", "")

@@ -37,6 +37,7 @@ pub(super) fn read_host(object: &mut Object, task: &mut TaskSpec) -> Read<()> {
         uts: host.word("UTSMode", &NAMESPACES)?,
         cgroup: host.word("CgroupnsMode", &CGROUPS)?,
         unmasked: host.bool("Unmasked")?,
+        userns: host.word("UsernsMode", &UsernsMode::NAMES)?,
     };
     let profile = host.string("AppArmorProfile")?;
     if !profile.is_empty() {
@@ -88,6 +89,7 @@ pub(super) fn write_host(fields: Fields, task: &TaskSpec) -> Fields {
         .filled("UTSMode", other(word_of(&NAMESPACES, &access.uts), access.uts == Namespace::Private))
         .filled("CgroupnsMode", word_of(&CGROUPS, &access.cgroup))
         .filled("Unmasked", access.unmasked)
+        .filled("UsernsMode", word_of(&UsernsMode::NAMES, &access.userns))
         .filled("AppArmorProfile", named_profile(container))
         .filled("CpuShares", resources.cpu_shares)
         .filled("CpusetCpus", resources.cpuset_cpus.as_str())

@@ -96,6 +96,7 @@ pub(super) fn read_access(host: &mut Object) -> Read<HostAccess> {
         uts: host.word("UTSMode", &OWN_OR_HOST)?,
         cgroup: host.word("CgroupnsMode", &cgroup)?,
         unmasked: masked,
+        userns: host.word("UsernsMode", &UsernsMode::NAMES)?,
     })
 }
 
@@ -147,4 +148,18 @@ pub fn check_log(own: &LogDriver, default: &LogDriver, warnings: &mut Vec<String
     let name = if driver.name.is_empty() { "json-file".to_owned() } else { driver.name };
     warn_of_log(&LogDriver { name, options: own.options.clone() }, warnings);
     Ok(())
+}
+
+/// Rejects the options of a standalone container that its own user namespace rules out.
+pub(super) fn check_userns(spec: &StandaloneSpec) -> Read<()> {
+    let conflicts = [
+        (spec.network_mode == "host", "the host's network"),
+        (spec.network_of().is_some(), "another container's network namespace"),
+        (!spec.pid_of.is_empty(), "another container's PID namespace"),
+        (!spec.ipc_of.is_empty(), "another container's IPC namespace"),
+        (spec.container.host.ipc == IpcMode::Shareable, "a shareable IPC namespace"),
+        (spec.writable_cgroups == Some(true), "writable cgroups"),
+    ];
+    let check = |(is_set, what)| swarm_core::spec::userns_excludes("HostConfig", &spec.container, is_set, what);
+    Ok(conflicts.into_iter().try_for_each(check)?)
 }

@@ -34,6 +34,9 @@ pub struct BeyondOptions {
     /// Load-balancing algorithm for new connections [default: round-robin]
     #[arg(long, value_name = "ALGORITHM", value_parser = Balance::NAMES.map(|(name, _)| name))]
     balance: Option<String>,
+    /// User namespace: with auto each task gets its own, in which root is an unprivileged user of the host
+    #[arg(long, value_name = "MODE", value_parser = ["host", "auto"])]
+    userns: Option<String>,
     #[command(flatten)]
     policy: PolicyOptions,
 }
@@ -45,6 +48,7 @@ impl BeyondOptions {
         set_some(spec, "/Swarm/RestartBackoffMax", self.restart_backoff_max);
         set_some(spec, "/Swarm/NetworkOf", self.network_of.clone());
         set_some(spec, "/Swarm/Balance", self.balance.clone());
+        set_some(spec, "/Swarm/Host/UsernsMode", self.userns.clone());
         self.policy.apply(spec)?;
         if !self.depends_on.is_empty() {
             let named = self.depends_on.iter().filter(|word| !word.is_empty());

@@ -60,3 +60,12 @@ fn a_raise_is_ignored_if_an_older_node_has_joined_since_it_was_decided() {
     world.change(vec![raise]);
     assert_eq!(feature::level(&world.view()), 1);
 }
+
+#[test]
+fn a_user_namespace_is_not_stored_while_an_older_node_would_drop_it() {
+    let world = World::new(1);
+    let mut spec = replicated("web", "web:1", 1);
+    spec.task.container.host.userns = UsernsMode::Auto;
+    let error = control::create_service(&world.view(), spec, ServiceId(9), world.now).unwrap_err().to_string();
+    assert!(error.starts_with("userns_mode auto needs cluster feature level 2"), "{error}");
+}

@@ -6,6 +6,7 @@ mod max_replicas;
 mod platform;
 mod ready;
 mod resources;
+mod version;
 
 use super::demand::Demand;
 use super::nodes::NodeInfo;
@@ -19,6 +20,7 @@ pub(super) use resources::Lack;
 pub(super) enum Filter {
     Ready,
     Platform,
+    Version,
     Constraints,
     MaxReplicas,
     Resources,
@@ -26,13 +28,21 @@ pub(super) enum Filter {
 }
 
 impl Filter {
-    pub const ALL: [Self; 6] =
-        [Self::Ready, Self::Platform, Self::Constraints, Self::MaxReplicas, Self::Resources, Self::HostPorts];
+    pub const ALL: [Self; 7] = [
+        Self::Ready,
+        Self::Platform,
+        Self::Version,
+        Self::Constraints,
+        Self::MaxReplicas,
+        Self::Resources,
+        Self::HostPorts,
+    ];
 
     pub fn accepts(self, demand: &Demand, node: &NodeInfo) -> bool {
         match self {
             Self::Ready => ready::accepts(node),
             Self::Platform => platform::accepts(demand, node),
+            Self::Version => version::accepts(demand, node),
             Self::Constraints => constraints::accepts(demand, node),
             Self::MaxReplicas => max_replicas::accepts(demand, node),
             Self::Resources => resources::accepts(demand, node),
@@ -46,6 +56,7 @@ impl Filter {
         match self {
             Self::Ready => one(ready::obstacle(node).map(Cause::Ready)),
             Self::Platform => one((!platform::accepts(demand, node)).then_some(Cause::Platform)),
+            Self::Version => one((!version::accepts(demand, node)).then_some(Cause::Version)),
             Self::Constraints => one(constraints::broken(demand, node).map(Cause::Constraint)),
             Self::MaxReplicas => one((!max_replicas::accepts(demand, node)).then_some(Cause::MaxReplicas)),
             Self::Resources => {
@@ -68,6 +79,7 @@ pub(super) type Blame = (Cause, Option<i64>);
 pub(super) enum Cause {
     Ready(Obstacle),
     Platform,
+    Version,
     /// The first constraint it breaks, by its place.
     Constraint(usize),
     MaxReplicas,
@@ -83,6 +95,7 @@ impl Cause {
         let what = match self {
             Self::Ready(obstacle) => obstacle.word().to_owned(),
             Self::Platform => platform::words(demand),
+            Self::Version => version::WORDS.to_owned(),
             Self::Constraint(at) => constraints::words(demand, *at),
             Self::MaxReplicas => max_replicas::words(demand),
             Self::Lack(lack) => resources::words(demand, lack, left_out),
@@ -105,7 +118,9 @@ pub(super) fn accepts(demand: &Demand, node: &NodeInfo) -> bool {
 
 /// The node would do, if only what is on it left.
 pub(super) fn could_accept(demand: &Demand, node: &NodeInfo) -> bool {
-    [Filter::Ready, Filter::Platform, Filter::Constraints].into_iter().all(|filter| filter.accepts(demand, node))
+    [Filter::Ready, Filter::Platform, Filter::Version, Filter::Constraints]
+        .into_iter()
+        .all(|filter| filter.accepts(demand, node))
 }
 
 /// The node is there and takes new tasks, whatever they ask for.

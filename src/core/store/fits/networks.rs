@@ -29,6 +29,8 @@ pub(super) fn networks(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result
                 "Swarm.Policy: cannot be enforced on network {name}, which is not an overlay network"
             ));
         }
+        let is_host = network.spec.driver == NetworkDriver::Host;
+        crate::spec::userns_excludes("Swarm.Host", &spec.task.container, is_host, "the host's network")?;
         driver_options(view, spec, network, at)?;
         match network.spec.driver {
             NetworkDriver::Overlay | NetworkDriver::Macvlan => {

@@ -217,6 +217,7 @@ fn host(spec: &ContainerSpec, notes: &Notes) -> HostSettings {
         cpuset_mems: spec.resources.cpuset_mems.clone(),
         pid_mode: of_host(spec.namespaces_of_host.pid, ""),
         uts_mode: of_host(spec.namespaces_of_host.uts, ""),
+        userns_mode: if spec.userns.is_some() { "auto" } else { "" }.to_owned(),
         ipc_mode: of_host(spec.namespaces_of_host.ipc, if spec.no_shm { "none" } else { "private" }),
         cgroup_mode: spec.namespaces_of_host.cgroup.map(|host| of_host(host, "private")).unwrap_or_default(),
         devices: spec.devices.iter().map(device).collect(),

@@ -107,7 +107,7 @@ impl Containers {
         let path = path.to_owned();
         let (found, finding) = oneshot::channel();
         let (pieces, stream) = Pieces::new();
-        let work = move |_: &ContainerSpec, root: InRoot| -> Result<()> {
+        let work = move |spec: &ContainerSpec, root: InRoot| -> Result<()> {
             let located = resolve::locate(&root, path.as_bytes())?;
             let stat = resolve::describe(&root, path.as_bytes(), &located)?;
             if found.send(stat).is_err() {
@@ -116,7 +116,7 @@ impl Containers {
             // An export has no name to be below.
             let name = if scope == Scope::Root { &b""[..] } else { &located.base };
             pieces.fill(|out| {
-                let mut packer = Packer::new(out);
+                let mut packer = Packer::new(out, spec.id_map());
                 packer.tree(&located, name)?;
                 packer.finish()
             });
@@ -170,7 +170,8 @@ impl Containers {
                 return Err(FilesError::Invalid(format!("/{shown} {words}")));
             }
             let plain = decompress(archive).map_err(|error| FilesError::Invalid(error.to_string()))?;
-            unpack::unpack(&root, &dest, plain, &options, owner)
+            let ids = spec.id_map();
+            ids.as_root(|| unpack::unpack(&root, &dest, plain, &options, owner, ids))
         })
         .await
     }
@@ -192,7 +193,7 @@ impl Containers {
             let changes = changes::changes(&spec.rootfs, &lower, &upper)?;
             // Nobody may wait for it any more: then writing fails.
             let _ = begun.send(());
-            pieces.fill(|out| pack::layer(&root, &changes, out));
+            pieces.fill(|out| pack::layer(&root, &changes, spec.id_map(), out));
             Ok(())
         };
         let mut working = Box::pin(self.in_view(id, Scope::Root, work));

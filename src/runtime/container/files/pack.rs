@@ -18,6 +18,7 @@ use super::resolve::{Located, kind};
 use super::view::by_descriptor;
 use crate::image::layer::in_root::{self, InRoot};
 use crate::image::tree::{children, errno, open_child_dir, os};
+use crate::userns::IdMap;
 
 /// Directories within each other: each is open while those below it are written.
 const DEPTH_MAX: usize = 200;
@@ -38,6 +39,8 @@ pub(super) struct Packer<W: Write> {
     tar: Builder<W>,
     /// Names of files that have several, by device and number.
     links: BTreeMap<(u64, u64), Vec<u8>>,
+    /// The stream has the container's IDs.
+    ids: IdMap,
 }
 
 /// A directory that is being written.
@@ -51,8 +54,8 @@ struct Level {
 }
 
 impl<W: Write> Packer<W> {
-    pub(super) fn new(out: W) -> Self {
-        Self { tar: Builder::new(out), links: BTreeMap::new() }
+    pub(super) fn new(out: W, ids: IdMap) -> Self {
+        Self { tar: Builder::new(out), links: BTreeMap::new(), ids }
     }
 
     /// Writes what was found, and all below it, below `name`: kept as it is, also `.` and `/`, as Docker's clients put
@@ -85,7 +88,7 @@ impl<W: Write> Packer<W> {
         if !in_root::is_dir(stat) {
             return self.entry(parent, name, path, stat).map(drop);
         }
-        let mut header = header(stat);
+        let mut header = header(stat, self.ids);
         header.set_entry_type(EntryType::Directory);
         self.append(header, &[path, b"/"].concat(), b"", io::empty())
     }
@@ -108,7 +111,7 @@ impl<W: Write> Packer<W> {
 
     /// One entry; the directory it is, to go on with.
     fn entry(&mut self, parent: &OwnedFd, name: &[u8], path: &[u8], stat: &FileStat) -> io::Result<Option<Level>> {
-        let mut header = header(stat);
+        let mut header = header(stat, self.ids);
         let entry_type = match kind(stat) {
             SFlag::S_IFREG => return self.file(parent, name, path, header).map(|()| None),
             SFlag::S_IFDIR => return self.directory(parent, name, path, header),
@@ -181,6 +184,7 @@ impl<W: Write> Packer<W> {
         }
         let file = File::open(by_descriptor(&found))?;
         if let Some(value) = capability(&file) {
+            let value = self.ids.attribute_to_container(b"security.capability", &value);
             self.tar.append_pax_extensions([("SCHILY.xattr.security.capability", value.as_slice())])?;
         }
         let size = u64::try_from(stat.st_size).unwrap_or(0);
@@ -210,8 +214,8 @@ impl<W: Write> Packer<W> {
 }
 
 /// Writes what has changed in a root file system as a layer.
-pub(super) fn layer(root: &InRoot, changes: &[Found], out: impl Write) -> io::Result<()> {
-    let mut packer = Packer::new(out);
+pub(super) fn layer(root: &InRoot, changes: &[Found], ids: IdMap, out: impl Write) -> io::Result<()> {
+    let mut packer = Packer::new(out, ids);
     let mut parent: Option<(&[u8], OwnedFd)> = None;
     for change in changes {
         let (dir, name) = match change.path.iter().rposition(|byte| *byte == b'/') {
@@ -241,11 +245,11 @@ fn put(field: &mut [u8; NAME_BYTES], name: &[u8]) {
     field[..length].copy_from_slice(&name[..length]);
 }
 
-fn header(stat: &FileStat) -> Header {
+fn header(stat: &FileStat, ids: IdMap) -> Header {
     let mut header = Header::new_gnu();
     header.set_mode(stat.st_mode & 0o7777);
-    header.set_uid(stat.st_uid.into());
-    header.set_gid(stat.st_gid.into());
+    header.set_uid(ids.to_container(stat.st_uid).into());
+    header.set_gid(ids.to_container(stat.st_gid).into());
     header.set_mtime(u64::try_from(stat.st_mtime).unwrap_or(0));
     header.set_size(0);
     header

@@ -16,6 +16,7 @@ use super::{FilesError, Result, WriteOptions};
 use crate::image::layer::in_root::{self, InRoot};
 use crate::image::layer::tar_stream::{Entry, Kind, TarError, TarStream};
 use crate::image::tree::{self, errno, open_child_dir, os};
+use crate::userns::{self, IdMap};
 
 /// Entries of one archive: as in a layer, more than any tree that somebody copies.
 const ENTRIES_MAX: u64 = 4_000_000;
@@ -34,18 +35,31 @@ pub(super) fn unpack(
     archive: impl Read,
     options: &WriteOptions,
     owner: Option<(u32, u32)>,
+    ids: IdMap,
 ) -> Result<()> {
     let mut stream = TarStream::new(archive);
-    let mut work = Unpacking { root, dest, options, owner, times: Vec::new(), buffer: vec![0; COPY_BYTES] };
+    let mut work = Unpacking { root, dest, options, times: Vec::new(), buffer: vec![0; COPY_BYTES] };
     let mut entries = 0;
-    while let Some(entry) = stream.next_entry().map_err(bad)? {
+    while let Some(mut entry) = stream.next_entry().map_err(bad)? {
         entries += 1;
         if entries > ENTRIES_MAX {
             return Err(FilesError::Invalid(format!("the archive has more than {ENTRIES_MAX} entries")));
         }
+        set_owner(&mut entry, owner, ids)
+            .map_err(|error| FilesError::Invalid(format!("archive entry {}: {error}", shown(&entry.path))))?;
         work.apply(&entry, &mut stream)?;
     }
     work.set_directory_times();
+    Ok(())
+}
+
+/// Gives the entry the host's IDs.
+fn set_owner(entry: &mut Entry, owner: Option<(u32, u32)>, ids: IdMap) -> std::result::Result<(), userns::Error> {
+    let (uid, gid) = owner.unwrap_or((entry.uid, entry.gid));
+    (entry.uid, entry.gid) = (ids.to_host(uid)?, ids.to_host(gid)?);
+    for (key, value) in &mut entry.xattrs {
+        *value = ids.attribute_to_host(key, value)?;
+    }
     Ok(())
 }
 
@@ -75,7 +89,6 @@ struct Unpacking<'a> {
     root: &'a InRoot,
     dest: &'a [u8],
     options: &'a WriteOptions,
-    owner: Option<(u32, u32)>,
     /// Of directories: making files in them changes theirs.
     times: Vec<(Made, i64, i64)>,
     buffer: Vec<u8>,
@@ -162,8 +175,7 @@ impl Unpacking<'_> {
 
     /// Owner first: changing it takes the set-id bits away.
     fn attributes(&self, fd: i32, entry: &Entry) -> io::Result<()> {
-        let (uid, gid) = self.owner.unwrap_or((entry.uid, entry.gid));
-        fchown(fd, Some(Uid::from_raw(uid)), Some(Gid::from_raw(gid))).map_err(errno)?;
+        fchown(fd, Some(Uid::from_raw(entry.uid)), Some(Gid::from_raw(entry.gid))).map_err(errno)?;
         for (key, value) in &entry.xattrs {
             set_attribute(fd, key, value)?;
         }
@@ -187,8 +199,7 @@ impl Unpacking<'_> {
         let fd = openat(Some(parent.as_raw_fd()), os(name), flags, Mode::empty()).map_err(errno)?;
         // SAFETY: openat just gave us this descriptor; nothing else owns it.
         let fd = unsafe { OwnedFd::from_raw_fd(fd) };
-        let (uid, gid) = self.owner.unwrap_or((entry.uid, entry.gid));
-        in_root::chown(parent, name, uid, gid)?;
+        in_root::chown(parent, name, entry.uid, entry.gid)?;
         let stat = fstat(fd.as_raw_fd()).map_err(errno)?;
         if kind(&stat) != SFlag::S_IFLNK {
             let mode = Mode::from_bits_truncate(entry.mode);

@@ -14,6 +14,7 @@ use nix::sched::{CloneFlags, unshare};
 use crate::image::layer::in_root::{InRoot, open_host_dir};
 use crate::image::tree::{errno, os};
 use crate::spec::{ContainerSpec, Mount, MountKind};
+use crate::userns::{self, IdRange};
 
 /// What is looked at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +39,7 @@ pub(super) fn open(spec: &ContainerSpec, scope: Scope) -> io::Result<InRoot> {
         let mut mounts: Vec<&Mount> = spec.mounts.iter().collect();
         mounts.sort_by_key(|mount| mount.target.components().count());
         for mount in mounts {
-            place(&spec.rootfs, &root, mount)?;
+            place(spec, &root, mount)?;
         }
     }
     Ok(root)
@@ -62,7 +63,7 @@ fn change(place: &Path, flags: MsFlags) -> io::Result<()> {
 }
 
 /// A source or target that is gone is left out: the rest can still be looked at.
-fn place(rootfs: &Path, root: &InRoot, one: &Mount) -> io::Result<()> {
+fn place(spec: &ContainerSpec, root: &InRoot, one: &Mount) -> io::Result<()> {
     let target = one.target.as_os_str().as_encoded_bytes();
     let held;
     let source = match &one.kind {
@@ -80,15 +81,19 @@ fn place(rootfs: &Path, root: &InRoot, one: &Mount) -> io::Result<()> {
     };
     // As its start does: what is copied there before is for what is mounted there.
     if let Ok(metadata) = source.metadata() {
-        let _ = crate::rootfs::mount_point(rootfs, &one.target, metadata.is_dir());
+        let _ = spec.id_map().as_root(|| crate::rootfs::mount_point(&spec.rootfs, &one.target, metadata.is_dir()));
     }
     let found = match root.open(target, OFlag::O_PATH) {
         Ok(found) => found,
         Err(error) if is_missing(&error) => return Ok(()),
         Err(error) => return Err(error),
     };
-    let bind = MsFlags::MS_BIND | MsFlags::MS_REC;
-    match mount(Some(&source), &by_descriptor(&found), None::<&str>, bind, None::<&str>).map_err(errno) {
+    let (place, bind) = (by_descriptor(&found), MsFlags::MS_BIND | MsFlags::MS_REC);
+    let mounted = match spec.id_map().0.filter(|_| spec.is_mapped(one) && source.exists()) {
+        Some(range) => mount_mapped(&source, &place, range).map_err(io::Error::other),
+        None => mount(Some(&source), &place, None::<&str>, bind, None::<&str>).map_err(errno),
+    };
+    match mounted {
         Err(error) if is_missing(&error) => return Ok(()),
         done => done?,
     }
@@ -97,6 +102,13 @@ fn place(rootfs: &Path, root: &InRoot, one: &Mount) -> io::Result<()> {
         change(&by_descriptor(&root.open(target, OFlag::O_PATH)?), READ_ONLY)?;
     }
     Ok(())
+}
+
+/// So that a volume shows the same IDs as the root file system around it.
+fn mount_mapped(source: &Path, place: &Path, range: IdRange) -> Result<(), userns::Error> {
+    let tree = userns::kernel::Tree::copy(source, true)?;
+    tree.map_ids(&userns::kernel::user_namespace(range)?)?;
+    tree.attach(place)
 }
 
 pub(super) fn is_missing(error: &io::Error) -> bool {

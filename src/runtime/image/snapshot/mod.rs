@@ -9,6 +9,7 @@ use super::disk::{self, Scratch};
 use super::error::{ImageError, Result};
 use super::layer::overlay::{self, Overlay};
 use super::store::{Image, ImageStore, Inner, State};
+use crate::userns::{self, IdMap, IdRange, Pool};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,6 +26,8 @@ pub struct Rootfs {
     /// What the container has written, as overlayfs keeps it.
     pub upper: PathBuf,
     pub image_id: Digest,
+    /// The owners at `path` are the host's IDs; those in `upper` are the container's.
+    pub ids: IdMap,
 }
 
 /// A root that was prepared and not released.
@@ -56,6 +59,9 @@ pub(crate) struct SnapshotMeta {
     /// What the container has written outlives a reboot.
     #[serde(default)]
     pub kept: bool,
+    /// The host IDs of its user namespace. They are allocated for as long as this record exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id_range: Option<IdRange>,
 }
 
 /// Loads what is on disk into `state`. A directory appears with its file in it, so one that cannot be read is damage.
@@ -94,13 +100,13 @@ impl ImageStore {
     /// Errors: [`ImageError::NotFound`] if the image was removed, [`ImageError::SnapshotExists`],
     /// [`ImageError::Damaged`], [`ImageError::DiskFull`].
     pub fn prepare(&self, container_id: &str, image: &Image) -> Result<Rootfs> {
-        self.prepare_as(container_id, image, false)
+        self.prepare_as(container_id, image, false, None)
     }
 
     /// As [`Self::prepare`], for a container that is started again after the host was: what it has written stays until
     /// its root is released. See [`Self::remount`].
     pub fn prepare_kept(&self, container_id: &str, image: &Image) -> Result<Rootfs> {
-        self.prepare_as(container_id, image, true)
+        self.prepare_as(container_id, image, true, None)
     }
 
     /// The root of a container that was prepared to be kept, mounted again if the host restarted meanwhile; its image may
@@ -115,11 +121,13 @@ impl ImageStore {
         self.inner.mount_snapshot(&meta, true)
     }
 
-    fn prepare_as(&self, container_id: &str, image: &Image, kept: bool) -> Result<Rootfs> {
+    /// [`Self::prepare`] or [`Self::prepare_kept`]. With a pool the root is ID-mapped to a free range of it, which stays
+    /// allocated until the root is released.
+    pub fn prepare_as(&self, container_id: &str, image: &Image, kept: bool, pool: Option<Pool>) -> Result<Rootfs> {
         check_id(container_id)?;
         let _turn = Turn::wait(&self.inner, container_id);
         self.check_undamaged(container_id)?;
-        let (meta, existed) = self.reserve(container_id, &image.id, kept)?;
+        let (meta, existed) = self.reserve(container_id, &image.id, kept, pool)?;
         let result = self.inner.mount_snapshot(&meta, existed);
         if result.is_err() && !existed {
             self.inner.state().snapshots.remove(container_id);
@@ -178,21 +186,30 @@ impl ImageStore {
     }
 
     /// From here on the layers stay.
-    fn reserve(&self, container_id: &str, image: &Digest, kept: bool) -> Result<(SnapshotMeta, bool)> {
+    fn reserve(
+        &self,
+        container_id: &str,
+        image: &Digest,
+        kept: bool,
+        pool: Option<Pool>,
+    ) -> Result<(SnapshotMeta, bool)> {
+        let mut taken = if pool.is_some() { userns::reserved_on_host()? } else { Vec::new() };
         let mut state = self.inner.state();
         if let Some(there) = state.snapshots.get(container_id) {
-            if there.image != *image {
+            if there.image != *image || there.id_range.is_some() != pool.is_some() {
                 let image = there.image.to_string();
                 return Err(ImageError::SnapshotExists { id: container_id.to_owned(), image });
             }
             return Ok((there.clone(), true));
         }
         let record = state.catalog.images.get(image).ok_or_else(|| ImageError::NotFound { name: image.to_string() })?;
+        taken.extend(state.snapshots.values().filter_map(|meta| meta.id_range).map(IdRange::ids));
         let meta = SnapshotMeta {
             container_id: container_id.to_owned(),
             image: image.clone(),
             chain_ids: record.chain_ids.clone(),
             kept,
+            id_range: pool.map(|pool| pool.choose(container_id, &taken)).transpose()?,
         };
         state.snapshots.insert(container_id.to_owned(), meta.clone());
         Ok((meta, false))
@@ -203,7 +220,8 @@ impl Inner {
     fn mount_snapshot(&self, meta: &SnapshotMeta, existed: bool) -> Result<Rootfs> {
         let dir = self.snapshots_dir().join(&meta.container_id);
         let (upper, work, path) = (dir.join("upper"), dir.join("work"), dir.join("rootfs"));
-        let rootfs = Rootfs { path: path.clone(), upper: upper.clone(), image_id: meta.image.clone() };
+        let ids = IdMap(meta.id_range);
+        let rootfs = Rootfs { path: path.clone(), upper: upper.clone(), image_id: meta.image.clone(), ids };
         if existed {
             if overlay::mounts_below(&path)?.contains(&path) {
                 return Ok(rootfs);
@@ -224,8 +242,12 @@ impl Inner {
         if is_new {
             self.make_directories(meta, &dir)?;
         }
-        Overlay { lower: &lower, upper: &upper, work: &work, kept: meta.kept }.mount(&path)?;
-        if is_new && let Err(error) = crate::rootfs::initialize(&path) {
+        let overlay = Overlay { lower: &lower, upper: &upper, work: &work, kept: meta.kept };
+        match meta.id_range {
+            Some(range) => userns::kernel::mapped_overlay(&overlay, &self.dir, &path, range)?.attach(&path)?,
+            None => overlay.mount(&path)?,
+        }
+        if is_new && let Err(error) = ids.as_root(|| crate::rootfs::initialize(&path)) {
             overlay::unmount(&path)?;
             return Err(ImageError::io("cannot create the standard files in", &path, error));
         }

@@ -21,6 +21,7 @@ use crate::shim::log::{LogWriter, Output, now_ns};
 use crate::shim::poll::{poll, poll_fd};
 use crate::shim::protocol::{EXIT_FILE, Exit, PID_FILE, Response, SOCKET};
 use crate::shim::reports::Reports;
+use crate::shim::userns::Userns;
 use crate::shim::{Arguments, setup};
 use crate::spec::ContainerSpec;
 use requests::{finish, refuse};
@@ -67,6 +68,7 @@ pub(super) struct Shim {
     arguments: Arguments,
     spec: ContainerSpec,
     cgroup: Cgroup,
+    userns: Option<Userns>,
     pid: i32,
     /// Until the program runs.
     reports: Option<Reports>,
@@ -110,6 +112,7 @@ impl Shim {
         arguments: Arguments,
         spec: ContainerSpec,
         cgroup: Cgroup,
+        userns: Option<Userns>,
         pid: i32,
         reports: Reports,
         streams: Streams,
@@ -123,6 +126,7 @@ impl Shim {
             arguments,
             spec,
             cgroup,
+            userns,
             pid,
             reports: Some(reports),
             started: false,

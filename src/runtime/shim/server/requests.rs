@@ -187,8 +187,9 @@ impl Shim {
         let number = self.next_exec;
         let user = user::resolve(&self.spec.rootfs, &process.user, &process.additional_groups)
             .map_err(|error| error.to_string())?;
-        let config = oci::process(process, &user, &self.spec.ulimits).map_err(|error| error.to_string())?;
-        let plan = setup::plan(&self.spec, process, &user).map_err(|error| error.to_string())?;
+        let on_host = crate::shim::userns::on_host(&user, self.spec.id_map()).map_err(|error| error.to_string())?;
+        let config = oci::process(process, &on_host, &self.spec.ulimits).map_err(|error| error.to_string())?;
+        let plan = setup::plan(&self.spec, process, &user, self.userns.clone()).map_err(|error| error.to_string())?;
         let file = format!("exec-{number}.json");
         std::fs::write(&file, config.to_string()).map_err(|error| format!("cannot write {file}: {error}"))?;
         let process_file = self.arguments.run_dir.join(&file);

@@ -98,7 +98,7 @@ pub struct HostOptions {
     /// Mount a tmpfs, PATH[:OPTIONS] (repeatable)
     #[arg(long, value_name = "PATH")]
     tmpfs: Vec<String>,
-    /// User namespace (only "host" is supported)
+    /// User namespace: host, or auto for one of its own, in which root is an unprivileged user of the host
     #[arg(long, value_name = "MODE")]
     userns: Option<String>,
     /// UTS namespace: "host" shares the host's hostname
