@@ -4,11 +4,13 @@
 //! - [`standalone`] runs the containers of `docker run`, which belong to no task.
 //! - [`proxy`](mod@proxy) runs the process that serves HTTP routes.
 //! - [`distribution`] gets the images of tasks from other nodes or registries, and serves this node's.
+//! - [`image_policy`] checks images' signatures before their containers start.
 //! - [`shipping`] sends containers' logs to the collectors of their log drivers.
 //! - [`backend`] serves both kinds, and the host's images, volumes and networks, to the crate `api`.
 
 pub mod backend;
 pub mod distribution;
+pub mod image_policy;
 pub mod proxy;
 pub mod shipping;
 pub mod standalone;

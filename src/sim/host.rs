@@ -114,7 +114,7 @@ const OLD_HOST: HostId = 3;
 /// What a node says of itself.
 pub fn description(asks: Asks, host: HostId) -> NodeDescription {
     let (generic, named) = if asks.generic { generic(host) } else { Default::default() };
-    let description = NodeDescription {
+    let mut description = NodeDescription {
         hostname: format!("host{host}"),
         platform: Platform {
             os: "linux".into(),
@@ -132,6 +132,9 @@ pub fn description(asks: Asks, host: HostId) -> NodeDescription {
         wireguard_port: 4789,
         authorities: Vec::new(),
     };
+    if asks.maintenance {
+        description.engine_labels.insert(swarm_core::maintenance::LABEL_COMMAND.into(), "true".into());
+    }
     if asks.old_node && host == OLD_HOST { description } else { feature::advertise(description) }
 }
 

@@ -37,6 +37,7 @@ const PARAMETERS: &[(&str, &str, &str)] = &[
     ("image.tag", "", "repo"),
     ("image.push", "", "tag"),
     ("image.save", "names", ""),
+    ("image-policy.remove", "pattern", ""),
     ("volume.move", "", "node"),
     ("cluster-image.upload", "name", ""),
     ("cluster-image.import", "name", ""),
@@ -207,6 +208,10 @@ impl Entry {
                 record.fields = set.map(|(name, _)| name.clone()).collect();
             }
             "network.connect" | "network.disconnect" => text("Container").clone_into(&mut record.detail),
+            "image-policy.set" => {
+                (record.object, record.detail) = (without_password(text("Pattern")), text("Mode").to_owned());
+            }
+            "join-token.create" => text("Role").clone_into(&mut record.detail),
             "registry.login" => record.object = without_password(text("serveraddress")),
             action if action.ends_with(".create") => {
                 text("Name").clone_into(&mut record.object);

@@ -10,6 +10,7 @@ pub mod file;
 
 use crate::backend::SubmitError;
 use crate::handlers::dry_run;
+use crate::handlers::image_policy::{self, Admitted};
 use crate::handlers::services::{WRITE_TRIES, decide_and_submit};
 use crate::json::{Fields, Object, read_content, read_network_spec, read_service_spec, rfc3339_ms, write_service_spec};
 use crate::server::error::ApiError;
@@ -21,7 +22,7 @@ use swarm_core::control::{self, Deed, Deployed, Deployment, Refusal};
 use swarm_core::model::{
     ConfigSpec, ContentId, NetworkSpec, SecretSpec, ServiceMode, Stack, StackContent, StackRevision,
 };
-use swarm_core::store::Conflict;
+use swarm_core::store::{Conflict, View};
 use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, StackId};
 
 /// Bytes of a stack as JSON: as many secrets and configs as the cluster holds (48 MiB), in base64.
@@ -84,7 +85,7 @@ impl Wish {
         Ok(wish)
     }
 
-    fn decide(&self, mut deployment: Deployment, id: &mut dyn FnMut() -> u128) -> Decided {
+    fn decide(&self, mut deployment: Deployment, pins: &Admitted, id: &mut dyn FnMut() -> u128) -> Decided {
         // Copied one at a time: all at once would double the memory of a large stack.
         let services = || self.services.iter().cloned();
         if self.prune {
@@ -122,6 +123,7 @@ impl Wish {
             }
             warnings.extend(reading.warnings.into_iter().map(|warning| format!("service {}: {warning}", spec.name)));
             spec.task.container.pull_auth = self.auths.get(&spec.name).cloned();
+            pins.pin(&mut spec);
             specs.push(spec);
         }
         deployment.services(specs, id)?;
@@ -138,7 +140,7 @@ fn has_replicas(mut service: Object) -> bool {
 
 pub async fn deploy(mut call: Call, name: &str) -> Outcome {
     let wish = Wish::read(Object::root(call.value_within(STACK_BODY_BYTES_MAX).await?)?)?;
-    write(&call, name, wish.expected, &|deployment, id| wish.decide(deployment, id)).await
+    write(&call, name, wish.expected, &|deployment, pins, id| wish.decide(deployment, pins, id)).await
 }
 
 pub async fn rollback(mut call: Call, name: &str) -> Outcome {
@@ -146,12 +148,27 @@ pub async fn rollback(mut call: Call, name: &str) -> Outcome {
     let (author, expected) = (body.string("Author")?, body.opt_u64("Version")?);
     body.finish()?;
     let to = crate::handlers::service_history::revision(&call)?;
-    write(&call, name, expected, &|deployment, id| Ok((deployment.restore(to, &author, id)?, Vec::new()))).await
+    write(&call, name, expected, &|deployment, _, id| Ok((deployment.restore(to, &author, id)?, Vec::new()))).await
 }
 
 /// What is to be written, and what to tell the user about it.
 type Decided = Result<(Deployed, Vec<String>), ApiError>;
-type Decide<'a> = dyn Fn(Deployment, &mut dyn FnMut() -> u128) -> Decided + Sync + 'a;
+type Decide<'a> = dyn Fn(Deployment, &Admitted, &mut dyn FnMut() -> u128) -> Decided + Sync + 'a;
+
+/// Decides, checks the images against the policy, and decides again if that has pinned any. The second list of warnings
+/// is the policy's.
+async fn decide_and_admit(
+    call: &Call,
+    view: &View,
+    begin: impl Fn() -> Result<Deployment, Refusal>,
+    decide: &Decide<'_>,
+) -> Result<(Deployed, Vec<String>, Vec<String>), ApiError> {
+    let decide = |pins: &Admitted| decide(begin()?, pins, &mut || call.ports.cluster.random());
+    let first = decide(&Admitted::default())?;
+    let admitted = image_policy::admit(call, view, &first.0.txns).await?;
+    let (deployed, warnings) = if admitted.has_pins() { decide(&admitted)? } else { first };
+    Ok((deployed, warnings, admitted.warnings))
+}
 
 /// Decides on a fresh snapshot and writes; when others wrote some of it in between, decides again. Whoever deployed the
 /// same stack in between comes first.
@@ -196,16 +213,19 @@ async fn attempt(
     begun: &mut Begun,
 ) -> Result<Option<axum::response::Response>, ApiError> {
     let view = call.view().await?;
-    let mut deployment = Deployment::begin(&view, name, expected, call.ports.cluster.now())?;
-    if begun.is_written {
+    if !begun.is_written {
+        begun.before = Deployment::begin(&view, name, expected, call.ports.cluster.now())?.before().clone();
+    }
+    let begin = || {
+        let mut deployment = Deployment::begin(&view, name, expected, call.ports.cluster.now())?;
         deployment.again_after(begun.before.clone());
-    } else {
-        begun.before = deployment.before().clone();
-    }
-    let (deployed, warnings) = decide(deployment, &mut || call.ports.cluster.random())?;
+        Ok(deployment)
+    };
+    let (deployed, mut warnings, of_policy) = decide_and_admit(call, &view, begin, decide).await?;
     if dry_run::is_wanted(call) {
-        return dry_run::answer_all(call, &view, &deployed.txns).await.map(Some);
+        return dry_run::answer_with(call, &view, &deployed.txns, of_policy).await.map(Some);
     }
+    warnings.extend(of_policy);
     let last = deployed.txns.len().saturating_sub(1);
     for (at, txn) in deployed.txns.iter().enumerate() {
         match call.try_submit(txn.clone()).await {

@@ -3,10 +3,12 @@
 use super::fake::{FakeLocal, image};
 use crate::backend::*;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use swarm_core::Sensitive;
+use swarm_core::image_policy::{Finding, HookRequest, HookResponse};
+use swarm_core::{Sensitive, model};
 
 fn progress(status: &str) -> Progress {
     Progress { status: status.to_owned(), ..Progress::default() }
@@ -144,5 +146,31 @@ impl Images for FakeLocal {
         Box::pin(
             async move { known.then_some(info).ok_or(Failure::NotImplemented("asking a registry about an image")) },
         )
+    }
+}
+
+/// A registry in which the repositories whose names end in `signed` are, and a scanner that vetoes the tag `bad`.
+impl ImageTrust for FakeLocal {
+    fn image_policy(&self) -> Arc<model::ImagePolicy> {
+        Arc::default()
+    }
+
+    fn check_signatures<'a>(
+        &'a self,
+        pinned: &'a str,
+        rule: &'a model::ImageRule,
+        _: Option<RegistryAuth>,
+    ) -> BoxFuture<'a, Finding> {
+        let is_signed = pinned.contains("signed:");
+        Box::pin(async move { if is_signed { Finding::Signed { key: rule.keys[0].id() } } else { Finding::Unsigned } })
+    }
+
+    fn ask_hook<'a>(&'a self, _: &'a model::AdmissionHook, request: &'a HookRequest) -> BoxFuture<'a, HookResponse> {
+        self.done.lock().unwrap().push(format!("hook {} {}", request.service, request.digest));
+        Box::pin(async { HookResponse::Decided { allowed: !request.image.contains(":bad"), message: String::new() } })
+    }
+
+    fn admit_container<'a>(&'a self, _: &'a str) -> Answer<'a, Vec<String>> {
+        Box::pin(async { Ok(Vec::new()) })
     }
 }

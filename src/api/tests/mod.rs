@@ -17,6 +17,7 @@ mod fake;
 mod fake_containers;
 mod fake_images;
 mod fake_networks;
+mod image_policy;
 mod images;
 mod limits;
 mod lists;

@@ -47,6 +47,7 @@ impl DryRunOptions {
 
 impl EndOptions {
     pub fn print(self, told: &Value) -> Result<()> {
+        crate::json::texts(told, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
         write_out(&page(told)?);
         if self.detailed_exitcode && has_changes(told) { Err(CliError::Exit(EXIT_CHANGES)) } else { Ok(()) }
     }

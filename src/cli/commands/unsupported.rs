@@ -15,7 +15,7 @@ const INSTEAD: [(&str, &str); 8] = [
     ("manifest", "create manifest lists with the tool that builds your images"),
     ("plugin", "plugins are not supported"),
     ("search", "registry search is not supported"),
-    ("trust", "image signatures are not supported: pin images by digest instead"),
+    ("trust", "Docker Content Trust is not supported: sign with cosign and use \"swarm image-policy\""),
 ];
 
 /// The arguments of a command that is not served.

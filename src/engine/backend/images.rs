@@ -208,7 +208,7 @@ async fn pull_one(
     if let Err(error) = &pulled {
         tracing::warn!(image = reference.familiar(), error = error.one_line(), "cannot pull an image");
     }
-    pulled.map_err(|error| match error {
+    let image = pulled.map_err(|error| match error {
         // Docker's status and wording, which clients match on.
         ImageError::Unauthorized { denied: true, .. } => Failure::NotFound(format!(
             "pull access denied for {}, repository does not exist or may require 'swarm login': {error}",
@@ -217,6 +217,10 @@ async fn pull_one(
         other => failure(other),
     })?;
     let name = reference.familiar();
+    // This stores the signatures. Creating a container comes without credentials, so it could not fetch them.
+    if let Err(violation) = engine.image_policy.check(&name, &image, auth).await {
+        let _ = lines.send(Ok(Progress { status: format!("Warning: {violation}"), ..Progress::default() })).await;
+    }
     if !matches!(outcome.get(), Some(PullState::UpToDate { .. })) {
         tracing::info!(image = name, "pulled an image");
         engine.events.tell("image", "pull", &name, [("name".to_owned(), name.clone())].into());

@@ -2,6 +2,7 @@
 
 pub(crate) mod containers;
 mod image_data;
+mod image_policy;
 mod images;
 mod local;
 mod metrics;

@@ -41,8 +41,15 @@ impl Distribution {
 
     /// The image that [`Distribution::fetch`] has found for the task.
     pub fn image_of(&self, task: &Task) -> Result<Image, EngineError> {
+        let image = self.fetched(task);
+        self.forget(task.id);
+        image
+    }
+
+    /// The same, without forgetting it.
+    pub(crate) fn fetched(&self, task: &Task) -> Result<Image, EngineError> {
         let name = &task.spec.container.image;
-        let of_task = lock(&self.0.resolved).remove(&task.id).unwrap_or_default();
+        let of_task = lock(&self.0.resolved).get(&task.id).cloned().unwrap_or_default();
         let id = of_task.into_iter().find(|(other, _)| other == name).map(|(_, id)| id);
         id.and_then(|id| self.0.images.inspect(id.as_str()).ok()).ok_or_else(|| EngineError(not_here(name)))
     }

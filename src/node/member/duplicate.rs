@@ -59,6 +59,7 @@ impl Duplicate {
             options.fabric.close().await?;
         }
         options.engine.close().await;
+        options.engine.set_image_policy(Default::default());
         Ok(dir.forget_cluster()?)
     }
 }

@@ -30,6 +30,8 @@ pub struct Incoming {
     pub(super) chain: Vec<Digest>,
     /// `None` for an image that is known by its ID only.
     pub(super) found: Option<Found>,
+    /// As another node has sent them.
+    pub(super) signatures: super::StoredSignatures,
     /// Chain IDs of the layers whose content a source has supplied.
     received: Mutex<HashSet<Digest>>,
     _pins: Pins,
@@ -67,7 +69,8 @@ impl Incoming {
             pinned.extend(documents.iter().map(|(digest, _)| digest.clone()));
         }
         let _pins = inner.pin(pinned);
-        Ok(Self { inner: inner.clone(), id, config, config_bytes, chain, found, received: Mutex::default(), _pins })
+        let (signatures, received) = Default::default();
+        Ok(Self { inner: inner.clone(), id, config, config_bytes, chain, found, signatures, received, _pins })
     }
 
     /// The digest of its index or manifest, if it came with one. Only then can a registry supply its layers.
@@ -121,6 +124,12 @@ impl Incoming {
             origin.documents.retain(|old| documents.iter().all(|(new, _)| new != old));
             origin.documents.splice(..0, documents.iter().map(|(digest, _)| digest.clone()));
             origin.documents.truncate(DOCUMENTS_MAX);
+            // Only these digests are known to lead to the image.
+            for (digest, _) in documents {
+                if let Some(sent) = self.signatures.get(digest).filter(|_| origin.signatures.is_empty()) {
+                    super::signatures::put(&mut origin.signatures, digest, sent);
+                }
+            }
             if let Some(tag) = &naming.tag {
                 catalog.put_tag(tag.clone(), &self.id);
             }

@@ -28,6 +28,7 @@ mod platform;
 mod prune;
 mod reference;
 mod registry;
+mod signatures;
 mod snapshot;
 mod store;
 #[cfg(test)]
@@ -48,8 +49,9 @@ pub use platform::Platform;
 pub use prune::Pruned;
 pub use reference::{DEFAULT_REGISTRY, DEFAULT_TAG, Reference};
 pub use registry::{
-    CERTS_DIRS, Fetched, PullProgress, PullState, PushProgress, PushState, Pushed, RegistrySettings, Resolved,
-    RetryPolicy, client_tls,
+    CERTS_DIRS, Fetched, FoundSignatures, PullProgress, PullState, PushProgress, PushState, Pushed, RegistrySettings,
+    Resolved, RetryPolicy, client_tls,
 };
+pub use signatures::StoredSignatures;
 pub use snapshot::{Prepared, RootParts, Rootfs};
 pub use store::{Image, ImageStore, Removed, StoreOptions};

@@ -25,6 +25,8 @@ pub(crate) struct Origin {
     pub stacks: Vec<String>,
     /// The indexes and manifests that lead to it. With them another node verifies a digest without the registry.
     pub documents: Vec<Digest>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub signatures: super::StoredSignatures,
 }
 
 /// The part of the catalog that records origins. Older versions drop it, which makes all images private.

@@ -143,7 +143,9 @@ impl ImageStore {
         if grant.layers.is_empty() {
             documents.extend(record.manifest.clone().filter(|manifest| !documents.contains(manifest)));
             let documents = documents.iter().filter_map(|digest| inner.blobs.read(digest, MANIFEST_BYTES_MAX).ok());
-            let mut blobs = [inner.blobs.read(&id, CONFIG_BYTES_MAX)?].into_iter().chain(documents);
+            let signatures = Some(self.stored_signatures(&id)).filter(|stored| !stored.is_empty());
+            let signatures = signatures.and_then(|stored| serde_json::to_vec(&stored).ok());
+            let mut blobs = [inner.blobs.read(&id, CONFIG_BYTES_MAX)?].into_iter().chain(signatures).chain(documents);
             return blobs.try_for_each(|blob| send_blob(&blob[..], blob.len() as u64, out).map_err(failed));
         }
         let _pins = inner.pin(record.chain_ids.clone());
@@ -159,18 +161,21 @@ impl ImageStore {
         Ok(())
     }
 
-    /// Receives the configuration and manifests of an image that this host can run.
+    /// Receives the configuration, signatures and manifests of an image that this host can run.
     pub fn receive_description(&self, expected: Expected, next: Pieces<'_>) -> Result<Incoming> {
         let config = read_small(next, CONFIG_BYTES_MAX)?.ok_or_else(|| failed("it sent nothing"))?;
+        let mut signatures = None;
         let (id, found) = match expected {
             Expected::Id(id) => (id, None),
             Expected::Digest(digest) => {
                 let mut offered = Vec::new();
-                while offered.len() <= DOCUMENTS_MAX
+                while offered.len() <= DOCUMENTS_MAX + 1
                     && let Some(document) = read_small(next, MANIFEST_BYTES_MAX)?
                 {
                     offered.push(document);
                 }
+                // They come first, if at all. No manifest parses as a map of digests.
+                signatures = offered.first().and_then(|blob| serde_json::from_slice(blob).ok());
                 let found = find(digest, &offered)?;
                 (found.manifest.config.digest.clone(), Some(found))
             }
@@ -178,7 +183,8 @@ impl ImageStore {
         if digest_like(&id, &config) != id {
             return Err(failed("the image's configuration does not match its digest"));
         }
-        let incoming = Incoming::new(&self.inner, id, config, found, "the image")?;
+        let mut incoming = Incoming::new(&self.inner, id, config, found, "the image")?;
+        incoming.signatures = signatures.unwrap_or_default();
         match incoming.config.to_public().platform() {
             platform if platform.runs_on_host() => Ok(incoming),
             platform => Err(failed(format!("its image is for {platform}"))),

@@ -64,6 +64,18 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
          swarm token create --stack shop --cert ./shop-certs ci",
     ),
     (
+        "node maintain",
+        "# Run each node's \"maintenance-command\" from its daemon.json, one node at a time\n\
+         swarm node maintain --all\n\
+         swarm node maintain --status\n\
+         swarm node maintain --resume",
+    ),
+    (
+        "node lock",
+        "swarm node lock -- unattended-upgrade\n\
+         swarm node lock --drain -- systemctl reboot",
+    ),
+    (
         "node update",
         "swarm node update --label-add zone=a host2\n\
          # Empty a node for maintenance, then put it back in service\n\

@@ -24,6 +24,7 @@ pub async fn create(mut call: Call) -> Outcome {
     name_others(&call, &mut spec).await?;
     discard_unknown(&call, &mut spec.kernel_limits, &mut warnings).await?;
     warn_of_memory(&call, spec.resources.limit_memory_bytes, &mut warnings).await?;
+    warnings.extend(call.ports.local.admit_container(&spec.container.image).await?);
     let id = call.ports.local.create_container(name, spec).await?;
     created(Fields::new().set("Id", id).set("Warnings", warnings))
 }

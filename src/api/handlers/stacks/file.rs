@@ -3,7 +3,7 @@
 //! The file becomes the same request as in the CLI. A plan returns a ticket with the image digests that it found and a
 //! fingerprint of the request and of the stack. Applying requires the same fingerprint, so no manager keeps any state.
 
-use super::{Wish, write, write_revision};
+use super::{Decide, Wish, decide_and_admit, write, write_revision};
 use crate::handlers::{dry_run, images};
 use crate::json::{Fields, Object, Pinned, stack_request};
 use crate::server::error::ApiError;
@@ -170,12 +170,13 @@ pub async fn plan(mut call: Call, name: &str) -> Outcome {
     pin(&mut request, &images);
     let view = call.view().await?;
     let planned = async {
-        let deployment = Deployment::begin(&view, name, None, call.ports.cluster.now())?;
-        let fingerprint = Fingerprint::of(&request).with(deployment.before());
+        let begin = || Deployment::begin(&view, name, None, call.ports.cluster.now());
+        let fingerprint = Fingerprint::of(&request).with(begin()?.before());
         let wish = Wish::read(Object::root(request)?)?;
         warnings.extend(wish.networks.iter().filter_map(|network| unchanged_network(&view, &loaded, network)));
-        let (deployed, more) = wish.decide(deployment, &mut || call.ports.cluster.random())?;
-        warnings.extend(more.into_iter().map(|warning| locate(&loaded, warning)));
+        let decide: &Decide = &|deployment, pins, id| wish.decide(deployment, pins, id);
+        let (deployed, more, of_policy) = decide_and_admit(&call, &view, begin, decide).await?;
+        warnings.extend(more.into_iter().chain(of_policy).map(|warning| locate(&loaded, warning)));
         // Of several transactions, the later ones can only be checked once the first is written.
         if let Some(txn) = deployed.txns.first().filter(|_| call.scope.stacks().is_some()) {
             swarm_core::access::check(&call.unscoped.cluster.read().await?, &call.scope, txn)?;
@@ -204,12 +205,12 @@ pub async fn apply(mut call: Call, name: &str) -> Outcome {
     pin(&mut request, images);
     let fingerprint = Fingerprint::of(&request);
     let wish = Wish { author, ..Wish::read(Object::root(request)?)? };
-    let written = write(&call, name, None, &|deployment, id| {
+    let written = write(&call, name, None, &|deployment, pins, id| {
         if fingerprint.with(deployment.before()) != planned {
             let message = format!("stack {name}, the file or its variables have changed since the plan; plan again");
             return Err(ApiError::new(StatusCode::CONFLICT, message));
         }
-        wish.decide(deployment, id)
+        wish.decide(deployment, pins, id)
     })
     .await;
     written.map_err(|error| match loaded.places.explain(&error.message) {

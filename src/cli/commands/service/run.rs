@@ -6,7 +6,7 @@ use super::stall::Stall;
 use super::{converge, find, path};
 use crate::client::{Client, filter};
 use crate::error::{CliError, Result};
-use crate::json::{int, list, text};
+use crate::json::{int, list, text, texts};
 use crate::output::table::write_out;
 use clap::Args;
 use std::time::{Duration, Instant};
@@ -25,6 +25,7 @@ pub async fn run(client: &Client, args: RunArgs) -> Result<()> {
     let service = find(client, &args.service).await?;
     let id = text(&service, "/ID");
     let started = client.post(&format!("{}/run", path(id)), &[], None).await?;
+    texts(&started, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
     write_out(&format!("{}\n", args.service));
     if args.wait.detach || !is_scheduled(&service) {
         return converge::wait(client, id, args.wait).await;

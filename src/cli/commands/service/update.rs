@@ -144,7 +144,8 @@ async fn write(client: &Client, service: &Value, headers: &[(&str, String)], how
     let mut query = vec![("version", Some(version.as_str()))];
     query.extend(how);
     let answer = client.post_with_headers(&path, &query, headers, &service["Spec"]).await?;
-    for warning in texts(&answer, "/Warnings") {
+    // Those of a dry run are printed with its report.
+    for warning in texts(&answer, "/Warnings").into_iter().filter(|_| !how.contains(&DRY_RUN)) {
         eprintln!("{warning}");
     }
     Ok(answer)

@@ -7,7 +7,7 @@ use crate::commands::dry_run::{DRY_RUN, DryRunOptions};
 use crate::commands::service::converge;
 use crate::commands::service::stall::TimeoutOption;
 use crate::error::Result;
-use crate::json::int;
+use crate::json::{int, texts};
 use crate::output::table::write_out;
 use clap::Args;
 use serde_json::json;
@@ -40,6 +40,7 @@ pub async fn run(client: &Client, args: RollbackArgs) -> Result<()> {
         return args.dry_run.print(&told);
     }
     let told = client.post(&path, &[("to", to.as_deref())], Some(&body)).await?;
+    texts(&told, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
     let (done, restored) = (lines(&told, true), int(&told, "/Restores"));
     if done.is_empty() {
         write_out(&format!("{} already matches revision {restored}\n", args.stack));

@@ -74,6 +74,8 @@ pub async fn restart(local: &BoundLocal, id: &str, signal: &str, timeout_s: Opti
     let spec = containers.spec(id).map_err(super::failure)?;
     let signal = if signal.is_empty() { stop_signal(&spec) } else { signal_number(signal)? };
     let grace = grace(timeout_s.or(Notes::of(&spec).stop_grace_s));
+    // A container that could not start again is left running.
+    local.engine.check_container_image(id).await.map_err(|error| Failure::Forbidden(error.0))?;
     if matches!(containers.status(id).await, Ok(Status::Running { .. } | Status::Paused { .. })) {
         let ended = local.standalone.wait(id, Until::NextExit);
         local.standalone.halt(id, true).await.map_err(failure)?;

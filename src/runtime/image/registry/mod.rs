@@ -15,6 +15,7 @@ mod refresh;
 mod resolve;
 mod retry;
 mod settings;
+mod signatures;
 mod steps;
 mod tls;
 mod upload;
@@ -25,6 +26,7 @@ pub use push::{PushProgress, PushState, Pushed};
 pub use resolve::Resolved;
 pub use retry::RetryPolicy;
 pub use settings::RegistrySettings;
+pub use signatures::FoundSignatures;
 pub use tls::client_tls;
 
 use super::auth::RegistryAuth;

@@ -46,7 +46,7 @@ impl ImageStore {
         pull.at_first_endpoint(auth, |client| pull.tags(client)).await
     }
 
-    fn lookup(&self, reference: &Reference) -> Pull {
+    pub(super) fn lookup(&self, reference: &Reference) -> Pull {
         let (inner, reference) = (self.inner.clone(), reference.clone());
         Pull { inner, reference, platform: Platform::host(), reporter: Reporter::default(), must_run: false }
     }

@@ -9,6 +9,7 @@ mod push;
 mod real;
 mod refresh;
 mod servers;
+mod signatures;
 mod tls;
 mod tokens;
 

@@ -172,3 +172,18 @@ fn a_name_of_hex_digits_is_not_the_start_of_an_id_for_a_task_that_pulls() {
     store.tag("x:1", &reference(&name)).expect("tags");
     assert!(finds(&name, PullPolicy::Missing));
 }
+
+#[tokio::test]
+async fn signatures_travel_only_with_the_digest_that_leads_to_the_image() {
+    let (image, other) = (image(), Digest::sha256(b"another image"));
+    let (digest, server) =
+        (Digest::sha256(&image.for_registry().0), FakeRegistry::with_image(&image, |_, _| None).await);
+    let [(_a, source), (_b, target)] = [store(), store()];
+    pull(&source, &format!("{}/x:1", server.host)).await.expect("pulls");
+    let signatures = vec![swarm_core::image_policy::Signature::simple(b"{}".to_vec(), "AA==").expect("small")];
+    for claimed in [&digest, &other] {
+        source.store_signatures(&image.id(), claimed, &signatures).expect("stores");
+    }
+    copy(&source, &target, &image.id(), Expected::Digest(digest.clone()));
+    assert_eq!(target.stored_signatures(&image.id()), [(digest, signatures)].into());
+}
