@@ -35,14 +35,14 @@ pub(super) struct Hello {
 /// A set of descriptors that the daemon opens and the data path uses. Both keep them, so they survive either.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Resource {
-    /// The UDP socket of each shard.
-    Sockets,
     /// The packet socket of each shard.
     Bypass,
     /// The TUN queues of the network with this overlay ID; see [`crate::tun::into_descriptors`].
     Network(u32),
     /// The UDP and the TCP socket of this attachment's resolver.
     Resolver(String),
+    /// The UDP socket of each shard. It sorts last, and so is closed last: whoever finds the port free can open the devices.
+    Sockets,
 }
 
 /// What the shards are started with.
