@@ -5,15 +5,14 @@ use crate::harness::{SOON, assert_success, wait_until};
 use std::time::{Duration, Instant};
 
 const ADD: &str = "swarm machine add --managers 3 --allow-upgrade host1 operator1@host2 root@host3";
-const INSTALLED: &str =
-    "find /usr/local /etc/systemd/system /etc/swarm /var/lib/swarm /var/tmp -type f -o -type l 2>&-";
+const INSTALLED: &str = "find /usr/local /etc/systemd/system /etc/swarm /var/lib/swarm /var/tmp ! -type d";
 
 fn nodes(hosts: &BareHosts) -> String {
     hosts.sh(0, "swarm node ls --format '{{.Hostname}} {{.Status}} {{.Availability}}'").replace('\n', ", ")
 }
 
 fn files(hosts: &BareHosts, host: usize) -> String {
-    hosts.sh(host, &format!("{INSTALLED}; true"))
+    hosts.sh(host, &format!("{INSTALLED} ! -name ssh.service; true"))
 }
 
 #[test]
@@ -88,6 +87,20 @@ mod long {
             assert_eq!(files(&hosts, host), "");
         }
         hosts.sh(1, "mv /usr/sbin/nft.away /usr/sbin/nft");
+
+        let tarball = "swarm-1.0.0-linux-riscv64.tar.gz";
+        hosts.sh(0, &format!("touch {tarball} && sha256sum {tarball} > SHA256SUMS"));
+        hosts.fails(0, &format!("swarm machine add --from {tarball} host1"), &["only for Linux riscv64"]);
+        hosts.sh(1, "usermod -s /bin/bash operator1 && echo 'echo Welcome' > ~operator1/.bashrc");
+        hosts.fails(0, "swarm machine add operator1@host1", &["the login printed \"Welcome\""]);
+        hosts.sh(1, "cp /bin/false /usr/bin/swarm");
+        hosts.fails(0, "swarm machine add host1", &["/usr/bin/swarm is too old", "it was not replaced"]);
+        assert_eq!(files(&hosts, 1), "");
+        hosts.sh(1, "cmp /bin/false /usr/bin/swarm && rm /usr/bin/swarm");
+        let rules = "table inet test { chain input { type filter hook input priority 0; udp dport 4789 drop; }; }";
+        hosts.sh(1, &format!("echo '{rules}' | nft -f -"));
+        hosts.fails(0, "swarm machine add host1", &["host1: the host is in the cluster", "4789/udp"]);
+        hosts.sh(1, "nft delete table inet test");
         hosts.sh(0, "swarm machine add host1 host2");
         assert_eq!(nodes(&hosts), "host1 Ready Active, host2 Ready Active");
 
@@ -155,9 +168,10 @@ mod long {
             std::fs::copy(&archive, hosts.path(host, "/root/app.tar")).unwrap();
             hosts.sh(host, "swarm load -i /root/app.tar");
         }
-        let create = "swarm service create --no-resolve-image --stop-grace-period 1s --name db";
+        let service = "{image: 'app:1', pull_policy: never, stop_grace_period: 1s, volumes: ['data:/data']}";
+        let stack = format!("{{services: {{db: {service}}}, volumes: {{data: {{name: data}}}}}}");
         hosts.sh(1, "swarm node update --availability pause host1");
-        hosts.sh(1, &format!("{create} --mount source=data,target=/data app:1"));
+        hosts.sh(1, &format!("echo \"{stack}\" | swarm stack deploy --detach=false --resolve-image=never -c - shop"));
         hosts.sh(1, "swarm node update --availability active host1");
         hosts.sh(2, "echo rows > /var/lib/swarm/volumes/data/_data/file && swarm run -d --name own app:1");
 

@@ -161,7 +161,8 @@ async fn add(context: &Context, args: &AddArgs, progress: &Progress) -> Result<S
         return Ok(summary);
     }
     if !args.skip_checks {
-        each(members, progress, async |machine| prepare::verify(machine, progress).await).await;
+        let is_peer_down = cluster.nodes.iter().any(|node| text(node, "/Status/State") != "ready");
+        each(members, progress, async |machine| prepare::verify(machine, is_peer_down, progress).await).await;
     }
     let (nodes, managers) = wait_for_managers(&cluster, args, progress).await?;
     let count = |number: usize, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
@@ -216,7 +217,9 @@ async fn prepare(
 /// Creates the cluster and its context. Returns a line about the context.
 async fn init(context: &Context, machine: &Machine, args: &AddArgs, progress: &Progress) -> Result<String> {
     let name = args.new.clone().unwrap_or_else(|| format!("{}-cluster", machine.facts.hostname));
-    select::saved_address(&name, &args.hosts)?;
+    if args.new.is_none() {
+        select::saved_address(&name, std::slice::from_ref(&machine.name))?;
+    }
     progress.set(&machine.name, "creating the cluster");
     let mut words = vec!["init".to_owned()];
     words.extend(args.managers.iter().map(|count| format!("--managers={count}")));

@@ -42,7 +42,7 @@ pub async fn install(
             let release = releases.iter().find(|release| release.platform == facts.platform).ok_or_else(|| {
                 let available: Vec<&str> = releases.iter().map(|release| release.platform.as_str()).collect();
                 CliError::hinted(
-                    format!("the host is {}, and swarm is at hand only for {}", facts.platform, available.join(", ")),
+                    format!("the host is {}, but there is a binary only for {}", facts.platform, available.join(", ")),
                     "pass --from with a release tarball for each architecture",
                 )
             })?;
@@ -51,7 +51,7 @@ pub async fn install(
             shell.try_run(&[&["install", &release.sha256], doctor].concat(), &release.archive).await?
         }
     };
-    let failed = findings(&output.stdout, &["failed"]);
+    let failed = findings(&output.stdout, "failed");
     if failed.is_empty() {
         return output.success().map(drop);
     }
@@ -59,21 +59,28 @@ pub async fn install(
     Err(CliError::hinted(message, "if a check is wrong, pass --skip-checks"))
 }
 
-/// Runs the checks on a member, where they include its ports to all other nodes. A failure may be a peer's fault, so
-/// everything is a warning.
-pub async fn verify(machine: &Machine, progress: &Progress) -> Result<()> {
+/// Runs the checks on a member, where they include its ports to all other nodes. While a peer is down, they fail through
+/// no fault of this host, so failures are then only warnings.
+pub async fn verify(machine: &Machine, is_peer_down: bool, progress: &Progress) -> Result<()> {
     let output = machine.shell.try_run(&[&["swarm"], &DOCTOR[..]].concat(), b"").await?;
-    let mut found = findings(&output.stdout, &["failed", "warning"]);
-    if found.is_empty() && output.code != Some(0) {
-        found.push(format!("cannot run \"swarm doctor\": {}", output.error()));
+    let (mut warnings, mut failed) = (findings(&output.stdout, "warning"), findings(&output.stdout, "failed"));
+    if failed.is_empty() && output.code != Some(0) {
+        warnings.push(format!("cannot run \"swarm doctor\": {}", output.error()));
     }
-    found.into_iter().for_each(|finding| progress.warn(&machine.name, finding));
-    Ok(())
+    if is_peer_down {
+        warnings.append(&mut failed);
+    }
+    warnings.into_iter().for_each(|warning| progress.warn(&machine.name, warning));
+    if failed.is_empty() {
+        return Ok(());
+    }
+    let message = format!("the host is in the cluster and may get tasks, but fails its checks\n{}", failed.join("\n"));
+    Err(CliError::hinted(message, "correct this, or take the host out with \"swarm machine rm\""))
 }
 
-fn findings(report: &str, statuses: &[&str]) -> Vec<String> {
+fn findings(report: &str, status: &str) -> Vec<String> {
     let report: Value = serde_json::from_str(report).unwrap_or_default();
-    let checks = list(&report, "/Checks").iter().filter(|check| statuses.contains(&text(check, "/Status")));
+    let checks = list(&report, "/Checks").iter().filter(|check| text(check, "/Status") == status);
     let describe =
         |check| format!("{}: {}\nRemedy: {}", text(check, "/Name"), text(check, "/Message"), text(check, "/Remedy"));
     checks.map(describe).collect()

@@ -154,6 +154,12 @@ async fn take_out(
         if text(&client.get(&path).await?, "/Spec/Availability") != "drain" {
             return Err(CliError::usage("the node was made available again meanwhile, so it stays in the cluster"));
         }
+        if cluster.node(id).is_some_and(|node| object(node, "/ManagerStatus").is_some())
+            && int(&client.get("/swarm/status").await?, "/Managers/Total") < 3
+        {
+            progress
+                .warn(name, "fewer than three managers remain, so the cluster tolerates the loss of none".to_owned());
+        }
         progress.set(name, "leaving the cluster");
         shell.run(&["leave", id], b"").await?;
     }

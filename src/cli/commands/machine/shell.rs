@@ -16,7 +16,7 @@ use tokio::process::{Child, Command};
 const SCRIPT: &str = include_str!("host.sh");
 /// Runs the first line of standard input, in which newlines are escaped. `read` leaves the rest for the script.
 const INTERPRETER: &str = r#"sh -c 'read -r script; eval "$(printf %b "$script")"'"#;
-/// Precedes our output, because a login script may print too.
+/// Precedes our output. Its absence tells a failure of ssh or sudo from one of the script.
 const MARKER: &str = "swarm-machine:";
 /// Bytes that are kept of each output stream.
 const OUTPUT_BYTES_MAX: u64 = 4 << 20;
@@ -70,15 +70,20 @@ impl Shell {
         words.extend(options.map(|option| format!("-o{option}")));
         words.extend((!may_prompt).then(|| "-oBatchMode=yes".to_owned()));
         words.extend(target.destination());
-        words.push(format!("sh -c 'echo; echo {MARKER}$(id -u); exec cat'"));
+        words.push(format!("sh -c 'echo {MARKER}$(id -u); exec cat'"));
         let mut master = spawn(&words)?;
         let stderr = tokio::spawn(read_all(master.stderr.take()));
-        let uid = tokio::time::timeout(LOGIN_TIMEOUT, read_uid(&mut master)).await;
-        let Some(uid) = uid.map_err(|_| timed_out("the login", LOGIN_TIMEOUT))? else {
+        let line = tokio::time::timeout(LOGIN_TIMEOUT, first_line(&mut master)).await;
+        let Some(line) = line.map_err(|_| timed_out("the login", LOGIN_TIMEOUT))? else {
             let code = master.wait().await.ok().and_then(|status| status.code());
             let failure = Output { code, stdout: String::new(), stderr: stderr.await.unwrap_or_default() }.error();
             return Err(CliError::hinted(failure.to_string(), format!("check that \"ssh {target}\" logs in")));
         };
+        // Such output would corrupt the API connection of a context.
+        let uid = line.strip_prefix(MARKER).ok_or_else(|| {
+            let message = format!("the login printed {:?}", line.chars().take(80).collect::<String>());
+            CliError::hinted(message, "log in as a user whose shell prints nothing when it is not interactive")
+        })?;
         Ok(Self { target: target.clone(), uses_sudo: uid != "0", _master: master, directory })
     }
 
@@ -145,13 +150,9 @@ fn timed_out(what: &str, limit: Duration) -> CliError {
     CliError::usage(format!("{what} did not finish within {}", humantime::format_duration(limit)))
 }
 
-async fn read_uid(master: &mut Child) -> Option<String> {
+async fn first_line(master: &mut Child) -> Option<String> {
     let mut lines = BufReader::new(master.stdout.as_mut()?.take(OUTPUT_BYTES_MAX)).split(b'\n');
-    loop {
-        if let Some(uid) = lines.next_segment().await.ok()??.strip_prefix(MARKER.as_bytes()) {
-            return Some(String::from_utf8_lossy(uid).into_owned());
-        }
-    }
+    Some(String::from_utf8_lossy(&lines.next_segment().await.ok()??).into_owned())
 }
 
 async fn read_all(stream: Option<impl AsyncRead + Unpin>) -> String {
