@@ -78,10 +78,11 @@ fn entry(attrs: &[u8]) -> Option<Tracked> {
     })
 }
 
-/// The request that deletes an entry.
+/// The request that deletes an entry. It names the reply tuple: the client may have reused its port since the listing, and
+/// the new connection then has the same original tuple and often the same ID, which is a hash of that and a memory address.
 fn deletion(tracked: &Tracked, attrs: &[u8]) -> Vec<u8> {
     let mut name = Vec::new();
-    for (_, whole, _) in attributes(attrs).filter(|(k, ..)| [CTA_TUPLE_ORIG, CTA_ID].contains(k)) {
+    for (_, whole, _) in attributes(attrs).filter(|(k, ..)| [CTA_TUPLE_REPLY, CTA_ID].contains(k)) {
         name.extend_from_slice(whole);
         name.resize(name.len().next_multiple_of(4), 0);
     }
@@ -156,6 +157,35 @@ mod tests {
         };
         assert_eq!(forget(&place, other).expect("forgotten"), 1);
         Netns::remove(&path).expect("removed");
+    }
+
+    #[test]
+    fn a_late_deletion_spares_a_new_connection_from_the_same_port_to_another_task() {
+        let dir = tempfile::tempdir().expect("directory");
+        let path = dir.path().join("ns");
+        let place = Netns::create(&path).expect("a namespace: these tests need root");
+        let up = || std::process::Command::new("ip").args(["link", "set", "lo", "up"]).status().expect("ip");
+        place.enter(up).expect("entered");
+        let client = place.enter(|| UdpSocket::bind("127.0.0.1:0")).expect("entered").expect("bind");
+        let connect = |task: &str| {
+            forget(&place, |_| true).expect("forgotten");
+            let chain = format!("chain c {{ type nat hook output priority -100; udp dport 9 dnat to {task}; }}");
+            nft::apply(&place, "a test", &format!("flush ruleset\ntable ip t {{ {chain}; }}")).expect("rules");
+            client.send_to(b"x", "127.0.0.2:9").expect("sent");
+        };
+        connect("127.0.0.3");
+        let (socket, mut late) = (place.enter(nfnetlink::open).expect("entered").expect("a socket"), Vec::new());
+        exchange(&socket, &message(CT_GET, libc::NLM_F_DUMP, libc::AF_UNSPEC, &[]), |_, attrs| {
+            // Without the ID, as if the kernel had given the same one again.
+            let tuples = attributes(attrs).filter(|(kind, ..)| *kind != CTA_ID);
+            let tuples: Vec<u8> = tuples.flat_map(|(kind, _, payload)| nfnetlink::attribute(kind, payload)).collect();
+            late = deletion(&entry(attrs).expect("an entry"), &tuples);
+        })
+        .expect("listed");
+        connect("127.0.0.4");
+        let result = exchange(&socket, &late, |_, _| {}).map_err(|error| error.raw_os_error());
+        Netns::remove(&path).expect("removed");
+        assert_eq!(result, Err(Some(libc::ENOENT)));
     }
 
     #[test]
