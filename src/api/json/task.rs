@@ -146,8 +146,10 @@ fn assigned(task: &Task) -> Vec<Value> {
 }
 
 /// Beyond the API.
-fn pause_word(pause: PauseState) -> &'static str {
-    match pause {
+fn pause_word(status: &TaskStatus) -> &'static str {
+    match status.pause {
+        // The leader ends a lost task without a report from its node.
+        _ if status.state.is_terminal() => "",
         PauseState::Unpaused => "",
         PauseState::Changing => "changing",
         PauseState::Paused => "paused",
@@ -160,7 +162,7 @@ fn status(status: &TaskStatus, err: &str, fields: Fields) -> Fields {
         .set("State", status.state.as_str())
         .set("Message", status.message.as_str())
         .filled("Err", err)
-        .filled("Pause", pause_word(status.pause));
+        .filled("Pause", pause_word(status));
     let fields = match &status.container {
         Some(container) => fields.nest("ContainerStatus", |fields| {
             fields

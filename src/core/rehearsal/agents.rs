@@ -38,6 +38,7 @@ fn next(view: &View, task: &Task) -> Option<TaskStatus> {
     let is_job = view.service(task.service).is_some_and(|service| service.spec.mode.is_job());
     // One state after the other, so that what stops has stopped before what takes its place is up.
     match state {
+        TaskState::Ready | TaskState::Starting | TaskState::Running if task.paused => None,
         TaskState::Running if is_job => become_(TaskState::Complete),
         TaskState::Running if task.is_up() => None,
         TaskState::Running | TaskState::Starting => become_(TaskState::Running),
