@@ -66,6 +66,8 @@ struct Applied {
 /// All that was seen, and what was wrong with it.
 #[derive(Debug, Default)]
 pub struct Checks {
+    /// Grows with each transaction while a maintenance run is paused.
+    pub maintenance_pauses: u64,
     violations: Vec<Violation>,
     leaders: BTreeMap<u64, NodeId>,
     history: BTreeMap<u64, Applied>,
@@ -163,6 +165,7 @@ impl Checks {
             }
             self.changed(entry, before, events);
             self.contents_written(events);
+            self.maintenance_applied(before, after);
             self.volumes.applied(events, entry.source == Source::User);
             self.violations.extend(audit(after));
         }
@@ -259,7 +262,9 @@ impl Checks {
                 state == was || was < TaskState::Assigned || state == TaskState::Orphaned && unreachable
             }
             Source::Statuses => new.desired == old.desired && (state == was || self.was_said(new) || lease_passed),
-            Source::Members | Source::Scaling | Source::Barrier | Source::Certificate | Source::User => false,
+            // A user pauses and unpauses, and changes nothing else.
+            Source::User => Task { paused: new.paused, meta: new.meta, ..old.clone() } == *new,
+            Source::Maintenance | Source::Members | Source::Scaling | Source::Barrier | Source::Certificate => false,
         };
         if !right {
             let detail = format!("task {}: {} to {}", new.id, was.as_str(), state.as_str());

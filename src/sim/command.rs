@@ -8,8 +8,8 @@ use std::ops::Range;
 const HELP: &str = "\
 Runs a virtual cluster with faults and checks its invariants.
 
-Usage: sim --seed N [--small] [--mutation NAME] [--log short|full]
-       sim --seeds A..B | --soak [A] [--mutation NAME] [--keep-going]
+Usage: sim --seed N [--small] [--elected] [--mutation NAME] [--log short|full]
+       sim --seeds A..B | --soak [A] [--elected] [--mutation NAME] [--keep-going]
        sim --scenario NAME [--log short|full] | --scenarios | --mutations
        sim --replay FILE [--until K] [--diff]
 
@@ -28,6 +28,7 @@ With it:
                     that say which run it is: record with  sim --seed N --log full > FILE
   --mutation NAME   with this broken on purpose
   --small           the small shape of the unit tests
+  --elected         with elected managers, which otherwise about one seed in five has
   --keep-going      does not stop at the first that is not good
   --until K         replays up to line K (the number a line begins with), and prints the state of the store there
   --diff            prints, instead of the events, where this run parts from the recorded one: the lines before, some of
@@ -56,7 +57,7 @@ pub enum LogKind {
 pub enum Command {
     Help,
     One { settings: Settings, log: LogKind },
-    Many { seeds: Range<u64>, mutation: Option<Mutation>, keep_going: bool },
+    Many { seeds: Range<u64>, mutation: Option<Mutation>, elected: bool, keep_going: bool },
     Mutations,
     Scenarios,
     Replay { file: String, until: u64, diff: bool },
@@ -76,8 +77,8 @@ impl What {
     /// The words that go with it.
     fn takes(&self) -> &'static [&'static str] {
         match self {
-            Self::Seed(_) => &["--log", "--mutation", "--small"],
-            Self::Seeds(_) => &["--keep-going", "--mutation"],
+            Self::Seed(_) => &["--log", "--mutation", "--small", "--elected"],
+            Self::Seeds(_) => &["--keep-going", "--mutation", "--elected"],
             Self::Scenario(_) => &["--log"],
             Self::Replay(_) => &["--until", "--diff"],
             Self::Mutations | Self::Scenarios => &[],
@@ -120,7 +121,7 @@ pub fn parse(words: &[String]) -> Result<Command, String> {
                 mutation = Some(*named(word, &value("a name")?, &Mutation::ALL, |known| known.name())?);
                 None
             }
-            "--diff" | "--keep-going" | "--small" => None,
+            "--diff" | "--keep-going" | "--small" | "--elected" => None,
             other => return Err(format!("{other} is not known")),
         };
         match run {
@@ -136,13 +137,14 @@ pub fn parse(words: &[String]) -> Result<Command, String> {
         return Err(format!("{other} does not go with {word}"));
     }
     let has = |other: &str| others.contains(&other);
+    let elected = has("--elected");
     Ok(match what {
         What::Seed(seed) if has("--small") => {
-            Command::One { settings: Settings { mutation, ..Settings::small(seed) }, log }
+            Command::One { settings: Settings { mutation, ..Settings::small(seed) }.elected(elected), log }
         }
-        What::Seed(seed) => Command::One { settings: Settings::broken(seed, mutation), log },
+        What::Seed(seed) => Command::One { settings: Settings::broken(seed, mutation).elected(elected), log },
         What::Scenario(scenario) => Command::One { settings: Settings::scripted(scenario), log },
-        What::Seeds(seeds) => Command::Many { seeds, mutation, keep_going: has("--keep-going") },
+        What::Seeds(seeds) => Command::Many { seeds, mutation, elected, keep_going: has("--keep-going") },
         What::Replay(file) => Command::Replay { file, until, diff: has("--diff") },
         What::Mutations => Command::Mutations,
         What::Scenarios => Command::Scenarios,
@@ -178,8 +180,9 @@ mod tests {
     fn the_words_of_the_help_are_understood() {
         let one = Command::One { settings: Settings::draw(7), log: LogKind::Full };
         assert_eq!(parsed("--seed 7 --log full"), Ok(one));
-        assert_eq!(parsed("--seeds 3..9"), Ok(Command::Many { seeds: 3..9, mutation: None, keep_going: false }));
-        assert_eq!(parsed("--soak"), Ok(Command::Many { seeds: 0..u64::MAX, mutation: None, keep_going: false }));
+        let many = |seeds, elected| Ok(Command::Many { seeds, mutation: None, elected, keep_going: false });
+        assert_eq!(parsed("--seeds 3..9"), many(3..9, false));
+        assert_eq!(parsed("--soak --elected"), many(0..u64::MAX, true));
         let replay = Command::Replay { file: "log".to_owned(), until: 10, diff: true };
         assert_eq!(parsed("--replay log --until 10 --diff"), Ok(replay));
     }

@@ -126,6 +126,7 @@ impl World {
         found.extend(audit_settled(&view).into_iter().map(|violation| violation.to_string()));
         self.nodes_settled(&view, &mut found);
         self.rotation_settled(&view, &mut found);
+        found.extend(swarm_core::maintenance::active(&view).map(|run| format!("maintenance goes on: {:?}", run.step)));
         self.election_settled(&view, &mut found);
         for service in view.services() {
             self.service_settled(&view, service, &mut found);

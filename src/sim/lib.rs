@@ -23,6 +23,7 @@ mod gossip;
 mod host;
 mod leader;
 mod log;
+mod maintenance;
 mod manager;
 pub mod many;
 mod members;

@@ -14,7 +14,7 @@ fn main() -> ExitCode {
             true
         }
         Ok(Command::One { settings, log }) => many::one(settings, log),
-        Ok(Command::Many { seeds, mutation, keep_going }) => many::many(seeds, mutation, keep_going),
+        Ok(Command::Many { seeds, mutation, elected, keep_going }) => many::many(seeds, mutation, elected, keep_going),
         Ok(Command::Mutations) => many::mutations(),
         Ok(Command::Scenarios) => many::scenarios(),
         Ok(Command::Replay { file, until, diff }) => replay::replay(&file, until, diff),

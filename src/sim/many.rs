@@ -37,11 +37,11 @@ pub fn one(settings: Settings, log: LogKind) -> bool {
 }
 
 /// Runs `seeds`; ends with the first that is not good. With a mutation, whether one of them noticed it.
-pub fn many(seeds: Range<u64>, mutation: Option<Mutation>, keep_going: bool) -> bool {
+pub fn many(seeds: Range<u64>, mutation: Option<Mutation>, elected: bool, keep_going: bool) -> bool {
     let (mut done, mut events, mut longest) = (0u64, 0u64, 0u64);
     let bad = each(
         seeds.clone(),
-        mutation,
+        |seed| Settings::broken(seed, mutation).elected(elected),
         |_| !keep_going,
         |outcome| {
             done += 1;
@@ -81,7 +81,8 @@ pub fn mutations() -> bool {
     let mut missed = Vec::new();
     for mutation in Mutation::ALL {
         let mut runs = 0;
-        let bad = each(0..MUTATION_SEEDS, Some(mutation), |outcome| breaks(mutation, outcome).is_some(), |_| runs += 1);
+        let broken = |seed| Settings::broken(seed, Some(mutation));
+        let bad = each(0..MUTATION_SEEDS, broken, |outcome| breaks(mutation, outcome).is_some(), |_| runs += 1);
         // It has to be the mutation that is noticed: without it the same run is good.
         let alone = |bad: &Outcome| run(Settings { mutation: None, ..bad.settings.clone() }, None).is_good();
         let noticed = bad.iter().find_map(|bad| Some((bad, breaks(mutation, bad).filter(|_| alone(bad))?)));
@@ -107,7 +108,7 @@ fn breaks(mutation: Mutation, outcome: &Outcome) -> Option<&'static str> {
 /// Runs seeds until one is not good and `stops` says that it is enough; `tell` hears of the good ones. Of several bad ones that ran at once, all.
 fn each(
     seeds: Range<u64>,
-    mutation: Option<Mutation>,
+    settings: impl Fn(u64) -> Settings + Sync,
     stops: impl Fn(&Outcome) -> bool + Sync,
     mut tell: impl FnMut(&Outcome),
 ) -> Vec<Outcome> {
@@ -118,14 +119,14 @@ fn each(
     thread::scope(|scope| {
         for _ in 0..cores {
             let outcomes = outcomes.clone();
-            let (next, stop, stops) = (&next, &stop, &stops);
+            let (next, stop, stops, settings) = (&next, &stop, &stops, &settings);
             scope.spawn(move || {
                 while !stop.load(Ordering::Relaxed) {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
                     if seed >= seeds.end {
                         return;
                     }
-                    let outcome = run(Settings::broken(seed, mutation), None);
+                    let outcome = run(settings(seed), None);
                     if !outcome.is_good() && stops(&outcome) {
                         stop.store(true, Ordering::Relaxed);
                     }

@@ -6,19 +6,21 @@ use crate::manager::{ChangeFor, ManagerWake, Waiter};
 use crate::net::HostId;
 use crate::table::Source;
 use crate::world::World;
-use swarm_core::consensus::{Change, MemberStatus};
+use swarm_core::consensus::Change;
 use swarm_core::leader::Membership;
-use swarm_core::model::RaftMember;
 
 impl World {
     pub fn look_at_members(&mut self, host: HostId, number: u64) {
-        let wall = self.leader_wall(host);
+        let (now, wall) = (self.mono(host), self.leader_wall(host));
         let Some(manager) = self.manager(host) else { return };
-        let member = |m: &MemberStatus| (m.node, RaftMember { raft_id: m.raft_id, voter: m.voter });
-        let members: Vec<_> = manager.consensus.status().members.iter().map(member).collect();
+        let members = manager.consensus.status().members;
         let view = manager.store.view();
         let Some(term) = self.term(host, number) else { return };
-        let plan = term.members.poll(&view, &members, number, wall);
+        let mut plan = term.members.poll(&view, &members, number, now, wall);
+        if let (Some(change), Some(txn)) = (plan.role_change, &mut plan.write) {
+            self.note(&format!("h{host} elects: {} {:?}", view.node_name(change.node), change.reason));
+            crate::elected::mutate(self.settings.mutation, &view, change, txn);
+        }
         for change in plan.start {
             self.change(host, change, ChangeFor::Member { term: number, change });
         }

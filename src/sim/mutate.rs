@@ -37,10 +37,14 @@ pub enum Mutation {
     ForgetRuns,
     /// The leader passes over scheduled runs for which it is late.
     DropLateRuns,
+    /// The leader promotes a worker that is not eligible.
+    ElectAnyone,
+    /// The leader demotes a lost manager before it has a replacement.
+    DemoteFirst,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 16] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -55,6 +59,8 @@ impl Mutation {
         Self::OneMoreAttempt,
         Self::ForgetRuns,
         Self::DropLateRuns,
+        Self::ElectAnyone,
+        Self::DemoteFirst,
     ];
 
     pub fn name(self) -> &'static str {
@@ -73,6 +79,8 @@ impl Mutation {
             Self::OneMoreAttempt => "one-more-attempt",
             Self::ForgetRuns => "forget-runs",
             Self::DropLateRuns => "drop-late-runs",
+            Self::ElectAnyone => "elect-anyone",
+            Self::DemoteFirst => "demote-first",
         }
     }
 
@@ -93,6 +101,8 @@ impl Mutation {
             Self::OneMoreAttempt => &[check::ATTEMPTS],
             Self::ForgetRuns => &[check::RUNS_ONCE],
             Self::DropLateRuns => &[check::RUNS_KEPT],
+            Self::ElectAnyone => &[crate::elected::ELIGIBLE],
+            Self::DemoteFirst => &[crate::elected::REPLACED_FIRST],
         }
     }
 

@@ -29,10 +29,12 @@ pub fn words(settings: &Settings) -> String {
         return format!("--scenario {}", scenario.name);
     }
     let seed = settings.seed;
-    let small = *settings == Settings { mutation: settings.mutation, ..Settings::small(seed) };
+    let small =
+        *settings == Settings { mutation: settings.mutation, ..Settings::small(seed) }.elected(settings.asks.elected);
+    let elected = if settings.asks.elected { " --elected" } else { "" };
     let small = if small { " --small" } else { "" };
     let mutation = settings.mutation.map(|mutation: Mutation| format!(" --mutation {mutation}")).unwrap_or_default();
-    format!("--seed {seed}{small}{mutation}")
+    format!("--seed {seed}{small}{elected}{mutation}")
 }
 
 fn settings_of(header: &str) -> Result<Settings, String> {

@@ -118,7 +118,11 @@ impl World {
         let own = self.hosts[host].node;
         let Some(daemon) = self.daemon(host) else { return };
         let managers = daemon.book.in_order();
-        let others: Vec<NodeId> = managers.into_iter().filter(|node| *node != own).collect();
+        let mut others: Vec<NodeId> = managers.into_iter().filter(|node| *node != own).collect();
+        // The only manager renews its own certificate.
+        if others.is_empty() && daemon.manager.is_some() {
+            others.push(own);
+        }
         // The likeliest first; a wrong guess is put right by the answer.
         let skip = if self.chance(60) { 0 } else { self.draw(0, others.len() as u64) as usize };
         let Some(to) = others.get(skip).and_then(|node| self.nodes.get(node).copied()) else {

@@ -44,6 +44,8 @@ pub enum Action {
     RemoveNetwork,
     ClusterSettings,
     RotateCa,
+    /// Start, resume, skip or cancel a maintenance run.
+    Maintenance,
     /// Change the number of elected managers, or whether a node is eligible.
     Election,
     ChangeSecret,
@@ -89,6 +91,7 @@ fn actions(asks: Asks) -> Vec<(Action, u32)> {
     let more = more.chain([(Action::Load, 10)].into_iter().filter(|_| asks.autoscale));
     let more = more.chain([(Action::Volume, 14), (Action::AdvanceMove, 30)].into_iter().filter(|_| asks.volumes));
     let more = more.chain([(Action::RotateCa, 6)].into_iter().filter(|_| asks.ca_rotation));
+    let more = more.chain([(Action::Maintenance, 10)].into_iter().filter(|_| asks.maintenance));
     let more = more.chain([(Action::Election, 6)].into_iter().filter(|_| asks.elected));
     let more = more.chain([(Action::Pause, 8), (Action::Unpause, 8)].into_iter().filter(|_| asks.pause));
     ACTIONS.into_iter().chain(more).collect()
@@ -262,6 +265,7 @@ impl World {
             Action::ClusterSettings => word_cluster(rng, view, now),
             Action::Election => crate::elected::wish(rng, view, now),
             Action::RotateCa => crate::ca::rotate(rng, view, now),
+            Action::Maintenance => Some(crate::maintenance::wish(rng, view, now)),
         }
     }
 

@@ -1,7 +1,7 @@
 //! `/nodes`.
 
 use crate::backend::SwarmStatus;
-use crate::json::{read_node_spec, role_name, write_node};
+use crate::json::{merge_node_spec, role_name, write_node};
 use crate::server::compat::Answer;
 use crate::server::filters::Filters;
 use crate::server::lookup;
@@ -67,9 +67,10 @@ fn find(call: &Call, view: &View, name: &str) -> Result<std::sync::Arc<swarm_cor
 
 pub async fn update(mut call: Call, name: &str) -> Outcome {
     let version = call.query.version()?;
-    let spec = read_node_spec(call.object().await?)?;
+    let body = call.object().await?;
     let view = call.view().await?;
     let node = find(&call, &view, name)?;
+    let spec = merge_node_spec(body, &node.spec)?;
     if node.spec.role == NodeRole::Manager && spec.role == NodeRole::Worker {
         let answering = call.ports.cluster.answering().await;
         control::check_demotion(&view, &node, |other| answering.contains(&other))?;

@@ -16,7 +16,7 @@ pub async fn show(call: Call) -> Outcome {
     let health = assess(&view, confirmed, &measured, cluster.now());
     let leader = cluster.status().leader.filter(|_| confirmed).map(|node| view.node_name(node));
     let problem = |one: &Problem| json!({ "Kind": one.kind.as_str(), "Name": one.name, "Message": one.message });
-    ok(json!({
+    let mut status = json!({
         "Healthy": health.problems.is_empty(),
         "Managers": {
             "Quorum": confirmed,
@@ -30,7 +30,10 @@ pub async fn show(call: Call) -> Outcome {
         "Nodes": { "Total": health.nodes, "Ready": health.nodes_ready },
         "Services": { "Total": health.services, "Complete": health.services_complete },
         "Store": { "Bytes": measured.store_bytes, "QuotaBytes": measured.quota_bytes },
-        "Maintenance": swarm_core::maintenance::active(&view).map(|run| crate::json::write_maintenance(run, &view)),
         "Problems": health.problems.iter().map(problem).collect::<Vec<Value>>(),
-    }))
+    });
+    if let Some(run) = swarm_core::maintenance::active(&view) {
+        status["Maintenance"] = crate::json::write_maintenance(run, &view);
+    }
+    ok(status)
 }

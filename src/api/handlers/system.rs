@@ -85,7 +85,8 @@ pub async fn info(call: Call) -> Outcome {
     let mut host = call.ports.local.info().await?;
     // A cluster update has no field for warnings.
     if let Some(cluster) = call.ports.cluster.known().and_then(|view| view.cluster().cloned()) {
-        let ignored = swarm_core::spec::ignored_in_cluster(&cluster.spec);
+        let mut ignored = swarm_core::spec::ignored_in_cluster(&cluster.spec);
+        ignored.extend(swarm_core::managers::warning(&cluster.spec).map(str::to_owned));
         host.warnings.extend(ignored.iter().map(|warning| format!("WARNING: {warning}")));
     }
     let images = call.ports.local.images().await?.len();

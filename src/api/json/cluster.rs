@@ -4,6 +4,7 @@ use super::acme::{merge_acme, write_acme};
 use super::container::nanos;
 use super::data_path::cipher_name;
 use super::fields::{Fields, strings};
+use super::managers::{merge_managers, write_managers};
 use super::object::Object;
 use super::replace_after::{read_replace_after, write_replace_after};
 use super::time::rfc3339_ms;
@@ -99,6 +100,9 @@ fn merge_extension(mut object: Object, spec: &mut ClusterSpec) -> Result<(), Api
     spec.aes_gcm = object.word("DataPathCipher", &ciphers)?;
     spec.replace_after = read_replace_after(&mut object)?.or(spec.replace_after);
     spec.restart_grace = object.duration("RestartGrace")?.or(spec.restart_grace);
+    if let Some(managers) = object.object("Managers")? {
+        merge_managers(managers, &mut spec.managers)?;
+    }
     if let Some(acme) = object.object("ACME")? {
         merge_acme(acme, Arc::make_mut(&mut spec.acme))?;
     }
@@ -162,6 +166,7 @@ fn write_extension(spec: &ClusterSpec) -> Value {
         .set("RebalanceMovesPerMinute", spec.rebalance_moves_per_minute)
         .opt("ReplaceAfter", spec.replace_after.map(write_replace_after))
         .opt("RestartGrace", spec.restart_grace.map(nanos))
+        .opt("Managers", write_managers(&spec.managers))
         .opt("ACME", write_acme(&spec.acme))
         .into()
 }

@@ -12,7 +12,17 @@ use swarm_core::model::*;
 use swarm_core::store::View;
 
 /// Reads API `NodeSpec`; an empty name keeps none.
-pub fn read_node_spec(mut object: Object) -> Result<NodeSpec, ApiError> {
+pub fn read_node_spec(object: Object) -> Result<NodeSpec, ApiError> {
+    merge_node_spec(object, &NodeSpec::default())
+}
+
+/// The same, but an absent extension keeps its value in `old`: Docker's clients drop the fields they do not know.
+pub fn merge_node_spec(mut object: Object, old: &NodeSpec) -> Result<NodeSpec, ApiError> {
+    let mut manager_eligible = old.manager_eligible;
+    if let Some(mut extension) = object.object("Swarm")? {
+        manager_eligible = extension.opt_bool("ManagerEligible")?.unwrap_or(manager_eligible);
+        extension.finish()?;
+    }
     let (role, availability) = (object.string("Role")?, object.string("Availability")?);
     let role = match role.as_str() {
         "worker" => NodeRole::Worker,
@@ -24,6 +34,7 @@ pub fn read_node_spec(mut object: Object) -> Result<NodeSpec, ApiError> {
         labels: object.map("Labels")?,
         role,
         availability: parse_availability("Availability", &availability)?,
+        manager_eligible,
     };
     object.finish()?;
     Ok(spec)
@@ -85,7 +96,8 @@ pub fn write_node(node: &Node, view: &View, status: &SwarmStatus) -> Fields {
         .filled("Name", node.spec.name.clone().unwrap_or_default())
         .set("Labels", strings(&node.spec.labels))
         .set("Role", role_name(node.spec.role))
-        .set("Availability", availability_name(node.spec.availability));
+        .set("Availability", availability_name(node.spec.availability))
+        .opt("Swarm", node.spec.manager_eligible.then(|| json!({ "ManagerEligible": true })));
     let reported = node.description.iter().flat_map(conditions::of);
     let reported: Vec<Value> = reported.map(|(kind, message)| json!({ "Type": kind, "Message": message })).collect();
     let has_extensions = left > 0 || !reported.is_empty();

@@ -272,6 +272,9 @@ impl Page {
         }
         let autolock = flag(cluster, "/Spec/EncryptionConfig/AutoLockManagers");
         self.pair(2, "Autolock Managers", &autolock.to_string());
+        if let Some(summary) = super::managers::summary(&cluster["Spec"]) {
+            self.pair(2, "Elected Managers", &summary);
+        }
         self.pair(2, "Root Rotation In Progress", &flag(cluster, "/RootRotationInProgress").to_string());
     }
 }

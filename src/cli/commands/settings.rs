@@ -1,6 +1,7 @@
 //! `swarm update`: the settings of the cluster.
 
 use super::certificates::AcmeArgs;
+use super::managers::{self, ManagerArgs};
 use crate::Context;
 use crate::error::{CliError, Result};
 use crate::json::{int, set, set_some};
@@ -42,6 +43,8 @@ pub struct ClusterSettings {
     task_history_limit: Option<i64>,
     #[command(flatten)]
     acme: AcmeArgs,
+    #[command(flatten)]
+    managers: ManagerArgs,
 }
 
 impl ClusterSettings {
@@ -58,7 +61,7 @@ impl ClusterSettings {
             ("/Orchestration/TaskHistoryRetentionLimit", self.task_history_limit.map(Value::from)),
         ];
         let mut changed = false;
-        for (path, value) in fields.into_iter().chain(self.acme.fields()?) {
+        for (path, value) in fields.into_iter().chain(self.acme.fields()?).chain(self.managers.fields()) {
             changed |= value.is_some();
             set_some(spec, path, value);
         }
@@ -156,6 +159,7 @@ pub async fn update(context: &Context, args: UpdateArgs) -> Result<()> {
     let version = int(&swarm, "/Version/Index").to_string();
     client.post("/swarm/update", &[("version", Some(&version))], Some(&swarm["Spec"])).await?;
     write_out("Swarm updated.\n");
+    managers::warn_of_autolock(&swarm["Spec"], false);
     match args.autolock {
         Some(true) => super::unlock::tell(&client).await,
         Some(false) | None => Ok(()),

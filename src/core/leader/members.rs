@@ -1,11 +1,12 @@
 //! The leader's membership loop: promotes learners, removes demoted managers from the Raft group, records the group in
-//! the store, and advances CA and gossip key rotations. The daemon and the simulator both run it.
+//! the store, advances CA and gossip key rotations, and elects managers. The daemon and the simulator both run it.
 
-use crate::consensus::Change as ConfChange;
+use crate::consensus::{Change as ConfChange, MemberStatus};
+use crate::managers::{self, RoleChange, Tracker};
 use crate::model::{NodeRole, RaftMember};
 use crate::store::{Change, Txn, View};
 use crate::trust::{continue_ca_rotation, continue_gossip_rotation};
-use crate::{NodeId, WallTime};
+use crate::{Mono, WallTime};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -17,12 +18,15 @@ pub struct MembershipPlan {
     pub start: Vec<ConfChange>,
     /// Propose this. If it fails, the next poll returns it again.
     pub write: Option<Txn>,
+    /// What `write` does, if it elects or demotes a manager.
+    pub role_change: Option<RoleChange>,
 }
 
 /// The membership changes that one leader has in flight.
 #[derive(Debug, Default)]
 pub struct Membership {
     in_flight: BTreeMap<u64, ConfChange>,
+    tracker: Tracker,
 }
 
 impl Membership {
@@ -30,12 +34,22 @@ impl Membership {
     pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
     /// Compares the Raft group, `members`, with the roles in `view`.
-    pub fn poll(&mut self, view: &View, members: &[(NodeId, RaftMember)], term: u64, wall: WallTime) -> MembershipPlan {
+    pub fn poll(
+        &mut self,
+        view: &View,
+        members: &[MemberStatus],
+        term: u64,
+        now: Mono,
+        wall: WallTime,
+    ) -> MembershipPlan {
         // Without a cluster object the store is not loaded, and without members Raft has stopped.
         if view.cluster().is_none() || members.is_empty() {
             return MembershipPlan::default();
         }
-        let needed = members.iter().filter_map(|(node, member)| needed_change(view, *node, *member));
+        let election = self.tracker.poll(view, members, now);
+        let needed = members.iter().filter_map(|member| needed_change(view, members, member));
+        let needed =
+            needed.filter(|change| !(election.withholds_votes && matches!(change, ConfChange::Promote { .. })));
         let start = needed.filter(|change| self.in_flight.insert(change.raft_id(), *change) != Some(*change)).collect();
         let mut txn = Txn { term: Some(term), wall, preconditions: Vec::new(), changes: corrections(view, members) };
         // Both rotations replace the cluster object, so they take turns.
@@ -45,7 +59,13 @@ impl Membership {
             txn.preconditions.push(precondition);
             txn.changes.push(change);
         }
-        MembershipPlan { start, write: (!txn.changes.is_empty()).then_some(txn) }
+        // Roles change only while the store agrees with the Raft group.
+        match election.change.filter(|_| txn.changes.is_empty()) {
+            Some((change, write)) => {
+                MembershipPlan { start, write: Some(Txn { term: txn.term, wall, ..write }), role_change: Some(change) }
+            }
+            None => MembershipPlan { start, write: (!txn.changes.is_empty()).then_some(txn), role_change: None },
+        }
     }
 
     /// A change ended, successfully or not. If it is still needed, the next poll starts it again.
@@ -54,19 +74,27 @@ impl Membership {
     }
 }
 
-fn needed_change(view: &View, node: NodeId, RaftMember { raft_id, voter }: RaftMember) -> Option<ConfChange> {
-    if view.node(node).is_some_and(|node| node.spec.role == NodeRole::Manager) {
-        (!voter).then_some(ConfChange::Promote { raft_id })
-    } else {
-        Some(ConfChange::Remove { raft_id })
+fn needed_change(view: &View, members: &[MemberStatus], member: &MemberStatus) -> Option<ConfChange> {
+    let raft_id = member.raft_id;
+    match view.node(member.node) {
+        Some(node) if node.spec.role == NodeRole::Manager => (!member.voter).then_some(ConfChange::Promote { raft_id }),
+        // A voter that died a moment ago still counts as reachable. An operator's demotion probes the others first;
+        // for the leader's own, a majority of them must have stored it.
+        Some(node) if member.voter && managers::policy(view).is_on() => {
+            let others = || members.iter().filter(|other| other.voter && other.raft_id != raft_id);
+            let stored = others().filter(|other| other.match_index >= Some(node.meta.version)).count();
+            (stored > others().count() / 2).then_some(ConfChange::Remove { raft_id })
+        }
+        Some(_) | None => Some(ConfChange::Remove { raft_id }),
     }
 }
 
 /// Changes for the nodes whose stored Raft membership differs from the real one.
-fn corrections(view: &View, members: &[(NodeId, RaftMember)]) -> Vec<Change> {
+fn corrections(view: &View, members: &[MemberStatus]) -> Vec<Change> {
     view.nodes()
         .filter_map(|node| {
-            let raft = members.iter().find(|(id, _)| *id == node.id).map(|(_, member)| *member);
+            let member = members.iter().find(|member| member.node == node.id);
+            let raft = member.map(|member| RaftMember { raft_id: member.raft_id, voter: member.voter });
             (node.raft != raft).then_some(Change::NodeRaft { node: node.id, raft })
         })
         .collect()

@@ -33,6 +33,9 @@ pub struct NodeSpec {
     /// The wanted role; `Node::raft` says how far it is carried out.
     pub role: NodeRole,
     pub availability: Availability,
+    /// Extension: the operator allows the cluster to elect this node a manager.
+    #[serde(default)]
+    pub manager_eligible: bool,
 }
 
 /// Named units of a generic resource (API `NamedResourceSpec`), sorted.

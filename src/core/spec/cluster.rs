@@ -16,6 +16,7 @@ const SNAPSHOT_INTERVAL_MIN: u64 = 1;
 pub fn cluster(spec: &ClusterSpec) -> Result<(), Refusal> {
     labels("Labels", &spec.labels)?;
     super::acme::settings(&spec.acme)?;
+    crate::managers::validate(&spec.managers)?;
     if spec.node_cert_expiry < CERT_EXPIRY_MIN {
         return invalid("CAConfig.NodeCertExpiry: minimum certificate expiry time is: 1h0m0s");
     }

@@ -234,6 +234,7 @@ impl Answering {
         let Some(known) = view.node(node) else { return Ok(()) };
         let mut demoted = (**known).clone();
         demoted.spec.role = NodeRole::Worker;
+        demoted.spec.manager_eligible = false;
         let object = ObjectRef::Node(node);
         let txn = Txn {
             wall: self.clock.wall(),

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use swarm_core::NodeId;
 use swarm_core::consensus::Change;
 use swarm_core::leader::Membership;
-use swarm_core::model::RaftMember;
+use swarm_core::managers::RoleChange;
+use swarm_core::model::NodeRole;
+use swarm_core::store::View;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
@@ -18,23 +20,24 @@ pub async fn run(term: u64, parts: LeaderParts) {
     let mut tasks: JoinSet<Change> = JoinSet::new();
     let mut by_member: BTreeMap<u64, AbortHandle> = BTreeMap::new();
     loop {
-        let members = writer.raft.members().await;
-        let members: Vec<(NodeId, RaftMember)> =
-            members.iter().map(|m| (m.node, RaftMember { raft_id: m.raft_id, voter: m.voter })).collect();
-        let plan = membership.poll(&writer.feed.view(), &members, term, parts.clock.wall());
-        for (node, member) in members {
+        let status = writer.raft.log().status().await;
+        let members = status.map(|status| status.consensus.members).unwrap_or_default();
+        let view = writer.feed.view();
+        let plan = membership.poll(&view, &members, term, parts.clock.mono(), parts.clock.wall());
+        for member in members {
             let Some(change) = plan.start.iter().find(|change| change.raft_id() == member.raft_id) else { continue };
-            let task = tasks.spawn(apply(writer.raft.clone(), *change, node, term));
+            let task = tasks.spawn(apply(writer.raft.clone(), *change, member.node, term));
             if let Some(superseded) = by_member.insert(member.raft_id, task) {
                 superseded.abort();
             }
         }
         if let Some(txn) = plan.write {
-            // Only a rotation step has a precondition.
-            match writer.propose(&txn).await {
-                Ok(_) if txn.preconditions.is_empty() => {}
-                Ok(_) => tracing::info!(term, "key rotation advanced to its next step"),
-                Err(error) => tracing::debug!(%error, "failed to commit the managers' status or a key rotation"),
+            match (writer.propose(&txn).await, plan.role_change) {
+                (Ok(_), Some(change)) => log_role_change(&view, change),
+                // Of the other writes, only a rotation step has a precondition.
+                (Ok(_), None) if txn.preconditions.is_empty() => {}
+                (Ok(_), None) => tracing::info!(term, "key rotation advanced to its next step"),
+                (Err(error), _) => tracing::debug!(%error, "failed to commit the managers' status or a key rotation"),
             }
         }
         sleep(Membership::POLL_INTERVAL).await;
@@ -46,6 +49,14 @@ pub async fn run(term: u64, parts: LeaderParts) {
             }
         }
         by_member.retain(|_, task| !task.is_finished());
+    }
+}
+
+fn log_role_change(view: &View, change: RoleChange) {
+    let (node, reason) = (change.node, change.describe(view));
+    match change.role() {
+        NodeRole::Manager => tracing::info!(%node, reason, "promoted a node to manager"),
+        NodeRole::Worker => tracing::info!(%node, reason, "demoted a manager"),
     }
 }
 

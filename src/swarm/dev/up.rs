@@ -45,7 +45,7 @@ pub(super) fn up(args: &UpArgs) -> Result<Cluster, DevError> {
         eprintln!("host {}: {} is up in {}", host.index, host.address, host.namespace);
     }
     if !args.no_join {
-        join(&cluster)?;
+        join(&cluster, args.managers)?;
     }
     cluster.state.complete = true;
     cluster.save()?;
@@ -94,43 +94,46 @@ pub(super) fn plan(args: &UpArgs) -> Result<Cluster, DevError> {
     Ok(Cluster { state })
 }
 
-/// Host 1 makes the cluster, the others join it as managers.
-fn join(cluster: &Cluster) -> Result<(), DevError> {
+/// Host 1 makes the cluster, the others join it as managers; or as candidates, if `elected` managers are wanted.
+fn join(cluster: &Cluster, elected: Option<u8>) -> Result<(), DevError> {
     let mut hosts = cluster.state.hosts.iter();
     let Some(first) = hosts.next() else { return Ok(()) };
     let address = first.address.to_string();
-    command(cluster, first, &["init", "--advertise-addr", &address])?;
+    let policy = elected.map(|count| format!("--managers={count}"));
+    let init: Vec<&str> = ["init", "--advertise-addr", &address].into_iter().chain(policy.as_deref()).collect();
+    command(cluster, first, &init)?;
     let token = command(cluster, first, &["join-token", "-q", "manager"])?;
     let remote = format!("{address}:2377");
     for host in hosts {
         let own = host.address.to_string();
         command(cluster, host, &["join", "--advertise-addr", &own, "--token", token.trim(), &remote])?;
-        eprintln!("host {}: joined as a manager", host.index);
+        eprintln!("host {}: joined{}", host.index, if elected.is_some() { "" } else { " as a manager" });
+    }
+    let all = cluster.state.hosts.len();
+    if let Some(count) = elected {
+        // The cluster elects an odd number.
+        return wait_managers(cluster, first, usize::from(count).min(all - (all + 1) % 2));
     }
     for host in &cluster.state.hosts {
-        wait_managers(cluster, host)?;
+        wait_managers(cluster, host, all)?;
     }
     Ok(())
 }
 
-/// Waits until a host sees all hosts as ready managers: a host that joined votes only once it has
+/// Waits until a host sees `wanted` ready managers: a host that joined votes only once it has
 /// what the others have, and until then the loss of one host may be the loss of the majority.
-fn wait_managers(cluster: &Cluster, host: &Host) -> Result<(), DevError> {
+fn wait_managers(cluster: &Cluster, host: &Host, wanted: usize) -> Result<(), DevError> {
     let until = Instant::now() + MANAGERS_LIMIT;
     loop {
         let list = command(cluster, host, &["node", "ls", "--format", "{{.Status}} {{.ManagerStatus}}"])?;
         let managers = list.lines().filter(|l| matches!(*l, "Ready Leader" | "Ready Reachable")).count();
         // A manager that has just joined is listed as reachable before it votes.
         let managers = managers.min(voters(host).unwrap_or(managers));
-        if managers == cluster.state.hosts.len() {
+        if managers == wanted {
             return Ok(());
         }
         if Instant::now() > until {
-            let what = format!(
-                "it sees {managers} of {} hosts as managers after {} s",
-                cluster.state.hosts.len(),
-                MANAGERS_LIMIT.as_secs()
-            );
+            let what = format!("it sees {managers} of {wanted} hosts as managers after {} s", MANAGERS_LIMIT.as_secs());
             return Err(DevError::Daemon { index: host.index, what, log: host.log().display().to_string() });
         }
         std::thread::sleep(MANAGERS_POLL);

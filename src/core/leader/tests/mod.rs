@@ -11,6 +11,7 @@ mod history;
 mod incremental;
 mod job;
 mod lease;
+mod maintenance;
 mod managers;
 mod members;
 mod moves;
