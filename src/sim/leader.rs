@@ -35,6 +35,7 @@ pub enum TermWake {
         token: u64,
     },
     Members,
+    Maintenance,
     /// The autoscaler is to look.
     Scale,
 }
@@ -89,6 +90,7 @@ impl World {
         self.orchestrate_after(host, number, 10);
         self.sessions_begin(host, number);
         self.scaling_begins(host, number);
+        self.poll_maintenance_later(host, number);
         self.wake_manager(host, 20, ManagerWake::Term { term: number, wake: TermWake::Members });
     }
 
@@ -130,6 +132,7 @@ impl World {
             }
             TermWake::Dispatch { token } => self.sessions_tick(host, number, token),
             TermWake::Scale => self.scale(host, number),
+            TermWake::Maintenance => self.poll_maintenance(host, number),
             TermWake::Members => self.look_at_members(host, number),
         }
     }

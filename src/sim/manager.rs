@@ -84,6 +84,9 @@ pub enum Waiter {
     Correct {
         term: u64,
     },
+    Maintenance {
+        term: u64,
+    },
     Scaling {
         term: u64,
     },
@@ -433,6 +436,7 @@ impl World {
             Waiter::Decision { term } => self.decision_written(host, term, &written),
             Waiter::Statuses { term } => self.statuses_written(host, term, &written),
             Waiter::Scaling { term } => self.scaling_written(host, term),
+            Waiter::Maintenance { term } => self.poll_maintenance_later(host, term),
             Waiter::Correct { term } => self.poll_members_later(host, term),
             Waiter::Call(call) => self.written_for_other(host, call, &written),
             Waiter::Submission(submission) => self.submission_written(submission, &written),

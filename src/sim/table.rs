@@ -19,6 +19,8 @@ pub enum Source {
     Members,
     /// The leader's autoscaler.
     Scaling,
+    /// The leader's maintenance run.
+    Maintenance,
     /// What a leader begins with.
     Barrier,
     /// A node got a certificate for its role.

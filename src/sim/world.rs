@@ -94,6 +94,7 @@ pub enum Event {
     Read { read: u64, step: ReadStep },
     Fault,
     Mend(Fault),
+    Rebooted { host: HostId },
     Heal,
     Look,
     Script,
@@ -142,6 +143,7 @@ pub struct World {
     pub submissions: BTreeMap<u64, Submission>,
     pub tables: Tables,
     pub users: Users,
+    pub journals: crate::maintenance::Journals,
     /// The load of services that follow it.
     pub demands: BTreeMap<ServiceId, Demand>,
     pub script: Option<Script>,
@@ -173,6 +175,7 @@ impl World {
             submissions: BTreeMap::new(),
             tables: Tables::default(),
             users: Users::default(),
+            journals: BTreeMap::new(),
             demands: BTreeMap::new(),
             script: None,
             check: Checks::default(),
@@ -229,6 +232,7 @@ impl World {
             Event::Read { read, step } => self.read_goes_on(read, step),
             Event::Fault => self.fault(),
             Event::Mend(fault) => self.mend(&fault),
+            Event::Rebooted { host } => self.rebooted(host),
             Event::Heal => self.heal(),
             Event::Look => self.look(),
             Event::Script => self.script_goes_on(),
@@ -249,6 +253,7 @@ impl World {
             | Event::Read { .. }
             | Event::Fault
             | Event::Mend(_)
+            | Event::Rebooted { .. }
             | Event::Heal
             | Event::Look
             | Event::Script => return None,

@@ -27,9 +27,11 @@ pub fn write_maintenance(run: &MaintenanceRun, view: &View) -> Value {
         "Force": run.spec.force,
         "Timeout": u64::try_from(run.spec.timeout.as_nanos()).unwrap_or(u64::MAX),
         "StartedAt": rfc3339_ms(run.started),
-        "EndedAt": run.ended.map(rfc3339_ms),
         "Nodes": finished.chain(current).chain(pending).collect::<Vec<_>>(),
     });
+    if let Some(ended) = run.ended {
+        json["EndedAt"] = rfc3339_ms(ended).into();
+    }
     match &run.spec.action {
         MaintenanceAction::Command => {}
         MaintenanceAction::Upgrade(to) => json["Upgrade"] = json!({ "SHA256": to.sha256, "Version": to.version }),

@@ -132,6 +132,9 @@ fn advance(
         StepPhase::Checking | StepPhase::Draining | StepPhase::Stopping if is_paused => {}
         StepPhase::Checking => {
             may_leave(view, observed, node)?;
+            if edit.run.spec.drain {
+                all_follow(view)?;
+            }
             let services = check_services(view, &edit.run, node)?;
             is_follower(observed, node)?;
             edit.run.step = Some(MaintenanceStep { services, ..step.clone() });
@@ -144,7 +147,7 @@ fn advance(
         }
         StepPhase::Stopping => {
             may_leave(view, observed, node)?;
-            has_moved(view, step)?;
+            // Replicas elsewhere are not checked again: their health may depend on a database that is stopping.
             is_empty(view, node)?;
             is_follower(observed, node)?;
             edit.enter(StepPhase::Running);
@@ -221,6 +224,12 @@ fn may_leave(view: &View, observed: Observed<'_>, node: &Node) -> Result<(), Str
         true => Ok(()),
         false => Err(format!("quorum would be lost: {others} of the other managers reachable, {needed} needed")),
     }
+}
+
+/// A node whose daemon is restarting still forwards traffic, and would not learn that tasks have moved.
+fn all_follow(view: &View) -> Result<(), String> {
+    let away = view.nodes().find(|node| node.status.state == NodeState::Disconnected);
+    away.map_or(Ok(()), |node| Err(format!("the daemon of {} is restarting", node.display_name())))
 }
 
 fn is_follower(observed: Observed<'_>, node: &Node) -> Result<(), Blocked> {

@@ -72,15 +72,17 @@ pub fn stops(view: &View, task: &Task) -> bool {
     step.restore.is_some() && step.phase >= StepPhase::Stopping && is_drained && crate::volume::is_live(task)
 }
 
-/// Whether the task stays on a draining node for now: all of its service's replicas were there, so it serves until
-/// one of the others is up elsewhere.
+/// Whether the task stays on a draining node for now. Global tasks and services that cannot move stay until the
+/// others have moved, which may depend on them. If all replicas were on the node, one serves until another is up.
 pub fn keeps_serving(view: &View, task: &Task) -> bool {
-    let Some((_, step)) = task.node.and_then(|node| step_on(view, node)) else { return false };
-    let has_movers = |baseline: &ServiceBaseline| baseline.total > 1 && baseline.elsewhere > 0;
-    step.phase == StepPhase::Draining
-        && step.services.iter().any(|baseline| baseline.service == task.service && has_movers(baseline))
-        && serving(view, task.service).all(|other| other.node == task.node)
-        && serving(view, task.service).map(|other| other.id).max() == Some(task.id)
+    let step = task.node.and_then(|node| step_on(view, node)).map(|(_, step)| step);
+    let services = step.filter(|step| step.phase == StepPhase::Draining).map_or(&[][..], |step| &step.services);
+    let Some(baseline) = services.iter().find(|baseline| baseline.service == task.service) else { return false };
+    let is_last = || {
+        serving(view, task.service).all(|other| other.node == task.node)
+            && serving(view, task.service).map(|other| other.id).max() == Some(task.id)
+    };
+    task.network_of.is_none() && (task.slot == 0 || baseline.elsewhere == 0 || baseline.total > 1 && is_last())
 }
 
 /// The service's tasks that take traffic.

@@ -224,7 +224,7 @@ fn loss(view: &View, service: &Service, key: SlotKey, task: &Task) -> Option<Los
         (Ground::Firm, _) => None,
         (Ground::Down, SlotKey::Number(_)) if stays() => None,
         (Ground::Leaving, SlotKey::Number(_)) if moves::stays_until_moved(view, service, task) => None,
-        (Ground::Leaving, SlotKey::Number(_)) if crate::maintenance::keeps_serving(view, task) => None,
+        (Ground::Leaving, _) if crate::maintenance::keeps_serving(view, task) => None,
         // The task of a global service belongs to its node: it goes on there when the node comes back.
         (Ground::Down, SlotKey::Node(id)) => {
             let node = view.node(id).filter(|node| must_leave(view, service, task, node));

@@ -2,6 +2,7 @@
 //! mended. A story says what a user would have seen.
 
 mod canaries;
+pub(crate) mod maintenance;
 mod managers;
 mod moves;
 pub(crate) mod schedules;
@@ -48,6 +49,7 @@ pub const ALL: &[Scenario] = &[
     schedules::FAILOVER,
     schedules::CLOCK_JUMPS,
     schedules::DAYLIGHT_SAVING,
+    maintenance::LEADER_LOST,
 ];
 
 #[cfg(test)]

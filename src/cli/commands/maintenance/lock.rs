@@ -5,9 +5,8 @@
 
 use super::follow::{self, retried};
 use super::{new_id, warn};
-use crate::client::Client;
 use crate::client::endpoint::Host;
-use crate::commands::common::own_node;
+use crate::client::{Client, segment};
 use crate::error::{CliError, EXIT_USAGE, Result};
 use crate::json::{text, texts};
 use crate::output::escape;
@@ -102,13 +101,12 @@ fn own_failure(error: CliError) -> CliError {
 /// The request for the lock, and whether this process runs on the node that is locked.
 async fn request(client: &Client, args: &LockArgs, id: &str) -> Result<(Value, bool)> {
     let host = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
-    let (node, is_local) = match (args.node.as_deref(), client.host()) {
-        (None | Some("self"), Host::Unix(_)) => (own_node(client).await?, true),
-        (name, _) => {
-            let node = client.get(&format!("/nodes/{}", crate::client::segment(name.unwrap_or(&host)))).await?;
-            (text(&node, "/ID").to_owned(), text(&node, "/Description/Hostname") == host)
-        }
-    };
+    let is_own_daemon = matches!(client.host(), Host::Unix(_));
+    let name = args.node.as_deref().unwrap_or(if is_own_daemon { "self" } else { &host });
+    // Not retried, so that a worker's daemon is an error at once.
+    let node = client.get(&format!("/nodes/{}", segment(name))).await?;
+    let is_local = is_own_daemon && name == "self" || text(&node, "/Description/Hostname") == host;
+    let node = text(&node, "/ID");
     // The command's arguments may be secret.
     let holder = format!("process {} on {host}", std::process::id());
     let request = json!({
