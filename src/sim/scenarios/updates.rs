@@ -43,16 +43,17 @@ pub const OVERTAKEN: Scenario = Scenario {
     script: || {
         let first = ServiceSpec {
             update: Some(UpdateConfig { parallelism: 1, ..UpdateConfig::default() }),
-            ..on_workers(web(ServiceMode::Replicated { replicas: 2 }, "runs:1"))
+            ..on_workers(web(ServiceMode::Replicated { replicas: 2 }, "slow:2"))
         };
         // The worker that has none of the two is the only one that takes a task of the update.
         let pause_other = || set_node("a worker with a task", used, |node| node.availability = Availability::Pause);
         vec![
             create(first),
-            all_run(&[("runs:1", 2)]),
+            all_run(&[("slow:2", 2)]),
             pause_other(),
             pause_other(),
-            update("an image that takes long to fetch", |spec| spec.task.container.image = "slow:2".to_owned()),
+            // The same image: another would be pulled ahead, which takes about as long as the first task's fetch.
+            update("new containers, whose image takes long to fetch", |spec| spec.task.force_update += 1),
             until("one is being fetched", |view| fetching(view) == 1),
             update("what needs no other container", |spec| spec.task.restart.delay = std::time::Duration::from_secs(2)),
             until("two are being fetched", |view| fetching(view) == 2),
