@@ -237,8 +237,8 @@ fn only_signed_images_run() {
             world.rejected(2, &format!("docker create {image}"), "image policy");
         }
     }
-    world.cluster.make_app(1, "local");
-    world.ok(1, "swarm load --cluster -i app-1.tar -t TEAM/uploaded:1");
+    world.cluster.make_app(2, "local");
+    world.ok(1, "swarm load --cluster -i app-2.tar -t TEAM/uploaded:1");
     world.rejected(1, &format!("swarm {CREATE} --name bad TEAM/uploaded:1"), "does not come from a registry");
     // The manager cannot tell the names of an image ID, so the node has to.
     let id = world.ok(2, "swarm image inspect --format {{.Id}} APP:v2");

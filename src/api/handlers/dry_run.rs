@@ -34,14 +34,11 @@ pub async fn answer(call: &Call, view: &View, txn: &Txn) -> Outcome {
 pub async fn answer_with(call: &Call, view: &View, txns: &[Txn], warnings: Vec<String>) -> Outcome {
     let mut change = Change::new(call, view);
     txns.iter().try_for_each(|txn| change.apply(txn))?;
-    let mut report = match call.query.text("dryRun") {
+    let report = match call.query.text("dryRun") {
         OBJECTS => json!({ "Objects": change.rehearsal.objects().iter().map(write_object).collect::<Vec<_>>() }),
         _ => change.play().await?,
     };
-    if !warnings.is_empty() {
-        report["Warnings"] = warnings.into();
-    }
-    ok(report)
+    with_warnings(report, warnings)
 }
 
 /// The body of a full dry run of `txns`.
@@ -71,8 +68,16 @@ pub async fn several(mut call: Call) -> Outcome {
     networks.into_iter().try_for_each(|network| change.network(network))?;
     secrets.into_iter().try_for_each(|secret| change.secret(secret))?;
     configs.into_iter().try_for_each(|config| change.config(config))?;
-    services.into_iter().try_for_each(|service| change.service(service))?;
-    change.tell().await
+    let txns = services.into_iter().map(|service| change.service(service)).collect::<Result<Vec<_>, _>>()?;
+    let warnings = super::image_policy::admit(&call, &view, &txns).await?.warnings;
+    with_warnings(change.play().await?, warnings)
+}
+
+fn with_warnings(mut report: Value, warnings: Vec<String>) -> Outcome {
+    if !warnings.is_empty() {
+        report["Warnings"] = warnings.into();
+    }
+    ok(report)
 }
 
 struct Change {
@@ -126,7 +131,7 @@ impl Change {
         self.apply(&txn)
     }
 
-    fn service(&mut self, object: Object) -> Result<(), ApiError> {
+    fn service(&mut self, object: Object) -> Result<Txn, ApiError> {
         let view = self.rehearsal.view();
         let mut reading = read_service_spec(object, &view)?;
         let txn = match view.service_by_name(&reading.spec.name) {
@@ -139,11 +144,7 @@ impl Change {
             }
             None => control::create_service(&view, reading.spec, ServiceId(self.rehearsal.id()), self.now)?,
         };
-        self.apply(&txn)
-    }
-
-    async fn tell(self) -> Outcome {
-        ok(self.play().await?)
+        self.apply(&txn).map(|()| txn)
     }
 
     /// Plays it on a thread of its own: an update of a thousand tasks takes seconds.

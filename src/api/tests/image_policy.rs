@@ -58,6 +58,7 @@ async fn services_are_checked_and_pinned_but_can_always_be_scaled() {
         assert_rejected(&world.post(path, spec("new", "plain:1")).await);
         assert_rejected(&world.post(path, spec("new", "unknown:1")).await);
     }
+    assert_rejected(&world.post("/rehearsal", json!({ "Services": [spec("new", "plain:1")] })).await);
     assert_rejected(&world.post("/services/job/run", json!({})).await);
     let mut scaled = spec("web", "plain:1");
     scaled["Mode"] = json!({ "Replicated": { "Replicas": 3 } });

@@ -115,7 +115,7 @@ impl CreateOptions {
     fn read(&self, daemon: &str, words: &[String]) -> Result<Wanted> {
         if self.disable_content_trust == Some(false) {
             return Err(CliError::usage(
-                "--disable-content-trust=false: image signatures are not supported; pin the image by digest instead",
+                "--disable-content-trust=false: Docker Content Trust is not supported; see \"swarm image-policy\"",
             ));
         }
         let (image, command) = words.split_first().ok_or_else(|| CliError::usage("no image specified"))?;
