@@ -157,7 +157,6 @@ fn broken_binaries_go_no_further_than_one_node_and_a_good_one_reaches_all_that_o
     scene.upgrade(&newer, &["--partial"], true, "no node to upgrade");
     assert_eq!((scene.all_trials(), scene.containers()), (4, containers));
     scene.wait_nothing_staged();
-    // The binary that was kept leads back.
     let previous = scene.installed(1).with_file_name(".swarm-upgrade/previous");
     assert!(std::fs::read(previous).unwrap() == std::fs::read(scene.old()).unwrap());
 }
@@ -175,6 +174,9 @@ mod long {
 
     /// Load on the published port of every host.
     fn load(cluster: &Cluster) -> Vec<Wrk> {
+        let client = std::net::Ipv4Addr::from(u32::from(cluster.host(1).address) & !0xff | 252);
+        let add = || Command::new("ip").args(["address", "add", &format!("{client}/24"), "dev", "br0"]).output();
+        assert_success("ip address add", &crate::harness::within(&cluster.switch(), add).unwrap());
         let start = |host: &crate::harness::Host| {
             let answers = || (0..10).all(|_| crate::harness::http::get(host.address, 8080, "/").is_ok());
             wait_until("the published port answers", SOON, answers);

@@ -138,7 +138,8 @@ fn node_warnings(view: &View, spec: &MaintenanceSpec, nodes: &[&Node]) -> Vec<St
         warnings
             .push("with fewer than 3 managers, the cluster cannot be changed while one of them restarts".to_owned());
     }
-    if view.cluster().is_some_and(|cluster| cluster.spec.autolock) {
+    // An upgrade passes the unlock key on to the next process.
+    if spec.action == MaintenanceAction::Command && view.cluster().is_some_and(|cluster| cluster.spec.autolock) {
         warnings.push("autolock is on: the run waits until you unlock each manager that restarts".to_owned());
     }
     warnings

@@ -36,6 +36,8 @@ pub(super) const TRIAL_PASSED: u8 = 85;
 const TRIAL_SETTLE: Duration = Duration::from_secs(2);
 /// For the async runtime to pass on a signal that its handler has caught.
 const SIGNAL_DELIVERY: Duration = Duration::from_millis(10);
+/// For an aborted transfer or a removal to end.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 const QUORUM_POLL: Duration = Duration::from_millis(100);
 /// Managers discard staged binaries when a run ends. This covers the nodes that they could not reach.
 const STAGED_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -117,7 +119,7 @@ impl Installation {
     /// Removes forgotten staged binaries, until it is dropped.
     pub(super) async fn expire_staged(self: Arc<Self>) {
         loop {
-            if let Ok(_idle) = self.lock() {
+            if let Ok(_idle) = self.lock().await {
                 self.files.remove_older_than(STAGED_AGE_MAX);
                 self.files.remove_if_empty();
             }
@@ -125,8 +127,9 @@ impl Installation {
         }
     }
 
-    fn lock(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, UpgradeError> {
-        self.staging.try_lock().ok().filter(|_| self.trial.is_none()).ok_or(UpgradeError::Busy)
+    async fn lock(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, UpgradeError> {
+        let locked = tokio::time::timeout(LOCK_TIMEOUT, self.staging.lock()).await;
+        locked.ok().filter(|_| self.trial.is_none()).ok_or(UpgradeError::Busy)
     }
 
     async fn runs(&self, sha256: &str) -> Result<bool, UpgradeError> {
@@ -169,7 +172,7 @@ impl Binaries for Installation {
 
     fn stage<'a>(&'a self, offer: &'a BinaryOffer, content: Upload) -> Answer<'a, SelfCheck> {
         Box::pin(async move {
-            let _staging = self.lock()?;
+            let _staging = self.lock().await?;
             self.check_offer(offer).await?;
             self.files.receive(offer, content).await.inspect_err(|_| self.files.remove_if_empty())?;
             Ok(self.check_staged(&offer.sha256).await?)
@@ -185,7 +188,7 @@ impl Binaries for Installation {
 
     fn discard<'a>(&'a self, sha256: &'a str) -> Answer<'a, ()> {
         Box::pin(async move {
-            let _staging = self.lock()?;
+            let _staging = self.lock().await?;
             self.files.discard(sha256);
             Ok(())
         })
