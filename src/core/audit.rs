@@ -380,7 +380,8 @@ fn placed_where_allowed(view: &View, found: &mut Vec<String>) {
 }
 
 fn no_slot_too_many(view: &View, found: &mut Vec<String>) {
-    for service in view.services().filter(|service| !service.removing && service.runs.active.len() <= 1) {
+    let scaled = view.services().filter(|service| !service.removing && service.paused.is_none());
+    for service in scaled.filter(|service| service.runs.active.len() <= 1) {
         let (most, done) = match service.spec.mode {
             ServiceMode::Replicated { .. } => (service.wanted_replicas().unwrap_or_default(), 0),
             ServiceMode::ReplicatedJob { total_completions, .. } => {
