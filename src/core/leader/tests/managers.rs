@@ -192,7 +192,8 @@ fn absences_shorter_than_the_wait_and_the_restart_grace_do_not_add_up() {
 fn a_manager_under_maintenance_is_replaced_only_once_the_run_has_paused() {
     let mut rig = Rig::stable(4, 3);
     let timeout = std::time::Duration::from_secs(3600);
-    let spec = MaintenanceSpec { action: MaintenanceAction::Command, drain: false, force: false, timeout };
+    let action = MaintenanceAction::Lock(LockHolder { name: "patch".to_owned(), ends_with_reboot: true });
+    let spec = MaintenanceSpec { action, drain: false, force: false, timeout };
     let (txn, _) = control::maintenance::start(&rig.world.view(), 1, spec, &[NodeId(2)], rig.world.now).unwrap();
     rig.world.apply(&txn);
     let set_run = |rig: &mut Rig, state| {
