@@ -56,6 +56,20 @@ swarm service create --detach --name greedy --limit-memory 16M --restart-conditi
 await 90 "a task over its memory fails" sh -c 'swarm service ps --no-trunc greedy | grep -q "Failed"'
 swarm service ps --no-trunc greedy
 
+# In a user namespace: the published port, a secret, DNS, exec, and a volume whose files keep their owners.
+swarm doctor | grep '^ok *userns' || fail "doctor does not report user namespaces"
+swarm service rm web; echo page | swarm secret create page -; swarm network create --driver overlay inner
+swarm service create --detach --no-resolve-image --name web --userns auto --publish 8080:80 --network inner --mount src=www,dst=/www \
+    --secret source=page,mode=0400 --sysctl net.ipv4.tcp_keepalive_time=77 --limit-pids 20 \
+    busybox:vm sh -c 'cat /run/secrets/page > /www/index.html; exec httpd -f -h /www'
+await 120 "the service with a user namespace converges" replicas web 1/1
+await 60 "its published port responds" page
+container=$(swarm ps -q --filter name=web | head -n 1)
+[ "$(stat -c %u "/proc/$(swarm inspect -f '{{.State.Pid}}' "$container")")" -ge 65536 ] || fail "it runs as a user of the host"
+[ "$(stat -c %u:%g /var/lib/swarm/volumes/www/_data/index.html)" = 0:0 ] || fail "a file in its volume has another owner"
+swarm exec -t "$container" sh -c 'echo > /new && busybox nslookup -type=a web. && cat /sys/fs/cgroup/pids.max' || fail "exec"
+swarm cp /tests/swarm.sh "$container:/www/" || fail "cp"
+
 swarm service rm web greedy
 await 60 "every container's cgroup is removed" sh -c "! ls -d $parent/*/ | grep -qv shims/"
 kill $daemon; wait $daemon || true

@@ -132,9 +132,9 @@ const CAPABILITY: [u8; 20] = [1, 0, 0, 2, 0, 32, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0
 /// Its output is the same with and without a user namespace.
 const PROBES: &str = r#"
 id; hostname; stat -c '%n %u:%g %a' / /bin/busybox /etc/hosts /etc/resolv.conf /dev /dev/shm /tmp /scratch /work/new
-stat -c '%n %u:%g %a' /srv /srv/owned /sub; cat /proc/self/oom_score_adj /proc/sys/net/core/somaxconn; ulimit -n
+stat -c '%n %u:%g %a' /srv /srv/owned /sub; cat /proc/self/oom_score_adj /proc/sys/net/ipv4/tcp_keepalive_time; ulimit -n
 grep -E '^(Cap|Seccomp:|NoNewPrivs)' /proc/self/status; ls /dev /sys/class/net /sys/fs/cgroup; head -c 3 /dev/other | wc -c
-for file in /dev/shm/a /scratch/a /etc/hosts /work/new/a /sub/a /ro/a /sys/fs/cgroup/a /proc/sys/net/core/somaxconn; do
+for file in /dev/shm/a /scratch/a /etc/hosts /work/new/a /sub/a /ro/a /sys/fs/cgroup/a /proc/sys/net/ipv4/tcp_keepalive_time; do
     (: >> $file) 2>/dev/null && echo "$file is writable"
 done
 ping -c 1 127.0.0.1 > /dev/null && echo pinged > /dev/stdout; cat /proc/1/comm
@@ -199,7 +199,7 @@ fn a_container_behaves_as_without_a_user_namespace_and_its_range_is_accounted_fo
     }
 
     let options = "--init --hostname box --tmpfs /scratch -w /work/new --oom-score-adj 300 --ulimit nofile=500:600 \
-                   --sysctl net.core.somaxconn=77 --device /dev/zero:/dev/other -v filled:/ro:ro \
+                   --sysctl net.ipv4.tcp_keepalive_time=77 --device /dev/zero:/dev/other -v filled:/ro:ro \
                    --mount src=filled,dst=/sub,volume-subpath=sub app:committed";
     let [plain, isolated] = ["host", "auto"].map(|mode| {
         let first = shell(&format!("run --rm --userns {mode} {options}"), PROBES);
@@ -236,6 +236,7 @@ fn a_container_behaves_as_without_a_user_namespace_and_its_range_is_accounted_fo
     assert_eq!(swarm("exec one cat /srv/owned"), "x");
     swarm("rm -f two");
     refused("run --rm --userns auto -u 70000 app:1 true", "use 0 to 65535");
+    refused("run --rm --userns auto --sysctl net.core.netdev_budget=1 app:1 true", "netdev_budget does not exist");
     swarm("volume create -o type=ramfs -o device=ramfs unmappable");
     refused("run --rm --userns auto -v unmappable:/data app:1 true", "cannot create an ID-mapped mount");
     swarm("run --rm --userns auto --network none app:1 true");

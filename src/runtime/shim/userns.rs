@@ -36,7 +36,9 @@ pub(crate) struct Staging {
     userns: Userns,
     sources: Vec<Source>,
     /// Open while libcontainer names it by its descriptor.
-    _network: Option<File>,
+    network: Option<File>,
+    /// Names of the container's own network sysctls.
+    sysctls: Vec<String>,
 }
 
 struct Source {
@@ -86,7 +88,8 @@ impl Userns {
             }
             namespaces.push(json!({ "type": "user", "path": descriptor_path(&*self.fd) }));
         }
-        Ok(Staging { userns: self.clone(), sources, _network: network })
+        let sysctls = spec.sysctls.keys().filter(|name| name.starts_with("net")).cloned().collect();
+        Ok(Staging { userns: self.clone(), sources, network, sysctls })
     }
 
     /// What only the host's root may do for a process. Called in its helper.
@@ -113,6 +116,7 @@ impl Userns {
 impl Staging {
     /// Mounts the sources, in a mount namespace of this process's own.
     pub(super) fn place(&self) -> Result<(), Error> {
+        self.check_sysctls()?;
         kernel::isolate_mounts()?;
         let trees = self.sources.iter().map(|source| self.copy(source)).collect::<Result<Vec<_>, _>>()?;
         mount(Some("tmpfs"), STAGING, Some("tmpfs"), MsFlags::empty(), Some("mode=755"))
@@ -124,6 +128,17 @@ impl Staging {
             tree.attach(&place)?;
         }
         Ok(())
+    }
+
+    /// Kernels hide some sysctls from a user namespace, and libcontainer's error would not name the one.
+    fn check_sysctls(&self) -> Result<(), Error> {
+        let Some(network) = self.network.as_ref().filter(|_| !self.sysctls.is_empty()) else { return Ok(()) };
+        let enter = |file: &File| setns(file, CloneFlags::CLONE_NEWNET).map_err(failed("enter a network namespace"));
+        let own = File::open("/proc/self/ns/net").map_err(failed("open the host's network namespace"))?;
+        enter(network)?;
+        let missing = self.sysctls.iter().find(|name| !Path::new("/proc/sys").join(name.replace('.', "/")).exists());
+        enter(&own)?;
+        missing.map_or(Ok(()), |name| Err(Error::Sysctl(name.clone())))
     }
 
     fn copy(&self, source: &Source) -> Result<Tree, Error> {

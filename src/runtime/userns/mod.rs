@@ -48,6 +48,10 @@ pub enum Error {
     Exhausted(Pool),
     #[error("ID {0} does not exist in the container's user namespace: with userns_mode auto, use 0 to 65535")]
     Unmapped(u32),
+    #[error(
+        "sysctl {0} does not exist in a user namespace on this kernel: remove it or userns_mode auto, or use a newer kernel"
+    )]
+    Sysctl(String),
     #[error("cannot {action}: {cause}")]
     Io { action: String, cause: io::Error },
 }
