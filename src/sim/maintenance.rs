@@ -74,9 +74,7 @@ impl World {
         let Some(manager) = self.manager(host) else { return };
         let view = manager.store.view();
         let Some(run) = active(&view) else { return self.poll_maintenance_later(host, term) };
-        let members = manager.consensus.status().members;
-        let managers: Vec<_> =
-            members.iter().map(|m| Manager { node: m.node, voter: m.voter, replicating: m.replicating }).collect();
+        let managers: Vec<_> = manager.consensus.status().members.iter().map(Manager::from).collect();
         let report = run.step.as_ref().and_then(|step| self.instruct(host, term, &view, step.node));
         let mut decision = decide(&view, Observed { leader, managers: &managers, report: report.as_ref() }, wall);
         // Once users are gone, nobody else would end it.

@@ -181,7 +181,7 @@ mod long {
         let entry = wait_for("a leader", SOON, || cluster.leader(1)) % 5 + 1;
         let address = cluster.host(entry).address;
         wait_until("the published port answers", SOON, || (0..10).all(|_| get(address, 8080, "/").is_ok()));
-        let load = Wrk::start(&cluster.switch(), &format!("http://{address}:8080/"));
+        let load = Wrk::start(&cluster.client_namespace(), &format!("http://{address}:8080/"));
         let client = scene.start(1, &["node", "maintain", "--all"]);
         let mut killed: Option<u8> = None;
         for call in 1..=5 {

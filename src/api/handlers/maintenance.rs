@@ -105,7 +105,9 @@ fn parse_id(text: &str) -> Result<Option<u64>, Refusal> {
 async fn begin(call: &Call, request: Start) -> Outcome {
     let id = request.id.unwrap_or_else(|| (call.ports.cluster.random() & u128::from(u64::MAX)) as u64);
     submit(call, Some(id), |view, now| match view.maintenance() {
-        Some(stored) if stored.run.id == id => Ok((Txn::default(), Vec::new())),
+        Some(stored) if stored.previous.iter().chain([&stored.run]).any(|run| run.id == id) => {
+            Ok((Txn::default(), Vec::new()))
+        }
         Some(_) | None => Ok(control::start(view, id, request.spec.clone(), &request.nodes(view)?, now)?),
     })
     .await

@@ -1,6 +1,7 @@
 //! The leader's decision: the next transition of the active run.
 
 use super::{Edit, Report, forecast, replicas, serving};
+use crate::consensus::MemberStatus;
 use crate::model::*;
 use crate::scheduler::{self, NodeTable};
 use crate::store::{Txn, View};
@@ -19,6 +20,14 @@ pub struct Manager {
     pub voter: bool,
     /// It responds, and its log is complete or advancing.
     pub replicating: bool,
+}
+
+impl From<&MemberStatus> for Manager {
+    /// It must have responded to this leader: a new one has heard its dead predecessor moments ago.
+    fn from(member: &MemberStatus) -> Self {
+        let has_responded = member.match_index.is_some_and(|index| index > 0);
+        Self { node: member.node, voter: member.voter, replicating: member.replicating && has_responded }
+    }
 }
 
 /// What the leader knows besides the store.
@@ -79,7 +88,7 @@ pub fn decide(view: &View, observed: Observed<'_>, now: WallTime) -> Decision {
 /// Workers go first, then managers, then the leader. Nodes that are not ready are left until nothing else is.
 fn next_node(view: &View, observed: Observed<'_>, edit: &mut Edit<'_>) {
     let order = |node: &&std::sync::Arc<Node>| {
-        (node.status.state != NodeState::Ready, node.id == observed.leader, node.raft.is_some(), node.display_name())
+        (is_present(observed, node).is_err(), node.id == observed.leader, node.raft.is_some(), node.display_name())
     };
     match edit.run.pending.iter().filter_map(|id| view.node(*id)).min_by_key(order) {
         None => {
@@ -130,6 +139,11 @@ fn advance(
     match step.phase {
         // A paused run disrupts nothing further, but a node that returns late gets its tasks back.
         StepPhase::Checking | StepPhase::Draining | StepPhase::Stopping if is_paused => {}
+        // It failed after it was chosen. The nodes that are there need not wait for it.
+        StepPhase::Checking if is_present(observed, node).is_err() && has_other(view, observed, &edit.run) => {
+            edit.run.step = None;
+            edit.run.pending.push(node.id);
+        }
         StepPhase::Checking => {
             may_leave(view, observed, node)?;
             if edit.run.spec.drain {
@@ -160,7 +174,7 @@ fn advance(
             }
         }
         StepPhase::Verifying => {
-            is_back(observed, node)?;
+            is_present(observed, node)?;
             has_recovered(view, step)?;
             if step.since.is_none_or(|since| now.since(since) < SETTLE) {
                 return Err(Blocked::Settling);
@@ -172,6 +186,10 @@ fn advance(
         }
     }
     Ok(())
+}
+
+fn has_other(view: &View, observed: Observed<'_>, run: &MaintenanceRun) -> bool {
+    run.pending.iter().filter_map(|id| view.node(*id)).any(|node| is_present(observed, node).is_ok())
 }
 
 fn conclude(node: &Node, result: StepResult, edit: &mut Edit<'_>) {
@@ -211,7 +229,7 @@ fn other_voters(observed: Observed<'_>, node: NodeId) -> usize {
 /// The node is there, and the managers keep their quorum without it. One or two managers cannot; the operator was
 /// warned of that, and the other one must be up.
 fn may_leave(view: &View, observed: Observed<'_>, node: &Node) -> Result<(), String> {
-    is_ready(node)?;
+    is_present(observed, node)?;
     if !observed.managers.iter().any(|manager| manager.node == node.id && manager.voter) {
         return Ok(());
     }
@@ -286,7 +304,7 @@ fn is_empty(view: &View, node: &Node) -> Result<(), String> {
     left.map_or(Ok(()), |service| Err(format!("service {service} is stopping")))
 }
 
-fn is_back(observed: Observed<'_>, node: &Node) -> Result<(), String> {
+fn is_present(observed: Observed<'_>, node: &Node) -> Result<(), String> {
     is_ready(node)?;
     let lags = |manager: &Manager| manager.node == node.id && !manager.replicating && node.id != observed.leader;
     if observed.managers.iter().any(lags) { Err("its Raft log is not advancing".to_owned()) } else { Ok(()) }

@@ -10,9 +10,11 @@ pub async fn run(term: u64, parts: LeaderParts) {
     let (writer, mut views) = (&parts.writer, parts.writer.feed.views.clone());
     let leader = writer.raft.log().identity().node;
     while views.wait_for(|view| active(view).is_some()).await.is_ok() {
-        let members = writer.raft.members().await;
-        let managers: Vec<Manager> =
-            members.iter().map(|m| Manager { node: m.node, voter: m.voter, replicating: m.replicating }).collect();
+        let Some(status) = writer.raft.log().status().await else {
+            sleep(POLL_INTERVAL).await;
+            continue;
+        };
+        let managers: Vec<Manager> = status.consensus.members.iter().map(Manager::from).collect();
         let report = parts.maintenance_report.borrow().clone();
         let observed = Observed { leader, managers: &managers, report: report.as_ref() };
         match decide(&writer.feed.view(), observed, parts.clock.wall()) {

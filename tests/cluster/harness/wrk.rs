@@ -1,6 +1,6 @@
 //! HTTP load by wrk, for tests which show that no request fails.
 
-use super::tool;
+use super::{Cluster, assert_success, tool, within};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::process::{Child, Command, Stdio};
@@ -13,6 +13,16 @@ pub struct Wrk(Option<Child>);
 
 /// What wrk printed.
 pub struct Report(String);
+
+impl Cluster {
+    /// Gives the switch an address, so that a client outside the cluster can run there. Returns its namespace.
+    pub fn client_namespace(&self) -> String {
+        let address = std::net::Ipv4Addr::from(u32::from(self.host(1).address) & !0xff | 252);
+        let add = || Command::new("ip").args(["address", "replace", &format!("{address}/24"), "dev", "br0"]).output();
+        assert_success("ip address replace", &within(&self.switch(), add).expect("ip runs"));
+        self.switch()
+    }
+}
 
 impl Wrk {
     /// Starts in the named network namespace. Each request has its own connection, because a published port cannot

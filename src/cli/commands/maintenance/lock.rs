@@ -17,7 +17,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 use std::ffi::OsString;
-use std::io;
+use std::io::{self, IsTerminal as _};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -131,7 +131,7 @@ async fn acquire(client: &Client, request: &Value, id: &str, no_wait: bool) -> R
     };
     warn(&texts(&granted, "/Warnings"));
     let may_run = |run: &Value| text(run, "/Nodes/0/State") == "running";
-    follow::until(client, id, |line| eprint!("{line}"), may_run).await.map(drop)
+    follow::until(client, id, progress, may_run).await.map(drop)
 }
 
 /// Returns once the node has recovered and the lock is free.
@@ -144,8 +144,15 @@ async fn release(client: &Client, id: &str) -> Result<()> {
         Err(error) => Err(error),
         Ok(_) => {
             let is_free = |run: &Value| !matches!(text(run, "/State"), "running" | "paused");
-            follow::until(client, id, |line| eprint!("{line}"), is_free).await.map(drop)
+            follow::until(client, id, progress, is_free).await.map(drop)
         }
+    }
+}
+
+/// Standard output is the command's, and cron would mail anything on standard error.
+fn progress(line: &str) {
+    if io::stderr().is_terminal() {
+        eprint!("{line}");
     }
 }
 
