@@ -127,7 +127,7 @@ mod tests {
         fs::create_dir(&empty).expect("mkdir");
         std::os::unix::fs::chown(&empty, Some(1000), Some(1001)).expect("chown");
         let mounted = fs::File::open(volume.join(DATA)).expect("open");
-        fill(&volume, &rootfs, Path::new("/empty"), |_| false).expect("fill");
+        fill(&volume, &rootfs, Path::new("/empty"), IdMap(None), |_| false).expect("fill");
         let meta = mounted.metadata().expect("metadata");
         assert_eq!((meta.uid(), meta.gid()), (1000, 1001));
         assert!(meta.nlink() > 0);
