@@ -45,8 +45,8 @@ impl Channel {
             Ok((message.bytes, message.cmsgs()?.next()))
         })?;
         let descriptors = match rights {
-            // SAFETY: the kernel has just created these descriptors, and nothing else knows their numbers.
             Some(ControlMessageOwned::ScmRights(new)) => {
+                // SAFETY: the kernel has just created these descriptors, and nothing else knows their numbers.
                 new.iter().map(|fd| unsafe { OwnedFd::from_raw_fd(*fd) }).collect()
             }
             Some(_) | None => Vec::new(),
