@@ -40,18 +40,19 @@ configs: {page: {content: hello}}
 
 /// The first host ID of a process's user namespace.
 fn first_id(pid: u32) -> u32 {
-    let [users, groups] = ["uid_map", "gid_map"].map(|map| fs::read_to_string(format!("/proc/{pid}/{map}")).unwrap());
+    let [users, groups] =
+        ["uid_map", "gid_map"].map(|map| fs::read_to_string(format!("/proc/{pid}/{map}")).expect("it runs"));
     assert_eq!(users, groups);
-    let map: Vec<u32> = users.split_whitespace().map(|number| number.parse().unwrap()).collect();
+    let map: Vec<u32> = users.split_whitespace().map(|number| number.parse().expect("a number")).collect();
     assert!(matches!(map[..], [0, (RANGE_SIZE..), RANGE_SIZE]), "{users}");
     map[1]
 }
 
 /// Every user and group ID that the host shows for a process.
 fn host_ids(pid: u32) -> BTreeSet<u32> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("it runs");
     let lines = status.lines().filter(|line| ["Uid:", "Gid:", "Groups:"].iter().any(|name| line.starts_with(name)));
-    lines.flat_map(|line| line.split_whitespace().skip(1)).map(|id| id.parse().unwrap()).collect()
+    lines.flat_map(|line| line.split_whitespace().skip(1)).map(|id| id.parse().expect("a number")).collect()
 }
 
 /// The users and groups of all files at and below `dir`.
@@ -67,7 +68,7 @@ fn volume(cluster: &Cluster, host: u8, name: &str) -> PathBuf {
 
 fn query(cluster: &Cluster, sql: &str) -> Vec<String> {
     let connect = || cluster.within(1, || Connection::open(cluster.host(1).address, SOON).ok());
-    wait_for("PostgreSQL accepts a connection", SOON, connect).query(sql).unwrap()
+    wait_for("PostgreSQL accepts a connection", SOON, connect).query(sql).expect(sql)
 }
 
 #[test]
@@ -145,7 +146,7 @@ fn words(line: &str) -> Vec<&str> {
 }
 
 fn capability(path: &Path) -> Vec<u8> {
-    let (path, mut value) = (std::ffi::CString::new(path.to_str().unwrap()).unwrap(), [0u8; 32]);
+    let (path, mut value) = (std::ffi::CString::new(path.as_os_str().as_encoded_bytes()).expect("a path"), [0u8; 32]);
     // SAFETY: both strings are terminated, and the buffer's true length is given.
     let length =
         unsafe { libc::getxattr(path.as_ptr(), c"security.capability".as_ptr(), value.as_mut_ptr().cast(), 32) };
