@@ -46,7 +46,7 @@ impl World {
             wait_until("it is a worker", SOON, || cluster.api(host, "/info")["Swarm"]["ControlAvailable"] == false);
         }
         let (dir, address) = (cluster.dir.path(), cluster.host(1).address);
-        let write = |name: &str, text: &str| std::fs::write(dir.join(name), text).unwrap();
+        let write = |name: &str, text: &str| std::fs::write(dir.join(name), text).expect("the directory is writable");
         write("htpasswd", HTPASSWD);
         write("config.json", &json!({ "auths": { format!("{address}:5000"): { "auth": LOGIN_BASE64 } } }).to_string());
         write(
@@ -56,7 +56,7 @@ impl World {
         );
         let mut command = Command::new(tool("docker-registry"));
         command.args(["serve", "registry.yml"]).current_dir(dir).stdout(Stdio::null()).stderr(Stdio::null());
-        let registry = Some(Registry(cluster.within(1, || command.spawn().unwrap())));
+        let registry = Some(Registry(cluster.within(1, || command.spawn().expect("the registry starts"))));
         wait_until("the registry responds", SOON, || cluster.within(1, || http::get(address, 5000, "/v2/").is_ok()));
         let world = Self { registry, cluster };
         world.cosign("2.6", "generate-key-pair --output-key-prefix ours");
@@ -72,12 +72,12 @@ impl World {
         let dir = self.cluster.dir.path();
         command.args(self.expand(line).split_whitespace()).current_dir(dir).stdin(Stdio::null());
         command.env("DOCKER_CONFIG", dir).env("HOME", dir).env("COSIGN_PASSWORD", "");
-        self.cluster.within(1, || command.output().unwrap())
+        self.cluster.within(1, || command.output().expect("the program starts"))
     }
 
     /// Runs a line that starts with `swarm` or `docker` against a host.
     fn attempt(&self, host: u8, line: &str) -> Output {
-        match line.split_once(' ').unwrap() {
+        match line.split_once(' ').expect("a program and its arguments") {
             ("docker", rest) => self.output(self.cluster.docker_command(host), rest),
             (_, rest) => self.output(self.cluster.swarm_command(host), rest),
         }
@@ -120,7 +120,7 @@ impl World {
     }
 
     fn put_manifest(&self, tag: &str, media_type: &str, manifest: &str) {
-        std::fs::write(self.cluster.dir.path().join("manifest"), manifest).unwrap();
+        std::fs::write(self.cluster.dir.path().join("manifest"), manifest).expect("the directory is writable");
         self.curl(&format!("-X PUT -H Content-Type:{media_type} --data-binary @manifest"), tag);
     }
 
@@ -155,16 +155,21 @@ impl World {
     /// Kills the task that runs on `host`, and returns its ID.
     fn kill_task(&self, host: u8, service: &str) -> String {
         let node = self.cluster.node_id(host);
-        let task = self.cluster.running(1, service).into_iter().find(|task| task.node == node).unwrap();
+        let task =
+            self.cluster.running(1, service).into_iter().find(|task| task.node == node).expect("a task runs there");
         self.ok(host, &format!("swarm kill {}", task.container));
         task.id
     }
 }
 
-/// A scanner on port 5001 of host 1 that vetoes one digest. Returns the requests' tokens and bodies.
-fn scanner(world: &World, vetoed: String) -> (Background<()>, Arc<Mutex<Vec<(String, Value)>>>) {
-    let listener = world.cluster.within(1, || TcpListener::bind((Ipv4Addr::UNSPECIFIED, 5001)).unwrap());
-    listener.set_nonblocking(true).unwrap();
+/// The `Authorization` header and the body of each.
+type Requests = Arc<Mutex<Vec<(String, Value)>>>;
+
+/// A scanner on port 5001 of host 1 that vetoes one digest.
+fn scanner(world: &World, vetoed: String) -> (Background<()>, Requests) {
+    let listener =
+        world.cluster.within(1, || TcpListener::bind((Ipv4Addr::UNSPECIFIED, 5001)).expect("the port is free"));
+    listener.set_nonblocking(true).expect("a valid socket");
     let requests = Arc::new(Mutex::new(Vec::new()));
     let seen = requests.clone();
     let serve = move |(): &mut ()| {
@@ -172,13 +177,15 @@ fn scanner(world: &World, vetoed: String) -> (Background<()>, Arc<Mutex<Vec<(Str
         let mut reader = BufReader::new(&stream);
         let head: Vec<String> = (&mut reader).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
         let header = |name| head.iter().find_map(|line| line.strip_prefix(name)).unwrap_or_default().to_owned();
-        let body: Value = serde_json::from_reader(reader.take(header("content-length: ").parse().unwrap())).unwrap();
+        let body: Value =
+            serde_json::from_reader(reader.take(header("content-length: ").parse().expect("a length"))).expect("JSON");
         let response = match body["Digest"] == vetoed {
             true => json!({ "Allowed": false, "Message": "\u{1b}[2J1 critical\nvulnerability" }).to_string(),
             false => json!({ "Allowed": true }).to_string(),
         };
-        seen.lock().unwrap().push((header("authorization: "), body));
-        write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{response}", response.len()).unwrap();
+        seen.lock().expect("no thread has panicked").push((header("authorization: "), body));
+        write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{response}", response.len())
+            .expect("the daemon reads the response");
     };
     (Background::repeat(Duration::from_millis(5), serve), requests)
 }
