@@ -33,7 +33,7 @@ struct Scene {
 
 impl Scene {
     fn up(name: &str, hosts: u8) -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let command = format!("cd '{}'; {COMMAND}", dir.path().display());
         Self { cluster: Cluster::up_with(name, hosts, &["--maintenance-command", &command]), dir }
     }
@@ -45,7 +45,7 @@ impl Scene {
     /// The hosts whose command has started, in order.
     fn runs(&self) -> Vec<u8> {
         let runs = std::fs::read_to_string(self.file("runs")).unwrap_or_default();
-        runs.lines().map(|line| line.parse().unwrap()).collect()
+        runs.lines().map(|line| line.parse().expect("a host number")).collect()
     }
 
     /// Waits for the command's call with this number, from 1, and returns its host.
@@ -54,12 +54,18 @@ impl Scene {
     }
 
     fn exit(&self, call: usize, status: u8) {
-        std::fs::write(self.file(&format!("exit.{call}")), status.to_string()).unwrap();
+        std::fs::write(self.file(&format!("exit.{call}")), status.to_string()).expect("the directory is writable");
     }
 
     fn start(&self, host: u8, args: &[&str]) -> Child {
         let mut command = self.cluster.swarm_command(host);
-        command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+        command
+            .args(args)
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .expect("swarm runs")
     }
 
     fn reboot(&self, host: u8) {
@@ -103,8 +109,8 @@ impl Scene {
 }
 
 fn finish(mut client: Child) -> Output {
-    wait_for("the client exits", WHOLE_RUN, || client.try_wait().unwrap());
-    client.wait_with_output().unwrap()
+    wait_for("the client exits", WHOLE_RUN, || client.try_wait().expect("it is our child"));
+    client.wait_with_output().expect("it is our child")
 }
 
 fn said(output: &Output) -> String {
