@@ -186,7 +186,10 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("certificate", &["spec", "store"]),
     ("consensus", &[]),
     ("constraint", &[]),
-    ("control", &["allocator", "feature", "image", "schedule", "scheduler", "spec", "store", "trust", "volume"]),
+    (
+        "control",
+        &["allocator", "feature", "image", "image_policy", "schedule", "scheduler", "spec", "store", "trust", "volume"],
+    ),
     ("dependency", &["store"]),
     ("dispatch", &["fabric", "lease", "store"]),
     ("distribution", &["access", "feature", "image", "store"]),
@@ -196,6 +199,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("feature", &["spec", "store"]),
     ("health", &["certificate", "dependency", "dispatch", "plan", "schedule", "store", "trust"]),
     ("image", &["access", "feature", "spec", "store"]),
+    ("image_policy", &["distribution", "spec", "store"]),
     (
         "leader",
         &[
