@@ -36,10 +36,10 @@ struct Scene {
 
 impl Scene {
     fn up(scenario: &str, nodes: u8) -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let old = dir.path().join("swarm");
-        assert_success("strip", &Command::new("strip").arg("-o").arg(&old).arg(SWARM).output().unwrap());
-        let options = ["--swarm", old.to_str().unwrap(), "--", "--allow-upgrade"];
+        assert_success("strip", &Command::new("strip").arg("-o").arg(&old).arg(SWARM).output().expect("strip runs"));
+        let options = ["--swarm", old.to_str().expect("a UTF-8 path"), "--", "--allow-upgrade"];
         let cluster = Cluster::make(Cluster::name_of(scenario), nodes, &options);
         cluster.wait_all_vote(1);
         cluster.load_app(1);
@@ -55,27 +55,40 @@ impl Scene {
     /// The same program with another checksum.
     fn newer(&self) -> PathBuf {
         let path = self.dir.path().join("newer");
-        std::fs::copy(self.old(), &path).unwrap();
-        std::fs::File::options().append(true).open(&path).unwrap().write_all(b"newer").unwrap();
+        std::fs::copy(self.old(), &path).expect("the directory is writable");
+        std::fs::File::options()
+            .append(true)
+            .open(&path)
+            .expect("the copy is writable")
+            .write_all(b"newer")
+            .expect("the copy is writable");
         path
     }
 
     fn impostor(&self, level: u32, action: &str) -> PathBuf {
         let (source, path) = (self.dir.path().join("impostor.c"), self.dir.path().join("impostor"));
-        std::fs::write(&source, IMPOSTOR.replace("LEVEL", &level.to_string()).replace("ACTION", action)).unwrap();
-        assert_success("cc", &Command::new("cc").arg("-o").arg(&path).arg(source).output().unwrap());
+        std::fs::write(&source, IMPOSTOR.replace("LEVEL", &level.to_string()).replace("ACTION", action))
+            .expect("the directory is writable");
+        assert_success("cc", &Command::new("cc").arg("-o").arg(&path).arg(source).output().expect("cc runs"));
         path
     }
 
     fn start(&self, host: u8, file: &Path, options: &[&str]) -> Child {
         let mut command = self.cluster.swarm_command(host);
-        command.arg("upgrade").arg(file).args(options).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+        command
+            .arg("upgrade")
+            .arg(file)
+            .args(options)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .expect("swarm runs")
     }
 
     /// Whether the command succeeded, and all that it printed.
     fn finish(command: Child) -> (bool, String) {
-        let output = command.wait_with_output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        let output = command.wait_with_output().expect("it exits");
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
         println!("{text}");
         (output.status.success(), text)
     }
@@ -92,11 +105,16 @@ impl Scene {
 
     /// The hosts on which `file` is installed. Each daemon must still be the process it was, running its installed file.
     fn hosts_with(&self, file: &Path) -> Vec<u8> {
-        let content = std::fs::read(file).unwrap();
+        let content = std::fs::read(file).expect("the file exists");
         let has = |host: &u8| {
-            let running = std::fs::metadata(format!("/proc/{}/exe", self.cluster.daemon_pid(*host))).unwrap();
-            assert_eq!(running.ino(), std::fs::metadata(self.installed(*host)).unwrap().ino(), "host {host}");
-            std::fs::read(self.installed(*host)).unwrap() == content
+            let running =
+                std::fs::metadata(format!("/proc/{}/exe", self.cluster.daemon_pid(*host))).expect("the daemon runs");
+            assert_eq!(
+                running.ino(),
+                std::fs::metadata(self.installed(*host)).expect("it is installed").ino(),
+                "host {host}"
+            );
+            std::fs::read(self.installed(*host)).expect("it is installed") == content
         };
         self.cluster.hosts.iter().map(|host| host.index).filter(has).collect()
     }
@@ -110,7 +128,7 @@ impl Scene {
 
     /// How many trials the host has started.
     fn trials(&self, host: u8) -> usize {
-        let log = std::fs::read_to_string(self.cluster.host(host).socket.with_file_name("daemon.log")).unwrap();
+        let log = std::fs::read_to_string(self.cluster.host(host).socket.with_file_name("daemon.log")).expect("a log");
         log.matches("starting the new binary on trial").count()
     }
 
@@ -121,11 +139,12 @@ impl Scene {
     /// The process ID and start time of every running container, by container ID.
     fn containers(&self) -> BTreeMap<String, (u64, Option<String>)> {
         let describe = |container: &serde_json::Value| {
-            let id = container["Id"].as_str().unwrap();
-            let pid = self.cluster.api(1, &format!("/containers/{id}/json"))["State"]["Pid"].as_u64().unwrap();
-            (id.to_owned(), (pid, start_time(pid.try_into().unwrap())))
+            let id = container["Id"].as_str().expect("an ID");
+            let pid =
+                self.cluster.api(1, &format!("/containers/{id}/json"))["State"]["Pid"].as_u64().expect("a process ID");
+            (id.to_owned(), (pid, start_time(pid.try_into().expect("a process ID"))))
         };
-        self.cluster.api(1, "/containers/json").as_array().unwrap().iter().map(describe).collect()
+        self.cluster.api(1, "/containers/json").as_array().expect("a list").iter().map(describe).collect()
     }
 }
 
@@ -176,7 +195,7 @@ mod long {
     fn load(cluster: &Cluster) -> Vec<Wrk> {
         let client = std::net::Ipv4Addr::from(u32::from(cluster.host(1).address) & !0xff | 252);
         let add = || Command::new("ip").args(["address", "add", &format!("{client}/24"), "dev", "br0"]).output();
-        assert_success("ip address add", &crate::harness::within(&cluster.switch(), add).unwrap());
+        assert_success("ip address add", &crate::harness::within(&cluster.switch(), add).expect("ip runs"));
         let start = |host: &crate::harness::Host| {
             let answers = || (0..10).all(|_| crate::harness::http::get(host.address, 8080, "/").is_ok());
             wait_until("the published port answers", SOON, answers);
