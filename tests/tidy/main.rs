@@ -191,7 +191,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
         &["allocator", "feature", "image", "image_policy", "schedule", "scheduler", "spec", "store", "trust", "volume"],
     ),
     ("dependency", &["store"]),
-    ("dispatch", &["fabric", "lease", "store"]),
+    ("dispatch", &["fabric", "feature", "lease", "store"]),
     ("distribution", &["access", "feature", "image", "store"]),
     ("dns", &["fabric"]),
     ("error", &[]),

@@ -615,8 +615,9 @@ impl Dispatch {
 fn is_urgent(view: &View, known: &Task, status: &TaskStatus) -> bool {
     let is_ready = status.container.as_ref().is_some_and(|container| container.ready == Some(true));
     let is_step = status.state >= TaskState::Running && *status != known.status;
+    let update = view.service(known.service).and_then(|service| service.update_status.as_ref());
     is_ready && known.wake_port.is_some() && !known.is_up()
-        || is_step && view.service(known.service).is_some_and(|service| crate::plan::is_under_way(service))
+        || is_step && update.is_some_and(|update| update.completed.is_none())
 }
 
 #[cfg(test)]

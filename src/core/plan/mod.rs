@@ -40,7 +40,6 @@ pub use reap::{reap_attachments, reap_networks, reap_service, reap_strays};
 pub use rebalance::{BUDGET_TIME, Budget, ROUND_MOVES_MAX, Shift, even_out, rebalance, rebalance_round};
 pub use slots::Memo;
 pub use stacks::{bereft_stacks, reap_stacks};
-pub(crate) use update::is_under_way;
 pub use version::is_current;
 pub use volumes::{reap_volumes, touched_volumes};
 pub use waits::{service_reason, waiting_reason};

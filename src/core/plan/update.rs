@@ -48,7 +48,7 @@ fn is_going_on(state: UpdateState) -> bool {
 }
 
 /// Slots are being replaced: not paused, not over.
-pub(crate) fn is_under_way(service: &Service) -> bool {
+pub(super) fn is_under_way(service: &Service) -> bool {
     status(service).is_some_and(|status| is_going_on(status.state))
 }
 
