@@ -18,34 +18,13 @@ pub use tracker::{Outcome, Tracker};
 use crate::model::{Cluster, ManagerPolicy, Node, NodeRole, NodeSpec};
 use crate::spec::Refusal;
 use crate::store::{Change, ObjectRef, Precondition, View};
-use std::time::Duration;
 
 /// The node label that names a failure domain. Engine labels do not count, because a node sets its own.
 pub const ZONE_LABEL: &str = "zone";
 
-/// More voters slow every write down, and three failures at once are rare enough.
-const COUNT_MAX: u32 = 7;
-/// Shortest waits: longer than it takes to notice a failure and to elect a leader.
-const WAIT_MIN: Duration = Duration::from_secs(3);
-
 /// The cluster's policy; off while the store is empty.
 pub fn policy(view: &View) -> ManagerPolicy {
     view.cluster().map(|cluster| cluster.spec.managers).unwrap_or_default()
-}
-
-pub(crate) fn validate(policy: &ManagerPolicy) -> Result<(), Refusal> {
-    let count = policy.count;
-    if policy.is_on() && (count.is_multiple_of(2) || count > COUNT_MAX) {
-        return Err(Refusal::Invalid(format!(
-            "Swarm.Managers.Count: {count} is not allowed: use 1, 3, 5 or 7, or 0 to choose managers by hand"
-        )));
-    }
-    for (name, wait) in [("LostAfter", policy.lost_after()), ("StableAfter", policy.stable_after())] {
-        if wait < WAIT_MIN {
-            return Err(Refusal::Invalid(format!("Swarm.Managers.{name}: must be at least {WAIT_MIN:?}")));
-        }
-    }
-    Ok(())
 }
 
 /// The role and the eligibility of a node that joins with a token of role `token`.
