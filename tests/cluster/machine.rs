@@ -185,7 +185,9 @@ mod long {
             hosts.sh(1, "swarm service ls --format '{{.Replicas}}'") == "1/1"
         });
 
-        hosts.sh(2, "swarm rm -f own");
+        hosts.sh(2, "systemctl stop swarm");
+        hosts.fails(0, "swarm machine rm host2", &["containers may still be running", "no host was changed"]);
+        hosts.sh(2, "systemctl start swarm && swarm rm -f own");
         hosts.sh(0, "swarm machine rm host2");
         assert_eq!(hosts.sh(2, "cat /var/lib/swarm/volumes/data/_data/file"), "rows");
         hosts.sh(2, "mkdir /var/lib/swarm/disk && mount --bind /home /var/lib/swarm/disk");

@@ -39,6 +39,7 @@ const PARAMETERS: &[(&str, &str, &str)] = &[
     ("image.save", "names", ""),
     ("image-policy.remove", "pattern", ""),
     ("volume.move", "", "node"),
+    ("swarm.upgrade", "", "sha256"),
     ("cluster-image.upload", "name", ""),
     ("cluster-image.import", "name", ""),
     ("cluster-image.push", "name", ""),

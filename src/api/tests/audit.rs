@@ -153,6 +153,14 @@ async fn an_exec_is_followed_by_name_without_its_arguments() {
     assert_eq!(record["ID"], 2, "a parameter that a route ignores does not hide it");
 }
 
+#[tokio::test]
+async fn an_upgrade_is_recorded_with_the_checksum_of_its_binary() {
+    let (world, sha256) = (World::manager(), "ab".repeat(32));
+    world.post(&format!("/swarm/upgrade?sha256={sha256}"), Value::Null).await;
+    let record = records(&world, 1).await.remove(0);
+    assert_eq!((record.action.as_str(), record.detail), ("swarm.upgrade", sha256));
+}
+
 #[test]
 fn only_a_real_dry_run_is_left_out() {
     for (method, path, is_recorded) in [

@@ -113,7 +113,11 @@ fn start(
     }
     let served = async { serve(Reloader::new(flags, args.clone(), log)?, args, sockets, notifier, handover).await };
     let restart = runtime.block_on(served)?;
-    drop((runtime, flush_at_exit));
+    match restart {
+        Some(_) => runtime.shutdown_timeout(upgrade::BLOCKING_WORK_TIMEOUT),
+        None => drop(runtime),
+    }
+    drop(flush_at_exit);
     restart.map_or(Ok(0), |restart| restart.carry_out(&launcher))
 }
 
@@ -152,7 +156,7 @@ async fn serve(
     notifier: Notifier,
     handover: Handover,
 ) -> Result<Option<Restart>, String> {
-    let installation = upgrade::Installation::open(&args, &handover.role)?;
+    let installation = upgrade::Installation::open(&reloader.flags, &args, &handover.role)?;
     let addresses = args.addresses()?;
     let group = Group::find(args.group.as_deref())?;
     let given = args.tls.given()?;

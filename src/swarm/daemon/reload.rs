@@ -7,7 +7,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 pub(super) struct Reloader {
     /// The command line alone, which still overrides the file.
-    flags: DaemonArgs,
+    pub(super) flags: DaemonArgs,
     /// What the daemon started with.
     started: DaemonArgs,
     log: log::Handle,

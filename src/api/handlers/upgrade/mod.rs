@@ -30,6 +30,7 @@ const VERDICT_TIMEOUT: Duration = Duration::from_secs(60);
 const VERDICTS_AT_ONCE: usize = 32;
 /// Declining nodes named in one error.
 const NAMED_MAX: usize = 10;
+const VERSION_BYTES_MAX: usize = 128;
 
 struct Surveyed {
     id: NodeId,
@@ -132,6 +133,14 @@ fn check_level(view: &View, supported: u32) -> Result<(), Failure> {
     )))
 }
 
+/// The version goes into the store, and the node that reports it may be a worker.
+fn check_version(version: &str) -> Result<(), Failure> {
+    if version.len() <= VERSION_BYTES_MAX && !version.contains(char::is_control) {
+        return Ok(());
+    }
+    Err(Failure::Invalid(format!("the binary's version must be one line of at most {VERSION_BYTES_MAX} bytes")))
+}
+
 /// `POST /swarm/upgrade`, with the binary as the body.
 pub async fn start(mut call: Call) -> Outcome {
     let (offer, ready_timeout) = (peer::read_offer(&call.query)?, ready_timeout(&call)?);
@@ -156,6 +165,7 @@ pub async fn start(mut call: Call) -> Outcome {
     let (_, warnings) = decide(&view, "", call.ports.cluster.now())?;
     let staging = Staging::new(&call.ports, &view, &offer, &nodes);
     let binary = staging.upload(upload(&mut call)).await?;
+    check_version(&binary.version)?;
     check_level(&view, binary.feature_level)?;
     staging.distribute().await?;
     decide_and_submit(&call, |view, now| {
@@ -165,4 +175,16 @@ pub async fn start(mut call: Call) -> Outcome {
     .await?;
     staging.keep();
     ok(json!({ "ID": format!("{id:016x}"), "Version": binary.version, "Warnings": warnings }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reported_version_is_one_short_line() {
+        assert!(check_version("0.2.0-rc.1 (85e9bac)").is_ok());
+        assert!(check_version("0.2.0\nforged").is_err());
+        assert!(check_version(&"9".repeat(VERSION_BYTES_MAX + 1)).is_err());
+    }
 }

@@ -3,7 +3,7 @@
 use super::shell::Shell;
 use crate::client::ssh::Target;
 use crate::error::{CliError, Result};
-use crate::json::text;
+use crate::json::{int, text};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -22,6 +22,8 @@ pub struct Facts {
     pub hostname: String,
     pub boot_id: String,
     pub has_systemd: bool,
+    /// swarm-containers.service is active, so containers may be running even if the daemon is not.
+    pub has_containers_unit: bool,
     /// The default data directory holds the identity of a node.
     pub has_identity: bool,
     /// The node of a removal that was interrupted.
@@ -46,6 +48,7 @@ impl Facts {
             hostname: get("hostname").unwrap_or_default(),
             boot_id: get("boot").unwrap_or_default(),
             has_systemd: get("systemd").is_some(),
+            has_containers_unit: get("containers").is_some(),
             has_identity: get("identity").is_some(),
             leaving: get("leaving"),
             installer: get("installer"),
@@ -70,6 +73,18 @@ impl Facts {
                 "see \"swarm info\" there",
             )),
             (id, _) => Ok(Some(id)),
+        }
+    }
+
+    /// The number of containers that uninstalling would stop. Fails if there may be some and no daemon can say.
+    pub fn containers(&self) -> Result<i64> {
+        match &self.info {
+            Some(info) => Ok(int(info, "/ContainersRunning") + int(info, "/ContainersPaused")),
+            None if self.has_containers_unit => Err(CliError::hinted(
+                "the host's daemon does not respond, and containers may still be running",
+                "start it with \"systemctl start swarm\" there; it must listen on its default socket",
+            )),
+            None => Ok(0),
         }
     }
 }
@@ -103,6 +118,15 @@ mod tests {
         ] {
             assert_eq!(words(wrong), None, "{wrong:?}");
         }
+    }
+
+    #[test]
+    fn a_stopped_daemon_does_not_mean_that_no_container_runs() {
+        assert_eq!(Facts::default().containers().unwrap(), 0);
+        let stopped = Facts { has_containers_unit: true, ..Facts::default() };
+        assert!(stopped.containers().is_err());
+        let info = Some(json!({ "ContainersRunning": 2, "ContainersPaused": 1 }));
+        assert_eq!(Facts { info, ..stopped }.containers().unwrap(), 3);
     }
 
     #[test]

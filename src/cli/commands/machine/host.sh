@@ -22,6 +22,7 @@ probe() {
     echo "hostname=$(uname -n)"
     echo "boot=$(cat /proc/sys/kernel/random/boot_id)"
     [ ! -d /run/systemd/system ] || echo systemd=yes
+    if systemctl is-active --quiet swarm-containers.service 2>/dev/null; then echo containers=yes; fi
     [ ! -e "$data/node/identity" ] || echo identity=yes
     [ ! -f "$leaving" ] || echo "leaving=$(cat "$leaving")"
     if [ -f /usr/local/lib/swarm/manifest ]; then echo installer=script
@@ -59,6 +60,8 @@ write_config() {
     trap 'rm -f "$file.new"' EXIT
     [ ! -f "$file" ] || cp -p "$file" "$file.new"
     cat > "$file.new"
+    # An empty file is valid, but means here that the connection was lost.
+    [ -s "$file.new" ] || die "no configuration was received; $config was not changed"
     swarm daemon --validate --config-file "$file.new" >/dev/null
     mv -f "$file.new" "$file"
 }
@@ -74,6 +77,9 @@ uninstall() {
 delete_data() {
     [ -d "$data" ] || return 0
     directory=$(readlink -f "$data")
+    if [ -f "$directory/lock" ] && command -v flock >/dev/null && ! flock -n "$directory/lock" true; then
+        die "a daemon is using $directory; no data was deleted"
+    fi
     if grep -qF " $directory/" /proc/self/mounts; then die "a file system is mounted below $directory; no data was deleted"; fi
     find "$directory" -xdev -mindepth 1 -delete
     # It may be a mount point or a link.

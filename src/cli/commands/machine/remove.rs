@@ -93,6 +93,7 @@ fn node_of(facts: &Facts) -> Result<Option<&str>> {
 /// Whatever can be known to prevent the removal before anything is changed.
 async fn check(machine: &Machine, cluster: Option<&Cluster>, context: &Context, args: &RemoveArgs) -> Result<()> {
     let facts = &machine.facts;
+    facts.containers()?;
     let data_dir = facts.info.as_ref().map_or(DATA_DIR, |info| text(info, "/DockerRootDir"));
     if args.delete_data && (data_dir != DATA_DIR || (facts.binary.is_some() && facts.installer.is_none())) {
         let message = format!("--delete-data needs a standard installation that keeps its data in {DATA_DIR}");
@@ -220,8 +221,7 @@ async fn clean_up(machine: &Machine, args: &RemoveArgs, progress: &Progress) -> 
     if facts.node()?.is_some() {
         return Err(CliError::usage("the host has joined a cluster meanwhile, so swarm stays installed"));
     }
-    let containers =
-        facts.info.as_ref().map_or(0, |info| int(info, "/ContainersRunning") + int(info, "/ContainersPaused"));
+    let containers = facts.containers()?;
     if containers > 0 {
         return Err(CliError::hinted(
             format!(

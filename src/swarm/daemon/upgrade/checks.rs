@@ -2,6 +2,7 @@
 
 use super::error::UpgradeError;
 use super::files::Files;
+use crate::daemon::{DaemonArgs, config};
 use api::backend::{BinaryOffer, SelfCheck};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -51,6 +52,14 @@ pub(super) fn replaceable(files: &Files) -> Result<(), UpgradeError> {
     }
     nix::unistd::access(files.dir(), nix::unistd::AccessFlags::W_OK)
         .map_err(|error| UpgradeError::ReadOnly { dir: files.dir().to_owned(), error: error.into() })
+}
+
+/// Fails if a restart would apply settings that the daemon has not run with. A rollback does not undo those, so a new
+/// `data-root` or an address that is in use would leave the node without a working daemon.
+pub(super) fn same_configuration(flags: &DaemonArgs, started: &DaemonArgs) -> Result<(), UpgradeError> {
+    let next = config::apply(flags).map_err(|error| UpgradeError::Configuration { reason: error.to_string() })?;
+    let keys = config::changes_that_need_a_restart(started, &next);
+    if keys.is_empty() { Ok(()) } else { Err(UpgradeError::Reconfigured { keys }) }
 }
 
 pub(super) fn fits(dir: &Path, offer: &BinaryOffer) -> Result<(), UpgradeError> {

@@ -19,6 +19,12 @@ pub(super) enum UpgradeError {
     ReadOnly { dir: PathBuf, error: io::Error },
     #[error("{} was replaced or removed after the daemon started: restart the daemon first", path.display())]
     Replaced { path: PathBuf },
+    #[error("its configuration has changes that need a restart ({}): restart the daemon first", keys.join(", "))]
+    Reconfigured { keys: Vec<&'static str> },
+    #[error("its daemon could not restart: {reason}")]
+    Configuration { reason: String },
+    #[error("{} must be a directory that only the daemon's user can write to: remove it", dir.display())]
+    ForeignDirectory { dir: PathBuf },
     #[error("it is being upgraded already")]
     Busy,
     #[error("the binary is not staged on this node: run \"swarm upgrade\" again")]

@@ -10,6 +10,7 @@
 use super::error::UpgradeError;
 use api::backend::{BinaryOffer, Upload};
 use futures_util::TryStreamExt as _;
+use nix::unistd::geteuid;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::fs::{self, File};
@@ -19,7 +20,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 
+const INCOMING: &str = "incoming";
+const OUTGOING: &str = "outgoing";
 const PREVIOUS: &str = "previous";
+const STAGED_PREFIX: &str = "swarm-";
 /// Longest pause of the sender in the middle of a binary.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
@@ -48,14 +52,24 @@ impl Files {
     }
 
     pub(super) fn staged(&self, sha256: &str) -> PathBuf {
-        self.staging.join(format!("swarm-{sha256}"))
+        self.staging.join(format!("{STAGED_PREFIX}{sha256}"))
+    }
+
+    /// In a directory such as `/tmp`, another user could create it first, and later swap a binary that was verified.
+    fn owns_staging(&self) -> bool {
+        let is_own = |dir: fs::Metadata| dir.is_dir() && dir.uid() == geteuid().as_raw() && dir.mode() & 0o022 == 0;
+        fs::symlink_metadata(&self.staging).is_ok_and(is_own)
     }
 
     /// Stages `content` in place of whatever was staged. It gets the owner and mode of the installed binary.
     pub(super) async fn receive(&self, offer: &BinaryOffer, mut content: Upload) -> Result<(), UpgradeError> {
-        let incoming = RemoveOnDrop(self.staging.join("incoming"));
+        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.staging);
+        created.map_err(UpgradeError::io("create", &self.staging))?;
+        if !self.owns_staging() {
+            return Err(UpgradeError::ForeignDirectory { dir: self.staging.clone() });
+        }
+        let incoming = RemoveOnDrop(self.staging.join(INCOMING));
         let failed = UpgradeError::io("write", &incoming.0);
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.staging).map_err(&failed)?;
         self.remove_older_than(Duration::ZERO);
         let mut file = tokio::fs::File::create_new(&incoming.0).await.map_err(&failed)?;
         let (mut digest, mut size) = (Sha256::new(), 0);
@@ -95,7 +109,7 @@ impl Files {
 
     /// Replaces the installed binary with the staged one. A crash at any point leaves one of the two installed.
     pub(super) fn install(&self, sha256: &str) -> Result<(), UpgradeError> {
-        let (link, previous) = (RemoveOnDrop(self.staging.join("outgoing")), self.staging.join(PREVIOUS));
+        let (link, previous) = (RemoveOnDrop(self.staging.join(OUTGOING)), self.staging.join(PREVIOUS));
         remove(&link.0);
         let kept = fs::hard_link(&self.installed, &link.0).and_then(|()| fs::rename(&link.0, &previous));
         kept.and_then(|()| File::open(&self.staging)?.sync_all()).map_err(UpgradeError::io("write", &previous))?;
@@ -112,11 +126,15 @@ impl Files {
         self.remove_if_empty();
     }
 
-    /// Removes staged and partly received binaries.
+    /// Removes staged and partly received binaries, and no file that someone else has put there.
     pub(super) fn remove_older_than(&self, age: Duration) {
+        if !self.owns_staging() {
+            return;
+        }
         for entry in fs::read_dir(&self.staging).into_iter().flatten().flatten() {
             let written = entry.metadata().and_then(|file| file.modified());
-            if entry.file_name() != PREVIOUS && written.is_ok_and(|at| at.elapsed().unwrap_or_default() >= age) {
+            let is_old = written.is_ok_and(|at| at.elapsed().unwrap_or_default() >= age);
+            if is_old && entry.file_name().to_str().is_some_and(is_temporary) {
                 remove(&entry.path());
             }
         }
@@ -136,6 +154,11 @@ impl Files {
             || fsutil::replace(&self.rollback, &temporary, &serde_json::to_vec(rollback)?, fsutil::PRIVATE, fsync);
         write().map_err(UpgradeError::io("write", &self.rollback))
     }
+}
+
+fn is_temporary(name: &str) -> bool {
+    let is_checksum = |text: &str| text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    [INCOMING, OUTGOING].contains(&name) || name.strip_prefix(STAGED_PREFIX).is_some_and(is_checksum)
 }
 
 /// The SHA-256 of a file, in hex.

@@ -32,6 +32,8 @@ use tokio::sync::{Mutex, OnceCell, mpsc};
 
 /// The exit status with which a daemon on trial tells the guard that it has rejoined and stopped cleanly.
 pub(super) const TRIAL_PASSED: u8 = 85;
+/// How long a restart waits for blocking work, such as unpacking an image. The node's restart grace is running out.
+pub(super) const BLOCKING_WORK_TIMEOUT: Duration = Duration::from_secs(5);
 /// A daemon on trial keeps running this long after it has rejoined, to catch a crash in its first work.
 const TRIAL_SETTLE: Duration = Duration::from_secs(2);
 /// For the async runtime to pass on a signal that its handler has caught.
@@ -93,7 +95,10 @@ fn installed_path() -> Result<PathBuf, String> {
 
 /// This node's binaries.
 pub(super) struct Installation {
-    allowed: bool,
+    /// The command line alone.
+    flags: DaemonArgs,
+    /// What the daemon started with.
+    started: DaemonArgs,
     /// The step for which this daemon is on trial.
     trial: Option<u64>,
     files: Files,
@@ -104,11 +109,12 @@ pub(super) struct Installation {
 }
 
 impl Installation {
-    pub(super) fn open(args: &DaemonArgs, role: &Role) -> Result<Arc<Self>, String> {
+    pub(super) fn open(flags: &DaemonArgs, args: &DaemonArgs, role: &Role) -> Result<Arc<Self>, String> {
         let trial = if let Role::Trial { step, .. } = role { Some(*step) } else { None };
         let files = Files::new(installed_path()?, &args.data_dir);
         Ok(Arc::new(Self {
-            allowed: args.allow_upgrade,
+            flags: flags.clone(),
+            started: args.clone(),
             trial,
             files,
             running: OnceCell::new(),
@@ -139,9 +145,10 @@ impl Installation {
     async fn check_willing(&self) -> Result<(), UpgradeError> {
         // First, because opting in would not help.
         checks::unpackaged(&self.files.installed).await?;
-        if !self.allowed {
+        if !self.started.allow_upgrade {
             return Err(UpgradeError::NotAllowed);
         }
+        checks::same_configuration(&self.flags, &self.started)?;
         checks::replaceable(&self.files)
     }
 

@@ -73,6 +73,47 @@ async fn a_staged_binary_is_verified_again_and_expires() {
 }
 
 #[tokio::test]
+async fn files_of_others_are_not_removed_and_their_directories_are_not_used() {
+    let dir = tempfile::tempdir().unwrap();
+    let (files, new) = (installed_in(dir.path()), offer("new"));
+    let (staging, elsewhere) = (dir.path().join(".swarm-upgrade"), dir.path().join("elsewhere"));
+    files.receive(&new, upload("new")).await.unwrap();
+    fs::write(staging.join("swarm-0.2.0"), "a copy of previous").unwrap();
+    files.remove_older_than(Duration::ZERO);
+    assert_eq!(staged_files(dir.path()), ["swarm-0.2.0"]);
+
+    fs::write(staging.join("incoming"), "not ours").unwrap();
+    let is_left_alone = async || {
+        files.remove_older_than(Duration::ZERO);
+        let received = files.receive(&new, upload("new")).await;
+        matches!(received, Err(UpgradeError::ForeignDirectory { .. })) && staging.join("incoming").exists()
+    };
+    fs::set_permissions(&staging, fs::Permissions::from_mode(0o777)).unwrap();
+    assert!(is_left_alone().await);
+    fs::set_permissions(&staging, fs::Permissions::from_mode(0o700)).unwrap();
+    fs::rename(&staging, &elsewhere).unwrap();
+    std::os::unix::fs::symlink(&elsewhere, &staging).unwrap();
+    assert!(is_left_alone().await);
+}
+
+#[test]
+fn a_host_declines_while_a_restart_would_change_its_configuration() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("daemon.json");
+    let flags = crate::daemon::config::tests::flags(&format!("--config-file {}", file.display()));
+    fs::write(&file, r#"{"allow-upgrade": true}"#).unwrap();
+    let started = crate::daemon::config::apply(&flags).unwrap();
+    let check = |text: &str| {
+        fs::write(&file, text).unwrap();
+        checks::same_configuration(&flags, &started).map_err(|error| error.to_string())
+    };
+    assert_eq!(check(r#"{"allow-upgrade": true, "log-level": "debug"}"#), Ok(()));
+    assert!(check(r#"{"allow-upgrade": true, "data-root": "/moved"}"#).unwrap_err().contains("(data-root)"));
+    assert!(check("{}").unwrap_err().contains("(allow-upgrade)"));
+    assert!(check("{oops").unwrap_err().contains("could not restart"));
+}
+
+#[tokio::test]
 async fn a_host_declines_what_it_cannot_install() {
     let dir = tempfile::tempdir().unwrap();
     let (files, new) = (installed_in(dir.path()), offer("new"));
