@@ -79,15 +79,24 @@ impl Netns {
 
     /// Whether another user namespace than the daemon's owns it (ioctl_ns(2)).
     pub fn has_own_user_namespace(&self) -> Result<bool> {
+        self.has_other_owner_than(Path::new("/proc/self/ns/user"))
+    }
+
+    fn has_other_owner_than(&self, user_namespace: &Path) -> Result<bool> {
         use std::os::fd::{AsRawFd, FromRawFd};
         use std::os::unix::fs::MetadataExt;
         let file = self.open()?;
         let compare = || {
+            let known = match std::fs::metadata(user_namespace) {
+                // A kernel without CONFIG_USER_NS has no such file, and rejects the ioctl.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+                found => found?,
+            };
             // SAFETY: NS_GET_USERNS takes no argument.
             let fd = nix::errno::Errno::result(unsafe { libc::ioctl(file.as_raw_fd(), libc::NS_GET_USERNS) })?;
             // SAFETY: the kernel returned this new descriptor to us alone.
             let owner = unsafe { File::from_raw_fd(fd) };
-            Ok(owner.metadata()?.ino() != std::fs::metadata("/proc/self/ns/user")?.ino())
+            Ok(owner.metadata()?.ino() != known.ino())
         };
         compare().map_err(|source| FabricError::Netns { path: self.text(), what: "find its user namespace", source })
     }
@@ -167,5 +176,15 @@ impl Netns {
                 std::fs::write(&path, value).map_err(|source| FabricError::Sysctl { path, source })
             })
         })?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kernel_without_user_namespaces_is_no_error() {
+        assert!(!Netns::Own.has_other_owner_than(Path::new("/proc/self/ns/missing")).unwrap());
     }
 }
