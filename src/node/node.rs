@@ -357,6 +357,9 @@ impl Owner {
             if let Err(error) = self.options.fabric.close().await {
                 tracing::warn!(%error, "failed to close the overlay");
             }
+        } else {
+            // Ends an earlier daemon's data path, which has the other host's key. The error says that no overlay is open.
+            let _ = self.options.fabric.close().await;
         }
     }
 
@@ -455,6 +458,8 @@ impl Owner {
                     tracing::debug!(%error, "failed to clean up the node's network");
                 }
                 self.options.engine.close().await;
+                // A join can fail after its first session has brought the policy.
+                self.options.engine.set_image_policy(Default::default());
                 self.dir.forget_cluster()?;
                 Err(error.into())
             }
