@@ -1,7 +1,7 @@
 //! The first wait before a task's stop signal: until no node sends it new connections. The leader confirms that
 //! (`dispatch::removals`). The second wait, for its open connections, is in [`connections`](super::connections).
 
-use super::{Managed, Phase, Worker};
+use super::{Command, Effects, Managed, Phase, Worker};
 use crate::model::TaskState;
 use crate::{Mono, TaskId};
 use std::collections::BTreeSet;
@@ -31,6 +31,23 @@ impl Worker {
     pub fn draining(&self) -> BTreeSet<TaskId> {
         let awaits = |managed: &Managed| matches!(managed.phase, Phase::Draining { awaits_leader: true, .. });
         self.tasks.iter().filter(|(_, managed)| awaits(managed)).map(|(id, _)| *id).collect()
+    }
+
+    /// Signals the tasks whose drain is over, and says when the next one is. A sidecar also waits for the drain of the
+    /// task whose network it shares, because it may be what serves that task's connections.
+    pub(super) fn drained(&mut self, now: Mono, out: &mut Effects) {
+        let waits = |managed: &Managed| matches!(managed.phase, Phase::Draining { until, .. } if now < until);
+        let waiting: BTreeSet<TaskId> = self.tasks.iter().filter(|(_, it)| waits(it)).map(|(id, _)| *id).collect();
+        for (id, managed) in &mut self.tasks {
+            let Phase::Draining { until, .. } = managed.phase else { continue };
+            if now < until {
+                out.wake_at = Some(out.wake_at.map_or(until, |at| at.min(until)));
+            } else if managed.task.network_of.is_none_or(|owner| !waiting.contains(&owner)) {
+                managed.phase = Phase::Stopping;
+                let grace = managed.task.spec.container.stop_grace();
+                out.commands.push(Command::Stop { task: *id, grace });
+            }
+        }
     }
 
     pub(super) fn removed(&mut self, now: Mono, tasks: &[TaskId], confirmed: bool) {

@@ -439,20 +439,6 @@ impl Worker {
         out.commands.push(Command::Start(id));
     }
 
-    /// Signals the tasks whose drain is over, and says when the next one is.
-    fn drained(&mut self, now: Mono, out: &mut Effects) {
-        for (id, managed) in &mut self.tasks {
-            let Phase::Draining { until, .. } = managed.phase else { continue };
-            if until <= now {
-                managed.phase = Phase::Stopping;
-                let grace = managed.task.spec.container.stop_grace();
-                out.commands.push(Command::Stop { task: *id, grace });
-            } else {
-                out.wake_at = Some(out.wake_at.map_or(until, |at| at.min(until)));
-            }
-        }
-    }
-
     fn set_phase(&mut self, id: TaskId, phase: Phase) {
         if let Some(managed) = self.tasks.get_mut(&id) {
             managed.phase = phase;

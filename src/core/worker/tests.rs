@@ -115,6 +115,37 @@ fn without_a_confirmation_a_task_waits_a_fixed_time() {
 }
 
 #[test]
+fn a_sidecar_is_not_signalled_while_nodes_may_send_to_its_network() {
+    let sidecar = |desired| {
+        Arc::new(Task { network_of: Some(TaskId(2)), attachments: Vec::new(), ..Task::clone(&task(1, desired)) })
+    };
+    let running = || {
+        let mut bench = Bench::new();
+        bench.run(2);
+        bench.assign(&sidecar(TaskState::Running));
+        bench.see(1, prepared());
+        bench.see(1, Observation::Started { pid: 8, host_ports: vec![] });
+        bench
+    };
+    let alone = running().assign(&sidecar(TaskState::Shutdown));
+    assert!(matches!(alone.commands[..], [Command::Stop { task: TaskId(1), .. }]));
+
+    for is_confirmed in [true, false] {
+        let mut bench = running();
+        let tasks = vec![sidecar(TaskState::Shutdown), task(2, TaskState::Shutdown)];
+        let out = bench.give(Input::Assigned { complete: false, tasks, removed: vec![] });
+        assert_eq!((out.commands.len(), out.wake_at), (0, Some(bench.now + CONFIRM_TIMEOUT)));
+        let out = if is_confirmed {
+            bench.give(Input::Removed { tasks: vec![TaskId(2)], confirmed: true })
+        } else {
+            bench.now = bench.now + CONFIRM_TIMEOUT;
+            bench.give(Input::Tick)
+        };
+        assert!(matches!(out.commands[..], [Command::Stop { .. }, Command::Stop { .. }]), "{out:?}");
+    }
+}
+
+#[test]
 fn a_task_that_never_had_traffic_is_stopped_at_once() {
     let mut bench = Bench::new();
     bench.assign(&task(1, TaskState::Running));
