@@ -419,9 +419,8 @@ impl Shim {
             // What fails is tried again with the next turn.
             Due::Kill => _ = self.cgroup.kill(),
         }
-        if self.cgroup.is_frozen() {
-            let _ = self.cgroup.freeze(false);
-        }
+        // Unconditionally: while one process blocks the freezer, the others are frozen but the cgroup does not say so.
+        let _ = self.cgroup.freeze(false);
     }
 
     /// Ends what takes too long to begin, as in a container whose memory is used up.
