@@ -41,6 +41,26 @@ async fn a_node_is_promoted_and_demoted_and_promoted_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_demoted_manager_that_cannot_start_deletes_its_store_and_keys() {
+    let mut hosts = cluster(133, &[NodeRole::Manager, NodeRole::Manager]).await;
+    for host in &hosts {
+        host.until("three voters", |view| voters(view) == 3).await;
+    }
+    let id = hosts[2].id();
+    let [log, keys] = ["manager/log", "manager/keys"].map(|name| hosts[2].dir.path().join(name));
+    hosts[2].kill().await;
+    std::fs::write(&log, [0xAA; 8192]).unwrap();
+    hosts[2].resume().await;
+    assert!(hosts[2].node().status().member.unwrap().writer.is_none() && keys.exists());
+
+    hosts[0].set_role(id, NodeRole::Worker).await;
+    hosts[0].until("a worker's certificate", |view| view.node(id).unwrap().certificate_role == NodeRole::Worker).await;
+    assert!(!log.exists() && !keys.exists());
+    hosts[0].set_role(id, NodeRole::Manager).await;
+    hosts[2].until("it votes again", |view| voters(view) == 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_node_comes_back_under_its_id() {
     let mut hosts = cluster(3, &[NodeRole::Manager, NodeRole::Manager]).await;
     hosts[0].until("three voters", |view| voters(view) == 3).await;

@@ -492,7 +492,8 @@ impl Member {
 
     /// Brings certificate and manager to the role the leader wants.
     async fn follow_role(&mut self, options: &NodeOptions, dir: &DataDir) -> Result<(), MemberError> {
-        if self.wanted_role == NodeRole::Worker && self.manager.is_some() {
+        // A manager that cannot start still has the store and its keys on disk.
+        if self.wanted_role == NodeRole::Worker && (self.manager.is_some() || self.vault.manager_keys(dir).is_some()) {
             return self.end_manager(dir).await;
         }
         if self.vault.peer().role != self.wanted_role {
