@@ -214,7 +214,12 @@ pub fn release(view: &View, id: Option<u64>, now: WallTime) -> Result<Txn, Refus
         return Err(Refusal::NotNow(format!("the lock is held by {holder}; use \"swarm node maintain --cancel\"")));
     }
     match edit.run.step.as_mut().filter(|step| id.is_some() && step.phase >= StepPhase::Running) {
-        Some(step) => drop(step.result.get_or_insert(StepResult::new(StepOutcome::Succeeded, "released"))),
+        Some(step) if step.result.is_some() => {}
+        Some(step) => {
+            step.result = Some(StepResult::new(StepOutcome::Succeeded, "released"));
+            // A holder that outlasted the timeout has paused the run, and is no longer overdue.
+            (edit.run.state, edit.run.reason) = (MaintenanceState::Running, String::new());
+        }
         None if id.is_some() => edit.end(MaintenanceState::Cancelled, "the client gave up waiting"),
         None => edit.end(MaintenanceState::Cancelled, "released by an operator"),
     }

@@ -231,7 +231,11 @@ fn other_voters(observed: Observed<'_>, node: NodeId) -> usize {
 fn may_leave(view: &View, observed: Observed<'_>, node: &Node) -> Result<(), String> {
     is_present(observed, node)?;
     if !observed.managers.iter().any(|manager| manager.node == node.id && manager.voter) {
-        return Ok(());
+        // It could get its vote just as it restarts, and the quorum may then depend on it.
+        return match node.spec.role {
+            NodeRole::Manager => Err("it is becoming a manager and has no vote yet".to_owned()),
+            NodeRole::Worker => Ok(()),
+        };
     }
     if let Some(demoted) = view.nodes().find(|other| other.is_being_demoted()) {
         return Err(format!("manager {} is being demoted", demoted.display_name()));

@@ -258,8 +258,8 @@ impl Shell {
         for open in self.sessions.values_mut() {
             let instruction = maintenance::instruction(view, open.node);
             let message = || pb::dispatch::Maintenance { instruction: instruction.to_wire() };
-            let send = || open.outbox.try_send(frame(pb::dispatch::to_node::Message::Maintenance(message())));
-            if instruction != open.instruction && send().is_ok() {
+            let send = || open.outbox.try_send(frame(pb::dispatch::to_node::Message::Maintenance(message()))).is_ok();
+            if instruction != open.instruction && send() {
                 open.instruction = instruction;
             }
         }

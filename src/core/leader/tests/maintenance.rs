@@ -323,6 +323,36 @@ fn a_lock_never_expires_and_is_freed_by_its_holder_or_with_its_node() {
 }
 
 #[test]
+fn a_lock_that_is_released_after_its_timeout_is_no_longer_paused() {
+    let action = MaintenanceAction::Lock(LockHolder { name: "cron".to_owned(), ends_with_reboot: false });
+    let mut scene = Scene::new(2, 0);
+    scene.start(MaintenanceSpec { action, drain: false, ..spec() }, &[1]).unwrap();
+    scene.pass(70);
+    assert_eq!(scene.run().state, MaintenanceState::Paused);
+    let release = ask::release(&scene.world.view(), Some(scene.run().id), scene.world.now).unwrap();
+    scene.world.apply(&release);
+    // The client that waits for the node's recovery takes a pause for a failure.
+    assert_eq!(scene.run().state, MaintenanceState::Running);
+    scene.pass(10);
+    assert_eq!(scene.run().state, MaintenanceState::Completed);
+}
+
+#[test]
+fn a_node_that_is_being_promoted_goes_only_once_the_quorum_can_spare_it() {
+    let mut scene = Scene::new(4, 3);
+    scene.lagging = vec![3];
+    scene.world.edit_node(4, |node| node.spec.role = NodeRole::Manager);
+    scene.start(spec(), &[4]).unwrap();
+    assert!(scene.acting().is_none() && scene.waiting().starts_with("it is becoming a manager"));
+    scene.world.edit_node(4, |node| node.raft = Some(RaftMember { raft_id: 4, voter: true }));
+    scene.pass(5);
+    assert!(scene.waiting().starts_with("quorum would be lost"));
+    scene.world.edit_node(3, |node| (node.spec.role, node.raft) = (NodeRole::Worker, None));
+    scene.pass(5);
+    assert_eq!(scene.acting(), Some(4));
+}
+
+#[test]
 fn recovery_does_not_continue_a_run() {
     let mut scene = Scene::new(3, 1);
     scene.start(spec(), &[2, 3]).unwrap();
