@@ -1,8 +1,8 @@
 //! Invariants of updates: how far one may have come.
 
-use crate::NodeId;
 use crate::model::*;
 use crate::store::View;
+use crate::{NodeId, plan};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -24,7 +24,9 @@ pub(super) fn within_parallelism(view: &View, found: &mut Vec<String>) {
         let Some((_, config)) = going_on(service).filter(|(_, config)| config.parallelism > 0) else { continue };
         let brought_in = |task: &&Arc<Task>| is_brought_in(service, task) && task.up_since.is_none();
         let coming_up = |task: &&Arc<Task>| {
-            brought_in(task) && task.is_wanted() && task.meta.created.index > service.spec_written.index
+            // The successor of a task from before a change of ports has the old ports, and waits for its turn again.
+            let is_new = task.meta.created.index > service.spec_written.index && plan::is_current(view, service, task);
+            brought_in(task) && task.is_wanted() && is_new
         };
         let was_away = |task: &Task| {
             let node = task.node.filter(|_| task.slot == 0).map(|id| view.node(id));

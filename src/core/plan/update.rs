@@ -281,6 +281,10 @@ pub(super) fn update<R: RngCore>(view: &View, service: &Service, now: WallTime, 
     let held_back = service.canaries().is_some() && away.iter().any(|slot| slot.is_waiting);
     if dirty > 0 || held_back {
         let mut begun = begin(status.as_ref(), service, dirty, now);
+        // Canaries hold only an update that has a status, so that is stored before any slot is replaced.
+        if status.is_none() && config(service).canary > 0 {
+            return plan.add(vec![Change::ServiceUpdateStatus { service: service.id, status: begun }]);
+        }
         let reach = canary::reach(service, &mut begun, (&progress, &away), |slot| is_lost(view, slot.key), now, plan);
         if status.as_ref() != Some(&begun) {
             plan.add(vec![Change::ServiceUpdateStatus { service: service.id, status: begun.clone() }]);

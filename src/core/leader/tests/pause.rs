@@ -64,6 +64,16 @@ fn updates_and_scaling_are_stored_and_wait_for_the_unpause() {
 }
 
 #[test]
+fn a_canary_that_is_added_before_the_update_begins_holds_it() {
+    let (mut world, id) = paused(replicated("web", "web:1", 4));
+    world.update(id, |spec| spec.task.container.image = "web:2".into());
+    world.update(id, |spec| spec.update = Some(UpdateConfig { canary: 1, parallelism: 3, ..UpdateConfig::default() }));
+    pause(&mut world, id, false);
+    world.pass(MINUTE);
+    assert_eq!(world.running(id).iter().filter(|task| task.spec.container.image == "web:2").count(), 1);
+}
+
+#[test]
 fn a_drain_stops_frozen_tasks_whose_replacements_are_paused_too() {
     let mut spec = replicated("web", "web:1", 2);
     spec.update = Some(UpdateConfig { order: UpdateOrder::StartFirst, ..UpdateConfig::default() });
