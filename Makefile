@@ -140,6 +140,11 @@ test-docker: ## compare with Docker 28 what containers see and the API returns; 
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
 	$(AS_ROOT) python3 -B tests/docker/run.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
+.PHONY: test-long
+test-long: ## the long cluster tests: maintenance and upgrades under load, machines, outages (not in `make test`)
+	scripts/setup.sh test
+	CI=true $(CARGO) nextest run --locked --workspace --profile cluster --run-ignored only ::long::
+
 .PHONY: test-log-drivers
 test-log-drivers: ## ship 100,000 lines to rsyslog and journald, which are stopped for 30 s in between (not in `make test`)
 	scripts/setup.sh test
