@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn a_header_names_its_run() {
-        let broken = Settings { mutation: Some(Mutation::SkipFsync), ..Settings::draw(8) };
+        let broken = Settings::broken(8, Some(Mutation::SkipFsync));
         for settings in [Settings::draw(7), Settings::small(9), broken, Settings::scripted(&ALL[1])] {
             let text = header(&settings) + "\n";
             let recording = read(&text).expect("a header");

@@ -40,6 +40,10 @@ impl Sessions {
         Self { dispatch: Dispatch::new(now, view), open: BTreeMap::new(), gossiped: BTreeMap::new(), next: 0, token: 0 }
     }
 
+    pub fn has(&self, node: NodeId) -> bool {
+        self.open.values().any(|open| open.node == node)
+    }
+
     pub fn streams(&self) -> Vec<u64> {
         self.open.values().map(|open| open.stream).collect()
     }
