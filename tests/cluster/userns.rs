@@ -132,10 +132,10 @@ const CAPABILITY: [u8; 20] = [1, 0, 0, 2, 0, 32, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0
 
 /// Its output is the same with and without a user namespace.
 const PROBES: &str = r#"
-id; hostname; stat -c '%n %u:%g %a' / /bin/busybox /etc/hosts /etc/resolv.conf /dev /dev/shm /tmp /scratch /work/new
+id; hostname; stat -c '%n %u:%g %a' / /bin/busybox /etc/hosts /etc/resolv.conf /dev /dev/shm /tmp /scratch /home/new
 stat -c '%n %u:%g %a' /srv /srv/owned /sub; cat /proc/self/oom_score_adj /proc/sys/net/ipv4/tcp_keepalive_time; ulimit -n
 grep -E '^(Cap|Seccomp:|NoNewPrivs)' /proc/self/status; ls /dev /sys/class/net /sys/fs/cgroup; head -c 3 /dev/other | wc -c
-for file in /dev/shm/a /scratch/a /etc/hosts /work/new/a /sub/a /ro/a /sys/fs/cgroup/a /proc/sys/net/ipv4/tcp_keepalive_time; do
+for file in /dev/shm/a /scratch/a /etc/hosts /home/new/a /sub/a /ro/a /sys/fs/cgroup/a /proc/sys/net/ipv4/tcp_keepalive_time; do
     (: >> $file) 2>/dev/null && echo "$file is writable"
 done
 ping -c 1 127.0.0.1 > /dev/null && echo pinged > /dev/stdout; cat /proc/1/comm
@@ -199,7 +199,7 @@ fn a_container_behaves_as_without_a_user_namespace_and_its_range_is_accounted_fo
         );
     }
 
-    let options = "--init --hostname box --tmpfs /scratch -w /work/new --oom-score-adj 300 --ulimit nofile=500:600 \
+    let options = "--init --hostname box --tmpfs /scratch -w /home/new --oom-score-adj 300 --ulimit nofile=500:600 \
                    --sysctl net.ipv4.tcp_keepalive_time=77 --device /dev/zero:/dev/other -v filled:/ro:ro \
                    --mount src=filled,dst=/sub,volume-subpath=sub app:committed";
     let [plain, isolated] = ["host", "auto"].map(|mode| {

@@ -4,7 +4,7 @@ use super::{replicas, serving};
 use crate::model::*;
 use crate::scheduler::{self, NodeTable};
 use crate::store::View;
-use crate::{NodeId, ServiceId, plan, volume};
+use crate::{NodeId, ServiceId, volume};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -86,7 +86,7 @@ pub(crate) fn forecast(view: &View, table: &NodeTable, node: &Node, drain: bool)
         let outage = match volume::anchor(view, task) {
             Some(claim) => format!("while {host} is away, because volume {} is there", claim.name),
             None if elsewhere == 0 => format!("while {host} is away, because it can run nowhere else"),
-            None if total > 1 || plan::starts_first(service) => continue,
+            None if total > 1 || service.moves_start_first() => continue,
             None => "while its only replica moves, because its update order is stop-first".to_owned(),
         };
         forecast.outages.push((service.id, format!("service {name} will be down {outage}")));

@@ -490,6 +490,18 @@ impl TaskSpec {
 }
 
 impl Service {
+    /// Whether a task that leaves its node may overlap with its replacement. Global tasks belong to their node, jobs would
+    /// do their work twice, at-most-one forbids it, and tasks in another's network follow that task. While the service is
+    /// paused, the replacement would never come up.
+    pub(crate) fn moves_start_first(&self) -> bool {
+        let order = self.spec.update.as_ref().map(|update| update.order).unwrap_or_default();
+        matches!(self.spec.mode, ServiceMode::Replicated { .. })
+            && self.paused.is_none()
+            && order == UpdateOrder::StartFirst
+            && self.spec.task.at_most_one.is_none()
+            && self.spec.task.network_of.is_empty()
+    }
+
     /// One that was just made: nothing is decided about it yet.
     pub fn new(id: ServiceId, spec: impl Into<Arc<ServiceSpec>>) -> Self {
         Self {

@@ -35,7 +35,6 @@ pub use absence::{Stay, stay};
 pub use canary::update_message;
 pub use contents::{reap_contents, released_contents};
 pub use evict::evict;
-pub(crate) use moves::starts_first;
 pub use reap::{reap_attachments, reap_networks, reap_service, reap_strays};
 pub use rebalance::{BUDGET_TIME, Budget, ROUND_MOVES_MAX, Shift, even_out, rebalance, rebalance_round};
 pub use slots::Memo;

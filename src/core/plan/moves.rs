@@ -15,25 +15,9 @@ use crate::store::View;
 use rand::RngCore;
 use std::sync::Arc;
 
-/// Whether the tasks of a service may be there twice while they move. Global ones belong to their node, jobs would do
-/// their work twice, what is to run once at most has said so, and those in another's network go where that one is.
-/// While a service is paused, the new task would never come up.
-pub(crate) fn starts_first(service: &Service) -> bool {
-    let replicated = match service.spec.mode {
-        ServiceMode::Replicated { .. } => true,
-        ServiceMode::Global | ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob => false,
-    };
-    let order = service.spec.update.as_ref().map(|update| update.order).unwrap_or_default();
-    replicated
-        && service.paused.is_none()
-        && order == UpdateOrder::StartFirst
-        && service.spec.task.at_most_one.is_none()
-        && service.spec.task.network_of.is_empty()
-}
-
 /// Whether a task on a node it must leave goes on serving there until another has come up elsewhere.
 pub(super) fn stays_until_moved(view: &View, service: &Service, task: &Task) -> bool {
-    starts_first(service)
+    service.moves_start_first()
         && serves(task)
         && task.spec.at_most_one.is_none()
         && task.network_of.is_none()
@@ -79,7 +63,7 @@ pub(super) fn moves<R: RngCore>(view: &View, service: &Service, rng: &mut R, pla
     for slot in slots.values() {
         finish(view, service, slot, plan);
     }
-    if !starts_first(service) {
+    if !service.moves_start_first() {
         return;
     }
     let moving = slots.values().filter(|slot| slot.wanted().any(|task| is_moving(view, service, slot, task)));

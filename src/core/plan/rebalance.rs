@@ -5,7 +5,7 @@
 //! without making one of the former worse, and not from nodes that are less loaded by what is reserved. Each move lowers the unevenness, so there is an end to it. The budget is
 //! read from the tasks that were made to move, so that a new leader keeps to it.
 
-use super::moves::{mover, starts_first, stays_until_moved};
+use super::moves::{mover, stays_until_moved};
 use super::restart::ground;
 use super::slots::{Ground, SlotKey, slots};
 use super::task::create;
@@ -166,7 +166,7 @@ impl<'a> Census<'a> {
             filled: BTreeMap::new(),
         };
         for service in view.services() {
-            if starts_first(service) && !is_under_way(service) && !service.removing {
+            if service.moves_start_first() && !is_under_way(service) && !service.removing {
                 census.add_movable(view, board, service, now);
             } else {
                 for task in view.tasks_of_service(service.id).filter(|task| task.is_wanted()) {
