@@ -553,7 +553,12 @@ impl Member {
         self.vault.opened()?.forget_manager(dir)?;
         let identity = crate::storage::Identity { raft_id, node: self.node() };
         crate::raft::join(&dir.log(), &DataKey::new(*data.expose()), identity)?;
-        let joined = match ask_leader(&self.endpoint, &self.managers, Request::JoinRaft(join)).await? {
+        let reply = ask_leader(&self.endpoint, &self.managers, Request::JoinRaft(join)).await;
+        if reply.is_err() {
+            // There may be no further attempt: a node that was demoted while it was away learns of that only later.
+            self.vault.opened()?.forget_manager(dir)?;
+        }
+        let joined = match reply? {
             Reply::JoinedRaft(joined) => joined,
             other => return Err(unexpected(other)),
         };
