@@ -124,7 +124,9 @@ impl Belongs {
         let ours = |exe: PathBuf| exe.file_name().is_some_and(|n| n == "swarm" || n == "swarm (deleted)");
         fs::read_link(proc_dir.join("exe")).is_ok_and(ours)
             && fs::read(proc_dir.join("cmdline")).is_ok_and(|line| {
+                // A client that an interrupted `up` left behind would start a daemon of its own on the socket.
                 line.split(|b| *b == 0)
+                    .map(|arg| arg.strip_prefix(b"unix://").unwrap_or(arg))
                     .any(|arg| self.dirs.iter().any(|d| Path::new(std::ffi::OsStr::from_bytes(arg)).starts_with(d)))
             })
     }
