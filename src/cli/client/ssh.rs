@@ -40,7 +40,14 @@ impl Target {
             return Err(wrong("the host is missing"));
         }
         let socket = (!path.is_empty()).then(|| format!("/{path}"));
-        Ok(Self { user: user.map(str::to_owned), host: host.to_owned(), port, socket, unattended: false, arguments: None })
+        Ok(Self {
+            user: user.map(str::to_owned),
+            host: host.to_owned(),
+            port,
+            socket,
+            unattended: false,
+            arguments: None,
+        })
     }
 
     /// The same user, port and socket on another host, for a connection that the user has not asked for.

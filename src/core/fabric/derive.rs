@@ -1,7 +1,9 @@
 //! From committed state to what one node's network must look like.
 
 use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, Routing};
-use crate::model::{Attachment, Node, NodeState, PauseState, PublishMode, Service, ServiceSpec, Task, TaskState, stack_of};
+use crate::model::{
+    Attachment, Node, NodeState, PauseState, PublishMode, Service, ServiceSpec, Task, TaskState, stack_of,
+};
 use crate::store::View;
 use crate::template::task::fill_hostname;
 use crate::{NetworkId, NodeId, ServiceId};

@@ -88,7 +88,8 @@ impl AgentFabric for Net {
                 holder: PathBuf::from("/proc/self/exe"),
                 host_netns: None,
             };
-            let fabric = Fabric::start_detached(options, overlay::data_path::TIMEOUT).await.map_err(|error| line(&error))?;
+            let fabric =
+                Fabric::start_detached(options, overlay::data_path::TIMEOUT).await.map_err(|error| line(&error))?;
             net.set(Some((member.node, fabric)));
             Ok(())
         })

@@ -17,8 +17,8 @@ mod peers;
 mod router;
 mod socket;
 
-pub(crate) use handle::{Shards, bind};
 pub use handle::{SHARDS_MAX, shards_default};
+pub(crate) use handle::{Shards, bind};
 pub(crate) use offload::{BIG_BYTES_MAX, FRAME_SEGMENTS_MAX};
 pub use peer::has_aes;
 pub(crate) use socket::PacketSocket;

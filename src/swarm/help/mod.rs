@@ -15,7 +15,10 @@ type Sections = &'static [(&'static str, &'static str)];
 /// The top-level commands. Every visible command is in exactly one group.
 const GROUPS: Sections = &[
     ("Common commands", "init join status ui stack service node ps logs exec run"),
-    ("Cluster", "machine join-token leave update upgrade token image-policy backup ca unlock unlock-key rebalance events audit inspect"),
+    (
+        "Cluster",
+        "machine join-token leave update upgrade token image-policy backup ca unlock unlock-key rebalance events audit inspect",
+    ),
     ("Services and stacks", "task route network volume secret config"),
     (
         "Containers",
