@@ -70,11 +70,15 @@ impl World {
             return;
         }
         let manages = daemon.manager.is_some();
-        if daemon.role.wanted == NodeRole::Worker && manages {
+        if daemon.role.wanted == NodeRole::Worker && (manages || joined) {
             // It votes and is heard until the leader has taken it out, and some time longer.
             let listed = daemon.role.listed.as_ref().is_none_or(|managers| managers.contains(&own));
             if listed {
                 daemon.role.unlisted_since = None;
+                // Its own removal may need its vote.
+                if !manages {
+                    self.start_manager(host);
+                }
                 return;
             }
             let since = *daemon.role.unlisted_since.get_or_insert(now);

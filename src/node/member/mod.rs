@@ -493,10 +493,13 @@ impl Member {
     /// Brings certificate and manager to the role the leader wants.
     async fn follow_role(&mut self, options: &NodeOptions, dir: &DataDir) -> Result<(), MemberError> {
         // A manager that cannot start still has the store and its keys on disk.
-        if self.wanted_role == NodeRole::Worker && (self.manager.is_some() || self.vault.manager_keys(dir).is_some()) {
+        let has_store = self.manager.is_some() || self.vault.manager_keys(dir).is_some();
+        let is_leaving = self.wanted_role == NodeRole::Worker && has_store;
+        // One that failed while it is still in the Raft group is started again: its own removal may need its vote.
+        if is_leaving && (self.manager.is_some() || !self.is_listed()) {
             return self.end_manager(dir).await;
         }
-        if self.vault.peer().role != self.wanted_role {
+        if !is_leaving && self.vault.peer().role != self.wanted_role {
             self.renew(dir).await?;
             self.introduce_role().await?;
         }
@@ -509,13 +512,17 @@ impl Member {
         Ok(())
     }
 
+    /// Whether this node is in the Raft group, as far as the leader has said.
+    fn is_listed(&self) -> bool {
+        let own = self.node();
+        self.cluster.borrow().as_ref().is_none_or(|c| c.managers.iter().any(|(node, _)| *node == own))
+    }
+
     /// It votes and is heard until the leader has taken it out of the group: with two managers, the removal
     /// itself needs its vote. After that it stays for [`LINGER`], so that the others have the removal on disk as
     /// committed and will not wait for its vote again.
     async fn end_manager(&mut self, dir: &DataDir) -> Result<(), MemberError> {
-        let own = self.node();
-        let listed = self.cluster.borrow().as_ref().is_none_or(|c| c.managers.iter().any(|(node, _)| *node == own));
-        if listed {
+        if self.is_listed() {
             self.unlisted_since = None;
             return Ok(());
         }
