@@ -4,6 +4,7 @@
 //! of each write to [`Driver::written`], and repeat until the term ends.
 
 use super::{Ledger, Step, TXN_CHANGES_MAX, draft};
+use crate::model::TaskOrigin;
 use crate::store::{Change, Object, Txn};
 use crate::{Mono, WallTime};
 use std::collections::VecDeque;
@@ -164,8 +165,12 @@ impl Driver {
         } else if count <= self.ledger.batch_changes.unwrap_or(TXN_CHANGES_MAX) {
             // Deciding again with smaller batches keeps together what belongs together, such as stopping a task and
             // creating its replacement, and gives each batch its own preconditions.
-            self.queue.clear();
             self.ledger.batch_changes = Some(count / 2);
+            // The smaller batches last only until the driver is idle, so rebalancing must not wait for its next turn.
+            if creates_move(&txn) || self.queue.iter().any(creates_move) {
+                self.ledger.retry_moves();
+            }
+            self.queue.clear();
         } else {
             // One group exceeds the limit by itself. Reconciliation is level-triggered, so it is finished later if
             // only its first half is written.
@@ -188,4 +193,10 @@ impl Driver {
         self.queue.clear();
         self.full_at = Some(used);
     }
+}
+
+fn creates_move(txn: &Txn) -> bool {
+    let is_move =
+        |change: &Change| matches!(change, Change::Create(Object::Task(task)) if task.origin == TaskOrigin::Move);
+    txn.changes.iter().any(is_move)
 }

@@ -105,6 +105,11 @@ impl Evening {
         self.due = if more { Some(now) } else { later };
     }
 
+    /// Makes a look due in the next step.
+    pub fn look_again(&mut self) {
+        self.news = News::Nodes;
+    }
+
     /// What follows from the view alone.
     #[cfg(test)]
     pub fn moves(&self) -> &BTreeSet<(WallTime, TaskId)> {

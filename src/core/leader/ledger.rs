@@ -143,6 +143,11 @@ impl Ledger {
         self.oversize.note(change, bytes, limit)
     }
 
+    /// The moves of the last step were not written: the next step decides them again, without the usual delay.
+    pub(super) fn retry_moves(&mut self) {
+        self.evening.look_again();
+    }
+
     /// All that is kept but what to look at is what a new one has.
     #[cfg(test)]
     pub(super) fn assert_follows(&self, view: &View) {

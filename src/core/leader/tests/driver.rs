@@ -1,9 +1,9 @@
 //! The driver's reactions to write outcomes.
 
-use super::world::{World, replicated};
+use super::world::{World, node, replicated};
 use crate::Mono;
 use crate::leader::{Action, Driver, WriteOutcome};
-use crate::model::{TaskState, UpdateConfig, UpdateState};
+use crate::model::{ServiceSpec, TaskState, UpdateConfig, UpdateOrder, UpdateState};
 use crate::store::{Change, Object, Precondition, Txn};
 
 const TERM: u64 = 1;
@@ -95,6 +95,18 @@ fn splitting_keeps_a_replacement_with_its_shutdown_and_its_precondition() {
         assert!(txn.changes.iter().any(stops), "{txn:?}");
         assert!(matches!(txn.preconditions[..], [Precondition::Version(..)]), "{txn:?}");
     }
+}
+
+#[test]
+fn rebalancing_that_is_too_large_is_written_in_smaller_batches() {
+    let (mut world, mut driver) = (World::new(1), Driver::new(TERM, Mono(0)));
+    world.settings(|spec| spec.rebalance_moves_per_minute = 60);
+    let update = UpdateConfig { order: UpdateOrder::StartFirst, parallelism: 0, ..UpdateConfig::default() };
+    world.create(ServiceSpec { update: Some(update), ..replicated("web", "app:1", 8) });
+    world.settle();
+    world.change(vec![Change::Create(node(2).into())]);
+    let written = drive(&mut driver, &mut world, Mono(0), at_most(1));
+    assert!(written.iter().any(creates_task), "{written:?}");
 }
 
 #[test]
