@@ -16,6 +16,8 @@ struct Run {
     host: HostId,
     runs: bool,
     lost_with_power: bool,
+    /// Since that loss, a leader that had no record of the run has sent the node its complete assignments.
+    reassigned: bool,
     /// Units of named resources it was given.
     units: BTreeMap<String, ResourceNames>,
     /// Of this service no other may run.
@@ -104,6 +106,13 @@ impl Checks {
         if let Some(task) = assignments.tasks.iter().find(|task| task.node != Some(node)) {
             self.fail(NEED_TO_KNOW, format!("task {} to node {node}", task.id));
         }
+        if assignments.complete {
+            for task in tasks().filter(|task| task.status.state < TaskState::Running) {
+                if let Some(run) = self.on_nodes.runs.get_mut(&task.id) {
+                    run.reassigned = run.lost_with_power;
+                }
+            }
+        }
     }
 
     /// A container starts; `task` as its node knows it, which has `resources`.
@@ -116,8 +125,9 @@ impl Checks {
             }
         }
         if let Some(run) = self.on_nodes.runs.get(&id) {
-            // Lost with the power before anybody but this node knew that it had run.
-            let again = run.host == host && run.lost_with_power && !self.ran(id);
+            // Lost with the power before the store knew that it had run. A report that is committed only after the
+            // task was assigned again comes too late to prevent the start.
+            let again = run.host == host && run.lost_with_power && (run.reassigned || !self.ran(id));
             if !again {
                 self.fail(STARTS_ONCE, format!("task {id}: on h{} and again on h{host}", run.host));
             }
@@ -130,7 +140,7 @@ impl Checks {
             self.fail(ONCE, format!("{}: task {twin} on h{} and {id} on h{host}", task.service_name, run.host));
         }
         let units = task.assigned_resources.clone();
-        self.on_nodes.runs.insert(id, Run { host, runs: true, lost_with_power: false, units, once });
+        self.on_nodes.runs.insert(id, Run { host, runs: true, lost_with_power: false, reassigned: false, units, once });
     }
 
     fn has_its_units(&mut self, host: HostId, task: &Task, resources: &Resources) {
@@ -197,7 +207,7 @@ impl Checks {
     pub fn host_crashed(&mut self, host: HostId) {
         self.volumes.host_crashed(host);
         for run in self.on_nodes.runs.values_mut().filter(|run| run.host == host) {
-            (run.runs, run.lost_with_power) = (false, true);
+            (run.runs, run.lost_with_power, run.reassigned) = (false, true, false);
         }
     }
 }
