@@ -63,10 +63,10 @@ impl Round {
     }
 }
 
-/// Unlike a task that is merely not ready, it never gets traffic again.
+/// Unlike a task that is merely not ready, it never gets traffic again. A revivable task may be wanted again.
 fn is_removed(task: &Task) -> bool {
     let is_unhealthy = task.status.container.as_ref().is_some_and(|container| container.health == Health::Unhealthy);
-    !task.is_wanted() || is_unhealthy || task.status.state.is_terminal()
+    (!task.is_wanted() && !task.revivable) || is_unhealthy || task.status.state.is_terminal()
 }
 
 impl Dispatch {
@@ -134,11 +134,15 @@ impl Dispatch {
             return;
         }
         let is_shared = tasks.iter().filter_map(|id| view.task(*id)).any(|task| fabric::is_shared(&view, task));
+        let was_published = tasks.iter().filter_map(|id| view.task(*id)).any(|task| fabric::was_published(&view, task));
         let mut round = Round { session, tasks, index: view.index(), waiting: BTreeSet::new(), confirmed: true };
-        for node in view.nodes().map(|node| node.id).filter(|node| is_shared || *node == own) {
+        for node in view.nodes().map(|node| node.id).filter(|node| is_shared || was_published || *node == own) {
             // What a node without a session has is not known.
             let open = self.session_of(node).and_then(|session| self.sessions.get(&session));
-            if open.is_none_or(|open| round.tasks.iter().any(|task| open.work.fabric().endpoints.contains_key(task))) {
+            if was_published
+                || open
+                    .is_none_or(|open| round.tasks.iter().any(|task| open.work.fabric().endpoints.contains_key(task)))
+            {
                 round.take(node, self.answer_of(wall, node, round.index, out));
             }
         }
@@ -183,5 +187,22 @@ impl Dispatch {
         for Round { session, tasks, confirmed, .. } in self.removals.rounds.extract_if(.., |r| r.waiting.is_empty()) {
             out.sends.push((session, Message::Removed { tasks, confirmed }));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_removed;
+    use crate::NodeId;
+    use crate::dispatch::tests::task;
+    use crate::model::{Task, TaskState};
+    use crate::store::Object;
+
+    #[test]
+    fn a_task_that_may_be_revived_is_not_removed() {
+        let Object::Task(task) = task(1, NodeId(1)) else { panic!("a task") };
+        let stopped = |revivable| Task { desired: TaskState::Shutdown, revivable, ..(*task).clone() };
+        assert!(is_removed(&stopped(false)));
+        assert!(!is_removed(&stopped(true)));
     }
 }
