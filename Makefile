@@ -233,10 +233,10 @@ deny:
 	  $(CARGO) deny --log-level error check advisories; \
 	else echo "deny: advisories NOT checked: the advisory database cannot be fetched from here" >&2; fi
 
-bench: ## benchmark the scheduler and compare with Docker Swarm; WRITE=1 updates BENCHMARKS.md, ONLY="lists creates" selects phases
+bench: ## benchmark the scheduler and compare with Docker Swarm; WRITE=1 updates docs/benchmarks.md, ONLY="lists creates" selects phases
 	scripts/setup.sh bench
 	$(if $(ONLY),,$(CARGO) bench --locked -p swarm-core --bench speed --bench memory)
-	$(CARGO) bench --locked -p swarm --bench figures -- $(ONLY:%=--only %) $(if $(WRITE),--write $(CURDIR)/BENCHMARKS.md)
+	$(CARGO) bench --locked -p swarm --bench figures -- $(ONLY:%=--only %) $(if $(WRITE),--write $(CURDIR)/docs/benchmarks.md)
 	$(if $(ONLY),,$(MAKE) bench-network)
 
 .PHONY: test-wan

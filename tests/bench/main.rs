@@ -20,7 +20,7 @@ use measure::Figures;
 
 /// Odd, so that the median is a run.
 const RUNS: usize = 3;
-/// Text of BENCHMARKS.md between which the table is replaced.
+/// Text of docs/benchmarks.md between which the table is replaced.
 const BEGIN: &str = "<!-- results: written by make bench -->";
 const END: &str = "<!-- end of results -->";
 

@@ -1,4 +1,4 @@
-"""Measures the HTTP proxy beside Caddy and Traefik. Run it with `make bench-proxy`; BENCHMARKS.md has the method."""
+"""Measures the HTTP proxy beside Caddy and Traefik. Run it with `make bench-proxy`; docs/benchmarks.md has the method."""
 
 import json
 import os
