@@ -1,4 +1,7 @@
-"""Measures what metrics and the usage history cost. Run it with `make bench-metrics`; docs/benchmarks.md has the method."""
+"""Measures what metrics and the usage history cost.
+
+Run it with `make bench-metrics`; docs/benchmarks.md has the method.
+"""
 
 import json
 import shutil

@@ -1,4 +1,7 @@
-"""Measures the HTTP proxy beside Caddy and Traefik. Run it with `make bench-proxy`; docs/benchmarks.md has the method."""
+"""Measures the HTTP proxy beside Caddy and Traefik.
+
+Run it with `make bench-proxy`; docs/benchmarks.md has the method.
+"""
 
 import json
 import os
