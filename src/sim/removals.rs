@@ -4,10 +4,9 @@ use crate::net::HostId;
 use crate::world::World;
 use std::collections::BTreeSet;
 use swarm_core::dispatch::LONG_DOWN;
-use swarm_core::fabric::derive;
 use swarm_core::model::{Node, NodeState};
 use swarm_core::store::View;
-use swarm_core::{NetworkId, NodeId, TaskId};
+use swarm_core::{NetworkId, TaskId};
 
 pub const REMOVED: &str = "no node sends new connections to a task whose removal is confirmed";
 
@@ -16,8 +15,6 @@ impl World {
     pub fn check_removed(&mut self, leader: HostId, view: &View, tasks: &[TaskId]) {
         let wall = self.leader_wall(leader);
         let is_gone = |node: &Node| node.status.state == NodeState::Down && wall.since(node.status.since) >= LONG_DOWN;
-        // A node that has left the task's networks has no clients there.
-        let has_clients = |node: NodeId, task| derive(view, node).endpoints.contains_key(task);
         self.note(&format!("h{leader} confirms the removal of {} tasks", tasks.len()));
         for host in 0..self.hosts.len() {
             let node = self.hosts[host].node;
@@ -38,7 +35,7 @@ impl World {
                     endpoint.receives && is_used
                 })
             };
-            let stale = tasks.iter().find(|task| sends(*task) && has_clients(node, *task));
+            let stale = tasks.iter().find(|task| sends(*task));
             if let Some(task) = stale.filter(|_| view.node(node).is_some_and(|node| !is_gone(node))) {
                 self.check.fail(REMOVED, format!("h{host} still sends to task {task}"));
             }

@@ -66,4 +66,4 @@ mod network_tests;
 #[cfg(test)]
 mod template_tests;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

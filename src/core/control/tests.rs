@@ -11,7 +11,7 @@ fn key() -> Sensitive<[u8; 32]> {
     Sensitive::new([5; 32])
 }
 
-pub(super) fn spec(name: &str) -> ServiceSpec {
+pub(crate) fn spec(name: &str) -> ServiceSpec {
     let container = ContainerSpec { image: "redis:7".to_owned(), ..ContainerSpec::default() };
     ServiceSpec::new(name, ServiceMode::Replicated { replicas: 2 }, container)
 }

@@ -470,6 +470,9 @@ impl Dispatch {
                 true => session.work.changes(&self.view, &touched.delta),
                 false => session.work.changes_around(&self.view, &touched.delta),
             };
+            if let Some(change) = changes.as_ref().and_then(|changes| changes.fabric.as_ref()) {
+                session.acks.sent(&self.view, change);
+            }
             out.sends.extend(changes.map(|changes| (*id, Message::Assign(changes))));
         }
         for id in ended {

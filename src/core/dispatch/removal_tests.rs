@@ -2,25 +2,31 @@ use super::tests::{Bench, node, task};
 use super::*;
 use crate::model::*;
 use crate::store::{Object, Store};
-use crate::{NetworkId, feature};
+use crate::{NetworkId, ServiceId, control, feature};
 use std::sync::Arc;
 
 const TASK: TaskId = TaskId(1);
+/// Stopped while the bench is set up, so that every session has acknowledged a state.
+const FIRST_STOPPED: u128 = 9;
 
 /// Nodes 1 to 3 have a task each, with the node's number, on one network. Node 4 is not on it.
 fn bench(old_nodes: &[u128]) -> Bench {
+    bench_on(NetworkSpec { name: "shop".to_owned(), ..NetworkSpec::default() }, old_nodes)
+}
+
+fn bench_on(spec: NetworkSpec, old_nodes: &[u128]) -> Bench {
     let (subnet, gateway) = ("10.0.1.0/24".parse().unwrap(), "10.0.1.1".parse().unwrap());
     let mut objects = vec![Object::Network(Arc::new(Network {
         id: NetworkId(7),
         meta: Meta::default(),
-        spec: NetworkSpec { name: "shop".to_owned(), ..NetworkSpec::default() },
+        spec,
         allocation: Some(NetworkAllocation { subnet, gateway, overlay_id: 9, further: Vec::new() }),
         pending_reason: String::new(),
         removing: false,
     }))];
     objects.extend((1..=4).map(|id| node(NodeId(id))));
-    for id in 1..=3 {
-        let Object::Task(mut task) = task(id, NodeId(id)) else { panic!("a task") };
+    for (id, node) in [(1, 1), (2, 2), (3, 3), (FIRST_STOPPED, 1)] {
+        let Object::Task(mut task) = task(id, NodeId(node)) else { panic!("a task") };
         let addr = IpAddr::from([10, 0, 1, 10 + id as u8]);
         let edited = Arc::make_mut(&mut task);
         edited.attachments = vec![TaskAttachment { network: NetworkId(7), addr, addr6: None, aliases: Vec::new() }];
@@ -33,7 +39,23 @@ fn bench(old_nodes: &[u128]) -> Bench {
         let write = open(&mut bench, id, old_nodes.contains(&id)).write;
         bench.commit(write.expect("the node is ready"));
     }
+    let asked = stop_on(&mut bench, FIRST_STOPPED, 1);
+    acknowledge(&mut bench, &asked, &[1, 2, 3, 4], true);
     bench
+}
+
+/// The same tasks on the ingress network, where other nodes have them only while their service publishes a port.
+fn ingress_bench() -> Bench {
+    let mut bench = bench_on(NetworkSpec { name: "ingress".to_owned(), ingress: true, ..NetworkSpec::default() }, &[]);
+    let created = control::create_service(&bench.store.view(), control::tests::spec("web"), ServiceId(1), WallTime(0));
+    bench.commit(created.expect("a valid service").changes);
+    bench
+}
+
+fn publish(bench: &mut Bench, ports: &[u16]) {
+    let port = |port: &u16| PortConfig { published_port: *port, mode: PublishMode::Ingress, ..PortConfig::default() };
+    let endpoint = Endpoint { ports: ports.iter().map(port).collect(), ..Endpoint::default() };
+    bench.commit(vec![Change::ServiceEndpoint { service: ServiceId(1), endpoint }]);
 }
 
 fn open(bench: &mut Bench, id: u128, is_old: bool) -> Effects {
@@ -57,8 +79,12 @@ fn sent(out: &Effects) -> (Vec<u64>, Vec<bool>) {
 }
 
 fn stop(bench: &mut Bench, id: u128) -> Effects {
+    stop_on(bench, id, id as u64)
+}
+
+fn stop_on(bench: &mut Bench, id: u128, session: u64) -> Effects {
     bench.commit(vec![Change::TaskDesired { task: TaskId(id), desired: TaskState::Shutdown }]);
-    bench.give(Input::Draining { session: SessionId(id as u64), tasks: [TaskId(id)].into() })
+    bench.give(Input::Draining { session: SessionId(session), tasks: [TaskId(id)].into() })
 }
 
 /// Answers the questions in `asked` to these sessions.
@@ -82,7 +108,7 @@ fn lose(bench: &mut Bench, id: u128, state: NodeState) -> Effects {
 
 #[test]
 fn a_removal_is_confirmed_when_every_node_on_the_network_has_applied_it() {
-    let mut bench = bench(&[4]);
+    let mut bench = bench(&[]);
     let asked = stop(&mut bench, 1);
     assert_eq!(sent(&asked), (vec![1, 2, 3], vec![]));
     assert_eq!(sent(&acknowledge(&mut bench, &asked, &[1, 3], true)), (vec![], vec![]));
@@ -175,4 +201,52 @@ fn a_node_gets_no_confirmation_for_a_task_that_is_not_its_own() {
     let mut bench = bench(&[]);
     let out = bench.give(Input::Draining { session: SessionId(1), tasks: [TaskId(2), TaskId(99)].into() });
     assert_eq!(sent(&out), (vec![], vec![false]));
+}
+
+#[test]
+fn a_node_that_lost_the_endpoint_earlier_is_waited_for_until_it_has_acknowledged_that() {
+    let mut bench = ingress_bench();
+    let asked = stop(&mut bench, 3);
+    assert_eq!(sent(&asked).0, [3], "it was never published");
+    acknowledge(&mut bench, &asked, &[3], true);
+    publish(&mut bench, &[80]);
+    publish(&mut bench, &[]);
+    let asked = stop(&mut bench, 1);
+    assert_eq!(sent(&acknowledge(&mut bench, &asked, &[1, 2, 3], true)), (vec![], vec![]));
+    assert_eq!(sent(&acknowledge(&mut bench, &asked, &[4], true)).1, [true]);
+    assert_eq!(sent(&stop(&mut bench, 2)).0, [2], "the others have acknowledged that they do not have it");
+}
+
+#[test]
+fn only_a_complete_acknowledgement_of_a_later_state_covers_a_lost_endpoint() {
+    let mut bench = ingress_bench();
+    publish(&mut bench, &[80]);
+    let earlier = stop(&mut bench, 3);
+    publish(&mut bench, &[]);
+    assert_eq!(sent(&acknowledge(&mut bench, &earlier, &[1, 2, 3, 4], true)).1, [true]);
+    let asked = stop(&mut bench, 1);
+    assert_eq!(sent(&asked).0, [1, 2, 3, 4]);
+    acknowledge(&mut bench, &asked, &[4], false);
+    assert_eq!(sent(&acknowledge(&mut bench, &asked, &[1, 2, 3], true)).1, [false]);
+    let asked = stop(&mut bench, 2);
+    assert_eq!(sent(&acknowledge(&mut bench, &asked, &[2], true)).1, [false], "node 4 may still have its old rules");
+}
+
+#[test]
+fn a_new_session_may_have_any_endpoint_until_its_first_acknowledgement() {
+    let mut bench = ingress_bench();
+    bench.give(Input::Closed { session: SessionId(4) });
+    open(&mut bench, 4, false);
+    let asked = stop(&mut bench, 1);
+    assert_eq!(sent(&acknowledge(&mut bench, &asked, &[1], true)), (vec![], vec![]));
+    assert_eq!(sent(&acknowledge(&mut bench, &asked, &[4], true)).1, [true]);
+    assert_eq!(sent(&stop(&mut bench, 2)).0, [2]);
+}
+
+#[test]
+fn every_node_is_asked_about_a_task_that_has_ended_and_so_left_all_states() {
+    let mut bench = bench(&[]);
+    let status = TaskStatus { state: TaskState::Failed, ..TaskStatus::default() };
+    bench.commit(vec![Change::TaskStatus { task: TASK, status }]);
+    assert_eq!(sent(&stop(&mut bench, 1)), (vec![1, 2, 3], vec![]), "node 4 has acknowledged its newest state");
 }

@@ -4,11 +4,16 @@
 //! as an endpoint is asked to acknowledge the network state it was last sent. Nothing is stored: a node names its tasks
 //! again in each new session, and stops waiting by its own timeout.
 //!
+//! The state that a node was last sent is not all that it may have in effect. So a node is also asked if it has not
+//! acknowledged a state that took the endpoint of a live task away, or any state in its present session.
+//!
 //! A session has at most one question outstanding, and one answer covers every earlier removal. So a node sends no more
 //! acknowledgements than it gets network updates, and none while no task stops.
 
-use super::{Dispatch, Effects, Message, SessionId};
+use super::{Dispatch, Effects, Message, Session, SessionId};
+use crate::fabric::FabricDelta;
 use crate::model::{Health, NodeState, Task};
+use crate::store::View;
 use crate::{NodeId, TaskId, WallTime, fabric, feature};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,6 +29,26 @@ pub(super) struct Acks {
     /// The index of the network state that it has acknowledged, and whether all of it was applied.
     applied: Option<(u64, bool)>,
     asked: Option<u64>,
+    /// The index of the newest network state that it has applied completely.
+    complete: Option<u64>,
+    /// The index of the newest network state that took the endpoint of a live task away.
+    withdrawn: u64,
+}
+
+impl Acks {
+    /// Notes a change that is sent to the node. A live task loses its endpoint when its service stops publishing or is
+    /// removed, when its node goes down, and when the receiving node leaves its networks.
+    pub(super) fn sent(&mut self, view: &View, change: &FabricDelta) {
+        let is_live = |id: &TaskId| view.task(*id).is_some_and(|task| !task.status.state.is_terminal());
+        if change.removed_endpoints.iter().any(is_live) {
+            self.withdrawn = change.index;
+        }
+    }
+
+    /// Whether the node may still send to a live task that is not in the state it was last sent.
+    fn may_have_withdrawn(&self) -> bool {
+        self.complete.is_none_or(|complete| complete < self.withdrawn)
+    }
 }
 
 /// Tasks of one node that wait for the same acknowledgements.
@@ -91,6 +116,9 @@ impl Dispatch {
     ) {
         let Some(open) = self.sessions.get_mut(&session).filter(|open| open.acks.asked == Some(index)) else { return };
         (open.acks.asked, open.acks.applied) = (None, Some((index, complete)));
+        if complete {
+            open.acks.complete = Some(index);
+        }
         let node = open.node;
         self.recheck(wall, [node], out);
     }
@@ -133,16 +161,20 @@ impl Dispatch {
         if tasks.is_empty() {
             return;
         }
-        let is_shared = tasks.iter().filter_map(|id| view.task(*id)).any(|task| fabric::is_shared(&view, task));
-        let was_published = tasks.iter().filter_map(|id| view.task(*id)).any(|task| fabric::was_published(&view, task));
+        let stored = || tasks.iter().filter_map(|id| view.task(*id));
+        let is_attached = stored().any(|task| !task.attachments.is_empty());
+        let is_shared = stored().any(|task| fabric::is_shared(&view, task));
+        // An ended task has left every state, and who had it is not recorded.
+        let has_ended = stored().any(|task| task.status.state.is_terminal());
         let mut round = Round { session, tasks, index: view.index(), waiting: BTreeSet::new(), confirmed: true };
-        for node in view.nodes().map(|node| node.id).filter(|node| is_shared || was_published || *node == own) {
+        for node in view.nodes().map(|node| node.id).filter(|node| is_attached || *node == own) {
+            let has_endpoint = |open: &Session| {
+                let endpoints = &open.work.fabric().endpoints;
+                (is_shared || node == own) && round.tasks.iter().any(|task| endpoints.contains_key(task))
+            };
             // What a node without a session has is not known.
             let open = self.session_of(node).and_then(|session| self.sessions.get(&session));
-            if was_published
-                || open
-                    .is_none_or(|open| round.tasks.iter().any(|task| open.work.fabric().endpoints.contains_key(task)))
-            {
+            if has_ended || open.is_none_or(|open| open.acks.may_have_withdrawn() || has_endpoint(open)) {
                 round.take(node, self.answer_of(wall, node, round.index, out));
             }
         }

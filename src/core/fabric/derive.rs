@@ -183,13 +183,6 @@ pub(crate) fn receives(view: &View, task: &Task) -> bool {
     task.is_up() && task.desired == TaskState::Running && there && !is_frozen
 }
 
-/// Whether the last update of the task's service ended its publishing. Any node that is behind may still send to it.
-pub(crate) fn was_published(view: &View, task: &Task) -> bool {
-    let has_ports = |spec: &ServiceSpec| spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Ingress);
-    let service = view.service(task.service).filter(|service| !publishes(service));
-    service.and_then(|service| service.previous_spec.as_deref()).is_some_and(has_ports)
-}
-
 /// Whether the task can be an endpoint on nodes other than its own.
 pub(crate) fn is_shared(view: &View, task: &Task) -> bool {
     let ingress = view.ingress_network().map(|network| network.id);

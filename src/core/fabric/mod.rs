@@ -17,7 +17,7 @@ pub mod trace;
 pub use catalog::{Catalog, Doubt, Doubts, Member};
 pub use delta::{FabricDelta, diff};
 pub use derive::derive;
-pub(crate) use derive::{is_shared, receives, was_published};
+pub(crate) use derive::{is_shared, receives};
 pub use follow::follow;
 pub use outages::Outages;
 pub use routing::Routing;

@@ -1,6 +1,6 @@
 //! Picks the next change of role. In order of precedence:
 //!
-//! 1. Nothing happens without a quorum, or while a demoted manager is on its way out of the Raft group.
+//! 1. Nothing happens without a quorum, or while a demoted manager is being removed from the Raft group.
 //! 2. A promotion in progress is completed or cancelled.
 //! 3. A manager is demoted if there are too many, and the others keep a quorum.
 //! 4. A lost manager gets a replacement; that makes one too many, so rule 3 demotes it once the replacement votes.
