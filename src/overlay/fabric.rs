@@ -151,6 +151,12 @@ impl Fabric {
         records.is_ok_and(|mut records| records.next().is_some())
     }
 
+    /// As [`Self::has_attached`], but a network without containers counts too.
+    pub fn has_leftovers(run_dir: &std::path::Path) -> bool {
+        let namespaces = std::fs::read_dir(Names::new("", run_dir).netns_dir());
+        namespaces.is_ok_and(|mut namespaces| namespaces.next().is_some()) || Self::has_attached(run_dir)
+    }
+
     /// Counters of peers and networks.
     pub async fn status(&self) -> Result<FabricStatus> {
         self.call(Manager::status).await?

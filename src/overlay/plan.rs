@@ -9,9 +9,15 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::time::{Duration, Instant};
 use swarm_core::fabric::{Catalog, FabricEndpoint, FabricService, FabricState};
 use swarm_core::model::{Family, Policy, PortConfig, Protocol, PublishMode};
+use swarm_core::standalone::networks::BRIDGE;
 use swarm_core::{NetworkId, NodeId, ServiceId};
+
+/// How long the default bridge network outlives its last container. Building and removing it takes longer than all the rest
+/// of a `docker run`.
+const BRIDGE_IDLE: Duration = Duration::from_secs(60);
 
 /// A port of this host, at one of its addresses or at the unspecified one of a family.
 pub(crate) type HostPort = (IpAddr, Protocol, u16);
@@ -43,6 +49,12 @@ pub(crate) struct NetworkPlan {
 }
 
 impl NetworkPlan {
+    fn empty(net: Net) -> Self {
+        let (policy, guarded, proxy_source) = Default::default();
+        let (published, host_ports, local, links, other_subnets, taken, kept) = Default::default();
+        Self { net, policy, guarded, published, host_ports, local, links, other_subnets, proxy_source, taken, kept }
+    }
+
     /// The uplink's ports are a space of their own: the same number may be published at two addresses
     /// of the host. The own number if it is free, else the highest free one, which is the least likely
     /// to be somebody's own.
@@ -115,6 +127,8 @@ pub(crate) struct Plan {
     pub ports: BTreeMap<HostPort, Forward>,
     /// What the state asks for and cannot be had.
     pub errors: Vec<FabricError>,
+    /// Set while the default bridge network is kept without a container.
+    pub bridge_idle_since: Option<Instant>,
 }
 
 impl Plan {
@@ -133,6 +147,19 @@ impl Plan {
         }
         records.for_each(|record| plan.add_record(record));
         plan
+    }
+
+    /// Adds the default bridge network if it was in `previous` and has been unused for less than [`BRIDGE_IDLE`].
+    pub fn keeping_idle_bridge(mut self, previous: &Self, now: Instant) -> Self {
+        let since = previous.bridge_idle_since.unwrap_or(now);
+        if let Some((id, bridge)) = previous.networks.iter().find(|(_, network)| network.net.id == BRIDGE)
+            && !self.networks.contains_key(id)
+            && now.duration_since(since) < BRIDGE_IDLE
+        {
+            self.networks.insert(*id, NetworkPlan::empty(bridge.net.clone()));
+            self.bridge_idle_since = Some(since);
+        }
+        self
     }
 
     /// The ports that have another number at their uplink: all that the next plan needs of this one to give the same.
@@ -173,23 +200,9 @@ impl Plan {
             if self.networks.get(&net.overlay_id).is_none_or(|known| known.net.subnets.len() < net.subnets.len()) {
                 let policy = state.networks.get(id).unwrap_or(network).policy.clone();
                 let guarded = !net.ingress && (policy.is_some() || guarded.contains(&net.id));
-                let (published, host_ports, local, links, other_subnets, taken, kept) = Default::default();
-                self.networks.insert(
-                    net.overlay_id,
-                    NetworkPlan {
-                        proxy_source: net.ingress.then(|| crate::proxy::source(node)),
-                        net,
-                        policy,
-                        guarded,
-                        published,
-                        host_ports,
-                        local,
-                        links,
-                        other_subnets,
-                        taken,
-                        kept,
-                    },
-                );
+                let proxy_source = net.ingress.then(|| crate::proxy::source(node));
+                self.networks
+                    .insert(net.overlay_id, NetworkPlan { policy, guarded, proxy_source, ..NetworkPlan::empty(net) });
             }
         }
     }

@@ -109,6 +109,31 @@ fn a_task_may_be_attached_before_the_state_names_its_network() {
     assert!(plan.networks[&3].local.contains(&attachment(3, 20).addr));
 }
 
+#[test]
+fn only_the_default_bridge_outlives_its_last_container_and_only_for_a_while() {
+    let spec = AttachSpec {
+        attachments: vec![TaskAttachment { network: BRIDGE, ..attachment(3, 20) }],
+        networks: [(BRIDGE, network(3, false))].into(),
+        host_ports: vec![port(81, PublishMode::Host, None)],
+        ..AttachSpec::default()
+    };
+    let both = [Record::new("a", spec).expect("valid"), record("b", &[4], 20, Vec::new())];
+    let (catalog, start) = (Catalog::default(), Instant::now());
+    let step = |plan: &Plan, records: &[Record], after: Duration| {
+        plan.next(&catalog, ME, records.iter()).keeping_idle_bridge(plan, start + after)
+    };
+    let used = step(&Plan::default(), &both, Duration::ZERO);
+    assert!(used.networks.len() == 2 && !used.ports.is_empty());
+
+    let idle = step(&step(&used, &[], BRIDGE_IDLE), &[], BRIDGE_IDLE * 3 / 2);
+    assert_eq!(idle.networks, [(3, NetworkPlan::empty(used.networks[&3].net.clone()))].into());
+    assert!(idle.ports.is_empty());
+    assert!(step(&idle, &[], BRIDGE_IDLE * 2).networks.is_empty());
+
+    let used_again = step(&idle, &both, BRIDGE_IDLE * 3 / 2);
+    assert_eq!(step(&used_again, &[], BRIDGE_IDLE * 2).networks.len(), 1, "each use restarts the wait");
+}
+
 fn slot(node: NodeId) -> Option<u32> {
     (node != ME).then_some(7)
 }

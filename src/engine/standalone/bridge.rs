@@ -65,8 +65,8 @@ impl Bridge {
         self.fabric.get()
     }
 
-    /// Whether an earlier daemon left containers on it.
+    /// Whether an earlier daemon left containers or networks on it.
     pub fn was_left(&self) -> bool {
-        Fabric::has_attached(&self.run_dir)
+        Fabric::has_leftovers(&self.run_dir)
     }
 }

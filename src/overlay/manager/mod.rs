@@ -23,6 +23,7 @@ use crate::files::{load_json, save_json};
 use crate::firewall::Firewalls;
 use crate::journal::Journal;
 use crate::names::Names;
+use crate::netfilter::Netfilter;
 use crate::netlink::Netlink;
 use crate::netns::Netns;
 use crate::network::{Host, Network};
@@ -58,6 +59,7 @@ pub(crate) struct Manager {
     names: Names,
     host: Netns,
     host_netlink: Netlink,
+    host_netfilter: Netfilter,
     /// Dropped before the data path: once its port is free, so are the logs that these listen to.
     networks: BTreeMap<u32, Network>,
     data_path: DataPath,
@@ -76,6 +78,8 @@ pub(crate) struct Manager {
     relays: Relays,
     /// What the host's tables hold, where that is known.
     host_contents: BTreeMap<Family, HostContent>,
+    /// The families whose UDP ports have changed since the last tick.
+    moved_udp_ports: BTreeSet<Family>,
     firewalls: Firewalls,
     health: repair::Health,
     /// Bytes of the largest packet that fits this host's own links to its peers.
@@ -110,6 +114,7 @@ impl Manager {
         let mut manager = Self {
             firewalls: Firewalls::new(&host, names.link_prefix()),
             names,
+            host_netfilter: Netfilter::open(&host)?,
             host,
             host_netlink,
             data_path,
@@ -124,6 +129,7 @@ impl Manager {
             peers: BTreeMap::new(),
             ports: Ports::default(),
             host_contents: BTreeMap::new(),
+            moved_udp_ports: BTreeSet::new(),
             health: repair::Health::default(),
             link_mtu: MTU_DEFAULT,
             link_gso_max: FRAME_BYTES_USUAL,
@@ -232,7 +238,8 @@ impl Manager {
     }
 
     fn new_plan(&self) -> Plan {
-        self.plan.next(&self.catalog, self.options.node, self.attachments.values().map(|a| &a.record))
+        let plan = self.plan.next(&self.catalog, self.options.node, self.attachments.values().map(|a| &a.record));
+        plan.keeping_idle_bridge(&self.plan, std::time::Instant::now())
     }
 
     /// Takes `state` as what is wanted. What could not be done is returned and tried again by the
