@@ -141,8 +141,11 @@ impl ImageStore {
         check_id(container_id)?;
         let _turn = Turn::wait(&self.inner, container_id);
         let dir = self.inner.snapshots_dir().join(container_id);
-        for path in overlay::mounts_below(&dir)?.iter().rev() {
-            overlay::unmount(path)?;
+        // The mount table has a line for each container, and a release precedes every task's start.
+        if !matches!(dir.try_exists(), Ok(false)) {
+            for path in overlay::mounts_below(&dir)?.iter().rev() {
+                overlay::unmount(path)?;
+            }
         }
         let gone = self.inner.take_away(&dir)?;
         let forgotten = {
