@@ -13,7 +13,7 @@ NODES ?= 3
 PREFIX ?= /usr/local
 # The architecture of `make dist`.
 ARCH := $(shell uname -m)
-# A prebuilt binary for `install`, `dist`, `test-docker`, `bench-proxy`, `bench-metrics`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `bench`, `bench-proxy`, `bench-metrics`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -30,6 +30,9 @@ endif
 SEEDS ?=
 # Parts of what `make bench` measures beside Docker Swarm; all when none is given.
 ONLY ?=
+# The one system that `make bench` measures (swarm or docker), and its number of rounds.
+SIDE :=
+ROUNDS :=
 # What reads text from outside, each with a fuzz target; and the seconds that each of them gets.
 FUZZ_TARGETS ?= compose template filters bodies volume backup
 FUZZ_SECONDS ?= 60
@@ -233,11 +236,9 @@ deny:
 	  $(CARGO) deny --log-level error check advisories; \
 	else echo "deny: advisories NOT checked: the advisory database cannot be fetched from here" >&2; fi
 
-bench: ## benchmark the scheduler and compare with Docker Swarm; WRITE=1 updates docs/benchmarks.md, ONLY="lists creates" selects phases
+bench: $(if $(BINARY),,build) ## compare with Docker Swarm 28; WRITE=1 updates docs/benchmarks.md, ONLY="pull logs" selects phases, SIDE=swarm skips Docker
 	scripts/setup.sh bench
-	$(if $(ONLY),,$(CARGO) bench --locked -p swarm-core --bench speed --bench memory)
-	$(CARGO) bench --locked -p swarm --bench figures -- $(ONLY:%=--only %) $(if $(WRITE),--write $(CURDIR)/docs/benchmarks.md)
-	$(if $(ONLY),,$(MAKE) bench-network)
+	$(CARGO) run --locked --release -p bench -- $(or $(BINARY),$(SWARM)) $(ONLY:%=--only %) $(SIDE:%=--side %) $(ROUNDS:%=--rounds %) $(if $(WRITE),--write docs/benchmarks.md)
 
 .PHONY: test-wan
 test-wan: ## four hosts for ten minutes at 250 ms round trip with 2% loss: no node may be declared down (not in `make test`)

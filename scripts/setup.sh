@@ -141,24 +141,32 @@ take_sshd() {
     [ -x "$tools/bare-host/usr/sbin/sshd" ]
 }
 
-# The peer that `make bench` measures beside: Docker's engine, unpacked into target/tools/peer and not installed,
-# so that no service is started. Where it cannot be had the bench says so and goes on.
-take_peer() {
-    local peer=$top/target/tools/peer work package
-    [ -x "$peer/usr/sbin/dockerd" ] || [ -x "$peer/usr/bin/dockerd" ] && return
-    say "fetching Docker's engine (not its service) into target/tools/peer"
+# The layers of the large image that `make bench` pulls, in target/tools/bench-image: a base system, tools and a Python
+# web stack, about 250 MB in all. Each holds the packages that it adds to those below, unpacked and not configured.
+take_bench_image() {
+    local into=$top/target/tools/bench-image work layer number=0 wanted=() package
+    [ -d "$into" ] && return
+    say "building the benchmark's large image in target/tools/bench-image"
     as_root apt-get -qq update >&2
-    work=$(mktemp -d); mkdir -p "$peer"
-    for package in docker.io containerd runc tini; do
-        (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download "$package") || say "no package $package"
+    work=$(mktemp -d); mkdir -p "$work"/{archives/partial,seen,layers} "${into%/*}"
+    for layer in "bash coreutils apt util-linux" "curl ca-certificates git" "python3 python3-flask gunicorn python3-psycopg2"; do
+        number=$((number + 1))
+        read -ra wanted <<< "${wanted[*]} $layer"
+        apt-get -qq -y --download-only --no-install-recommends -o Dir::State::status=/dev/null -o "Dir::Cache=$work" \
+            -o Debug::NoLocking=1 -o APT::Sandbox::User=root install "${wanted[@]}" >&2
+        for package in "$work"/archives/*.deb; do
+            [ -e "$work/seen/${package##*/}" ] || dpkg-deb -x "$package" "$work/$number"
+            touch "$work/seen/${package##*/}"
+        done
+        tar -C "$work/$number" --sort=name --owner=0 --group=0 --numeric-owner -czf "$work/layers/$number.tar.gz" .
     done
-    for package in "$work"/*.deb; do [ ! -e "$package" ] || dpkg-deb -x "$package" "$peer"; done
+    mv "$work/layers" "$into"
     rm -rf "$work"
 }
 
 is_docker_28() { [[ $("$1" --version 2>/dev/null) = "Docker version 28."* ]]; }
 
-# Docker 28 for `make test-docker`, linked into target/tools/docker-28/bin, unless the machine has that version.
+# Docker 28 for `make test-docker` and `make bench`, linked into target/tools/docker-28/bin, unless the machine has that version.
 # Debian's stable releases are older, so it is unpacked from testing or unstable, with package lists of its own.
 # Nothing is installed and no service is started. runc and tini come from this release, to match its libraries.
 # buildx comes along, as target/tools/docker-buildx.
@@ -269,8 +277,8 @@ for part in "$@"; do
             take_docker_28 || die "cannot get Docker 28 from Debian testing or unstable; put its dockerd, containerd, runc and docker into PATH" ;;
         lint-python) packages python3=python3 pip3=python3-pip; take_python python-lint ruff==0.17.8 mypy==2.5.0 ;;
         bench) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static
-            take_out docker docker-cli docker.io; take_out docker-registry docker-registry
-            take_peer ;;
+            take_out docker-registry docker-registry; take_bench_image
+            take_docker_28 || die "cannot get Docker 28 from Debian testing or unstable; put its dockerd, containerd, runc and docker into PATH" ;;
         bench-dashboard) packages nft=nftables ip=iproute2 chromium=chromium ;;
         bench-metrics) packages cc=gcc nft=nftables ip=iproute2 python3=python3 busybox=busybox-static ;;
         bench-proxy) packages cc=gcc nft=nftables ip=iproute2 python3=python3 wrk=wrk openssl=openssl curl=curl pgrep=procps

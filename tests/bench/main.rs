@@ -1,166 +1,161 @@
-//! `make bench`: what a cluster of three hosts on this machine does, in figures, beside Docker Swarm.
+//! `make bench`: measures three hosts on this machine beside Docker Swarm 28. docs/benchmarks.md has the method.
 //!
-//! Every figure is the median of several runs, each on fresh clusters: the release binary's and, in the same
-//! run, the peer's where its programs are at hand. Nothing is estimated: what could not be measured ends the
-//! program.
-//! usage: cargo bench -p swarm --bench figures -- [--runs N] [--only PHASE]... [--no-peer] [--write FILE]
+//! The two systems take turns, on fresh clusters. Nothing is estimated: a measurement that fails ends the program.
 
-#[path = "../cluster/harness/mod.rs"]
-#[allow(dead_code, reason = "the tests use all of it")]
-mod harness;
+mod client;
+mod everyday;
+mod failures;
 mod load;
-mod measure;
 mod ours;
 mod peer;
+mod registry;
+mod report;
 mod subject;
+mod system;
 
-use std::fmt::Write as _;
+use std::path::PathBuf;
+use std::time::Instant;
 
-use measure::Figures;
+use registry::Images;
+use report::Figures;
+use subject::{Cluster, Subject};
 
-/// Odd, so that the median is a run.
-const RUNS: usize = 3;
-/// Text of docs/benchmarks.md between which the table is replaced.
-const BEGIN: &str = "<!-- results: written by make bench -->";
-const END: &str = "<!-- end of results -->";
-
-/// What is measured, in the order of the table, and in what.
-const ROWS: [(&str, &str, &str); 20] = [
-    ("up", "three daemons started and joined", "s"),
-    ("start3", "create with 3 replicas, running", "s"),
-    ("start30", "3 to 30 tasks, running", "s"),
-    ("start100", "30 to 100 tasks, running", "s"),
-    ("rate", "start rate from 30 to 100 tasks", "tasks/s"),
-    ("update", "rolling update of 6 tasks, parallelism 1, no delay", "s"),
-    ("leader", "leader killed, next write acknowledged", "s"),
-    ("noticed", "host partitioned, marked down", "s"),
-    ("elsewhere", "host partitioned, its tasks rescheduled and running", "s"),
-    ("healed", "partition healed, back at the desired container count", "s"),
-    ("creates", "services created through three managers", "services/s"),
-    ("services_p50", "list of 1,000 services, median", "ms"),
-    ("services_p99", "list of 1,000 services, 99th percentile", "ms"),
-    ("tasks_p50", "list of 10,000 tasks, median", "ms"),
-    ("tasks_p99", "list of 10,000 tasks, 99th percentile", "ms"),
-    ("idle_pss", "idle manager, PSS", "MB"),
-    ("idle_rss", "idle manager, RSS", "MB"),
-    ("busy_pss", "manager with a third of 100 containers, PSS", "MB"),
-    ("shim_pss", "per container (its shim), PSS", "MB"),
-    ("total_pss", "three nodes and 100 containers excluding container processes, PSS", "MB"),
+const USAGE: &str = "usage: swarm-bench BINARY [--rounds N] [--only PHASE]... [--side swarm|docker] [--write FILE]";
+/// Odd, so that the median is a measured value.
+const ROUNDS: usize = 5;
+/// Each phase, and the most rounds it takes part in. Those without goals take Docker minutes.
+const PHASES: [(&str, usize); 10] = [
+    ("idle", usize::MAX),
+    ("pull", usize::MAX),
+    ("run", usize::MAX),
+    ("exec", usize::MAX),
+    ("logs", usize::MAX),
+    ("scale", usize::MAX),
+    ("update", usize::MAX),
+    ("failures", 3),
+    ("lists", 3),
+    ("creates", 3),
 ];
 
-struct Wishes {
-    runs: usize,
-    /// All when none is named.
-    phases: Vec<&'static str>,
+struct Options {
+    binary: PathBuf,
+    rounds: usize,
+    /// All phases if empty.
+    only: Vec<String>,
+    ours: bool,
     peer: bool,
-    write: Option<String>,
+    write: Option<PathBuf>,
 }
 
-fn wishes() -> Wishes {
-    let mut wishes = Wishes { runs: RUNS, phases: Vec::new(), peer: true, write: None };
+/// What every cluster of a run uses.
+pub struct Setup {
+    pub binary: PathBuf,
+    pub images: Images,
+}
+
+fn options() -> Result<Options, String> {
     let mut args = std::env::args().skip(1);
+    let binary = args.next().ok_or("no binary is given")?;
+    let binary = std::fs::canonicalize(&binary).map_err(|error| format!("cannot find {binary}: {error}"))?;
+    let mut options = Options { binary, rounds: ROUNDS, only: Vec::new(), ours: true, peer: true, write: None };
     while let Some(arg) = args.next() {
         match arg.as_str() {
-            // cargo bench says so to every bench.
-            "--bench" => {}
-            "--runs" => {
-                let runs = args.next().and_then(|n| n.parse().ok()).filter(|n| *n > 0);
-                wishes.runs = runs.expect("--runs takes a number");
+            "--rounds" => {
+                let rounds = args.next().and_then(|text| text.parse::<usize>().ok()).filter(|count| count % 2 == 1);
+                options.rounds = rounds.ok_or("--rounds takes an odd number")?;
             }
             "--only" => {
-                let named = args.next().unwrap_or_default();
-                let phase = measure::PHASES.into_iter().find(|phase| *phase == named);
-                wishes.phases.push(phase.unwrap_or_else(|| panic!("--only takes one of {:?}", measure::PHASES)));
+                let names = PHASES.map(|(name, _)| name);
+                let phase = args.next().filter(|phase| names.contains(&phase.as_str()));
+                options.only.push(phase.ok_or(format!("--only takes one of: {}", names.join(" ")))?);
             }
-            "--no-peer" => wishes.peer = false,
-            "--write" => wishes.write = Some(args.next().expect("--write takes a file")),
-            other => panic!("unknown argument {other}; known: --runs N, --only PHASE, --no-peer, --write FILE"),
+            "--side" => match args.next().as_deref() {
+                Some("swarm") => (options.ours, options.peer) = (true, false),
+                Some("docker") => (options.ours, options.peer) = (false, true),
+                _ => return Err("--side takes swarm or docker".into()),
+            },
+            "--write" => options.write = Some(args.next().ok_or("--write takes a file")?.into()),
+            other => return Err(format!("unknown argument {other}")),
         }
     }
-    if wishes.phases.is_empty() {
-        wishes.phases = measure::PHASES.to_vec();
+    if options.write.is_some() && !(options.only.is_empty() && options.ours && options.peer) {
+        return Err("--write replaces the whole table, so it cannot be combined with --only or --side".into());
     }
-    wishes
+    if !nix::unistd::geteuid().is_root() {
+        return Err("the benchmark creates network namespaces: run it as root".into());
+    }
+    Ok(options)
 }
 
 fn main() {
-    let wishes = wishes();
-    let version = wishes.peer.then(peer::version).flatten();
-    if wishes.peer && version.is_none() {
-        eprintln!("dockerd not found: skipping the comparison with Docker Swarm (scripts/setup.sh bench fetches it)");
-    }
+    let options = options().unwrap_or_else(|error| {
+        eprintln!("swarm-bench: {error}\n{USAGE}");
+        std::process::exit(2)
+    });
+    system::clean_up_on_interrupt();
+    let start = Instant::now();
+    let peer_version = options.peer.then(peer::version);
+    let setup = Setup { binary: options.binary, images: Images::create() };
     let (mut ours, mut peers) = (Vec::new(), Vec::new());
-    for run in 1..=wishes.runs {
-        eprintln!("run {run} of {}", wishes.runs);
-        ours.push(measure::all::<ours::Ours>(&wishes.phases));
-        if version.is_some() {
-            eprintln!("run {run} of {}: Docker Swarm", wishes.runs);
-            peers.push(measure::all::<peer::Peer>(&wishes.phases));
+    for round in 1..=options.rounds {
+        let is_due = |(name, rounds): &(&str, usize)| {
+            (options.only.is_empty() && round <= *rounds) || options.only.iter().any(|only| only == name)
+        };
+        let phases: Vec<&str> = PHASES.into_iter().filter(is_due).map(|(name, _)| name).collect();
+        let announce =
+            |name| eprintln!("[{} s] round {round} of {}: {name}", start.elapsed().as_secs(), options.rounds);
+        if options.ours {
+            announce("swarm");
+            ours.push(measure::<ours::Ours>(&setup, &phases));
+        }
+        if options.peer {
+            announce("Docker Swarm");
+            peers.push(measure::<peer::Peer>(&setup, &phases));
         }
     }
-    let table = table(&ours, version.as_deref().map(|version| (version, peers.as_slice())));
-    println!("{table}");
-    if let Some(file) = wishes.write {
-        let old = std::fs::read_to_string(&file).unwrap_or_else(|e| panic!("{file}: {e}"));
-        let (head, rest) = old.split_once(BEGIN).unwrap_or_else(|| panic!("{file}: no line {BEGIN}"));
-        let (before, tail) = rest.split_once(END).unwrap_or_else(|| panic!("{file}: no line {END}"));
-        let table = with_others(&table, before);
-        let text = format!("{head}{BEGIN}\n{}\n{table}\n{END}{tail}", machine());
-        std::fs::write(&file, text).unwrap_or_else(|e| panic!("{file}: {e}"));
+    eprintln!("[{} s] done\n", start.elapsed().as_secs());
+    let text = report::render(&setup, &ours, peer_version.as_deref().map(|version| (version, peers.as_slice())));
+    println!("{text}");
+    if let Some(file) = options.write {
+        report::write(&file, &text);
     }
 }
 
-/// The median of a figure and all its runs, as words.
-fn cell(key: &str, unit: &str, all: &[Figures]) -> (f64, String) {
-    let mut values: Vec<f64> = all.iter().map(|f| f[key]).collect();
-    let runs: Vec<String> = values.iter().map(|v| format!("{v:.2}")).collect();
-    values.sort_by(f64::total_cmp);
-    let median = values[values.len() / 2];
-    (median, format!("{median:.2} {unit} ({})", runs.join(", ")))
-}
+type Step<S> = fn(&mut Cluster<S>, &mut Figures);
 
-fn table(ours: &[Figures], peer: Option<(&str, &[Figures])>) -> String {
-    let mut out = match peer {
-        Some((version, _)) => format!("| Measurement | swarm | Docker Swarm {version} | Ratio |\n|---|---|---|---|\n"),
-        None => "| Measurement | swarm |\n|---|---|\n".to_owned(),
-    };
-    for (key, what, unit) in ROWS.into_iter().filter(|(key, ..)| ours[0].contains_key(key)) {
-        let (median, words) = cell(key, unit, ours);
-        write!(out, "| {what} | {words} |").expect("a string takes text");
-        if let Some((_, peers)) = peer {
-            let (theirs, words) = cell(key, unit, peers);
-            // Larger is better for a rate alone.
-            let ratio = if unit.ends_with("/s") { median / theirs } else { theirs / median };
-            write!(out, " {words} | {ratio:.1} |").expect("a string takes text");
+/// One round of one system. Phases share a cluster unless one would leave state that slows the next.
+fn measure<S: Subject>(setup: &Setup, phases: &[&str]) -> Figures {
+    let mut figures = Figures::default();
+    let has = |phase| phases.contains(&phase);
+    if has("idle") {
+        everyday::single_node::<S>(setup, &mut figures);
+    }
+    let mut steps: Vec<(&str, Step<S>)> = vec![
+        ("idle", everyday::idle),
+        ("pull", everyday::pull),
+        ("run", everyday::run),
+        ("exec", everyday::exec),
+        ("logs", everyday::logs),
+        ("scale", everyday::scale),
+        ("update", everyday::rolling_update),
+        ("failures", failures::measure),
+    ];
+    steps.retain(|(phase, _)| has(phase));
+    if !steps.is_empty() {
+        let mut cluster = Cluster::<S>::up(setup, &setup.binary, 3);
+        figures.record("up", cluster.startup.as_secs_f64());
+        cluster.pull_small_images();
+        for (_, step) in steps {
+            // No phase pays for writing back what an earlier one has left in the page cache.
+            nix::unistd::sync();
+            step(&mut cluster, &mut figures);
         }
-        out.push('\n');
     }
-    out.trim_end().to_owned()
-}
-
-/// The rows of `new`, and those of `old` that were not measured now.
-fn with_others(new: &str, old: &str) -> String {
-    let row = |table: &str, what: &str| {
-        let start = format!("| {what} |");
-        table.lines().find(|line| line.starts_with(&start)).map(str::to_owned)
-    };
-    let head: Vec<&str> = new.lines().take(2).collect();
-    let others =
-        ROWS.iter().filter(|(_, what, _)| row(new, what).is_none()).any(|(_, what, _)| row(old, what).is_some());
-    assert!(
-        !others || old.contains(head[0]),
-        "the existing table does not have the columns {}: run all phases",
-        head[0]
-    );
-    let rows = ROWS.iter().filter_map(|(_, what, _)| row(new, what).or_else(|| row(old, what)));
-    head.iter().map(|line| (*line).to_owned()).chain(rows).collect::<Vec<_>>().join("\n")
-}
-
-/// What the figures were taken on.
-fn machine() -> String {
-    let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
-    let model = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = model.lines().find_map(|l| l.strip_prefix("model name")?.split_once(": ")).map_or("", |(_, m)| m);
-    format!("Measured on {cores} cores ({model}), kernel {}.\n", kernel.trim())
+    if has("lists") {
+        load::lists(&Cluster::<S>::up(setup, &setup.binary, 3), &mut figures);
+    }
+    if has("creates") {
+        load::creates(&Cluster::<S>::up(setup, &setup.binary, 3), &mut figures);
+    }
+    figures
 }

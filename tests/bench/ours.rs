@@ -1,65 +1,87 @@
-//! Our own cluster as a subject: the one the tests bring up.
+//! swarm as a subject: a `swarm dev` cluster.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use crate::harness::{Cluster, Probe};
-use crate::subject::{Subject, args, inside};
+use serde_json::Value;
 
-pub struct Ours(Cluster);
+use crate::subject::Subject;
+use crate::system::run;
+
+/// Where `swarm dev` chooses its subnets, and so where the registry is.
+const SUBNETS: &str = "10.240.0.0/13";
+/// Lines of each daemon's log that are shown after a failure.
+const LOG_LINES: usize = 40;
+
+pub struct Ours {
+    binary: PathBuf,
+    name: String,
+    /// As `swarm dev ls` describes them.
+    hosts: Vec<Value>,
+}
 
 impl Ours {
-    /// Processes of our binary in the hosts' networks, by its subcommand.
-    fn processes(&self, subcommand: &str) -> Vec<u32> {
-        let networks: Vec<u64> = self.0.hosts.iter().map(|h| h.network).collect();
-        inside(&networks).into_iter().filter(|p| args(*p).get(1).is_some_and(|a| a == subcommand)).collect()
+    fn dev(&self, verb: &str) -> Command {
+        let mut command = Command::new(&self.binary);
+        command.args(["dev", verb, "--name", &self.name]);
+        command
+    }
+
+    fn field(&self, host: u8, name: &str) -> &str {
+        self.hosts[usize::from(host) - 1][name].as_str().unwrap_or_else(|| panic!("swarm dev ls shows no {name}"))
     }
 }
 
-impl Probe for Ours {
-    fn socket_of(&self, host: u8) -> &Path {
-        self.0.socket_of(host)
-    }
-
-    fn host_count(&self) -> usize {
-        self.0.host_count()
+impl Drop for Ours {
+    fn drop(&mut self) {
+        for host in (1..=self.hosts.len() as u8).filter(|_| std::thread::panicking()) {
+            let log = std::fs::read_to_string(self.socket(host).with_file_name("daemon.log")).unwrap_or_default();
+            let lines: Vec<&str> = log.lines().collect();
+            eprintln!("----- host {host} -----\n{}", lines[lines.len().saturating_sub(LOG_LINES)..].join("\n"));
+        }
+        match self.dev("down").output() {
+            Ok(output) if output.status.success() => {}
+            failure => eprintln!("cannot remove the cluster {}: {failure:?}", self.name),
+        }
     }
 }
 
 impl Subject for Ours {
-    fn up(phase: &str) -> Self {
-        Self(Cluster::up(phase, 3))
+    const SHIM: &str = "swarm-shim";
+    const NODE: &[&str] = &["swarm-data-path"];
+
+    fn up(binary: &Path, dir: &Path, hosts: u8) -> Self {
+        let name = format!("bench-{}", std::process::id());
+        let mut ours = Self { binary: binary.to_owned(), name, hosts: Vec::new() };
+        let mut up = ours.dev("up");
+        up.args(["--nodes", &hosts.to_string(), "--data-root"]).arg(dir);
+        run(up.args(["--", "--insecure-registry", SUBNETS]));
+        let list = run(ours.dev("ls").args(["--format", "json"]));
+        ours.hosts = list.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
+        ours
     }
 
-    fn load_image(&mut self, version: u32) {
-        self.0.load_app(version);
+    fn socket(&self, host: u8) -> PathBuf {
+        self.field(host, "Socket").into()
     }
 
-    fn image(&self, version: u32) -> String {
-        format!("app:{version}")
+    fn namespace(&self, host: u8) -> String {
+        self.field(host, "Namespace").to_owned()
     }
 
-    fn daemons(&self) -> Vec<u32> {
-        [self.processes("daemon"), self.processes("data-path")].concat()
-    }
-
-    /// The shims and the processes they are forked from.
-    fn helpers(&self) -> Vec<u32> {
-        self.processes("shim")
-    }
-
-    fn storage(&self) -> Vec<String> {
-        self.0.hosts.iter().map(|h| h.data.display().to_string()).collect()
+    fn switch(&self) -> (String, &str) {
+        let (network, _) = self.field(1, "Address").rsplit_once('.').expect("an IPv4 address");
+        (format!("swarm-{}-sw", self.name), network)
     }
 
     fn kill(&mut self, host: u8) {
-        self.0.dev(&["kill", &host.to_string()]);
+        run(self.dev("kill").arg(host.to_string()));
     }
 
-    fn cut(&self, host: u8) {
-        self.0.dev(&["partition", &host.to_string()]);
-    }
-
-    fn mend(&self, _host: u8) {
-        self.0.dev(&["heal"]);
+    fn set_link(&self, host: u8, up: bool) {
+        match up {
+            true => run(&mut self.dev("heal")),
+            false => run(self.dev("partition").arg(host.to_string())),
+        };
     }
 }
