@@ -6,16 +6,18 @@
 //! those to its ports.
 
 use crate::error::{FabricError, Result};
-use crate::netns::Netns;
-use crate::nfnetlink::{self, attributes, exchange, find, message, nested};
+use crate::netfilter::Netfilter;
+use crate::nfnetlink::{attributes, find, message, nested};
 use crate::rules::numbered;
 use std::net::{self, IpAddr};
 use swarm_core::model::Protocol;
 
-/// `NFNL_SUBSYS_CTNETLINK << 8` with `IPCTNL_MSG_CT_NEW`, `_GET`, `_DELETE`.
+/// `NFNL_SUBSYS_CTNETLINK << 8` with `IPCTNL_MSG_CT_NEW`, `_GET`, `_DELETE`, `_GET_STATS`.
 const CT_NEW: u16 = 0x0100;
 const CT_GET: u16 = 0x0101;
 const CT_DELETE: u16 = 0x0102;
+const CT_GET_STATS: u16 = 0x0105;
+const CTA_STATS_GLOBAL_ENTRIES: u16 = 1;
 const CTA_TUPLE_ORIG: u16 = 1;
 const CTA_TUPLE_REPLY: u16 = 2;
 const CTA_ID: u16 = 12;
@@ -90,31 +92,42 @@ fn deletion(tracked: &Tracked, attrs: &[u8]) -> Vec<u8> {
     message(CT_DELETE, libc::NLM_F_ACK, family, &name)
 }
 
-/// Shows `see` each connection of `place`.
-pub(crate) fn list(place: &Netns, mut see: impl FnMut(&Tracked)) -> Result<()> {
-    forget(place, |tracked| {
+/// Whether the namespace is known to have no entry. The kernel's count includes those that are not in the table yet.
+fn is_empty(netfilter: &Netfilter) -> bool {
+    let (mut count, request) = (None, message(CT_GET_STATS, libc::NLM_F_ACK, libc::AF_UNSPEC, &[]));
+    let counted = netfilter.exchange(&request, |_, stats| count = nested(stats, &[CTA_STATS_GLOBAL_ENTRIES]));
+    counted.is_ok() && count == Some([0; 4])
+}
+
+/// Shows `see` each connection of a namespace.
+pub(crate) fn list(netfilter: &Netfilter, mut see: impl FnMut(&Tracked)) -> Result<()> {
+    forget(netfilter, |tracked| {
         see(tracked);
         false
     })
     .map(drop)
 }
 
-/// Deletes the connections of `place` that `gone` picks; returns how many.
-pub(crate) fn forget(place: &Netns, mut gone: impl FnMut(&Tracked) -> bool) -> Result<usize> {
+/// Deletes the connections of a namespace that `gone` picks; returns how many.
+pub(crate) fn forget(netfilter: &Netfilter, mut gone: impl FnMut(&Tracked) -> bool) -> Result<usize> {
     let err = |source| FabricError::Socket { what: "list conntrack entries".into(), source };
-    let socket = place.enter(nfnetlink::open)?.map_err(err)?;
+    // A listing walks the hash table that all namespaces share, which takes milliseconds even if it finds nothing.
+    if is_empty(netfilter) {
+        return Ok(0);
+    }
     let mut deletions = Vec::new();
-    exchange(&socket, &message(CT_GET, libc::NLM_F_DUMP, libc::AF_UNSPEC, &[]), |kind, attrs| {
-        if kind == CT_NEW
-            && let Some(tracked) = entry(attrs)
-            && gone(&tracked)
-        {
-            deletions.push(deletion(&tracked, attrs));
-        }
-    })
-    .map_err(err)?;
+    netfilter
+        .exchange(&message(CT_GET, libc::NLM_F_DUMP, libc::AF_UNSPEC, &[]), |kind, attrs| {
+            if kind == CT_NEW
+                && let Some(tracked) = entry(attrs)
+                && gone(&tracked)
+            {
+                deletions.push(deletion(&tracked, attrs));
+            }
+        })
+        .map_err(err)?;
     for deletion in &deletions {
-        match exchange(&socket, deletion, |_, _| {}) {
+        match netfilter.exchange(deletion, |_, _| {}) {
             // It ended by itself in the meantime.
             Err(e) if e.raw_os_error() == Some(libc::ENOENT) => {}
             other => other.map_err(err)?,
@@ -126,6 +139,8 @@ pub(crate) fn forget(place: &Netns, mut gone: impl FnMut(&Tracked) -> bool) -> R
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::netns::Netns;
+    use crate::nfnetlink::{self, exchange};
     use crate::nft;
     use std::net::{Ipv4Addr, UdpSocket};
 
@@ -134,12 +149,14 @@ mod tests {
         let dir = tempfile::tempdir().expect("directory");
         let path = dir.path().join("ns");
         let place = Netns::create(&path).expect("a namespace: these tests need root");
+        let netfilter = Netfilter::open(&place).expect("a socket");
         nft::apply(
             &place,
             "a test",
             "table ip t { chain c { type filter hook output priority 0; ct state new accept; }; }",
         )
         .expect("rules");
+        assert!(is_empty(&netfilter));
         place
             .enter(|| {
                 std::process::Command::new("ip").args(["link", "set", "lo", "up"]).status().expect("ip");
@@ -150,12 +167,12 @@ mod tests {
             })
             .expect("entered");
         let gone = Ipv4Addr::new(127, 0, 0, 2);
-        assert_eq!(forget(&place, |a| a.answers.ip() == gone).expect("forgotten"), 1);
-        assert_eq!(forget(&place, |a| a.answers.ip() == gone).expect("forgotten"), 0);
+        assert_eq!(forget(&netfilter, |a| a.answers.ip() == gone).expect("forgotten"), 1);
+        assert_eq!(forget(&netfilter, |a| a.answers.ip() == gone).expect("forgotten"), 0);
         let other = |c: &Tracked| {
             c.asked == ([127, 0, 0, 3], 9).into() && c.answers.port() == 9 && c.protocol == Some(Protocol::Udp)
         };
-        assert_eq!(forget(&place, other).expect("forgotten"), 1);
+        assert_eq!(forget(&netfilter, other).expect("forgotten"), 1);
         Netns::remove(&path).expect("removed");
     }
 
@@ -164,11 +181,12 @@ mod tests {
         let dir = tempfile::tempdir().expect("directory");
         let path = dir.path().join("ns");
         let place = Netns::create(&path).expect("a namespace: these tests need root");
+        let netfilter = Netfilter::open(&place).expect("a socket");
         let up = || std::process::Command::new("ip").args(["link", "set", "lo", "up"]).status().expect("ip");
         place.enter(up).expect("entered");
         let client = place.enter(|| UdpSocket::bind("127.0.0.1:0")).expect("entered").expect("bind");
         let connect = |task: &str| {
-            forget(&place, |_| true).expect("forgotten");
+            forget(&netfilter, |_| true).expect("forgotten");
             let chain = format!("chain c {{ type nat hook output priority -100; udp dport 9 dnat to {task}; }}");
             nft::apply(&place, "a test", &format!("flush ruleset\ntable ip t {{ {chain}; }}")).expect("rules");
             client.send_to(b"x", "127.0.0.2:9").expect("sent");

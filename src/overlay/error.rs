@@ -29,6 +29,15 @@ pub enum FabricError {
     /// `nft` refused a rule set.
     #[error("nft rejected the rules for {what}: {message}")]
     Nft { what: String, message: String },
+    /// The kernel rejected an nftables transaction, and applied none of it.
+    #[error("the kernel rejected the rules for {what}{}", command.as_ref().map_or(String::new(), |c| format!(" ({c})")))]
+    Transaction {
+        what: String,
+        /// The first that failed, in the syntax of nft(8).
+        command: Option<String>,
+        #[source]
+        source: io::Error,
+    },
     /// Another firewall of the host does not take our rules: what its chain drops does not pass.
     #[error(
         "cannot open the firewall chain \"{chain}\" for container traffic (make it accept forwarded packets from and \

@@ -29,6 +29,7 @@ mod journal;
 pub mod keys;
 mod manager;
 mod names;
+mod netfilter;
 mod netlink;
 mod netns;
 mod network;

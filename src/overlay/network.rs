@@ -10,6 +10,7 @@
 use crate::api::Net;
 use crate::error::{FabricError, Result};
 use crate::names::{BYPASS, Names, TUN};
+use crate::netfilter::Netfilter;
 use crate::netlink::{Link, Netlink, Route, everywhere};
 use crate::netns::Netns;
 use crate::outbound::Outbound;
@@ -36,6 +37,7 @@ pub(crate) struct Network {
     pub net: Net,
     pub place: Netns,
     pub netlink: Netlink,
+    pub netfilter: Netfilter,
     /// `None` for an internal network.
     pub uplink: Option<End>,
     pub shares: Shares,
@@ -127,6 +129,7 @@ impl Network {
         let shares = Shares::default();
         let mut network = Self {
             net: net.clone(),
+            netfilter: Netfilter::open(&place)?,
             place,
             netlink,
             uplink: None,

@@ -9,6 +9,9 @@ const NLA_TYPE_MASK: u16 = 0x3fff;
 /// Bytes of nlmsghdr and of nfgenmsg.
 const HEADER: usize = 16;
 const GENMSG: usize = 4;
+/// Offsets in nlmsghdr.
+const FLAGS: usize = 6;
+const SEQUENCE: usize = 8;
 /// Messages of one listing before we give up: the kernel ends it itself long before.
 const MESSAGES_MAX: usize = 4 << 20;
 
@@ -64,6 +67,35 @@ pub(crate) fn message(kind: u16, flags: libc::c_int, family: libc::c_int, body: 
     m.extend([family as u8, 0, 0, 0]);
     m.extend(body);
     m
+}
+
+/// Makes one nftables transaction of `messages`, of which only the last is acknowledged. Their sequence numbers count from 1.
+pub(crate) fn batch(mut messages: Vec<Vec<u8>>) -> Vec<u8> {
+    for (sequence, message) in (1_u32..).zip(&mut messages) {
+        message[SEQUENCE..SEQUENCE + 4].copy_from_slice(&sequence.to_ne_bytes());
+    }
+    if let Some(last) = messages.last_mut() {
+        let flags = u16_at(last, FLAGS).unwrap_or(0) | libc::NLM_F_ACK as u16;
+        last[FLAGS..FLAGS + 2].copy_from_slice(&flags.to_ne_bytes());
+    }
+    let [begin, end] = [libc::NFNL_MSG_BATCH_BEGIN, libc::NFNL_MSG_BATCH_END].map(|kind| {
+        let mut marker = message(kind as u16, 0, libc::AF_UNSPEC, &[]);
+        // Its resource is the subsystem.
+        marker[HEADER + 2..].copy_from_slice(&(libc::NFNL_SUBSYS_NFTABLES as u16).to_be_bytes());
+        marker
+    });
+    [begin, messages.concat(), end].concat()
+}
+
+/// Reads a response to a [`batch`]: the index of the message that it is about, if any, and that message's result.
+pub(crate) fn acknowledgement(response: &[u8]) -> (Option<usize>, io::Result<()>) {
+    let code = u32_at(response, HEADER).filter(|_| u16_at(response, 4) == Some(libc::NLMSG_ERROR as u16));
+    let result = match code {
+        Some(0) => Ok(()),
+        Some(code) => Err(io::Error::from_raw_os_error(-(code as i32))),
+        None => Err(io::ErrorKind::InvalidData.into()),
+    };
+    (u32_at(response, SEQUENCE).and_then(|sequence| (sequence as usize).checked_sub(1)), result)
 }
 
 /// Sends `request` and hands each answer to `each`, as [`receive`] does.

@@ -1,4 +1,5 @@
-//! Hands rule sets to the program `nft`. One call is one transaction: all of it or nothing.
+//! Hands whole tables to the program `nft`. One call is one transaction: all of it or nothing. Changes of their content go
+//! by [`crate::netfilter`].
 //!
 //! As text, not as the JSON of the same program: the text is what nft(8) documents and what people see
 //! when they look at a host, and it is a tenth of the size.

@@ -6,6 +6,7 @@
 
 use crate::conntrack;
 use crate::error::Result;
+use crate::netfilter::Netfilter;
 use crate::netns::Netns;
 use crate::uplink::End;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +39,7 @@ impl ConnectionQuery {
     /// The nodes whose proxy has a connection open. Blocks while it lists the conntrack table.
     pub fn run(&self) -> Result<BTreeSet<NodeId>> {
         let mut nodes = BTreeSet::new();
-        conntrack::list(&self.ingress, |connection| {
+        conntrack::list(&Netfilter::open(&self.ingress)?, |connection| {
             if connection.is_open() && self.task.contains(&connection.asked.ip()) {
                 nodes.extend(self.proxies.get(&connection.client));
             }

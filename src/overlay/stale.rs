@@ -1,5 +1,8 @@
 //! Tracked connections that do not lead where they should. A sender of UDP that never pauses never gets a new one: a
 //! port that is published, changed or taken back would pass it by for ever. Pure.
+//!
+//! A packet that is passing the old rules while they are replaced may add its entry after the table has been listed. So what
+//! depends on the rules is checked twice: at once, and at the next tick.
 
 use crate::conntrack::Tracked;
 use crate::rules::host::HostContent;
@@ -16,11 +19,25 @@ pub(crate) struct Stale {
     pub addrs: BTreeSet<IpAddr>,
     /// Those that have come, gone (`None`) or lost a task: connections that can move go to another.
     fronts: BTreeMap<Front, Option<Backends>>,
+    /// `fronts` have had their first check.
+    is_checked: bool,
 }
 
 impl Stale {
-    pub fn is_empty(&self) -> bool {
-        self.addrs.is_empty() && self.fronts.is_empty()
+    /// Whether there is something that has not been checked at all.
+    pub fn is_due(&self) -> bool {
+        !self.addrs.is_empty() || !(self.fronts.is_empty() || self.is_checked)
+    }
+
+    /// Ends the first check. Addresses get no second one, because they may be given to other tasks.
+    pub fn checked(&mut self) {
+        self.addrs.clear();
+        self.is_checked = true;
+    }
+
+    /// What is due for its second check, if anything.
+    pub fn take_checked(&mut self) -> Option<Self> {
+        (!self.is_due() && !self.fronts.is_empty()).then(|| std::mem::take(self))
     }
 
     pub fn note(&mut self, old: &Share, new: &Share) {
@@ -31,6 +48,7 @@ impl Stale {
             let only_gains = old.zip(new).is_some_and(|(old, new)| {
                 !old.receiving.is_empty() && old.port == new.port && old.keeping.is_subset(&new.keeping)
             });
+            self.is_checked &= only_gains;
             if !only_gains || self.fronts.contains_key(front) {
                 self.fronts.insert(*front, new.cloned());
             }
@@ -110,6 +128,24 @@ mod tests {
         assert!(!ends(&none, &one, tracked((TASK, 8080), (TASK, 8080))), "not by the uplink");
         let tcp = |state| Tracked { protocol: Some(Protocol::Tcp), tcp_state: Some(state), ..of((LEAVING, 80)) };
         assert!(ends(&two, &one, tcp(1)) && !ends(&two, &one, tcp(3)), "TCP, until it is answered");
+    }
+
+    #[test]
+    fn a_port_is_checked_twice_and_an_address_once() {
+        let front = (Front::Port((Family::V4, Protocol::Udp, 8080)), Backends::default());
+        let (published, mut stale) = (Share { fronts: [front].into(), ..Share::default() }, Stale::default());
+        stale.note(&published, &Share::default());
+        stale.addrs.insert(LEAVING);
+        assert!(stale.is_due() && stale.take_checked().is_none());
+        stale.checked();
+        assert!(!stale.is_due());
+        let second = stale.take_checked().expect("the port");
+        assert!(second.ends(&tracked((LINK, 8080), (TASK, 80)), Some(UPLINK)));
+        assert!(!second.ends(&tracked((LEAVING, 80), (LEAVING, 80)), Some(UPLINK)));
+        assert!(stale.take_checked().is_none());
+        stale.checked();
+        stale.note(&Share::default(), &published);
+        assert!(stale.is_due());
     }
 
     #[test]

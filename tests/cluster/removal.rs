@@ -36,12 +36,13 @@ services:
 fn a_task_is_stopped_only_after_a_slow_node_has_removed_it_and_its_requests_are_answered() {
     let cluster = Cluster::up("removal", 3);
     cluster.load_app(1);
-    // Host 3 gets an `nft` that holds back changes while the file `slow` exists.
+    // Host 3 gets an `nft` that hangs while the file `slow` exists, and with it the thread that changes the rules.
     let dir = cluster.dir.path();
-    let (slow, real) = (dir.join("slow"), tool("nft"));
+    let (slow, hangs, real) = (dir.join("slow"), dir.join("hangs"), tool("nft"));
     let script = format!(
-        "#!/bin/sh\nwhile [ \"$1\" = -f ] && [ -e '{}' ]; do sleep 0.02; done\nexec '{}' \"$@\"\n",
+        "#!/bin/sh\nwhile [ -e '{}' ]; do touch '{}'; sleep 0.02; done\nexec '{}' \"$@\"\n",
         slow.display(),
+        hangs.display(),
         real.display()
     );
     std::fs::write(dir.join("nft"), script).expect("the directory is writable");
@@ -73,6 +74,10 @@ fn a_task_is_stopped_only_after_a_slow_node_has_removed_it_and_its_requests_are_
             (failures, requests)
         });
         std::fs::write(&slow, "").expect("the directory is writable");
+        // The daemon lists the host's chains after another program has changed the rule set.
+        let changed = cluster.within(3, || Command::new(&real).arg("add table ip other").output());
+        assert_success("nft", &changed.expect("it runs"));
+        wait_until("host 3 is held up", SOON, || hangs.exists());
         cluster.swarm(1, &["service", "scale", "--detach", "shop_web=1"]);
         // What is under test is that nothing happens for this long.
         std::thread::sleep(SLOW);

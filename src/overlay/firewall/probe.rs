@@ -3,7 +3,8 @@
 //! Constants are from include/uapi/linux/netfilter/nf_tables.h and netfilter_ipv4/ip_tables.h.
 
 use super::legacy;
-use crate::nfnetlink::{attribute, attributes, exchange, find, message, nested, open};
+use crate::netfilter::Netfilter;
+use crate::nfnetlink::{attribute, attributes, find, message, nested};
 use crate::rules::host::STAMP;
 use socket2::{Domain, Socket, Type};
 use std::io;
@@ -21,16 +22,23 @@ const INFO_BYTES: usize = 84;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Version {
     /// Counts the transactions of nftables.
-    generation: Option<[u8; 4]>,
+    generation: Option<u32>,
     /// iptables-legacy has no such counter. These are the size of its filter tables and the offsets of their chains.
     legacy: [Option<[u8; INFO_BYTES]>; 2],
 }
 
-/// Of the calling thread's namespace. What cannot be read is left out.
-pub(crate) fn version() -> Version {
+impl Version {
+    /// Accounts for one transaction of ours, so that only those of others make a difference.
+    pub fn advance(&mut self) {
+        self.generation = self.generation.map(|generation| generation.wrapping_add(1));
+    }
+}
+
+/// Of the calling thread's namespace, which must be that of `netfilter`. What cannot be read is left out.
+pub(crate) fn version(netfilter: &Netfilter) -> Version {
     let mut generation = None;
     let request = message(GET_GENERATION, libc::NLM_F_ACK, libc::AF_UNSPEC, &[]);
-    let _ = open().and_then(|socket| exchange(&socket, &request, |_, body| generation = nested(body, &[1])));
+    let _ = netfilter.exchange(&request, |_, body| generation = nested(body, &[1]).map(u32::from_be_bytes));
     Version { generation, legacy: Family::BOTH.map(legacy_info) }
 }
 
@@ -48,14 +56,20 @@ fn legacy_info(family: Family) -> Option<[u8; INFO_BYTES]> {
     (result == 0).then_some(info)
 }
 
-/// Whether a host table in the calling thread's namespace has at least `rules` rules, and `stamp` as its only stamp.
-pub(crate) fn is_intact(family: Family, table: &str, rules: usize, stamp: u32) -> io::Result<bool> {
-    let (socket, family) = (open()?, family.pick(libc::NFPROTO_IPV4, libc::NFPROTO_IPV6));
+/// Whether a host table has at least `rules` rules, and `stamp` as its only stamp.
+pub(crate) fn is_intact(
+    netfilter: &Netfilter,
+    family: Family,
+    table: &str,
+    rules: usize,
+    stamp: u32,
+) -> io::Result<bool> {
+    let family = family.pick(libc::NFPROTO_IPV4, libc::NFPROTO_IPV6);
     let name = |kind, name: &str| attribute(kind, format!("{name}\0").as_bytes());
     let (mut found, mut stamps) = (0, Vec::new());
-    exchange(&socket, &message(GET_RULES, libc::NLM_F_DUMP, family, &name(1, table)), |_, _| found += 1)?;
+    netfilter.exchange(&message(GET_RULES, libc::NLM_F_DUMP, family, &name(1, table)), |_, _| found += 1)?;
     let request = message(GET_ELEMENTS, libc::NLM_F_DUMP, family, &[name(1, table), name(2, STAMP)].concat());
-    let listed = exchange(&socket, &request, |_, body| {
+    let listed = netfilter.exchange(&request, |_, body| {
         let elements = find(body, 3).into_iter().flat_map(attributes);
         stamps.extend(elements.filter_map(|(.., element)| nested(element, &[1, 1])).map(u32::from_ne_bytes));
     });

@@ -90,23 +90,23 @@ impl Manager {
         let mut packets = BTreeMap::new();
         let guarded = self.plan.networks.values().filter(|plan| plan.guarded);
         for network in guarded.filter_map(|plan| self.networks.get(&plan.net.overlay_id)) {
-            let read = || network.net.families().map(denied_counter).sum::<io::Result<u64>>();
+            let read = network.net.families().map(|family| denied_counter(network, family)).sum::<io::Result<u64>>();
             let failed = |source| FabricError::Socket { what: "read the counter of denied packets".into(), source };
-            packets.insert(network.net.name.clone(), network.place.enter(read)?.map_err(failed)?);
+            packets.insert(network.net.name.clone(), read.map_err(failed)?);
         }
         Ok(packets)
     }
 }
 
 /// Reads the counter over netlink, because starting `nft` for each network would dominate the time of a scrape.
-fn denied_counter(family: Family) -> io::Result<u64> {
+fn denied_counter(network: &Network, family: Family) -> io::Result<u64> {
     let text = |kind, text: &str| attribute(kind, &[text.as_bytes(), &[0]].concat());
     let kind = attribute(NFTA_OBJ_TYPE, &NFT_OBJECT_COUNTER.to_be_bytes());
     let body = [text(NFTA_OBJ_TABLE, NETWORK_TABLE), text(NFTA_OBJ_NAME, DENIED), kind].concat();
     let family = if family == Family::V4 { libc::NFPROTO_IPV4 } else { libc::NFPROTO_IPV6 };
     let request = nfnetlink::message(GET_OBJECT, libc::NLM_F_ACK, family, &body);
     let mut packets = None;
-    nfnetlink::exchange(&nfnetlink::open()?, &request, |_, object| {
+    network.netfilter.exchange(&request, |_, object| {
         packets = nfnetlink::nested(object, &[NFTA_OBJ_DATA, NFTA_COUNTER_PACKETS]).map(u64::from_be_bytes);
     })?;
     packets.ok_or_else(|| io::ErrorKind::InvalidData.into())

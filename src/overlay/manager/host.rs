@@ -3,6 +3,7 @@
 use super::Manager;
 use crate::error::{FabricError, Result};
 use crate::files::load_json;
+use crate::firewall::probe::Version;
 use crate::plan::{Forward, HostPort, Passage, Plan};
 use crate::relay::Target;
 use crate::rules::host::{self, HostContent};
@@ -85,32 +86,51 @@ impl Manager {
         let (name, old) = (self.names.host_table(), self.host_contents.remove(&family));
         let from = |old: Elements| Table::default().change(&name, &old, &new.elements(family));
         // Old content goes and new content comes in one step.
-        let whole = || host::base(family, &name, &self.names.link_prefix(), new.own) + &from(Elements::default());
+        let whole =
+            || host::base(family, &name, &self.names.link_prefix(), new.own) + &from(Elements::default()).to_string();
         let apply = |script: String| nft::apply(&self.host, "this host", &script);
         let applied = match &old {
             Some(old) if *old == new => Ok(()),
             Some(_) | None if new.is_void() => apply(no_table(family, &name)),
-            Some(old) if old.own == new.own && !old.is_void() => apply(from(old.elements(family))).or_else(|error| {
-                tracing::warn!(error = %crate::error::chain(&error), "failed to update the host's table; restoring it");
-                apply(whole())
-            }),
+            Some(old) if old.own == new.own && !old.is_void() => {
+                match self.host_netfilter.commit("this host", &from(old.elements(family))) {
+                    Ok(()) => {
+                        self.health.version.iter_mut().for_each(Version::advance);
+                        Ok(())
+                    }
+                    Err(error) => {
+                        let error = crate::error::chain(&error);
+                        tracing::warn!(%error, "failed to update the host's table; restoring it");
+                        apply(whole())
+                    }
+                }
+            }
             Some(_) | None => apply(whole()),
         };
         // A kernel without IPv6 has no such table to remove.
         applied.or_else(|error| if new.is_void() && family == Family::V6 { Ok(()) } else { Err(error) })?;
-        self.forget_host_connections(&old.unwrap_or_default(), &new);
+        let old = old.unwrap_or_default();
+        let is_udp = |((_, protocol, _), _): &(&HostPort, _)| *protocol == Protocol::Udp;
+        if !old.ports.iter().filter(is_udp).eq(new.ports.iter().filter(is_udp)) {
+            self.forget_host_connections(&old, &new);
+            self.moved_udp_ports.insert(family);
+        }
         self.host_contents.insert(family, new);
         Ok(())
     }
 
-    /// After a change from `old` to `new`: senders to ports of the host that lead elsewhere now.
-    fn forget_host_connections(&self, old: &HostContent, new: &HostContent) {
-        if new.ports == old.ports {
-            return;
+    /// The second check of [`crate::stale`], for the host's ports.
+    pub(super) fn recheck_host_connections(&mut self) {
+        for family in std::mem::take(&mut self.moved_udp_ports) {
+            self.host_contents.get(&family).into_iter().for_each(|now| self.forget_host_connections(now, now));
         }
+    }
+
+    /// After a change from `old` to `new`: senders to UDP ports of the host that lead elsewhere now.
+    fn forget_host_connections(&self, old: &HostContent, new: &HostContent) {
         let forgotten = self
             .host_addresses()
-            .and_then(|local| conntrack::forget(&self.host, |c| new.misleads(c, &local, &old.links)));
+            .and_then(|local| conntrack::forget(&self.host_netfilter, |c| new.misleads(c, &local, &old.links)));
         if let Err(error) = forgotten {
             tracing::warn!(
                 error = %crate::error::chain(&error),

@@ -61,8 +61,8 @@ impl Manager {
         Mtu { link: self.link_mtu.into(), tunnel: narrowest.min(self.link_mtu).into(), frame: self.link_gso_max }
     }
 
-    /// Waits until the data path has crashed, and restarts it; or until a container has sent big frames to the outside,
-    /// which the next `settle` follows. May be cancelled.
+    /// Waits until the data path has crashed, and restarts it; or until a container has sent BIG TCP packets to an external
+    /// address, which the next `settle` follows. May be cancelled.
     pub async fn handle_event(&mut self) {
         let reported = poll_fn(|context| {
             for network in self.networks.values_mut() {

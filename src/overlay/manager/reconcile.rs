@@ -10,13 +10,16 @@ use crate::bypass::{Bypass, FRAME_BYTES_MAX};
 use crate::data_path::{Request, Resource};
 use crate::error::{FabricError, Result, chain};
 use crate::names::{NETWORK_TABLE, UPLINK};
+use crate::netfilter::Netfilter;
 use crate::netns::Netns;
 use crate::network::Network;
 use crate::outbound::Outbound;
 use crate::plan::{NetworkPlan, Plan};
 use crate::rules::network::{base, elements};
-use crate::rules::{Elements, Table, broadcast};
+use crate::rules::{Table, broadcast};
 use crate::share::Share;
+use crate::stale::Stale;
+use crate::uplink::End;
 use crate::{conntrack, container, nft};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,6 +36,12 @@ fn check_broadcast(place: &Netns, family: Family) -> Result<()> {
         supported.store(true, Ordering::Relaxed);
     }
     Ok(())
+}
+
+fn forget_stale(netfilter: &Netfilter, net: &Net, uplink: Option<End>, stale: &Stale) {
+    if let Err(error) = conntrack::forget(netfilter, |connection| stale.ends(connection, uplink)) {
+        tracing::warn!(error = %chain(&error), network = net.name, "failed to remove stale conntrack entries");
+    }
 }
 
 impl Manager {
@@ -177,7 +186,7 @@ impl Manager {
     /// Routes, then the rules that lead there, then an end to the connections that the old rules have misled.
     fn sync_shares(&mut self, plan: &NetworkPlan) -> Result<()> {
         let net = &plan.net;
-        let Some(Network { shares, place, uplink, has_bypass, broadcasts, .. }) =
+        let Some(Network { shares, place, netfilter, uplink, has_bypass, broadcasts, .. }) =
             self.networks.get_mut(&net.overlay_id)
         else {
             return Ok(());
@@ -193,13 +202,20 @@ impl Manager {
             self.data_path.send(Request::Routes { overlay_id: net.overlay_id, changes: moved });
         }
         let mut unsupported = Vec::new();
-        let (mut script, before, mut table) = match table {
-            Some(table) => {
-                let script = broadcasts.iter().map(|family| broadcast::change(*family, &old, &new)).collect();
-                (script, elements(net, *uplink, &old, &table), table)
+        let what = format!("network {}", net.name);
+        let change = |table: &mut Table, old: &Share, broadcasts: &[Family]| {
+            let [before, after] = [old, &new].map(|share| elements(net, *uplink, share, table));
+            let mut batch = table.change(NETWORK_TABLE, &before, &after);
+            broadcasts.iter().for_each(|family| broadcast::change(&mut batch, *family, old, &new));
+            batch
+        };
+        let table = match table {
+            Some(mut table) => {
+                netfilter.commit(&what, &change(&mut table, &old, broadcasts))?;
+                table
             }
             None => {
-                let mut script = base(net, *uplink, plan.guarded, *has_bypass);
+                let (mut script, mut table) = (base(net, *uplink, plan.guarded, *has_bypass), Table::default());
                 broadcasts.clear();
                 // Tasks on the ingress network do not reach each other.
                 for family in net.families().filter(|_| !net.ingress) {
@@ -209,13 +225,12 @@ impl Manager {
                     }
                     broadcasts.push(family);
                     script += &broadcast::base(family, plan.guarded);
-                    script += &broadcast::change(family, &Share::default(), &new);
                 }
-                (script, Elements::default(), Table::default())
+                script += &change(&mut table, &Share::default(), broadcasts).to_string();
+                nft::apply(place, &what, &script)?;
+                table
             }
         };
-        script += &table.change(NETWORK_TABLE, &before, &elements(net, *uplink, &new, &table));
-        nft::apply(place, &format!("network {}", net.name), &script)?;
         // Only now: if `nft` does not work at all, no module is to blame.
         for (family, error) in unsupported {
             tracing::warn!(
@@ -227,13 +242,21 @@ impl Manager {
             );
         }
         shares.table = Some(table);
-        let stale = std::mem::take(stale);
-        if !stale.is_empty()
-            && let Err(error) = conntrack::forget(place, |connection| stale.ends(connection, *uplink))
-        {
-            tracing::warn!(error = %chain(&error), network = net.name, "failed to remove stale conntrack entries");
+        if stale.is_due() {
+            forget_stale(netfilter, net, *uplink, stale);
+            stale.checked();
         }
         Ok(())
+    }
+
+    /// The second check of [`crate::stale`].
+    fn recheck_connections(&mut self) {
+        for (id, network) in self.networks.iter().filter(|(_, network)| network.shares.table.is_some()) {
+            if let Some(stale) = self.stale.get_mut(id).and_then(Stale::take_checked) {
+                forget_stale(&network.netfilter, &network.net, network.uplink, &stale);
+            }
+        }
+        self.recheck_host_connections();
     }
 
     /// Whether any service here is balanced by its open connections.
@@ -245,12 +268,12 @@ impl Manager {
     pub fn weigh(&mut self) {
         for plan in self.plan.clone().networks.values() {
             let network = self.networks.get_mut(&plan.net.overlay_id);
-            let Some(Network { shares, place, .. }) = network.filter(|one| !one.shares.weighed.is_empty()) else {
+            let Some(Network { shares, netfilter, .. }) = network.filter(|one| !one.shares.weighed.is_empty()) else {
                 continue;
             };
             shares.loads = Loads::default();
             shares.touched.extend(&shares.weighed);
-            let counted = conntrack::list(place, |connection| shares.loads.count(connection));
+            let counted = conntrack::list(netfilter, |connection| shares.loads.count(connection));
             if let Err(error) = counted.and(self.sync_shares(plan)) {
                 tracing::debug!(
                     error = %chain(&error),
@@ -264,6 +287,7 @@ impl Manager {
     /// What must be looked at from time to time: others' firewalls are reloaded, routes change, a
     /// port in use becomes free.
     pub async fn tick(&mut self) {
+        self.recheck_connections();
         (self.mtu_unknown, self.unsettled) = (true, true);
         for network in self.networks.values_mut() {
             network.is_followed &= !network.outbound.as_mut().is_some_and(|links| links.release(Instant::now()));

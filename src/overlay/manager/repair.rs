@@ -102,7 +102,7 @@ impl Manager {
         self.unsettled |= retries && self.rules_fault().is_some();
         self.repair_forwarding().await;
         // Read first, so that a change during the repair is seen by the next call.
-        let version = self.host.enter(probe::version).ok();
+        let version = self.host.enter(|| probe::version(&self.host_netfilter)).ok();
         let examines = retries || self.is_firewall_awaited() || version != self.health.version;
         self.health.version = version;
         if examines {
@@ -156,8 +156,8 @@ impl Manager {
         let (table, prefix) = (self.names.host_table(), self.names.link_prefix());
         self.host_contents.retain(|family, content| {
             let rules = rules::count(&rules::host::base(*family, &table, &prefix, content.own));
-            let is_intact = || probe::is_intact(*family, &table, rules, content.stamp());
-            let is_damaged = !content.is_void() && matches!(self.host.enter(is_intact), Ok(Ok(false)));
+            let is_intact = || probe::is_intact(&self.host_netfilter, *family, &table, rules, content.stamp());
+            let is_damaged = !content.is_void() && matches!(is_intact(), Ok(false));
             if is_damaged {
                 let table = format!("{} {table}", rules::words(*family).0);
                 tracing::warn!(table, "another program flushed or replaced an nftables table of ours; restoring it");
@@ -183,7 +183,9 @@ impl Manager {
 
     /// Takes the errors of a pass. `minor` are those of the host's IPv6 table and of internal networks.
     pub(super) fn note_rules(&mut self, errors: &[FabricError], minor: &[FabricError]) {
-        let is_of_nft = |error: &&FabricError| matches!(error, FabricError::Nft { .. } | FabricError::NftMissing(_));
+        let is_of_nft = |error: &&FabricError| {
+            matches!(error, FabricError::Nft { .. } | FabricError::NftMissing(_) | FabricError::Transaction { .. })
+        };
         self.health.minor_rules = minor.iter().find(is_of_nft).map(|error| chain(error));
         let mut fault = errors.iter().find(is_of_nft).map(|error| chain(error));
         // With the last rejected task its networks go, and a pass without rules proves nothing.

@@ -12,8 +12,9 @@ pub(crate) use thread::ResolverThread;
 
 use crate::error::{FabricError, Result};
 use crate::names::CONTAINER_TABLE;
+use crate::netfilter::Netfilter;
 use crate::netns::Netns;
-use crate::{nft, rules};
+use crate::rules;
 use forward::Upstreams;
 use message::{Reply, Request};
 use std::io;
@@ -23,6 +24,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::dns::{Asker, Zones};
+use swarm_core::model::{Family, Protocol};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{Semaphore, watch};
@@ -105,8 +107,10 @@ fn copy(sockets: &[OwnedFd]) -> io::Result<(std::net::UdpSocket, std::net::TcpLi
 pub(crate) fn redirect(place: &Netns, sockets: &[OwnedFd]) -> Result<()> {
     let ports = copy(sockets).and_then(|(udp, tcp)| Ok((udp.local_addr()?.port(), tcp.local_addr()?.port())));
     let (udp, tcp) = ports.map_err(socket_error)?;
-    let table = if place.has_own_user_namespace()? { rules::resolver_by_nat } else { rules::resolver };
-    nft::apply(place, "a container's DNS resolver", &table(CONTAINER_TABLE, udp, tcp))
+    let (netfilter, ports) = (Netfilter::open(place)?, [(Protocol::Udp, udp), (Protocol::Tcp, tcp)]);
+    let replaces = netfilter.has_table(Family::V4, CONTAINER_TABLE)?;
+    let table = rules::resolver(ADDRESS.into(), ports, place.has_own_user_namespace()?, replaces);
+    netfilter.commit("a container's DNS resolver", &table)
 }
 
 impl Resolver {

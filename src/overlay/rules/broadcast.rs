@@ -4,11 +4,12 @@
 //! sees only packets without a conntrack entry. Established unicast flows skip it, and so does neighbour discovery, which
 //! is untracked. The original is dropped and never gets an entry, so every packet of a broadcast flow passes the chain.
 
+use super::batch::{Batch, Command, Side, Statement};
 use super::{no_table, policy, words};
 use crate::names::NETWORK_TABLE;
 use crate::share::Share;
 use ipnet::IpNet;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 use swarm_core::model::Family;
 
 /// Marks a packet and its copies. Differs from `REPLY_MARK` and from the numbers of tasks.
@@ -44,25 +45,29 @@ pub(crate) fn trial(family: Family) -> String {
     no_table(family, NETWORK_TABLE) + &base(family, false) + &rule
 }
 
-/// The script that replaces the receivers of `old` with those of `new`; empty if they are the same.
-pub(crate) fn change(family: Family, old: &Share, new: &Share) -> String {
-    let (chain, mut s) = (format!("{} {NETWORK_TABLE} receivers", words(family).0), String::new());
-    // Deleting rules makes `nft` wait for the kernel, so a container that starts only appends its own.
+/// Adds to `batch` what replaces the receivers of `old` with those of `new`; nothing if they are the same.
+pub(crate) fn change(batch: &mut Batch, family: Family, old: &Share, new: &Share) {
+    const CHAIN: &str = "receivers";
+    // A container that starts only appends its own.
     let appends = old.links.iter().all(|(addr, link)| new.links.get(addr) == Some(link));
     if !appends {
-        line!(s, "flush chain {chain}");
+        batch.push(family, Command::FlushChain(CHAIN.into()));
     }
     let is_due = |addr: &IpAddr| Family::of(*addr) == family && !(appends && old.links.contains_key(addr));
     for (addr, link) in new.links.iter().filter(|(addr, _)| is_due(addr)) {
         let directed = new.subnets.iter().find_map(|subnet| match subnet.net {
-            IpNet::V4(net) if subnet.net.contains(addr) && net.prefix_len() < 31 => Some(net.broadcast()),
+            IpNet::V4(net) if subnet.net.contains(addr) && net.prefix_len() < 31 => Some(subnet.net.broadcast()),
             IpNet::V4(_) | IpNet::V6(_) => None,
         });
+        let to = |net| Statement::Address(Side::Destination, net);
         // The first includes 255.255.255.255.
-        let groups = family.pick("ip daddr >= 224.0.0.0", "ip6 daddr ff00::/8").to_owned();
-        for to in std::iter::once(groups).chain(directed.map(|to| format!("ip daddr {to}"))) {
-            line!(s, "add rule {chain} {to} iifname != \"{link}\" dup to {addr}");
+        let groups = family.pick(
+            Statement::DestinationAtLeast([224, 0, 0, 0].into()),
+            to(IpNet::new_assert(Ipv6Addr::from_bits(0xff << 120).into(), 8)),
+        );
+        for to in std::iter::once(groups).chain(directed.map(|addr| to(addr.into()))) {
+            let rule = vec![to, Statement::InputIsNot(link.clone()), Statement::Dup(*addr)];
+            batch.push(family, Command::AddRule(CHAIN.into(), rule));
         }
     }
-    s
 }

@@ -1,8 +1,9 @@
 //! The table on the host: its ports lead to ports of the uplinks, tasks have their way out, and nothing else goes to an
 //! uplink.
 
+use super::batch::Field;
 use super::table::Value;
-use super::{Elements, no_table, number, spare_hop, words};
+use super::{Elements, no_table, spare_hop, words};
 use crate::names::fnv;
 use crate::plan::HostPort;
 use crate::uplink::End;
@@ -43,16 +44,16 @@ impl HostContent {
 
     pub fn elements(&self, family: Family) -> Elements {
         let mut all = Elements::default();
-        all.put(family, STAMP, self.stamp(), Value::None);
-        for ((addr, protocol, port), to) in &self.ports {
-            let (map, at) =
-                if addr.is_unspecified() { ("ports", String::new()) } else { ("ports_at", format!("{addr} . ")) };
-            let to = Value::Data(format!("{} . {}", to.ip(), to.port()));
-            all.put(family, map, format!("{at}{} . {port}", number(*protocol)), to);
+        let mut put = |set, key: &[Field], value| all.put(family, set, key, value);
+        put(STAMP, &[Field::Mark(self.stamp())], Value::None);
+        for (&(addr, protocol, port), to) in &self.ports {
+            let key = [Field::Addr(addr), Field::Protocol(protocol), Field::Port(port)];
+            let (map, key) = if addr.is_unspecified() { ("ports", &key[1..]) } else { ("ports_at", &key[..]) };
+            put(map, key, Value::Data(vec![Field::Addr(to.ip()), Field::Port(to.port())]));
         }
-        self.links.iter().for_each(|link| all.put(family, "links", link, Value::None));
-        self.inside.iter().for_each(|(link, net)| all.put(family, "inside", format!("{link} . {net}"), Value::None));
-        self.apart.iter().for_each(|name| all.put(family, "apart", format!("\"{name}\""), Value::None));
+        self.links.iter().for_each(|link| put("links", &[Field::Addr(*link)], Value::None));
+        self.inside.iter().for_each(|(link, net)| put("inside", &[Field::Addr(*link), Field::Net(*net)], Value::None));
+        self.apart.iter().for_each(|name| put("apart", &[Field::Interface(name.clone())], Value::None));
         all
     }
 }

@@ -1,14 +1,16 @@
-//! Rule sets as text for `nft`, and the least change from one content to the next. Pure.
+//! Rule sets as text for `nft`, and the least change from one content to the next as a [`Batch`]. Pure.
 //!
 //! Each family has a table of its own, of fixed rules and of maps. What comes and goes with services is elements of those
-//! maps: `nft` reads all chains and sets from the kernel before any change, but not their elements.
+//! maps, and the small chains that they lead to.
 
 /// Adds a line.
 macro_rules! line {
     ($out:expr, $($arg:tt)*) => {{ $out.push_str(&format!($($arg)*)); $out.push('\n'); }};
 }
 
+mod batch;
 pub(crate) mod broadcast;
+mod encode;
 pub(crate) mod host;
 pub(crate) mod network;
 pub(crate) mod policy;
@@ -16,10 +18,14 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use batch::Batch;
+pub(crate) use encode::get_table;
 pub(crate) use table::{Elements, Table};
 
-use crate::names::{BYPASS, NETWORK_TABLE, TUN};
+use crate::names::{BYPASS, CONTAINER_TABLE, NETWORK_TABLE, TUN};
 use crate::uplink::End;
+use batch::{Command, Side, Statement};
+use std::net::IpAddr;
 use swarm_core::model::{Family, Protocol};
 
 /// The words of nft(8) for a family: of its tables and headers, and the type of its addresses.
@@ -77,29 +83,29 @@ pub(crate) fn bypass_trial() -> String {
     s + &no_table(Family::V4, NETWORK_TABLE)
 }
 
-/// A container's table: questions to 127.0.0.11:53 go to the resolver's own ports, so that port 53
-/// stays free for a name server in the container. Ports are rewritten as packets pass, without
-/// connection tracking, which would cost every packet of the container.
-pub(crate) fn resolver(table: &str, udp: u16, tcp: u16) -> String {
-    let mut s = no_table(Family::V4, table);
-    line!(s, "table ip {table} {{");
-    line!(s, "chain output {{\ntype filter hook output priority raw; policy accept;");
-    for (transport, port) in [("udp", udp), ("tcp", tcp)] {
-        line!(s, "ip daddr 127.0.0.11 {transport} dport 53 {transport} dport set {port}");
-        line!(s, "ip saddr 127.0.0.11 {transport} sport {port} {transport} sport set 53");
+/// A container's table: queries to port 53 of `addr` go to the resolver's own ports, so that port 53 stays free for a name
+/// server in the container. `replaces`: the table exists.
+///
+/// Ports are rewritten as packets pass, without connection tracking, which would cost every packet of the container. Recent
+/// kernels let no rule rewrite a header in a namespace that a user namespace owns; there it is done `by_nat`.
+pub(crate) fn resolver(addr: IpAddr, ports: [(Protocol, u16); 2], by_nat: bool, replaces: bool) -> Batch {
+    const CHAIN: &str = "output";
+    let (kind, priority) = if by_nat { ("nat", libc::NF_IP_PRI_NAT_DST) } else { ("filter", libc::NF_IP_PRI_RAW) };
+    let mut commands = Vec::from_iter(replaces.then_some(Command::DeleteTable));
+    commands.extend([Command::CreateTable, Command::AddOutputChain { name: CHAIN, kind, priority }]);
+    for (protocol, port) in ports {
+        let mut add = |side, from, action| {
+            let rule = vec![Statement::Address(side, addr.into()), Statement::Port(protocol, side, from), action];
+            commands.push(Command::AddRule(CHAIN.into(), rule));
+        };
+        if by_nat {
+            add(Side::Destination, 53, Statement::Dnat((addr, port).into()));
+        } else {
+            add(Side::Destination, 53, Statement::SetPort(protocol, Side::Destination, port));
+            add(Side::Source, port, Statement::SetPort(protocol, Side::Source, 53));
+        }
     }
-    line!(s, "}}\n}}");
-    s
-}
-
-/// As [`resolver`], by NAT: recent kernels let no rule rewrite a header in a namespace that a user namespace owns.
-pub(crate) fn resolver_by_nat(table: &str, udp: u16, tcp: u16) -> String {
-    let mut s = no_table(Family::V4, table);
-    line!(s, "table ip {table} {{");
-    line!(s, "chain output {{\ntype nat hook output priority -100; policy accept;");
-    for (transport, port) in [("udp", udp), ("tcp", tcp)] {
-        line!(s, "ip daddr 127.0.0.11 {transport} dport 53 dnat to 127.0.0.11:{port}");
-    }
-    line!(s, "}}\n}}");
-    s
+    let mut batch = Batch::new(CONTAINER_TABLE);
+    commands.into_iter().for_each(|command| batch.push(Family::of(addr), command));
+    batch
 }

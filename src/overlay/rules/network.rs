@@ -7,6 +7,7 @@
 //! An external client whose address lies in another network of the task (`lookalikes`) gets the uplink's address, so that
 //! it does not pass for a neighbour.
 
+use super::batch::{Field, Rule, Side, Statement, join};
 use super::table::Value;
 use super::{Elements, Table, no_table, policy, spare_hop, words};
 use crate::api::Net;
@@ -30,7 +31,7 @@ pub(super) const REPORTED: &str = "set reported { type iface_index; flags dynami
 /// The set that counts new connections by port of the uplink.
 pub(crate) const COUNTED: &str = "counted";
 /// The number of the first task: a mark that means nothing else.
-const FIRST: usize = 0x100;
+const FIRST: u32 = 0x100;
 /// Counters that the fronts with one number of tasks share for their turns, so that chains do not become more with
 /// services. Two on one counter are balanced unevenly only while they are called strictly by turns.
 const COUNTERS: u64 = 64;
@@ -174,20 +175,15 @@ fn filter(s: &mut String, family: Family, ingress: bool, guarded: bool, bypass: 
 }
 
 /// The rules that draw one of so many numbers for the front `key`. Comments keep apart what must count by itself.
-fn draw(pick: &Pick, count: usize, family: Family, key: &str) -> String {
-    let in_turn = format!("meta mark set numgen inc mod {count} offset {FIRST}");
+fn draw(pick: &Pick, count: u32, key: &str) -> Vec<Rule> {
+    let in_turn = Statement::MarkInTurn { first: FIRST, count };
     match pick {
-        Pick::InTurn if count == 1 => format!("meta mark set {FIRST}"),
-        Pick::InTurn => format!("{in_turn} comment \"counter {}\"", fnv(key.as_bytes()) % COUNTERS),
-        // Without a seed each node would draw its own.
-        Pick::BySource => format!("meta mark set jhash {} saddr mod {count} seed 1 offset {FIRST}", words(family).0),
+        Pick::InTurn if count == 1 => vec![vec![Statement::SetMark(FIRST)]],
+        Pick::InTurn => vec![vec![in_turn, Statement::Comment(format!("counter {}", fnv(key.as_bytes()) % COUNTERS))]],
+        Pick::BySource => vec![vec![Statement::MarkBySource { first: FIRST, count }]],
         Pick::Steered { first, stamp } => {
-            let list: Vec<String> =
-                first.iter().zip(0..).map(|(task, turn)| format!("{turn} : {}", FIRST + task)).collect();
-            let (endless, list) = (i32::MAX, list.join(", "));
-            format!(
-                "meta mark set numgen inc mod {endless} map {{ {list} }} return comment \"{key} at {stamp}\"\n{in_turn}"
-            )
+            let list = Statement::MarkFromList(first.iter().map(|task| FIRST + *task as u32).collect());
+            vec![vec![list, Statement::Return, Statement::Comment(format!("{key} at {stamp}"))], vec![in_turn]]
         }
     }
 }
@@ -198,38 +194,39 @@ pub(crate) fn elements(net: &Net, uplink: Option<End>, share: &Share, table: &Ta
     for (front, backends) in &share.fronts {
         let family = front.family();
         let Some(gateway) = net.gateway(family) else { continue };
-        let (fronts, tasks, key) = match front {
-            Front::Vip(vip) => ("vips", "vip_tasks", vip.to_string()),
+        let (fronts, tasks, key) = match *front {
+            Front::Vip(vip) => ("vips", "vip_tasks", vec![Field::Addr(vip)]),
             Front::Port((_, protocol, port)) => {
-                let key = format!("{} . {port}", super::number(*protocol));
+                let key = vec![Field::Protocol(protocol), Field::Port(port)];
                 all.put(family, COUNTED, &key, Value::None);
                 ("ports", "port_tasks", key)
             }
         };
         let list = if backends.receiving.is_empty() { vec![gateway] } else { backends.pick.list(&backends.receiving) };
-        all.put(family, fronts, &key, Value::Chain(draw(&backends.pick, list.len(), family, &key)));
-        let port = backends.port.map_or(String::new(), |port| format!(" . {port}"));
+        all.put(family, fronts, &key, Value::Chain(draw(&backends.pick, list.len() as u32, &join(&key, " . "))));
         for (number, task) in (FIRST..).zip(list) {
-            all.put(family, tasks, format!("{key} . {number}"), Value::Data(format!("{task}{port}")));
+            let to = std::iter::once(Field::Addr(task)).chain(backends.port.map(Field::Port)).collect();
+            all.put(family, tasks, &[&key[..], &[Field::Mark(number)]].concat(), Value::Data(to));
         }
     }
     for addr in &share.local {
-        all.put(Family::of(*addr), "hairpin", format!("{addr} . {addr}"), Value::None);
+        all.put(Family::of(*addr), "hairpin", &[Field::Addr(*addr), Field::Addr(*addr)], Value::None);
     }
     for (addr, subnets) in &share.other_subnets {
         let (family, Some(end)) = (Family::of(*addr), uplink) else { continue };
-        let rules = subnets.iter().map(|net| format!("{} saddr {net} snat to {}\n", words(family).0, end.addr(family)));
-        all.put(family, "lookalikes", addr, Value::Chain(rules.collect()));
+        let snat = Statement::Snat(end.addr(family));
+        let rules = subnets.iter().map(|net| vec![Statement::Address(Side::Source, *net), snat.clone()]);
+        all.put(family, "lookalikes", &[Field::Addr(*addr)], Value::Chain(rules.collect()));
     }
     for subnet in &share.subnets {
-        all.put(subnet.family(), "subnets", subnet.net, Value::None);
-        all.put(subnet.family(), "gateways", subnet.gateway, Value::None);
+        let (family, gateway) = (subnet.family(), [Field::Addr(subnet.gateway)]);
+        all.put(family, "subnets", &[Field::Net(subnet.net)], Value::None);
+        all.put(family, "gateways", &gateway, Value::None);
         if let Some(source) = share.proxy_source {
-            let source = Value::Data(source.addr(subnet.family()).to_string());
-            all.put(subnet.family(), "proxy_source", subnet.gateway, source);
+            all.put(family, "proxy_source", &gateway, Value::Data(vec![Field::Addr(source.addr(family))]));
         }
     }
-    share.proxied.iter().for_each(|addr| all.put(Family::of(*addr), "proxied", addr, Value::None));
+    share.proxied.iter().for_each(|addr| all.put(Family::of(*addr), "proxied", &[Field::Addr(*addr)], Value::None));
     share.guards.iter().for_each(|(addr, guard)| policy::put(&mut all, *addr, guard, table));
     all
 }

@@ -3,8 +3,9 @@
 //! `senders` has the number of each address's service, `guards` the rules by which each is reached. An address that is
 //! not there yet is not reached. Every packet of a client is checked, so that what is no longer allowed ends.
 
+use super::batch::{Field, Rule, Side, Statement};
 use super::table::Value;
-use super::{Elements, Table, number, words};
+use super::{Elements, Table, words};
 use crate::share::Guard;
 use std::hash::BuildHasher;
 use std::net::IpAddr;
@@ -49,22 +50,26 @@ fn mark(table: &Table, service: &str) -> u32 {
 }
 
 pub(super) fn put(all: &mut Elements, addr: IpAddr, guard: &Guard, table: &Table) {
-    let family = Family::of(addr);
+    let (family, key) = (Family::of(addr), [Field::Addr(addr)]);
     let chain =
-        |rules: &Vec<PolicyRule>| Value::Chain(rules.iter().map(|rule| accepting(rule, family, table)).collect());
-    all.put(family, "senders", addr, Value::Data(mark(table, &guard.service).to_string()));
-    all.put(family, "guards", addr, guard.rules.as_ref().map_or(Value::Data("accept".into()), chain));
+        |rules: &Vec<PolicyRule>| Value::Chain(rules.iter().flat_map(|rule| accepting(rule, family, table)).collect());
+    all.put(family, "senders", &key, Value::Data(vec![Field::Mark(mark(table, &guard.service))]));
+    all.put(family, "guards", &key, guard.rules.as_ref().map_or(Value::Accept, chain));
 }
 
-fn accepting(rule: &PolicyRule, family: Family, table: &Table) -> String {
+fn accepting(rule: &PolicyRule, family: Family, table: &Table) -> Vec<Rule> {
     let from = rule.from.iter().filter_map(|party| match party {
-        Party::Service(name) => Some(format!("meta mark {} ", mark(table, name))),
-        Party::Subnet(net) => (Family::of(net.addr()) == family).then(|| format!("{} saddr {net} ", words(family).0)),
+        Party::Service(name) => Some(Statement::Mark(mark(table, name))),
+        Party::Subnet(net) => (Family::of(net.addr()) == family).then_some(Statement::Address(Side::Source, *net)),
     });
-    let ports = rule.ports.iter().map(|PortSpan { protocol, first, last }| {
-        format!("meta l4proto {} th dport >= {first} th dport <= {last} ", number(*protocol))
+    let ports = rule.ports.iter().map(|&PortSpan { protocol, first, last }| Statement::DestinationPorts {
+        protocol,
+        first,
+        last,
     });
-    let ports = ports.chain(rule.ports.is_empty().then(String::new));
-    let from = from.chain(rule.from.is_empty().then(String::new));
-    from.flat_map(|from| ports.clone().map(move |ports| format!("{from}{ports}accept\n"))).collect()
+    // An empty list matches everything.
+    let ports = ports.map(Some).chain(rule.ports.is_empty().then_some(None));
+    let from = from.map(Some).chain(rule.from.is_empty().then_some(None));
+    let accept = |from, ports| [from, ports, Some(Statement::Accept)].into_iter().flatten().collect();
+    from.flat_map(|from| ports.clone().map(move |ports| accept(from.clone(), ports))).collect()
 }

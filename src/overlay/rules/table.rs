@@ -1,6 +1,6 @@
 //! Elements of sets and maps, and the chains that they lead to.
 
-use super::words;
+use super::batch::{Batch, Command, Data, Element, Field, Rule};
 use std::collections::BTreeMap;
 use std::hash::RandomState;
 use swarm_core::model::Family;
@@ -10,18 +10,19 @@ use swarm_core::model::Family;
 pub(super) enum Value {
     /// It is of a set.
     None,
-    Data(String),
-    /// A jump to a chain of these rules, one on each line. Elements with the same rules share the chain.
-    Chain(String),
+    Data(Vec<Field>),
+    Accept,
+    /// A jump to a chain of these rules. Elements with the same rules share the chain.
+    Chain(Vec<Rule>),
 }
 
 /// By family, name of the set, and key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Elements(BTreeMap<(Family, &'static str, String), Value>);
+pub(crate) struct Elements(BTreeMap<(Family, &'static str, Vec<Field>), Value>);
 
 impl Elements {
-    pub(super) fn put(&mut self, family: Family, set: &'static str, key: impl ToString, value: Value) {
-        self.0.insert((family, set, key.to_string()), value);
+    pub(super) fn put(&mut self, family: Family, set: &'static str, key: &[Field], value: Value) {
+        self.0.insert((family, set, key.to_vec()), value);
     }
 }
 
@@ -29,78 +30,79 @@ impl Elements {
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     /// By their rules: the number in the name, and how many elements lead there.
-    chains: BTreeMap<(Family, String), (u64, usize)>,
+    chains: BTreeMap<(Family, Vec<Rule>), (u64, usize)>,
     chains_made: u64,
     /// Makes numbers of the names of services. With a key, so that nobody can choose a name that passes for another.
     pub hasher: RandomState,
 }
 
 impl Table {
-    /// The script that replaces `old`, which the table `name` has, with `new`; empty when they are the same.
-    pub fn change(&mut self, name: &str, old: &Elements, new: &Elements) -> String {
-        let (mut script, mut last) = (String::new(), String::new());
-        let [mut gone, mut come]: [BTreeMap<(Family, &str), Vec<String>>; 2] = Default::default();
+    /// The batch that replaces `old`, which the table `name` has, with `new`; empty when they are the same.
+    pub fn change(&mut self, name: &str, old: &Elements, new: &Elements) -> Batch {
+        let mut batch = Batch::new(name);
+        let [mut gone, mut come]: [BTreeMap<(Family, &'static str), Vec<Element>>; 2] = Default::default();
         for ((family, set, key), value) in new.0.iter().filter(|(key, value)| old.0.get(*key) != Some(value)) {
-            come.entry((*family, set)).or_default().push(match value {
-                Value::None => key.clone(),
-                Value::Data(data) => format!("{key} : {data}"),
-                Value::Chain(rules) => format!("{key} : jump c{}", self.hold(name, *family, rules, &mut script)),
-            });
+            let data = match value {
+                Value::None => None,
+                Value::Data(fields) => Some(Data::Fields(fields.clone())),
+                Value::Accept => Some(Data::Accept),
+                Value::Chain(rules) => Some(Data::Jump(self.hold(*family, rules, &mut batch))),
+            };
+            come.entry((*family, set)).or_default().push(Element { key: key.clone(), data });
         }
+        let mut unused = Vec::new();
         for ((family, set, key), value) in old.0.iter().filter(|(key, value)| new.0.get(*key) != Some(value)) {
-            gone.entry((*family, set)).or_default().push(key.clone());
+            gone.entry((*family, set)).or_default().push(Element { key: key.clone(), data: None });
             if let Value::Chain(rules) = value {
-                self.release(name, *family, rules, &mut last);
+                unused.extend(self.release(*family, rules).map(|chain| (*family, chain)));
             }
         }
-        for (verb, sets) in [("delete", gone), ("add", come)] {
-            for ((family, set), elements) in sets {
-                line!(script, "{verb} element {} {name} {set} {{ {} }}", words(family).0, elements.join(", "));
-            }
+        gone.into_iter().for_each(|((family, set), all)| batch.push(family, Command::DeleteElements(set, all)));
+        come.into_iter().for_each(|((family, set), all)| batch.push(family, Command::AddElements(set, all)));
+        for (family, chain) in unused {
+            batch.push(family, Command::FlushChain(chain.clone()));
+            batch.push(family, Command::DeleteChain(chain));
         }
-        script + &last
+        batch
     }
 
-    fn hold(&mut self, name: &str, family: Family, rules: &str, script: &mut String) -> u64 {
-        let (number, users) = self.chains.entry((family, rules.to_owned())).or_insert_with(|| {
+    /// Returns the name of the chain with these rules.
+    fn hold(&mut self, family: Family, rules: &[Rule], batch: &mut Batch) -> String {
+        let (number, users) = self.chains.entry((family, rules.to_vec())).or_insert_with(|| {
             self.chains_made += 1;
-            let chain = format!("{} {name} c{}", words(family).0, self.chains_made);
-            line!(script, "add chain {chain}");
-            rules.lines().for_each(|rule| line!(script, "add rule {chain} {rule}"));
+            let chain = format!("c{}", self.chains_made);
+            batch.push(family, Command::AddChain(chain.clone()));
+            rules.iter().for_each(|rule| batch.push(family, Command::AddRule(chain.clone(), rule.clone())));
             (self.chains_made, 0)
         });
         *users += 1;
-        *number
+        format!("c{number}")
     }
 
-    fn release(&mut self, name: &str, family: Family, rules: &str, script: &mut String) {
-        let key = (family, rules.to_owned());
-        let Some((number, users)) = self.chains.get_mut(&key) else { return };
+    /// Returns the name of the chain if that was its last user.
+    fn release(&mut self, family: Family, rules: &[Rule]) -> Option<String> {
+        let key = (family, rules.to_vec());
+        let (_, users) = self.chains.get_mut(&key)?;
         *users -= 1;
-        if *users == 0 {
-            let chain = format!("{} {name} c{number}", words(family).0);
-            line!(script, "flush chain {chain}\ndelete chain {chain}");
-            self.chains.remove(&key);
-        }
+        if *users == 0 { self.chains.remove(&key).map(|(number, _)| format!("c{number}")) } else { None }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rules::batch::Statement;
 
     #[test]
     fn a_chain_comes_before_its_first_element_and_goes_after_its_last() {
         let (mut table, [none, mut a, mut b]) = (Table::default(), <[Elements; 3]>::default());
-        a.put(Family::V4, "m", "a", Value::Chain("drop".into()));
-        b.put(Family::V4, "m", "b", Value::Chain("drop".into()));
-        let first = "add chain ip t c1\nadd rule ip t c1 drop\nadd element ip t m { a : jump c1 }\n";
-        assert_eq!(table.change("t", &none, &a), first);
-        assert_eq!(table.change("t", &a, &a), "");
-        assert_eq!(table.change("t", &a, &b), "delete element ip t m { a }\nadd element ip t m { b : jump c1 }\n");
-        assert_eq!(
-            table.change("t", &b, &none),
-            "delete element ip t m { b }\nflush chain ip t c1\ndelete chain ip t c1\n"
-        );
+        a.put(Family::V4, "m", &[Field::Mark(1)], Value::Chain(vec![vec![Statement::Accept]]));
+        b.put(Family::V4, "m", &[Field::Mark(2)], Value::Chain(vec![vec![Statement::Accept]]));
+        let mut change = |old, new| table.change("t", old, new).to_string();
+        let first = "add chain ip t c1\nadd rule ip t c1 accept\nadd element ip t m { 1 : jump c1 }\n";
+        assert_eq!(change(&none, &a), first);
+        assert_eq!(change(&a, &a), "");
+        assert_eq!(change(&a, &b), "delete element ip t m { 1 }\nadd element ip t m { 2 : jump c1 }\n");
+        assert_eq!(change(&b, &none), "delete element ip t m { 2 }\nflush chain ip t c1\ndelete chain ip t c1\n");
     }
 }
