@@ -103,6 +103,10 @@ impl Incoming {
             let damaged = || ImageError::Damaged { name: self.id.short().to_owned(), layer: layer.short().to_owned() };
             size += inner.layers.get(layer).ok_or_else(damaged)?.size;
         }
+        // The compressed layers are no longer needed, unless another pull is about to unpack them too.
+        // Removed before the commit, whose sync would otherwise write them to disk.
+        let blobs = self.found.iter().flat_map(|found| &found.manifest.layers).map(|layer| &layer.digest);
+        blobs.filter(|blob| inner.pin_count(blob) <= 1).try_for_each(|blob| inner.blobs.remove(blob))?;
         let documents = self.found.as_ref().map_or(&[][..], |found| &found.documents);
         documents.iter().try_for_each(|(digest, bytes)| inner.blobs.put(digest, bytes))?;
         let manifest = documents.last().cloned();
@@ -115,7 +119,7 @@ impl Incoming {
             manifest: manifest.as_ref().map(|(digest, _)| digest.clone()),
         };
         let new = NewImage { record, config: self.config_bytes.clone(), manifest, names: naming.names };
-        let image = inner.commit_with(new, &|catalog| {
+        inner.commit_with(new, &|catalog| {
             let origin = catalog.origins.images.entry(self.id.clone()).or_default();
             origin.public |= naming.public;
             origin.stacks.extend(naming.stack.clone());
@@ -133,11 +137,7 @@ impl Incoming {
             if let Some(tag) = &naming.tag {
                 catalog.put_tag(tag.clone(), &self.id);
             }
-        })?;
-        // The compressed layers are no longer needed, unless another pull is about to unpack them too.
-        let blobs = self.found.iter().flat_map(|found| &found.manifest.layers).map(|layer| &layer.digest);
-        blobs.filter(|blob| inner.pin_count(blob) <= 1).try_for_each(|blob| inner.blobs.remove(blob))?;
-        Ok(image)
+        })
     }
 
     /// Gives up, and removes the layers that no image has. Blocks.

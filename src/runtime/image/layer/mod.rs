@@ -10,6 +10,7 @@ pub(crate) mod in_root;
 mod kept;
 pub(crate) mod overlay;
 mod packed;
+mod pipeline;
 pub(crate) mod tar_stream;
 mod unpack;
 

@@ -8,6 +8,7 @@ use super::decompress::{LimitedReader, decompress};
 use super::frame::Recorder;
 use super::in_root::{self, InRoot};
 use super::kept::{Kept, TooMuch};
+use super::pipeline::{self, Pipe};
 use super::tar_stream::{Entry, Kind, TarError, TarStream};
 use crate::image::digest::{Digest, Hasher, HashingReader};
 use crate::image::error::{ImageError, Result, is_disk_full};
@@ -81,10 +82,17 @@ pub(crate) fn unpack(
     what: &str,
     limits: &Limits,
 ) -> Result<Unpacked> {
-    let bad = |reason: String| ImageError::BadLayer { what: what.to_owned(), reason };
-    let plain = decompress(source).map_err(|e| bad(e.to_string()))?;
+    let plain =
+        decompress(source).map_err(|e| ImageError::BadLayer { what: what.to_owned(), reason: e.to_string() })?;
     let limited = LimitedReader::new(plain, limits.plain_bytes(compressed_bytes));
-    let mut hashing = HashingReader::new(limited, Hasher::sha256());
+    pipeline::run(limited, |tar| extract(tar, root, frame, shown, what, limits))
+        .map_err(|e| ImageError::io("cannot start a thread to unpack into", shown, e))?
+}
+
+/// Hashes the plain tar and applies its entries.
+fn extract(tar: Pipe, root: OwnedFd, frame: File, shown: &Path, what: &str, limits: &Limits) -> Result<Unpacked> {
+    let bad = |reason: String| ImageError::BadLayer { what: what.to_owned(), reason };
+    let mut hashing = HashingReader::new(tar, Hasher::sha256());
     let disk = |e: io::Error| ImageError::io("cannot write below", shown, e);
     let mut recorder = Recorder::new(&mut hashing, frame).map_err(disk)?;
     let mut stream = TarStream::new(&mut recorder);
