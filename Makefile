@@ -13,7 +13,7 @@ NODES ?= 3
 PREFIX ?= /usr/local
 # The architecture of `make dist`.
 ARCH := $(shell uname -m)
-# A prebuilt binary for `install`, `dist`, `test-docker`, `bench`, `bench-proxy`, `bench-metrics`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `bench`, `bench-proxy`, `bench-metrics`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -33,6 +33,8 @@ ONLY ?=
 # The one system that `make bench` measures (swarm or docker), and its number of rounds.
 SIDE :=
 ROUNDS :=
+# The numbers of nodes in `make bench-scale`.
+SIZES :=
 # What reads text from outside, each with a fuzz target; and the seconds that each of them gets.
 FUZZ_TARGETS ?= compose template filters bodies volume backup
 FUZZ_SECONDS ?= 60
@@ -246,7 +248,7 @@ test-wan: ## four hosts for ten minutes at 250 ms round trip with 2% loss: no no
 	$(CARGO) build --locked --workspace --bin swarm
 	$(AS_ROOT) scripts/test-wan.sh target/debug/swarm
 
-bench-network: ## compare the overlay with wireguard-go and boringtun-cli; ONLY="tcp udp flood dns updates" selects parts, "awake" keeps cores from idling
+bench-network: ## compare the overlay with wireguard-go and boringtun-cli; ONLY="tcp udp flood dns updates mesh" selects parts, "awake" keeps cores from idling
 	scripts/setup.sh bench-network
 	$(CARGO) bench --locked -p overlay --bench network -- $(ONLY)
 
@@ -264,6 +266,13 @@ bench-metrics: $(if $(BINARY),,build) ## measure a scrape, the usage history and
 bench-dashboard: $(if $(BINARY),,build) ## measure the dashboard in Chromium with 1,000 services and 10,000 tasks
 	scripts/setup.sh ui bench-dashboard
 	cd src/ui && $(AS_ROOT) "$$(command -v node)" scripts/run.mjs bench/overview.ts $(abspath $(or $(BINARY),$(SWARM)))
+
+# The lightweight nodes are built without LTO, which would take longer than the benchmark.
+.PHONY: bench-scale
+bench-scale: $(if $(BINARY),,build) ## measure three managers with 10, 100 and 1,000 lightweight nodes; SIZES="10 300", ROUNDS=n, WRITE=1 updates docs/benchmarks.md
+	scripts/setup.sh bench-scale
+	CARGO_PROFILE_BENCH_LTO=off CARGO_PROFILE_BENCH_CODEGEN_UNITS=16 $(CARGO) bench --locked -p node --bench scale -- \
+	  $(abspath $(or $(BINARY),$(SWARM))) $(SIZES:%=--nodes %) $(ROUNDS:%=--rounds %) $(if $(WRITE),--write $(CURDIR)/docs/benchmarks.md)
 
 clean: ## remove build output
 	$(if $(wildcard target/vm/debian-*),$(AS_ROOT) rm -rf --one-file-system target/vm/debian-*)

@@ -164,17 +164,10 @@ take_bench_image() {
     rm -rf "$work"
 }
 
-is_docker_28() { [[ $("$1" --version 2>/dev/null) = "Docker version 28."* ]]; }
-
-# Docker 28 for `make test-docker` and `make bench`, linked into target/tools/docker-28/bin, unless the machine has that version.
-# Debian's stable releases are older, so it is unpacked from testing or unstable, with package lists of its own.
-# Nothing is installed and no service is started. runc and tini come from this release, to match its libraries.
-# buildx comes along, as target/tools/docker-buildx.
-take_docker_28() {
-    local into=$top/target/tools/docker-28 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-    local PATH=$into/bin:$PATH:/usr/sbin work site suite version package program wanted=() apt
-    is_docker_28 dockerd && is_docker_28 docker && { [ ! -d "$into" ] || [ -x "$top/target/tools/docker-buildx" ]; } && return
-    say "fetching Docker 28 (not its service) into target/tools/docker-28"
+# Fetches the package lists of Debian testing and unstable into a new directory. Sets the caller's `work` to that, and
+# its `apt` to the options that make apt use them.
+use_debian_testing() {
+    local keyring=/usr/share/keyrings/debian-archive-keyring.gpg site suite
     as_root apt-get -qq update >&2
     site=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sed -n 1p)
     [ -n "$site" ] || return
@@ -183,6 +176,32 @@ take_docker_28() {
     apt=(-qq -o "Dir::Etc::sourcelist=$work/sources.list" -o Dir::Etc::sourceparts=- -o "Dir::State::lists=$work/lists"
         -o "Dir::Cache=$work/cache" -o Acquire::Languages=none -o APT::Sandbox::User=root)
     apt-get "${apt[@]}" update >&2
+}
+
+# wireguard-go for `make bench-network`, from Debian testing: the releases before 2023 lack offloads and are much slower.
+take_wireguard_go() {
+    local program=$top/target/tools/wireguard-go work apt
+    [ -x "$program" ] && return
+    say "fetching wireguard-go into target/tools"
+    use_debian_testing || return
+    (cd "$work" && apt-get "${apt[@]}" download wireguard-go && dpkg-deb -x ./*.deb . \
+        && usr/bin/wireguard-go --version >/dev/null && install -D usr/bin/wireguard-go "$program")
+    rm -rf "$work"
+    [ -x "$program" ]
+}
+
+is_docker_28() { [[ $("$1" --version 2>/dev/null) = "Docker version 28."* ]]; }
+
+# Docker 28 for `make test-docker` and `make bench`, linked into target/tools/docker-28/bin, unless the machine has that version.
+# Debian's stable releases are older, so it is unpacked from testing or unstable, with package lists of its own.
+# Nothing is installed and no service is started. runc and tini come from this release, to match its libraries.
+# buildx comes along, as target/tools/docker-buildx.
+take_docker_28() {
+    local into=$top/target/tools/docker-28
+    local PATH=$into/bin:$PATH:/usr/sbin work version package program wanted=() apt
+    is_docker_28 dockerd && is_docker_28 docker && { [ ! -d "$into" ] || [ -x "$top/target/tools/docker-buildx" ]; } && return
+    say "fetching Docker 28 (not its service) into target/tools/docker-28"
+    use_debian_testing || return
     version=$(apt-cache "${apt[@]}" madison docker.io | awk '$3 ~ /^28\./ && !found++ { print $3 }')
     [ ! -e "$into/bin/docker" ] && is_docker_28 docker || wanted=("docker-cli=$version")
     if [ -n "$version" ] && (cd "$work" && apt-get "${apt[@]}" download "docker.io=$version" containerd docker-buildx "${wanted[@]}" \
@@ -280,15 +299,15 @@ for part in "$@"; do
             take_out docker-registry docker-registry; take_bench_image
             take_docker_28 || die "cannot get Docker 28 from Debian testing or unstable; put its dockerd, containerd, runc and docker into PATH" ;;
         bench-dashboard) packages nft=nftables ip=iproute2 chromium=chromium ;;
+        bench-scale) packages cc=gcc nft=nftables ip=iproute2 unshare=util-linux mount=mount ;;
         bench-metrics) packages cc=gcc nft=nftables ip=iproute2 python3=python3 busybox=busybox-static ;;
         bench-proxy) packages cc=gcc nft=nftables ip=iproute2 python3=python3 wrk=wrk openssl=openssl curl=curl pgrep=procps
             take_out nginx nginx
             for package in traefik=3 caddy=2; do
                 take_conda "${package%=*}" $package || die "cannot get ${package%=*} without micromamba; put it into PATH"
             done ;;
-        # A newer wireguard-go than the distribution's is much faster: put it into target/tools to measure beside that.
         bench-network) packages cc=gcc nft=nftables ip=iproute2 sysctl=procps iperf3=iperf3 ping=iputils-ping wg=wireguard-tools
-            take_out wireguard-go wireguard-go
+            take_wireguard_go || die "cannot get wireguard-go from Debian testing or unstable; put it into target/tools"
             [ -x "$top/target/tools/boringtun-cli" ] || {
                 say "building boringtun-cli into target/tools (first run only, takes about a minute)"
                 cargo install --quiet --root "$top/target/tools" boringtun-cli@0.7.1
@@ -312,6 +331,6 @@ for part in "$@"; do
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build ui test test-docker check demo bench bench-network bench-proxy bench-dashboard bench-metrics fuzz vm vm-systemd vm-arm64 cross dist check-dist publish lint-scripts lint-python wan" ;;
+        *) die "unknown part '$part'; known: build ui test test-docker check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-arm64 cross dist check-dist publish lint-scripts lint-python wan" ;;
     esac
 done
