@@ -371,20 +371,22 @@ impl Netlink {
             .collect())
     }
 
-    /// The first link on the way to `dst`; `None` when there is no way.
-    pub async fn link_towards(&self, dst: IpAddr) -> Result<Option<Link>> {
-        let request = towards(dst.into()).build();
-        let Ok(Some(route)) = self.handle.route().get(request).execute().try_next().await else {
-            return Ok(None);
-        };
-        let Some(index) = route.attributes.iter().find_map(|a| match a {
-            RouteAttribute::Oif(index) => Some(*index),
-            _ => None,
-        }) else {
-            return Ok(None);
-        };
-        let wrap = |source| FabricError::Netlink { what: format!("look up interface {index}"), source };
-        let link = self.handle.link().get().match_index(index).execute().try_next().await.map_err(wrap)?;
-        Ok(link.map(|m| Self::link_of(&m)))
+    /// The links that packets to `destinations` leave by, each once. Those without a route are skipped.
+    pub async fn links_towards(&self, destinations: impl Iterator<Item = IpAddr>) -> Result<Vec<Link>> {
+        let (mut indexes, mut links) = (std::collections::BTreeSet::new(), Vec::new());
+        for dst in destinations {
+            let request = towards(dst.into()).build();
+            let Ok(Some(route)) = self.handle.route().get(request).execute().try_next().await else { continue };
+            indexes.extend(route.attributes.iter().find_map(|a| match a {
+                RouteAttribute::Oif(index) => Some(*index),
+                _ => None,
+            }));
+        }
+        for index in indexes {
+            let wrap = |source| FabricError::Netlink { what: format!("look up interface {index}"), source };
+            let link = self.handle.link().get().match_index(index).execute().try_next().await.map_err(wrap)?;
+            links.extend(link.map(|m| Self::link_of(&m)));
+        }
+        Ok(links)
     }
 }

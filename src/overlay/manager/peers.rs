@@ -39,14 +39,9 @@ impl Manager {
 
     /// What fits one packet to the peer with the narrowest first link.
     pub(super) async fn sync_mtu(&mut self) -> Result<()> {
-        let mut links = Vec::new();
-        let mut overhead = OVERHEAD_V4;
-        for addr in self.peers.values().map(|peer| peer.endpoint.ip()) {
-            if addr.is_ipv6() {
-                overhead = OVERHEAD_V6;
-            }
-            links.extend(self.host_netlink.link_towards(addr).await?);
-        }
+        let addrs = self.peers.values().map(|peer| peer.endpoint.ip());
+        let overhead = if addrs.clone().any(|addr| addr.is_ipv6()) { OVERHEAD_V6 } else { OVERHEAD_V4 };
+        let links = self.host_netlink.links_towards(addrs).await?;
         // Without a way to any peer nothing is known: stay.
         let Some(mtu) = links.iter().map(|link| link.mtu).min() else { return Ok(()) };
         self.link_gso_max = links.iter().filter_map(|link| link.gso_max).min().unwrap_or(FRAME_BYTES_USUAL);

@@ -1,13 +1,14 @@
 //! The overlay between containers of two hosts, beside other WireGuards in user space between the same two hosts.
 //!
 //! Every figure is the median of several runs, in each of which all take their turn. docs/benchmarks.md says how each is taken.
-//! usage: cargo bench -p overlay --bench network -- [RUNS] [awake] [tcp] [udp] [flood] [dns] [updates]
+//! usage: cargo bench -p overlay --bench network -- [RUNS] [awake] [tcp] [udp] [flood] [dns] [updates] [mesh]
 
 mod cores;
 mod dns;
 mod flood;
 #[path = "../../tests/lab/mod.rs"]
 mod lab;
+mod mesh;
 mod peers;
 mod traffic;
 mod updates;
@@ -17,7 +18,7 @@ use traffic::Way;
 
 /// Odd, so that the median is a run.
 const RUNS: usize = 3;
-const PARTS: [&str; 5] = ["tcp", "udp", "flood", "dns", "updates"];
+const PARTS: [&str; 6] = ["tcp", "udp", "flood", "dns", "updates", "mesh"];
 /// Where the container is that sends to the outside, too.
 const OUTBOUND: (u8, [u8; 4]) = (2, [10, 0, 2, 5]);
 
@@ -77,6 +78,9 @@ async fn main() {
                 column.extend(wanted("dns").then(|| dns::measure(&way.from, "s1.2.")).into_iter().flatten());
                 if wanted("updates") {
                     column.extend(updates::measure(&mut lab).await);
+                }
+                if wanted("mesh") {
+                    column.extend(mesh::measure(&mut lab).await);
                 }
             }
         }
