@@ -12,6 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use futures_util::{StreamExt as _, stream};
 use std::convert::Infallible;
+use std::task::Poll;
 use swarm_core::model::{LogDriver, TaskSpec};
 
 /// First version whose clients know the media type of multiplexed streams.
@@ -89,29 +90,33 @@ pub fn respond(call: &Call, records: LogRecords, tty: bool) -> Response {
 /// Nodes that are named when they could not tell their part.
 const FAILURES_MAX: usize = 16;
 
+/// Size at which a chunk of the response is sent, although more records are ready.
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// The records that are ready share a chunk; none waits for a later one.
 /// What nodes could not tell ends up after what the others told: a client stops at an error.
 fn frames(records: LogRecords, framing: Framing) -> impl futures_util::Stream<Item = Bytes> {
-    let start = (records, Vec::<Failure>::new(), false);
-    stream::unfold(start, move |(mut records, mut failures, mut ended)| async move {
-        loop {
-            if ended {
-                if failures.is_empty() {
-                    return None;
-                }
-                let words: Vec<String> = failures.drain(..).map(|failure| failure.to_string()).collect();
-                return Some((failure_frame(&words.join("; "), framing), (records, failures, ended)));
-            }
-            match records.next().await {
-                Some(Ok(record)) => return Some((frame(&record, framing), (records, failures, ended))),
-                Some(Err(failure)) => {
+    let (mut records, mut failures) = (records.fuse(), Vec::<Failure>::new());
+    stream::poll_fn(move |context| {
+        let mut chunk = Vec::new();
+        while chunk.len() < CHUNK_BYTES {
+            match records.poll_next_unpin(context) {
+                Poll::Ready(Some(Ok(record))) => put_frame(&mut chunk, &record, framing),
+                Poll::Ready(Some(Err(failure))) => {
                     tracing::warn!(%failure, "part of a log is missing");
                     if failures.len() < FAILURES_MAX {
                         failures.push(failure);
                     }
                 }
-                None => ended = true,
+                _ if !chunk.is_empty() => break,
+                Poll::Pending => return Poll::Pending,
+                Poll::Ready(None) => {
+                    let words: Vec<String> = failures.drain(..).map(|failure| failure.to_string()).collect();
+                    return Poll::Ready((!words.is_empty()).then(|| failure_frame(&words.join("; "), framing)));
+                }
             }
         }
+        Poll::Ready(Some(chunk.into()))
     })
 }
 
@@ -120,21 +125,22 @@ fn failure_frame(failure: &str, framing: Framing) -> Bytes {
     if framing.raw { Bytes::from(text) } else { framed(SYSTEM_ERROR, text.as_bytes()) }
 }
 
-fn frame(record: &LogRecord, framing: Framing) -> Bytes {
-    let mut line = Vec::with_capacity(record.line.len() + 128);
+fn put_frame(out: &mut Vec<u8>, record: &LogRecord, framing: Framing) {
+    let mut prefix = String::new();
     if framing.timestamps {
-        line.extend_from_slice(rfc3339_nano_fixed(record.time_ns).as_bytes());
-        line.push(b' ');
+        prefix = rfc3339_nano_fixed(record.time_ns) + " ";
     }
     if framing.details {
-        line.extend_from_slice(record.source.map(details).unwrap_or_default().as_bytes());
-        line.push(b' ');
+        prefix += &record.source.map(details).unwrap_or_default();
+        prefix.push(' ');
     }
-    line.extend_from_slice(&record.line);
-    if framing.raw {
-        return Bytes::from(line);
+    if !framing.raw {
+        // A line has 1 MB at most.
+        out.put_slice(&[number(record.stream), 0, 0, 0]);
+        out.put_u32(u32::try_from(prefix.len() + record.line.len()).unwrap_or(u32::MAX));
     }
-    framed(number(record.stream), &line)
+    out.extend_from_slice(prefix.as_bytes());
+    out.extend_from_slice(&record.line);
 }
 
 /// Sorted by key, as clients expect.
@@ -170,6 +176,22 @@ pub fn number(stream: LogStream) -> u8 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures_util::FutureExt as _;
+
+    fn frame(record: &LogRecord, framing: Framing) -> Vec<u8> {
+        let mut out = Vec::new();
+        put_frame(&mut out, record, framing);
+        out
+    }
+
+    #[test]
+    fn ready_records_share_bounded_chunks_and_wait_for_no_later_one() {
+        let record = LogRecord { time_ns: 1, stream: LogStream::Stdout, source: None, line: vec![b'x'; 56].into() };
+        let records = stream::repeat(Ok(record)).take(CHUNK_BYTES / 64 + 3).chain(stream::pending());
+        let mut chunks = frames(records.boxed(), Framing { raw: false, timestamps: false, details: false });
+        let sizes: Vec<usize> = std::iter::from_fn(|| Some(chunks.next().now_or_never()??.len())).collect();
+        assert_eq!(sizes, [CHUNK_BYTES, 3 * 64]);
+    }
 
     #[test]
     fn a_frame_has_its_stream_and_length_in_front() {

@@ -12,6 +12,7 @@ use std::io::Write as _;
 /// Longest frame that is taken, in bytes: the daemon cuts lines far below it.
 const FRAME_BYTES_MAX: usize = 16 << 20;
 const HEADER_BYTES: usize = 8;
+const STDOUT: u8 = 1;
 const STDERR: u8 = 2;
 const SYSTEM_ERROR: u8 = 3;
 
@@ -65,6 +66,22 @@ impl Reader {
                 None => return Ok(None),
             }
         }
+    }
+
+    /// As [`Self::next`], joined with the records of the same stream that have arrived behind it, to save writes.
+    ///
+    /// # Errors
+    /// As [`Self::next`].
+    pub async fn next_joined(&mut self) -> Result<Option<Record>> {
+        let Some(Record { output, bytes }) = self.next().await? else { return Ok(None) };
+        let (number, mut joined) = (if output == Output::Stderr { STDERR } else { STDOUT }, bytes.to_vec());
+        // An invalid frame stays in the buffer, and fails the next call.
+        while self.buffer.first() == Some(&number)
+            && let Ok(Some((_, more))) = self.frame()
+        {
+            joined.extend_from_slice(&more);
+        }
+        Ok(Some(Record { output, bytes: joined.into() }))
     }
 
     /// The next whole frame, as its stream's number and payload.
@@ -121,6 +138,17 @@ mod tests {
             Record { output: Output::Stderr, bytes: Bytes::from_static(b"x") },
         ];
         assert_eq!(records.unwrap_or_default(), expected);
+    }
+
+    #[tokio::test]
+    async fn joined_records_keep_their_stream_and_precede_an_error() {
+        let chunk = b"\x01\0\0\0\0\0\0\x01a\x01\0\0\0\0\0\0\x01b\x02\0\0\0\0\0\0\x01c\x02 invalid";
+        let stream = stream::iter([Ok(Bytes::from_static(chunk))]).boxed();
+        let mut reader = Reader::new(ByteStream { stream, framed: None }, false);
+        for (output, text) in [(Output::Stdout, "ab"), (Output::Stderr, "c")] {
+            assert_eq!(reader.next_joined().await.unwrap_or_default(), Some(Record { output, bytes: text.into() }));
+        }
+        assert!(reader.next_joined().await.is_err());
     }
 
     #[tokio::test]

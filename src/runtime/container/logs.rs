@@ -1,13 +1,14 @@
 //! Reading a container's log, also while it grows, without the shim.
 
+use std::borrow::Cow;
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, BufRead as _, Read, Seek, SeekFrom};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt as _};
+use futures_util::{Stream, StreamExt as _, stream};
 use serde::Deserialize;
 use tokio::sync::mpsc;
 
@@ -19,10 +20,8 @@ use crate::shim::protocol::{EXIT_FILE, LOG_FILE};
 
 /// Bytes read at a time.
 const PIECE_BYTES: usize = 64 << 10;
-/// Lines ahead of a reader: enough to keep it busy, little enough to stop when it stops.
-const LINES_AHEAD: usize = 256;
-/// A longer line waits until the reader has taken all before it, which bounds the memory of a stalled reader.
-const LONG_LINE_BYTES: usize = 32 << 10;
+/// Memory at which a batch of lines is sent on. A stalled client holds three batches and two pieces at most.
+const BATCH_BYTES: usize = 64 << 10;
 /// Bytes of one stored entry: 16 KiB of text, each byte escaped to six at worst, and the rest of the object.
 const ENTRY_BYTES_MAX: usize = 256 << 10;
 
@@ -80,35 +79,29 @@ impl Containers {
         let watch =
             options.follow.then(|| self.inner.watches.add(&dir)).transpose().map_err(io_error("watch", &dir))?;
         let run_dir = self.run_dir(id);
-        let (sender, receiver) = mpsc::channel(LINES_AHEAD);
+        let (sender, mut receiver) = mpsc::channel(1);
+        let mut reader = Reader::new(dir, run_dir, options, sender);
         tokio::spawn(async move {
-            let mark_at_ns = options.follow.then(now_ns);
-            let mut reader = Reader {
-                dir,
-                run_dir,
-                options,
-                sender,
-                file: None,
-                rest: Vec::new(),
-                joiner: Joiner::default(),
-                mark_at_ns,
-            };
             match reader.run(watch).await {
-                Ok(()) => reader.finish().await,
-                Err(error) => _ = reader.sender.send(Err(error)).await,
+                Ok(()) => reader.finish(),
+                Err(error) => reader.batch.push(Err(error)),
             }
+            reader.flush().await;
         });
-        Ok(Box::pin(futures_util::stream::unfold(receiver, |mut receiver| async move {
-            receiver.recv().await.map(|line| (line, receiver))
-        })))
+        Ok(Box::pin(stream::poll_fn(move |context| receiver.poll_recv(context)).flat_map(stream::iter)))
     }
 }
 
-#[derive(Deserialize)]
-struct Entry {
+/// Items of a [`MarkedLogStream`]. They cross the channel in batches, because a wakeup costs more than a line.
+type Batch = Vec<io::Result<Option<LogLine>>>;
+
+#[derive(Debug, PartialEq, Deserialize)]
+struct Entry<'a> {
     log: String,
-    stream: String,
-    time: String,
+    #[serde(borrow)]
+    stream: Cow<'a, str>,
+    #[serde(borrow)]
+    time: Cow<'a, str>,
 }
 
 struct Reader {
@@ -116,7 +109,10 @@ struct Reader {
     /// Holds the exit record if the disk was full.
     run_dir: PathBuf,
     options: LogOptions,
-    sender: mpsc::Sender<io::Result<Option<LogLine>>>,
+    sender: mpsc::Sender<Batch>,
+    /// Not sent yet. It is flushed before every wait for the disk or the container.
+    batch: Batch,
+    batch_bytes: usize,
     /// The file being read, and its number to know it again after a rotation.
     file: Option<(File, u64)>,
     /// Bytes behind the last whole entry.
@@ -128,6 +124,21 @@ struct Reader {
 }
 
 impl Reader {
+    fn new(dir: PathBuf, run_dir: PathBuf, options: LogOptions, sender: mpsc::Sender<Batch>) -> Self {
+        Self {
+            dir,
+            run_dir,
+            options,
+            sender,
+            batch: Batch::new(),
+            batch_bytes: 0,
+            file: None,
+            rest: Vec::new(),
+            joiner: Joiner::default(),
+            mark_at_ns: options.follow.then(now_ns),
+        }
+    }
+
     async fn run(&mut self, watch: Option<Watch>) -> io::Result<()> {
         match self.options.tail {
             Some(count) => {
@@ -135,10 +146,8 @@ impl Reader {
                 let options = self.options;
                 let found = blocking(move || tail(&dir, &options, count)).await?;
                 self.file = found.file;
-                for line in found.lines.entries {
-                    if !self.offer(line).await {
-                        return Ok(());
-                    }
+                if !self.offer(found.lines.entries.into()).await {
+                    return Ok(());
                 }
             }
             None => {
@@ -147,11 +156,9 @@ impl Reader {
                 }
             }
         }
-        match watch {
-            Some(watch) if self.mark().await => self.follow(watch).await,
-            Some(_) => Ok(()),
-            None => Ok(()),
-        }
+        let Some(watch) = watch else { return Ok(()) };
+        self.mark();
+        if self.flush().await { self.follow(watch).await } else { Ok(()) }
     }
 
     async fn follow(&mut self, mut watch: Watch) -> io::Result<()> {
@@ -192,78 +199,96 @@ impl Reader {
 
     /// Reads to the end of the file. False when nobody listens or `until` has passed.
     async fn drain(&mut self) -> io::Result<bool> {
+        let Some((file, number)) = self.file.take() else { return Ok(true) };
+        let start = |mut file: File, mut rest: Vec<u8>| {
+            tokio::task::spawn_blocking(move || (read_entries(&mut file, &mut rest), file, rest))
+        };
+        let mut reading = start(file, std::mem::take(&mut self.rest));
         loop {
-            let Some((mut file, number)) = self.file.take() else { return Ok(true) };
-            let reading = blocking(move || {
-                let mut piece = Vec::new();
-                file.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut piece)?;
-                Ok((file, piece))
-            });
-            let (file, piece) = reading.await?;
-            self.file = Some((file, number));
-            if piece.is_empty() {
+            let (entries, file, rest) = reading.await.map_err(io::Error::other)?;
+            let Some(entries) = entries? else {
+                (self.file, self.rest) = (Some((file, number)), rest);
                 return Ok(true);
+            };
+            // The next piece is parsed while this one is sent.
+            reading = start(file, rest);
+            if !self.offer(entries).await {
+                return Ok(false);
             }
-            self.rest.extend_from_slice(&piece);
-            let mut rest = std::mem::take(&mut self.rest);
-            let mut begin = 0;
-            while let Some(length) = rest[begin..].iter().position(|byte| *byte == b'\n') {
-                if let Some(line) = parse(&rest[begin..begin + length])
-                    && !self.offer(line).await
-                {
-                    return Ok(false);
-                }
-                begin += length + 1;
-            }
-            rest.drain(..begin);
-            if rest.len() > ENTRY_BYTES_MAX {
-                rest.clear(); // Not written by a shim; the next newline puts us right again.
-            }
-            self.rest = rest;
         }
     }
 
-    /// Takes a stored entry. False when the rest is not wanted.
-    async fn offer(&mut self, entry: LogLine) -> bool {
-        if self.options.until_ns.is_some_and(|until| entry.time_ns > until) {
-            self.joiner = Joiner::default();
-            return false;
-        }
-        for line in self.joiner.push(entry).into_iter().flatten() {
-            if !self.offer_line(line).await {
+    /// Sends the lines that these stored entries complete. False when the rest is not wanted.
+    async fn offer(&mut self, entries: Vec<LogLine>) -> bool {
+        for entry in entries {
+            if self.options.until_ns.is_some_and(|until| entry.time_ns > until) {
+                self.joiner = Joiner::default();
+                return false;
+            }
+            for line in self.joiner.push(entry).into_iter().flatten() {
+                self.add(line);
+            }
+            if self.batch_bytes >= BATCH_BYTES && !self.flush().await {
                 return false;
             }
         }
-        true
+        self.flush().await
     }
 
     /// Gives the lines that have no end.
-    async fn finish(&mut self) {
+    fn finish(&mut self) {
         for stream in [Output::Stdout, Output::Stderr] {
             if let Some(line) = self.joiner.take(stream) {
-                self.offer_line(line).await;
+                self.add(line);
             }
         }
     }
 
-    async fn offer_line(&mut self, line: LogLine) -> bool {
-        if self.mark_at_ns.is_some_and(|began| line.time_ns > began) && !self.mark().await {
-            return false;
+    fn add(&mut self, line: LogLine) {
+        if self.mark_at_ns.is_some_and(|began| line.time_ns > began) {
+            self.mark();
         }
-        if wanted(&self.options, &line) { self.give(line).await } else { true }
+        if wanted(&self.options, &line) {
+            self.batch_bytes += size_of::<LogLine>() + line.bytes.len();
+            self.batch.push(Ok(Some(line)));
+        }
     }
 
-    /// Tells once that the past has been given. False when nobody listens.
-    async fn mark(&mut self) -> bool {
-        self.mark_at_ns.take().is_none() || self.sender.send(Ok(None)).await.is_ok()
+    /// Tells once that the past has been given.
+    fn mark(&mut self) {
+        if self.mark_at_ns.take().is_some() {
+            self.batch.push(Ok(None));
+        }
     }
 
-    async fn give(&mut self, line: LogLine) -> bool {
-        if line.bytes.len() > LONG_LINE_BYTES && self.sender.reserve_many(LINES_AHEAD).await.is_err() {
-            return false;
+    /// False when nobody listens.
+    async fn flush(&mut self) -> bool {
+        self.batch_bytes = 0;
+        if self.batch.is_empty() {
+            return !self.sender.is_closed();
         }
-        self.sender.send(Ok(Some(line))).await.is_ok()
+        self.sender.send(std::mem::take(&mut self.batch)).await.is_ok()
     }
+}
+
+/// The entries that the next piece of the file completes, or `None` at its end. `rest` carries an incomplete one over.
+fn read_entries(file: &mut File, rest: &mut Vec<u8>) -> io::Result<Option<Vec<LogLine>>> {
+    let mut piece = Vec::with_capacity(rest.len() + PIECE_BYTES);
+    piece.extend_from_slice(rest);
+    if file.take(PIECE_BYTES as u64).read_to_end(&mut piece)? == 0 {
+        return Ok(None);
+    }
+    let whole = piece.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+    let (mut unread, incomplete) = piece.split_at(whole);
+    // What is longer was not written by a shim; the next newline puts us right again.
+    *rest = if incomplete.len() > ENTRY_BYTES_MAX { Vec::new() } else { incomplete.to_vec() };
+    let mut entries = Vec::new();
+    while !unread.is_empty() {
+        // Searches a word at a time, unlike `split`.
+        let line = unread;
+        entries.extend(parse(&line[..unread.skip_until(b'\n')?]));
+    }
+    Ok(Some(entries))
 }
 
 fn wanted(options: &LogOptions, line: &LogLine) -> bool {
@@ -277,13 +302,26 @@ fn wanted(options: &LogOptions, line: &LogLine) -> bool {
 }
 
 fn parse(line: &[u8]) -> Option<LogLine> {
-    let entry: Entry = serde_json::from_slice(line).ok()?;
-    let stream = match entry.stream.as_str() {
+    let line = std::str::from_utf8(line).ok()?;
+    let entry = parse_fixed(line).or_else(|| serde_json::from_str(line).ok())?;
+    let stream = match &*entry.stream {
         "stdout" => Output::Stdout,
         "stderr" => Output::Stderr,
         _ => return None,
     };
     Some(LogLine { stream, time_ns: parse_rfc3339(&entry.time)?, bytes: entry.log.into_bytes().into() })
+}
+
+/// An entry of a log that is not numbered. All but its text has a fixed width, so only that needs the JSON parser.
+fn parse_fixed(line: &str) -> Option<Entry<'_>> {
+    fn last(text: &str, bytes: usize) -> Option<(&str, &str)> {
+        text.split_at_checked(text.len().checked_sub(bytes)?)
+    }
+    let rest = line.strip_prefix(r#"{"log":"#)?.strip_suffix("\"}\n")?;
+    let (rest, time) = last(rest, "1970-01-01T00:00:00.000000000Z".len())?;
+    let (rest, stream) = last(rest.strip_suffix(r#"","time":""#)?, "stdout".len())?;
+    let log = serde_json::from_str(rest.strip_suffix(r#","stream":""#)?).ok()?;
+    Some(Entry { log, stream: stream.into(), time: time.into() })
 }
 
 /// Disks may be slow: their work is on threads of its own, one piece at a time, so that a slow reader holds none.
@@ -423,6 +461,54 @@ fn read_range(file: &mut File, begin: u64, end: u64) -> io::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shim::log::LogWriter;
+    use crate::spec::LogLimits;
+
+    fn reader(dir: &Path, options: LogOptions) -> (Reader, mpsc::Receiver<Batch>) {
+        let (sender, receiver) = mpsc::channel(1_000);
+        (Reader::new(dir.to_owned(), dir.to_owned(), options, sender), receiver)
+    }
+
+    #[test]
+    fn the_fixed_layout_is_what_the_shim_writes_and_agrees_with_the_json_parser() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let mut log = LogWriter::open(dir.path().to_owned(), LogLimits::default()).expect("open");
+        log.write(Output::Stdout, b"\n\"\\\0\xff\n");
+        log.write(Output::Stderr, "€\",\"stream\":\"stdout\"}\n".as_bytes());
+        let stored = std::fs::read_to_string(dir.path().join(LOG_FILE)).expect("read");
+        let lines: Vec<&str> = stored.split_inclusive('\n').collect();
+        assert_eq!(lines.len(), 3);
+        for line in lines {
+            assert_eq!(parse_fixed(line), Some(serde_json::from_str(line).expect("JSON")));
+            // A torn entry, with the next one right behind it.
+            assert_eq!(parse([&line[..line.len() - 5], line].concat().as_bytes()), None);
+        }
+    }
+
+    #[tokio::test]
+    async fn lines_arrive_whole_in_few_bounded_batches() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let lines: Vec<String> = (0..5_000).map(|n| format!("{n} \"é\"{}\n", "x".repeat(n % 200))).collect();
+        let mut log = LogWriter::open(dir.path().to_owned(), LogLimits::default()).expect("open");
+        log.write(Output::Stdout, lines[..2_000].concat().as_bytes());
+        let mut file = File::options().append(true).open(dir.path().join(LOG_FILE)).expect("open");
+        io::Write::write_all(&mut file, b"{\"log\":\"torn\n\n\xff\n").expect("written");
+        log.write(Output::Stdout, lines[2_000..].concat().as_bytes());
+        for tail in [None, Some(lines.len())] {
+            let (mut reader, mut receiver) = reader(dir.path(), LogOptions { tail, ..LogOptions::default() });
+            reader.run(None).await.expect("read");
+            drop(reader);
+            let (mut given, mut batches) = (Vec::new(), 0);
+            while let Some(batch) = receiver.recv().await {
+                let batch: Vec<Bytes> =
+                    batch.into_iter().map(|line| line.expect("read").expect("line").bytes).collect();
+                assert!(batch.concat().len() < BATCH_BYTES, "{tail:?}");
+                given.extend(batch);
+                batches += 1;
+            }
+            assert!(given == lines && batches < 40, "{tail:?}: {} lines in {batches} batches", given.len());
+        }
+    }
 
     #[tokio::test]
     async fn the_past_ends_before_the_first_line_written_since_reading_began() {
@@ -431,24 +517,15 @@ mod tests {
             format!("{{\"log\":\"{second}\",\"stream\":\"stdout\",\"time\":\"1970-01-01T00:00:0{second}Z\"}}\n")
         };
         std::fs::write(dir.path().join(LOG_FILE), [1, 2, 3, 4].map(line).concat()).expect("written");
-        let (sender, mut receiver) = mpsc::channel(LINES_AHEAD);
-        let options = LogOptions { follow: true, ..LogOptions::default() };
-        let (dir, mark_at_ns) = (dir.path().to_owned(), Some(2_000_000_000));
-        let mut reader = Reader {
-            run_dir: dir.clone(),
-            dir,
-            options,
-            sender,
-            file: None,
-            rest: Vec::new(),
-            joiner: Joiner::default(),
-            mark_at_ns,
-        };
-        assert!(reader.next_file().await.expect("read") && reader.mark().await);
+        let (mut reader, mut receiver) = reader(dir.path(), LogOptions { follow: true, ..LogOptions::default() });
+        reader.mark_at_ns = Some(2_000_000_000);
+        assert!(reader.next_file().await.expect("read"));
+        reader.mark();
+        assert!(reader.flush().await);
         drop(reader);
         let mut given = Vec::new();
-        while let Some(line) = receiver.recv().await {
-            given.push(line.expect("read").map(|line| line.bytes));
+        while let Some(batch) = receiver.recv().await {
+            given.extend(batch.into_iter().map(|line| line.expect("read").map(|line| line.bytes)));
         }
         assert_eq!(given, [Some("1".into()), Some("2".into()), None, Some("3".into()), Some("4".into())]);
     }

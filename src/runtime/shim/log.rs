@@ -6,6 +6,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -195,10 +196,13 @@ pub(super) fn whole_characters(bytes: &[u8]) -> usize {
 
 fn entry(out: &mut Vec<u8>, line: &[u8], output: Output, time: &str) {
     out.extend_from_slice(b"{\"log\":");
-    let text = String::from_utf8_lossy(line);
+    // The strict check is several times as fast as the lossy conversion.
+    let text = std::str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Into::into);
     // Writing into a vector cannot fail.
     let _ = serde_json::to_writer(&mut *out, &*text);
-    let _ = writeln!(out, ",\"stream\":\"{}\",\"time\":\"{time}\"}}", output.name());
+    for part in [",\"stream\":\"", output.name(), "\",\"time\":\"", time, "\"}\n"] {
+        out.extend_from_slice(part.as_bytes());
+    }
 }
 
 pub(crate) fn now_ns() -> u64 {
@@ -229,14 +233,20 @@ fn civil(days: i64) -> (i64, i64, i64) {
 
 /// The inverse of [`rfc3339_nanos`], for any number of fraction digits; `None` for anything else.
 pub(crate) fn parse_rfc3339(text: &str) -> Option<u64> {
-    let text = text.strip_suffix('Z')?;
-    let (date, time) = text.split_once('T')?;
-    let mut date = date.splitn(3, '-').map(|part| part.parse::<i64>().ok());
-    let (year, month, day) = (date.next()??, date.next()??, date.next()??);
-    let (clock, fraction) = time.split_once('.').unwrap_or((time, ""));
-    let mut clock = clock.splitn(3, ':').map(|part| part.parse::<u64>().ok());
-    let (hour, minute, second) = (clock.next()??, clock.next()??, clock.next()??);
-    let nanos = format!("{fraction:0<9}").get(..9)?.parse::<u64>().ok()?;
+    let (fixed, fraction) = text.as_bytes().strip_suffix(b"Z")?.split_first_chunk::<19>()?;
+    if [4, 7, 10, 13, 16].map(|at| fixed[at]) != *b"--T::" {
+        return None;
+    }
+    let number = |digits: &[u8]| {
+        digits.iter().try_fold(0, |sum, digit| digit.is_ascii_digit().then(|| sum * 10 + u32::from(digit - b'0')))
+    };
+    let date = |range: Range<usize>| number(&fixed[range]).map(i64::from);
+    let (year, month, day) = (date(0..4)?, date(5..7)?, date(8..10)?);
+    let clock = |range: Range<usize>| number(&fixed[range]).map(u64::from);
+    let (hour, minute, second) = (clock(11..13)?, clock(14..16)?, clock(17..19)?);
+    let fraction = if fraction.is_empty() { fraction } else { fraction.strip_prefix(b".")? };
+    let digits = fraction.len().min(9);
+    let nanos = u64::from(number(&fraction[..digits])?) * 10_u64.pow(9 - digits as u32);
     let year = if month <= 2 { year - 1 } else { year };
     let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
     let day_of_year = (153 * (if month > 2 { month - 3 } else { month + 9 }) + 2) / 5 + day - 1;
@@ -345,6 +355,10 @@ mod tests {
             assert_eq!(parse_rfc3339(&rfc3339_nanos(ns)), Some(ns));
         }
         assert_eq!(parse_rfc3339("1970-01-01T00:00:01.5Z"), Some(1_500_000_000));
-        assert_eq!(parse_rfc3339("yesterday"), None);
+        assert_eq!(parse_rfc3339("1970-01-01T00:00:01Z"), Some(1_000_000_000));
+        assert_eq!(parse_rfc3339("1970-01-01T00:00:00.1234567891Z"), Some(123_456_789));
+        for invalid in ["yesterday", "1970-01-01 00:00:01Z", "1970-01-01T00:00:0xZ", "1970-01-01T00:00:015Z"] {
+            assert_eq!(parse_rfc3339(invalid), None, "{invalid}");
+        }
     }
 }

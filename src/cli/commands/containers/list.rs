@@ -239,7 +239,7 @@ pub async fn logs(context: &Context, args: LogsArgs) -> Result<()> {
     let tty = flag(&container, "/Config/Tty");
     let (details, until) = (args.log.details, args.until.as_deref());
     let mut reader = args.log.open(&client, &format!("{path}/logs"), details, until, tty).await?;
-    while let Some(record) = reader.next().await? {
+    while let Some(record) = reader.next_joined().await? {
         logs::write(record.output, &[&record.bytes]);
     }
     Ok(())
