@@ -1,6 +1,7 @@
 //! What placing looks at: the nodes, and the tasks that wait for one, in their turn.
 
 use super::preempt::holds;
+use super::resume::Resume;
 use super::stuck::Stuck;
 use super::table::NodeTable;
 use crate::model::{Task, TaskState};
@@ -24,6 +25,7 @@ pub struct Board {
     pub(super) stopping: BTreeMap<TaskId, Arc<Task>>,
     /// What was found out of those that wait; it spares work and changes nothing.
     pub(super) stuck: Stuck,
+    pub(super) resume: Resume,
 }
 
 impl PartialEq for Board {

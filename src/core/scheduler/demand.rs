@@ -74,6 +74,11 @@ impl<'a> Demand<'a> {
         self
     }
 
+    /// Whether the ranking depends on more than the node table.
+    pub(super) fn discounts_replaced(&self) -> bool {
+        !self.replaced.is_empty()
+    }
+
     /// The tasks of the service that stay on the node.
     pub(super) fn replicas_on(&self, info: &NodeInfo) -> u32 {
         info.of_service(self.task.service).saturating_sub(self.replaced.get(&info.id()).copied().unwrap_or(0))

@@ -15,6 +15,7 @@ mod nodes;
 mod place;
 mod preempt;
 mod removal;
+mod resume;
 mod score;
 mod shelf;
 mod spread;

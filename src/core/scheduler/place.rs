@@ -5,6 +5,7 @@ use super::demand::{Demand, is_replacement};
 use super::filter;
 use super::nodes::NodeInfo;
 use super::preempt::{Eviction, Room};
+use super::resume::Resume;
 use super::spread::{Found, Tree};
 use super::stuck::Stuck;
 use super::table::NodeTable;
@@ -34,7 +35,7 @@ pub fn place(
     evictions: &mut Vec<Eviction>,
 ) -> Vec<Change> {
     debug_assert_eq!(view.index(), board.index(), "the board is at the view");
-    let Board { nodes, waiting, stopping, stuck, .. } = board;
+    let Board { nodes, waiting, stopping, stuck, resume, .. } = board;
     // What an earlier call came to was not written.
     nodes.settle();
     let binpack = view.cluster().is_some_and(|cluster| cluster.spec.binpack);
@@ -43,13 +44,13 @@ pub fn place(
     let mut waiting = waiting.values().peekable();
     let mut is_whole = true;
     let mut homes = NewHomes::default();
-    'all: while let Some(first) = waiting.next() {
+    while is_whole && let Some(first) = waiting.next() {
         let claims = volume::claims(view, first);
         if changes.len() < limit && (!claims.is_empty() || first.preferred_node.is_some()) {
             let change = match narrowed(view, nodes, &homes, first, &claims) {
                 Ok((task, context)) => {
                     let run = Run::of(view, nodes, stuck, &task, binpack, now);
-                    Run { context, ..run }.place(nodes, stuck, &task, room.as_mut())
+                    Run { context, ..run }.place(nodes, stuck, resume, &task, room.as_mut())
                 }
                 Err(reason) => explained(first, reason, now),
             };
@@ -64,13 +65,14 @@ pub fn place(
         while let Some(task) = next {
             if changes.len() >= limit {
                 is_whole = false;
-                break 'all;
+                break;
             }
-            changes.extend(run.place(nodes, stuck, task, room.as_mut()));
+            changes.extend(run.place(nodes, stuck, resume, task, room.as_mut()));
             let ranks_alike =
                 |other: &Task| other.preferred_node.is_none() && is_replacement(other) == is_replacement(first);
             next = waiting.next_if(|other| ranks_alike(other) && is_alike(first, other));
         }
+        run.suspend(nodes, resume, first);
     }
     if is_whole {
         stuck.tidy(nodes);
@@ -171,10 +173,11 @@ impl<'a> Run<'a> {
         &mut self,
         nodes: &mut NodeTable,
         stuck: &mut Stuck,
+        resume: &mut Resume,
         task: &Arc<Task>,
         room: Option<&mut Room>,
     ) -> Option<Change> {
-        match self.find(nodes, stuck, task) {
+        match self.find(nodes, stuck, resume, task) {
             Ok(found) => {
                 let task = with_units(nodes, found.node, task);
                 nodes.add(found.node, &task);
@@ -196,6 +199,13 @@ impl<'a> Run<'a> {
         }
     }
 
+    /// Leaves the tree to the next run of such tasks, unless it has run out of nodes.
+    fn suspend(self, nodes: &NodeTable, resume: &mut Resume, first: &Arc<Task>) {
+        if let (Some(tree), Ok(demand), None, false) = (self.tree, &self.demand, self.reason, self.tried_avoided) {
+            resume.keep(nodes, first, demand, tree);
+        }
+    }
+
     /// Keeps the room on a node that is made for a task, and says where.
     fn make_room(&mut self, nodes: &mut NodeTable, task: &Arc<Task>, room: &mut Room) -> Option<String> {
         // One that only evens nodes out has a place to stay; nobody else gives theirs for it.
@@ -211,7 +221,13 @@ impl<'a> Run<'a> {
         Some(format!("waiting for preempted tasks to stop on {name}"))
     }
 
-    fn find(&mut self, nodes: &mut NodeTable, stuck: &mut Stuck, task: &Arc<Task>) -> Result<Found, String> {
+    fn find(
+        &mut self,
+        nodes: &mut NodeTable,
+        stuck: &mut Stuck,
+        resume: &mut Resume,
+        task: &Arc<Task>,
+    ) -> Result<Found, String> {
         let demand = self.demand.as_ref().map_err(Clone::clone)?;
         if let Some(id) = demand.task.node {
             let fits = nodes.get(id).is_some_and(|info| filter::accepts(demand, info));
@@ -221,7 +237,7 @@ impl<'a> Run<'a> {
             return Err(reason.clone());
         }
         loop {
-            let tree = self.tree.get_or_insert_with(|| Tree::new(nodes, demand, &self.avoided));
+            let tree = self.tree.get_or_insert_with(|| resume.tree(nodes, demand, &self.avoided));
             if let Some(found) = tree.best() {
                 return Ok(found);
             }

@@ -8,6 +8,7 @@ use crate::model::*;
 use crate::store::{Change, Delta, ObjectRef, Txn, View};
 use crate::{NodeId, TaskId, WallTime};
 use proptest::prelude::*;
+use std::time::Duration;
 
 const NOW: WallTime = WallTime(1_000_000);
 const SERVICES: u128 = 3;
@@ -182,4 +183,56 @@ proptest! {
             seen = view;
         }
     }
+
+    #[test]
+    fn a_tree_that_is_kept_between_steps_places_as_a_new_one_does(
+        binpack: bool,
+        wants in proptest::collection::vec(wants(), 3),
+        setup in proptest::collection::vec(op(), 0..20),
+        steps in proptest::collection::vec((1usize..4, proptest::option::weighted(0.3, op()), rarely(), rarely()), 1..12),
+    ) {
+        let mut table = Table::new(5);
+        table.settings(|spec| spec.binpack = binpack);
+        setup.into_iter().for_each(|op| apply(&mut table, &wants, op));
+        for service in [1; 12].into_iter().chain([2; 6]) {
+            table.task(service, None, |spec, task| want(spec, task, &wants[usize::from(service == 2)]));
+        }
+        let (mut seen, mut now) = (table.store.view(), NOW);
+        let mut board = Board::of(&seen);
+        for (limit, between, is_lost, changes_strategy) in steps {
+            let changes = place(&seen, &mut board, now, limit, &mut Vec::new());
+            prop_assert_eq!(&changes, &place(&seen, &mut Board::of(&seen), now, limit, &mut Vec::new()));
+            if !is_lost {
+                table.txn(Txn { changes, ..Txn::default() });
+            }
+            between.into_iter().for_each(|op| apply(&mut table, &wants, op));
+            table.settings(|spec| spec.binpack ^= changes_strategy);
+            // Failures stop counting against their nodes.
+            now = now + Duration::from_secs(40);
+            let view = table.store.view();
+            board.follow(&Delta::between(&seen, &view), &view);
+            seen = view;
+        }
+    }
+}
+
+#[test]
+fn one_tree_serves_all_steps_of_a_service_while_its_tasks_start() {
+    let mut table = Table::new(10);
+    (0..100).for_each(|_| _ = table.task(1, None, |_, _| {}));
+    let mut seen = table.store.view();
+    let mut board = Board::of(&seen);
+    for _ in 0..20 {
+        let changes = place(&seen, &mut board, NOW, 5, &mut Vec::new());
+        assert_eq!(changes.len(), 5);
+        let status = TaskStatus { state: TaskState::Running, ..TaskStatus::default() };
+        let assigned = seen.tasks().filter(|task| task.status.state == TaskState::Assigned);
+        let reports = assigned.map(|task| Change::TaskStatus { task: task.id, status: status.clone() });
+        table.txn(Txn { changes: reports.chain(changes).collect(), ..Txn::default() });
+        let view = table.store.view();
+        board.follow(&Delta::between(&seen, &view), &view);
+        seen = view;
+    }
+    assert!(board.nodes().all().all(|info| info.tasks() == 10));
+    assert_eq!(board.resume.trees_built, 1);
 }

@@ -2,7 +2,7 @@
 //! leaves give their nodes in order of preference and look no further than they are asked.
 //!
 //! While tasks of one kind are placed nodes only get fuller: a node a filter left out stays left out, so
-//! that each is looked at once. Made for a run of tasks, and never kept beyond it.
+//! that each is looked at once. A tree is valid only while the table changes by nothing but its own placements; see `resume`.
 
 use super::demand::Demand;
 use super::filter;
@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 type Key = (Vec<u32>, Score);
 
 /// A value of a spread label, within the values of the labels before it.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Branch {
     /// Where it is in the order of its parent.
     parent: Option<(usize, Option<Key>)>,
@@ -36,7 +36,7 @@ struct Branch {
 }
 
 /// The tree for tasks of one kind.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Tree {
     avoided: BTreeSet<NodeId>,
     shelf: usize,
@@ -110,9 +110,10 @@ impl Tree {
             }
         }
         // Without labels there is nothing to choose between.
-        let service = demand.task.service;
-        let counted = table.of_service(service).filter(|_| !demand.spread.is_empty());
-        for info in counted {
+        if demand.spread.is_empty() {
+            return tree;
+        }
+        for info in table.of_service(demand.task.service) {
             let path = path(&demand.spread, info);
             for depth in 0..=path.len() {
                 if let Some(at) = tree.by_path.get(&path[..depth]) {
@@ -125,6 +126,10 @@ impl Tree {
 
     fn leaves(&self, demand: &Demand) -> Vec<usize> {
         self.by_path.iter().filter(|(path, _)| path.len() == demand.spread.len()).map(|(_, at)| *at).collect()
+    }
+
+    pub fn avoided(&self) -> &BTreeSet<NodeId> {
+        &self.avoided
     }
 
     /// The best node, if any fits.

@@ -44,6 +44,7 @@ pub struct NodeTable {
     /// Counted on their nodes, though the snapshot does not say so.
     placed: BTreeMap<TaskId, (NodeId, Arc<Task>)>,
     trail: Trail,
+    revision: u64,
 }
 
 impl Default for NodeTable {
@@ -55,6 +56,7 @@ impl Default for NodeTable {
             shelves: vec![Shelf::new(Vec::new(), false)],
             placed: BTreeMap::new(),
             trail: Trail::default(),
+            revision: 0,
         }
     }
 }
@@ -111,6 +113,14 @@ impl NodeTable {
             found.is_ok_and(|at| delta.nodes[at].old.is_none())
         };
         for task in &delta.tasks {
+            self.change_failure(task);
+            // Most changes are status reports, which move nothing.
+            if let (Some(old), Some(new)) = (&task.old, &task.new)
+                && holder(old) == holder(new)
+                && holds_the_same(old, new)
+            {
+                continue;
+            }
             // The tasks of a node that has come are counted from the snapshot below.
             if let Some((id, old)) = task.old.as_ref().and_then(|old| Some((holder(old)?, old)))
                 && !arrived(id)
@@ -123,7 +133,6 @@ impl NodeTable {
             {
                 self.edit(id, |info| info.hold(new), new.service);
             }
-            self.change_failure(task);
         }
         let arrived = delta.nodes.iter().filter(|node| node.old.is_none()).filter_map(|node| node.new.as_ref());
         for node in arrived {
@@ -135,6 +144,7 @@ impl NodeTable {
 
     fn change_node(&mut self, node: &Changed<Node>) {
         let Some(id) = node.both().next().map(|node| node.id) else { return };
+        self.revision += 1;
         let mut info = self.nodes.remove(&id);
         self.trail.note(id, info.as_ref());
         if let Some(info) = &info {
@@ -170,6 +180,7 @@ impl NodeTable {
     /// Edits what is on a node, tasks of `service`, and keeps the orders true.
     fn edit(&mut self, id: NodeId, edit: impl FnOnce(&mut NodeInfo), service: ServiceId) {
         let Some(info) = self.nodes.get_mut(&id) else { return };
+        self.revision += 1;
         self.trail.note(id, Some(info));
         self.shelves.iter_mut().for_each(|shelf| shelf.remove(info));
         let before = info.of_service(service);
@@ -180,6 +191,11 @@ impl NodeTable {
             (1.., 0) => forget(&mut self.by_service, service, &id),
             (0, 0) | (1.., 1..) => {}
         }
+    }
+
+    /// Rises whenever a node, what is on it, or the position of a shelf changes.
+    pub(super) fn revision(&self) -> u64 {
+        self.revision
     }
 
     /// By id.
@@ -247,6 +263,7 @@ impl NodeTable {
         }
         if self.shelves.len() >= SHELVES_MAX {
             self.shelves.remove(1);
+            self.revision += 1;
         }
         let mut shelf = Shelf::new(keys.to_vec(), packs);
         self.nodes.values().for_each(|info| shelf.insert(info));
@@ -291,7 +308,7 @@ impl NodeTable {
 }
 
 fn holds_the_same(one: &Task, other: &Task) -> bool {
-    Arc::ptr_eq(&one.spec, &other.spec)
+    (Arc::ptr_eq(&one.spec, &other.spec) || one.spec == other.spec)
         && one.service == other.service
         && one.host_ports == other.host_ports
         && one.assigned_resources == other.assigned_resources
