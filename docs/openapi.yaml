@@ -581,7 +581,9 @@ paths:
       operationId: StackInspect
       summary: Returns a [stack](stacks.md) and its revisions.
       x-access: stack read
-      parameters: [{$ref: "#/parameters/id"}]
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: brief, in: query, type: boolean, description: "Leave out the services, networks, secrets and configs of each revision"}
       responses:
         "200": {description: The stack, schema: {$ref: "#/definitions/Stack"}}
         default: {$ref: "#/responses/error"}
@@ -668,6 +670,15 @@ paths:
               - {type: object, required: [Ticket], properties: {Ticket: {type: object}, Author: {type: string}}}
       responses:
         "200": {description: What was done, schema: {$ref: "#/definitions/Deployed"}}
+        default: {$ref: "#/responses/error"}
+  /stacks/{id}/remove:
+    post:
+      operationId: StackRemove
+      summary: "[Removes](stacks.md#removing-a-stack) a stack's services, secrets, configs and networks. Status 409 names those that stay."
+      x-access: stack write
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "204": {description: Removed}
         default: {$ref: "#/responses/error"}
   /stacks/{id}/rollback:
     post:

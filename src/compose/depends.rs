@@ -187,8 +187,9 @@ fn drop_cycles(services: &[Entry], report: &mut Report) -> Dropped {
 pub(super) fn break_cycles(root: &Node, report: &mut Report) -> Dropped {
     let services = root.get("services").map_or(&[][..], Node::entries);
     let dropped = drop_cycles(services, report);
+    let by_name: BTreeMap<&str, &Node> = services.iter().map(|entry| (entry.key.as_str(), &entry.node)).collect();
     let of = |name: &str| -> Vec<String> {
-        let Some(service) = root.get("services").and_then(|services| services.get(name)) else { return Vec::new() };
+        let Some(service) = by_name.get(name) else { return Vec::new() };
         let node = service.get("depends_on").map(|node| mapping(node.clone()));
         let named = node.iter().flat_map(Node::entries).map(|entry| entry.key.clone());
         let named = named.filter(|other| dropped.get(name).is_none_or(|dropped| !dropped.contains(other)));

@@ -215,8 +215,9 @@ impl<'a> Reader<'a> {
             }
         }
         let Value::Map(services) = std::mem::replace(services, empty).value else { return };
+        let mut known: BTreeMap<String, usize> = parts.services.iter().map(|one| one.name.clone()).zip(0..).collect();
         for entry in &services.0 {
-            let at = parts.services.iter().position(|wanted| wanted.name == entry.key).unwrap_or_else(|| {
+            let at = *known.entry(entry.key.clone()).or_insert_with(|| {
                 parts.services.push(Wanted { name: entry.key.clone(), pos: entry.pos, files: Vec::new() });
                 parts.services.len() - 1
             });

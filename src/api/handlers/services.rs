@@ -55,9 +55,13 @@ pub async fn list(call: Call) -> Outcome {
     // Older clients do not know the parameter.
     let status = call.version.has(41) && call.query.strict_flag("status")?;
     let now = call.ports.cluster.now();
+    // Clients that wait for services ask for many of them by their full IDs.
+    let ids: Option<BTreeSet<ServiceId>> = filters.values("id").iter().map(|id| id.parse().ok()).collect();
+    let ids = ids.filter(|ids| !ids.is_empty());
     let services = view.services().filter(|service| {
-        !service.removing
-            && filters.any("id", |id| service.id.to_string().starts_with(id))
+        let has_prefix = || filters.any("id", |id| service.id.to_string().starts_with(id));
+        ids.as_ref().map_or_else(has_prefix, |ids| ids.contains(&service.id))
+            && !service.removing
             && filters.any("name", |name| service.spec.name.starts_with(name))
             && filters.any("mode", |mode| mode_name(&service.spec.mode) == mode)
             && filters.any("runtime", |runtime| runtime == "container")

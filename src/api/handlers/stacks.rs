@@ -7,6 +7,7 @@
 //! With `?dryRun=1` nothing is written, and what would come of it is told.
 
 pub mod file;
+pub mod removal;
 
 use crate::backend::SubmitError;
 use crate::handlers::dry_run;
@@ -29,8 +30,9 @@ use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, StackId};
 const STACK_BODY_BYTES_MAX: usize = 72 * 1024 * 1024;
 
 pub async fn inspect(call: Call, name: &str) -> Outcome {
+    let brief = call.query.strict_flag("brief")?;
     let view = call.view().await?;
-    ok(write_stack(control::find_stack(&view, name)?))
+    ok(write_stack(control::find_stack(&view, name)?, brief))
 }
 
 pub async fn forget(call: Call, name: &str) -> Outcome {
@@ -262,17 +264,28 @@ fn write_deployed(deployed: &Deployed) -> Fields {
     fields.set("Objects", objects.collect::<Vec<_>>())
 }
 
-fn write_stack(stack: &Stack) -> Fields {
+/// `brief` leaves out the objects of each revision.
+fn write_stack(stack: &Stack, brief: bool) -> Fields {
+    let write = if brief { write_revision_header } else { write_revision };
     Fields::new()
         .set("ID", stack.id.to_string())
         .set("Version", json!({ "Index": stack.meta.version }))
         .set("CreatedAt", rfc3339_ms(stack.meta.created.wall))
         .set("UpdatedAt", rfc3339_ms(stack.meta.updated.wall))
         .set("Name", stack.name.as_str())
-        .set("Revisions", stack.revisions.iter().map(write_revision).collect::<Vec<_>>())
+        .set("Revisions", stack.revisions.iter().map(write).collect::<Vec<_>>())
 }
 
 /// Newest first in their stack. `Found`: it was not deployed as a whole.
+fn write_revision_header(revision: &StackRevision) -> Fields {
+    Fields::new()
+        .set("Revision", revision.number)
+        .set("WrittenAt", rfc3339_ms(revision.written))
+        .filled("Author", revision.author.as_str())
+        .filled("Found", revision.found)
+        .opt("Restores", revision.restores)
+}
+
 fn write_revision(revision: &StackRevision) -> Fields {
     let networks = revision.networks.iter().map(|network| {
         let policy = network.own.as_ref().and_then(|spec| spec.policy.as_ref());
@@ -284,12 +297,7 @@ fn write_revision(revision: &StackRevision) -> Fields {
     let (secrets, configs): (Vec<_>, Vec<_>) = revision.contents.iter().partition(is_secret);
     let write =
         |own: &StackContent| Fields::new().set("Name", own.name.as_str()).set("ContentVersion", own.content.version);
-    Fields::new()
-        .set("Revision", revision.number)
-        .set("WrittenAt", rfc3339_ms(revision.written))
-        .filled("Author", revision.author.as_str())
-        .filled("Found", revision.found)
-        .opt("Restores", revision.restores)
+    write_revision_header(revision)
         .set("Services", revision.services.iter().map(|spec| write_service_spec(spec)).collect::<Vec<_>>())
         .set("Networks", networks.collect::<Vec<_>>())
         .set("Secrets", secrets.into_iter().map(write).collect::<Vec<_>>())

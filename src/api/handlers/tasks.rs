@@ -50,9 +50,10 @@ pub async fn list(call: Call) -> Outcome {
     let wanted_up_to_date = filters.flag("_up-to-date")?;
     let view = call.view().await?;
     let narrowed = narrow(&call, &view, &filters)?;
-    let tasks = view.tasks().filter(|task| {
-        narrowed.services.as_ref().is_none_or(|services| services.contains(&task.service))
-            && narrowed.nodes.as_ref().is_none_or(|nodes| task.node.is_some_and(|node| nodes.contains(&node)))
+    let of_services = narrowed.services.iter().flatten().flat_map(|service| view.tasks_of_service(*service));
+    let all = narrowed.services.is_none().then(|| view.tasks()).into_iter().flatten();
+    let tasks = of_services.chain(all).filter(|task| {
+        narrowed.nodes.as_ref().is_none_or(|nodes| task.node.is_some_and(|node| nodes.contains(&node)))
             && filters.any("id", |id| task.id.to_string().starts_with(id))
             && filters.any("name", |name| task.name().starts_with(name))
             && filters.any("desired-state", |state| desired_is(task, state))

@@ -36,11 +36,20 @@ fn find<'a, T, I: FromStr>(
     }
 }
 
+/// What [`find`] has to look at: only the object that a unique name belongs to, if there is one.
+fn candidates<'a, T>(
+    named: Option<&'a Arc<T>>,
+    all: impl Iterator<Item = &'a Arc<T>>,
+) -> impl Iterator<Item = &'a Arc<T>> {
+    named.into_iter().chain(named.is_none().then_some(all).into_iter().flatten())
+}
+
 pub fn service<'a>(view: &'a View, text: &str) -> Found<'a, Service> {
     let names = |service: &Service| (service.id.to_string(), service.spec.name.clone());
     // One that is being removed is gone for its users, and its name may have a new owner.
     let there = |service: &&'a Arc<Service>| !service.removing;
-    find("service", text, |id| view.service(id).filter(there), view.services().filter(there), names)
+    let all = candidates(view.service_by_name(text), view.services().filter(there));
+    find("service", text, |id| view.service(id).filter(there), all, names)
 }
 
 pub fn node<'a>(view: &'a View, text: &str) -> Found<'a, Node> {
@@ -54,7 +63,8 @@ pub fn task<'a>(view: &'a View, text: &str) -> Found<'a, Task> {
 pub fn network<'a>(view: &'a View, text: &str) -> Found<'a, Network> {
     let names = |network: &Network| (network.id.to_string(), network.spec.name.clone());
     let there = |network: &&'a Arc<Network>| !network.removing;
-    find("network", text, |id| view.network(id).filter(there), view.networks().filter(there), names)
+    let all = candidates(view.network_by_name(text), view.networks().filter(there));
+    find("network", text, |id| view.network(id).filter(there), all, names)
 }
 
 /// As [`network`], among those that can be seen from a node.
@@ -66,10 +76,10 @@ pub fn network_among<'a>(networks: &'a [Arc<Network>], text: &str) -> Found<'a, 
 
 pub fn secret<'a>(view: &'a View, text: &str) -> Found<'a, Secret> {
     let names = |secret: &Secret| (secret.id.to_string(), secret.spec.name.clone());
-    find("secret", text, |id| view.secret(id), view.secrets(), names)
+    find("secret", text, |id| view.secret(id), candidates(view.secret_by_name(text), view.secrets()), names)
 }
 
 pub fn config<'a>(view: &'a View, text: &str) -> Found<'a, Config> {
     let names = |config: &Config| (config.id.to_string(), config.spec.name.clone());
-    find("config", text, |id| view.config(id), view.configs(), names)
+    find("config", text, |id| view.config(id), candidates(view.config_by_name(text), view.configs()), names)
 }

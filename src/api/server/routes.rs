@@ -152,6 +152,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "stacks/*/plan"             Write(Stacks),  Never     => stacks::file::plan(call, name);
     POST   "stacks/*/apply"            Write(Stacks),  Never     => stacks::file::apply(call, name);
     POST   "stacks/*/rollback"         Write(Stacks),  Never     => stacks::rollback(call, name);
+    POST   "stacks/*/remove"           Write(Stacks),  Never     => stacks::removal::remove(call, name);
     DELETE "stacks/*"                  Write(Stacks),  Never     => stacks::forget(call, name);
 
     GET    "routes"                    Read(Stacks),   Never     => routes::list(call);

@@ -28,6 +28,7 @@ mod reference;
 mod roundtrip;
 mod routes;
 mod stack_file;
+mod stack_removal;
 mod stacks;
 mod standalone;
 mod streams;

@@ -59,10 +59,20 @@ pub struct StackRevision {
 }
 
 impl StackRevision {
+    /// The service of this name.
+    pub fn service(&self, name: &str) -> Option<&Arc<ServiceSpec>> {
+        self.services.get(self.services.binary_search_by(|spec| spec.name.as_str().cmp(name)).ok()?)
+    }
+
+    /// Whether the service was deployed without a replica count.
+    pub fn has_free_replicas(&self, service: &str) -> bool {
+        self.free_replicas.binary_search_by(|name| name.as_str().cmp(service)).is_ok()
+    }
+
     /// Whether the stack was the same then, apart from replica counts that both leave free.
     pub fn is_like(&self, other: &Self) -> bool {
         let same = |(a, b): (&Arc<ServiceSpec>, &Arc<ServiceSpec>)| {
-            let is_free = || self.free_replicas.contains(&a.name) && other.free_replicas.contains(&a.name);
+            let is_free = || self.has_free_replicas(&a.name) && other.has_free_replicas(&a.name);
             let is_replicated = |spec: &ServiceSpec| matches!(spec.mode, ServiceMode::Replicated { .. });
             let rescaled = || ServiceSpec { mode: b.mode.clone(), ..(**a).clone() };
             a == b || (is_free() && is_replicated(a) && is_replicated(b) && rescaled() == **b)

@@ -284,8 +284,7 @@ pub fn config(view: &View, old: &Config, spec: &ConfigSpec) -> Result<(), Refusa
 
 /// Whether there is room for so many bytes beside the secrets and configs there are.
 pub fn new_content(view: &View, more: usize) -> Result<(), Refusal> {
-    let secrets = view.secrets().map(|secret| secret.content_bytes());
-    let held: usize = secrets.chain(view.configs().map(|config| config.content_bytes())).sum();
+    let held = view.content_bytes;
     if held + more <= CONTENTS_BYTES_MAX {
         return Ok(());
     }

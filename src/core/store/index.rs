@@ -129,6 +129,7 @@ fn attached(task: &Task) -> impl Iterator<Item = NetworkId> {
 /// Moves the index entries of an object from what it was to what it will be.
 fn reindex(view: &mut View, old: Option<&Object>, new: Option<&Object>) {
     rename(view, old, new);
+    view.content_bytes = view.content_bytes + content_bytes(new) - content_bytes(old);
     let (was, is) = (task_of(old), task_of(new));
     if let Some(id) = was.or(is).map(|task| task.id) {
         reindex_task(view, was, is, id);
@@ -204,6 +205,14 @@ as_kind!(
         | Issuers
         | Maintenance
 );
+
+fn content_bytes(object: Option<&Object>) -> usize {
+    match object {
+        Some(Object::Secret(secret)) => secret.content_bytes(),
+        Some(Object::Config(config)) => config.content_bytes(),
+        _other => 0,
+    }
+}
 
 fn rename(view: &mut View, old: Option<&Object>, new: Option<&Object>) {
     let (was, is) = (old.and_then(name_of), new.and_then(name_of));

@@ -144,3 +144,25 @@ fn an_assignment_decided_before_the_node_got_another_label_is_not_taken() {
     store.apply(3, 1, &txn(vec![Change::Replace(zone("a").into()), assigned])).unwrap();
     assert_eq!(state(&store), Some((TaskState::Assigned, Some(NodeId(9)))));
 }
+
+#[test]
+fn the_size_of_all_contents_follows_every_change_and_a_snapshot() {
+    let (config, secret) = (crate::ConfigId(1), crate::SecretId(2));
+    let (name, labels) = ("one".to_owned(), Labels::new());
+    let spec = |size| ConfigSpec { name: name.clone(), labels: labels.clone(), data: vec![1; size], templated: false };
+    let data = crate::Sensitive::new(vec![1; 7]);
+    let key = SecretSpec { name: name.clone(), labels: labels.clone(), data, templated: false };
+    let mut store = Store::new();
+    let steps = [
+        (Change::Create(Object::Config(Arc::new(Config::new(config, spec(100))))), 100),
+        (Change::Create(Object::Secret(Arc::new(Secret::new(secret, key)))), 107),
+        (Change::ConfigSpec { config, spec: spec(30) }, 137),
+        (Change::ContentDropped { content: ContentId::Config(config), version: 1 }, 37),
+        (Change::Delete(ObjectRef::Secret(secret)), 30),
+    ];
+    for (index, (change, bytes)) in (1..).zip(steps) {
+        store.apply(index, 1, &txn(vec![change])).unwrap();
+        assert_eq!(store.view().content_bytes, bytes);
+        assert_eq!(Store::restore(index, store.objects()).view().content_bytes, bytes);
+    }
+}

@@ -110,7 +110,7 @@ impl Object {
 }
 
 /// What must hold when a transaction is applied; otherwise none of it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Precondition {
     /// The object is there and was last written at this index.
     Version(ObjectRef, u64),

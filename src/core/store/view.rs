@@ -52,6 +52,8 @@ pub struct View {
     pub(super) global_services: OrdSet<ServiceId>,
     pub(super) ingress: OrdSet<NetworkId>,
     pub(super) routes: OrdSet<super::routes::Key>,
+    /// Bytes of all secrets and configs, earlier versions included.
+    pub(super) content_bytes: usize,
 }
 
 macro_rules! table {

@@ -3,6 +3,7 @@
 use super::canary;
 use super::list::{mode, replicas};
 use super::options::WaitOptions;
+use super::poll::{self, Polled};
 use super::report::{Report, Snapshot};
 use super::schedule;
 use super::stall::{Stall, TimeoutOption};
@@ -74,19 +75,38 @@ pub struct Waited {
 pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout: TimeoutOption) -> Result<()> {
     let stall = &Stall::new(timeout, Instant::now());
     let board = (!quiet).then(|| RefCell::new(Board::new()));
-    let watches = services.iter().map(|Waited { id, name, asked, kept }| {
+    let watch = |position: usize| {
+        let Waited { id, name, asked, kept } = &services[position];
         let report = Report::new(board.as_ref(), Some(name));
-        async move {
-            let watch = Watch::new(client, id, report, *asked || *kept, stall);
-            let result = Watch { rollback: *asked, ..watch }.run().await;
-            result.map_err(|error| CliError::usage(format!("{name}: {error}")))
+        (position, Watch { rollback: *asked, ..Watch::new(client, id, report, *asked || *kept, stall) })
+    };
+    let mut watches: Vec<(usize, Watch<'_>)> = (0..services.len()).map(watch).collect();
+    let mut failures = BTreeMap::new();
+    while !watches.is_empty() {
+        let mut ended = BTreeSet::new();
+        let nodes = node::alive(client).await;
+        for batch in watches.chunks_mut(poll::BATCH_MAX) {
+            // A service that is missing here makes its own requests, and so reports its own error.
+            let ids: Vec<&str> = batch.iter().map(|(_, watch)| watch.id).collect();
+            let mut polled = poll::services(client, &ids).await.unwrap_or_default();
+            for (position, watch) in batch {
+                let result = watch.step(polled.remove(watch.id).zip(nodes.as_ref().ok())).await;
+                ended.extend((!matches!(result, Ok(false))).then_some(*position));
+                if let Err(error) = result {
+                    failures.insert(*position, CliError::usage(format!("{}: {error}", services[*position].name)));
+                }
+            }
         }
-    });
-    let results = futures_util::future::join_all(watches).await;
+        watches.retain(|(position, _)| !ended.contains(position));
+        if !watches.is_empty() {
+            tokio::time::sleep(LOOK_PERIOD).await;
+        }
+    }
+    drop(watches);
     if let Some(board) = board {
         board.into_inner().finish();
     }
-    tell(results.into_iter().filter_map(Result::err).collect())
+    tell(failures.into_values().collect())
 }
 
 struct Watch<'a> {
@@ -126,67 +146,80 @@ impl<'a> Watch<'a> {
     }
 
     async fn run(mut self) -> Result<()> {
-        self.converge().await?;
-        match self.failed {
+        while !self.step(None).await? {
+            tokio::time::sleep(LOOK_PERIOD).await;
+        }
+        Ok(())
+    }
+
+    /// One poll; true when the wait is over. `known` is the service's state and the live nodes, if they were just read.
+    async fn step(&mut self, known: Option<(Polled, &BTreeSet<String>)>) -> Result<bool> {
+        if !self.has_converged(known).await? {
+            return Ok(false);
+        }
+        match &self.failed {
             Some(message) if !self.asked => Err(CliError::hinted(
                 format!("service rolled back: {message}"),
                 "\"swarm service ps --no-trunc\" shows why the new tasks failed",
             )),
-            Some(_) | None => Ok(()),
+            Some(_) | None => Ok(true),
         }
     }
 
-    async fn converge(&mut self) -> Result<()> {
-        loop {
-            let service = self.client.get(&format!("/services/{}", segment(self.id))).await?;
-            if super::pause::is_paused(&service) {
-                self.report
-                    .without_tasks(text(&service, "/Spec/Name"), "paused; changes take effect when it is unpaused");
-                return Ok(());
-            }
-            if schedule::is_scheduled(&service) {
-                let next = format!("next run: {}", schedule::next_run(&service, time::OffsetDateTime::now_utc()));
-                self.report.without_tasks(text(&service, "/Spec/Name"), &format!("scheduled, {next}"));
-                return Ok(());
-            }
-            let monitor = self.monitor(&service);
-            self.note_update(&service)?;
-            let progress = self.look(&service).await?;
-            let verifying = self.since.map(|since| monitor.saturating_sub(since.elapsed()));
-            let now = snapshot(&service, &progress, self.rollback, verifying);
-            self.report.progress(&now);
-            if let Some(error) = &progress.failed {
-                return Err(CliError::hinted(
-                    format!("the job failed, {} of {} completed: {error}", progress.running, progress.wanted),
-                    "\"swarm service logs\" shows its tasks' output; \"swarm service update --force\" runs it again",
-                ));
-            }
-            match (progress.running >= progress.wanted, self.since) {
-                // The rest follows when someone says so: nothing is left to wait for.
-                (true, _) if !canary::waits_since(&service).is_empty() => {
-                    let message = text(&service, "/UpdateStatus/Message");
-                    self.report.finish(&now, message, message);
-                    return Ok(());
-                }
-                // A job that is done stays so.
-                (true, None) if mode(&service).ends_with("job") => {
-                    self.report.finish(&now, "job complete", "job complete");
-                    return Ok(());
-                }
-                (true, None) => self.since = Some(Instant::now()),
-                (true, Some(since)) if since.elapsed() >= monitor => {
-                    self.report.finish(&now, "converged", &format!("Service {} converged", self.id));
-                    return Ok(());
-                }
-                (true, Some(_)) | (false, None) => {}
-                (false, Some(_)) => {
-                    self.report.event("verify: Detected task failure");
-                    self.since = None;
-                }
-            }
-            self.check_progress(&service, progress)?;
-            tokio::time::sleep(LOOK_PERIOD).await;
+    async fn has_converged(&mut self, known: Option<(Polled, &BTreeSet<String>)>) -> Result<bool> {
+        let (service, known) = match known {
+            Some((Polled { service, tasks }, nodes)) => (service, Some((tasks, nodes))),
+            None => (self.client.get(&format!("/services/{}", segment(self.id))).await?, None),
+        };
+        if super::pause::is_paused(&service) {
+            self.report.without_tasks(text(&service, "/Spec/Name"), "paused; changes take effect when it is unpaused");
+            return Ok(true);
         }
+        if schedule::is_scheduled(&service) {
+            let next = format!("next run: {}", schedule::next_run(&service, time::OffsetDateTime::now_utc()));
+            self.report.without_tasks(text(&service, "/Spec/Name"), &format!("scheduled, {next}"));
+            return Ok(true);
+        }
+        let monitor = self.monitor(&service);
+        self.note_update(&service)?;
+        let progress = match known {
+            Some((tasks, nodes)) => self.count(&service, &tasks, nodes),
+            None => self.look(&service).await?,
+        };
+        let verifying = self.since.map(|since| monitor.saturating_sub(since.elapsed()));
+        let now = snapshot(&service, &progress, self.rollback, verifying);
+        self.report.progress(&now);
+        if let Some(error) = &progress.failed {
+            return Err(CliError::hinted(
+                format!("the job failed, {} of {} completed: {error}", progress.running, progress.wanted),
+                "\"swarm service logs\" shows its tasks' output; \"swarm service update --force\" runs it again",
+            ));
+        }
+        match (progress.running >= progress.wanted, self.since) {
+            // The rest follows when someone says so: nothing is left to wait for.
+            (true, _) if !canary::waits_since(&service).is_empty() => {
+                let message = text(&service, "/UpdateStatus/Message");
+                self.report.finish(&now, message, message);
+                return Ok(true);
+            }
+            // A job that is done stays so.
+            (true, None) if mode(&service).ends_with("job") => {
+                self.report.finish(&now, "job complete", "job complete");
+                return Ok(true);
+            }
+            (true, None) => self.since = Some(Instant::now()),
+            (true, Some(since)) if since.elapsed() >= monitor => {
+                self.report.finish(&now, "converged", &format!("Service {} converged", self.id));
+                return Ok(true);
+            }
+            (true, Some(_)) | (false, None) => {}
+            (false, Some(_)) => {
+                self.report.event("verify: Detected task failure");
+                self.since = None;
+            }
+        }
+        self.check_progress(&service, progress)?;
+        Ok(false)
     }
 
     /// Fails with the reason once `--timeout` has passed without progress.
@@ -269,10 +302,14 @@ impl<'a> Watch<'a> {
         let filters = filter::with(&[], filters)?;
         let all = self.client.list("/tasks", &[("filters", filters.as_deref())]).await?;
         let nodes = node::alive(self.client).await?;
+        Ok(self.count(service, &all, &nodes))
+    }
+
+    fn count(&mut self, service: &Value, all: &[Value], nodes: &BTreeSet<String>) -> Progress {
         let has_failed = |task: &&Value| matches!(text(task, "/Status/State"), "failed" | "rejected");
         let newest = all.iter().filter(has_failed).max_by_key(|task| text(task, "/Status/Timestamp"));
         self.last_error = newest.map(|task| text(task, "/Status/Err").to_owned()).unwrap_or_default();
-        Ok(progress(service, &all, &nodes))
+        progress(service, all, nodes)
     }
 }
 

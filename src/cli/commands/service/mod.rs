@@ -15,6 +15,7 @@ pub mod parse;
 mod pause;
 pub mod pin;
 mod placement;
+mod poll;
 mod probes;
 mod report;
 pub mod routes;

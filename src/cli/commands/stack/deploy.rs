@@ -5,7 +5,7 @@
 use super::build::{self, Pins};
 use super::files::{FileArgs, Sources, failure, warn};
 use super::images::ImageArgs;
-use super::{author, existing, path};
+use super::{BRIEF, author, existing, path};
 use crate::Context;
 use crate::client::Client;
 use crate::client::registry_auth;
@@ -161,7 +161,7 @@ impl DeployArgs {
     /// What is asked for. What must exist already is looked for before, and what exists and stays as it is is told.
     async fn body(&self, client: &Client, stack: &Stack, built: &Pins) -> Result<Value> {
         // Whoever deploys the same stack from here on is not overwritten.
-        let version = match client.get(&path(&stack.name, "")).await {
+        let version = match client.get_with(&path(&stack.name, ""), BRIEF).await {
             Ok(found) => int(&found, "/Version/Index"),
             Err(error) if error.is_not_found() => 0,
             Err(error) => return Err(error),

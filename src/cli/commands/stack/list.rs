@@ -1,6 +1,6 @@
 //! `swarm stack ls`, `ps`, `services`, `rm`.
 
-use super::{LABEL_NAMESPACE, of_stack, path};
+use super::{BRIEF, LABEL_NAMESPACE, of_stack, path};
 use crate::client::filter;
 use crate::client::{Client, segment};
 use crate::commands::common::{ListArgs, natural, tell};
@@ -11,7 +11,7 @@ use crate::json::{list, object, text};
 use crate::output::table::{Output, Table, write_out};
 use clap::Args;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Time between two looks at the tasks of a stack that is removed.
@@ -138,11 +138,20 @@ async fn remove_one(client: &Client, stack: &str, detach: bool) -> Result<()> {
         eprintln!("Nothing found in stack: {stack}");
         return Ok(());
     }
+    if !found.iter().all(Vec::is_empty) {
+        remove_in_batches(client, stack).await?;
+    }
     let mut failures = Vec::new();
-    for (part, objects) in PARTS.iter().zip(&mut found) {
+    for (part, objects) in PARTS.iter().zip(&mut found).filter(|(_, objects)| !objects.is_empty()) {
+        // What is left gets a request of its own: everything with an older manager, a host's own networks, and failures.
+        let left = client.list(part.path, &[("filters", filters.as_deref())]).await?;
+        let left: BTreeSet<&str> = left.iter().map(|object| text(object, part.id)).collect();
         objects.sort_by(|a, b| natural(text(a, part.name), text(b, part.name)));
         for object in objects.iter() {
             write_out(&format!("Removing {} {}\n", part.word, text(object, part.name)));
+            if !left.contains(text(object, part.id)) {
+                continue;
+            }
             let path = format!("{}/{}", part.path, segment(text(object, part.id)));
             if let Err(error) = client.delete(&path, &[]).await {
                 let name = text(object, part.name);
@@ -160,9 +169,17 @@ async fn remove_one(client: &Client, stack: &str, detach: bool) -> Result<()> {
     tell(failures)
 }
 
+/// Has the manager remove what it can. A manager without the route answers 404, or 403 to a scoped token.
+async fn remove_in_batches(client: &Client, stack: &str) -> Result<()> {
+    match client.post(&path(stack, "/remove"), &[], None).await {
+        Ok(_) | Err(CliError::Daemon { status: 403 | 404 | 409, .. }) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
 /// How many revisions are kept of the stack; none of one that only docker's command line deployed.
 async fn revisions(client: &Client, stack: &str) -> Result<usize> {
-    match client.get(&path(stack, "")).await {
+    match client.get_with(&path(stack, ""), BRIEF).await {
         Ok(found) => Ok(list(&found, "/Revisions").len()),
         Err(error) if error.is_not_found() => Ok(0),
         Err(error) => Err(error),

@@ -12,13 +12,16 @@ mod plan;
 mod rollback;
 
 use crate::Context;
-use crate::client::segment;
+use crate::client::{Query, segment};
 use crate::error::Result;
 use clap::Subcommand;
 use compose::{Canonical, Loaded};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use swarm_core::model::LABEL_NAMESPACE;
+
+/// Asks for a stack without the objects of its revisions. Managers of 0.1.0 ignore it.
+const BRIEF: Query<'static> = &[("brief", Some("1"))];
 
 #[derive(Debug, Subcommand)]
 pub enum StackCommand {

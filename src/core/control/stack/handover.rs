@@ -58,7 +58,7 @@ fn obstructs_routes(old: &ServiceSpec, new: &ServiceSpec, wanted: &[&ServiceSpec
     let meets = |other: &ServiceSpec, own: &Route| {
         has_http_port(other) || other.endpoint.routes.iter().any(|theirs| theirs.shares_host(own))
     };
-    others.any(|other| given_up.iter().any(|own| meets(other, own)))
+    !given_up.is_empty() && others.any(|other| given_up.iter().any(|own| meets(other, own)))
 }
 
 /// Removes routes and ports, and the settings that are invalid without them.

@@ -54,7 +54,7 @@ pub(super) fn present(view: &View, name: &str) -> StackRevision {
     contents.sort_by(|a, b| (&a.name, a.content.content).cmp(&(&b.name, b.content.content)));
     let newest = view.stack_by_name(name).and_then(|stack| stack.revisions.first());
     let mut free_replicas = newest.map(|newest| newest.free_replicas.clone()).unwrap_or_default();
-    free_replicas.retain(|name| services.iter().any(|spec| spec.name == *name));
+    free_replicas.retain(|name| services.binary_search_by(|spec| spec.name.cmp(name)).is_ok());
     StackRevision { networks: networks.collect(), contents, services, free_replicas, ..StackRevision::default() }
 }
 
@@ -139,17 +139,21 @@ pub(super) fn write(
 /// Keeps the present one and so many before it, fewer when they are large: a stack is written as a whole.
 fn bound(revisions: &mut Vec<StackRevision>, limit: u32) {
     revisions.truncate(usize::try_from(limit).unwrap_or(usize::MAX).saturating_add(1));
+    if revisions.len() <= 1 {
+        return;
+    }
     let mut bytes = 0usize;
-    let mut is_present = true;
-    revisions.retain(|revision| {
-        bytes = bytes.saturating_add(revision_bytes(revision));
-        std::mem::take(&mut is_present) || bytes <= HISTORY_BYTES_MAX
-    });
+    let mut fits = |part: usize| {
+        bytes += part;
+        bytes <= HISTORY_BYTES_MAX
+    };
+    let fitting = revisions.iter().take_while(|revision| part_bytes(revision).all(&mut fits)).count();
+    revisions.truncate(fitting.max(1));
 }
 
-/// Estimated.
-pub(super) fn revision_bytes(revision: &StackRevision) -> usize {
+/// The estimated sizes of a revision's parts. Lazy, because each costs a serialization.
+pub(super) fn part_bytes(revision: &StackRevision) -> impl Iterator<Item = usize> {
     let networks = serde_json::to_vec(&revision.networks).map_or(HISTORY_BYTES_MAX, |json| json.len());
     let contents = serde_json::to_vec(&revision.contents).map_or(HISTORY_BYTES_MAX, |json| json.len());
-    networks + contents + revision.services.iter().map(|spec| spec_bytes(spec)).sum::<usize>()
+    [networks, contents].into_iter().chain(revision.services.iter().map(|spec| spec_bytes(spec)))
 }

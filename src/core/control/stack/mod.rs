@@ -7,9 +7,11 @@
 
 mod handover;
 mod history;
+mod removal;
 mod restore;
 
 pub use history::find_stack;
+pub use removal::{StackPart, remove_stack_parts, stack_parts};
 
 use super::service::{HISTORY_BYTES_MAX, bound_history_to, spec_bytes};
 use super::{ContentWish, Refusal, txn};
@@ -328,9 +330,9 @@ impl Deployment {
             ..history::present(&self.view(), &self.name)
         };
         // A service that this deployment does not name stays as it was deployed.
-        let is_named =
-            |name: &String| self.done.iter().any(|done| done.object.words().0 == "service" && done.name == *name);
-        after.free_replicas.retain(|name| !is_named(name));
+        let services = self.done.iter().filter(|done| matches!(done.object, ObjectRef::Service(_)));
+        let named: BTreeSet<&String> = services.map(|done| &done.name).collect();
+        after.free_replicas.retain(|name| !named.contains(name));
         if crate::feature::active(&self.start) {
             after.free_replicas.append(&mut self.free_replicas);
             after.free_replicas.sort();
@@ -404,12 +406,9 @@ fn keep(old: &Service, spec: &mut ServiceSpec) {
 /// writes an object twice.
 fn joined(now: WallTime, parts: Vec<Txn>) -> Txn {
     let mut whole = Txn { term: None, wall: now, preconditions: Vec::new(), changes: Vec::new() };
+    let mut seen = BTreeSet::new();
     for part in parts {
-        for precondition in part.preconditions {
-            if !whole.preconditions.contains(&precondition) {
-                whole.preconditions.push(precondition);
-            }
-        }
+        whole.preconditions.extend(part.preconditions.into_iter().filter(|precondition| seen.insert(*precondition)));
         whole.changes.extend(part.changes);
     }
     whole
@@ -429,7 +428,7 @@ fn share_histories(changes: &mut [Change]) {
 /// Contents go with the rest where they fit, else before it, as many at a time as fit.
 fn packed(now: WallTime, contents: Vec<Txn>, rest: Txn) -> Vec<Txn> {
     let all: usize = contents.iter().map(bytes).sum();
-    if all + bytes(&rest) <= TXN_BYTES_MAX {
+    if contents.is_empty() || all + bytes(&rest) <= TXN_BYTES_MAX {
         let whole = joined(now, contents.into_iter().chain([rest]).collect());
         return if whole.changes.is_empty() { Vec::new() } else { vec![whole] };
     }
@@ -459,7 +458,7 @@ fn bytes(txn: &Txn) -> usize {
                 let earlier = service.history.iter().map(|record| &record.spec).chain(&service.previous_spec);
                 earlier.chain([&service.spec]).map(|spec| spec_bytes(spec)).sum()
             }
-            Object::Stack(stack) => stack.revisions.iter().map(history::revision_bytes).sum(),
+            Object::Stack(stack) => stack.revisions.iter().flat_map(history::part_bytes).sum(),
             Object::Cluster(_)
             | Object::Node(_)
             | Object::Image(_)

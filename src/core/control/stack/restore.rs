@@ -24,7 +24,7 @@ impl Deployment {
         let mut renamed = Renamed::default();
         let view = self.view();
         for service in history::services(&view, &self.name) {
-            let same = revision.services.iter().find(|spec| spec.name == service.spec.name);
+            let same = revision.service(&service.spec.name);
             // The mode of a service can not be changed: it is made anew.
             let kind = |spec: &ServiceSpec| std::mem::discriminant(&spec.mode);
             if same.is_none_or(|spec| kind(spec) != kind(&service.spec)) {
@@ -43,9 +43,9 @@ impl Deployment {
         let view = self.view();
         let mut specs: Vec<Arc<ServiceSpec>> =
             revision.services.iter().map(|spec| renamed.apply(&view, spec)).collect();
-        for spec in specs.iter_mut().filter(|spec| revision.free_replicas.contains(&spec.name)) {
+        for spec in specs.iter_mut().filter(|spec| revision.has_free_replicas(&spec.name)) {
             // A count that a later deploy set is undone with it.
-            match self.before.free_replicas.contains(&spec.name) {
+            match self.before.has_free_replicas(&spec.name) {
                 true => self.keep_replicas(Arc::make_mut(spec)),
                 false => self.free_replicas.push(spec.name.clone()),
             }

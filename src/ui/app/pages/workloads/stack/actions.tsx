@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { api, ApiError, path } from "../../../api/client";
 import type { Stack } from "../../../api/types";
 import { ActionButton, ActionDialog, Facts, Loaded } from "../../../components";
-import { dateTime, errorMessage } from "../../../lib/format";
+import { dateTime } from "../../../lib/format";
 import { href } from "../../../lib/url";
 import { useResource } from "../../../state/resource";
 import { navigate } from "../../../state/router";
@@ -65,7 +65,6 @@ function RollBackDialog({ stack: { Name, Version }, initial }: { stack: Stack; i
   );
 }
 
-/** In the order of removal: services use the others. */
 export function partsOf(stack: string) {
   const own = (rows: readonly { ID: string; Name: string; Stack?: string }[]) =>
     rows.filter((row) => row.Stack === stack);
@@ -79,16 +78,9 @@ export function partsOf(stack: string) {
 
 /** The leader deletes the history once nothing else is left. */
 async function removeStack(name: string) {
-  const objects = Object.entries(partsOf(name)).flatMap(([kind, rows]) =>
-    rows.map(({ ID, Name }) => ({ url: path`/${kind.toLowerCase()}/${ID}`, name: Name })),
-  );
-  const failures: string[] = [];
-  const remove = (url: string, what: string) =>
-    api.delete(url).catch((error: unknown) => {
-      if (!(error instanceof ApiError && error.status === 404)) failures.push(`${what}: ${errorMessage(error)}`);
-    });
-  for (const object of objects) await remove(object.url, object.name);
-  if (failures.length > 0) throw new Error(`The stack was removed only in part. Not removed: ${failures.join("; ")}`);
+  await api.post(path`/stacks/${name}/remove`).catch((error: unknown) => {
+    if (!(error instanceof ApiError && error.status === 404)) throw error;
+  });
   navigate(href(["stacks"]));
 }
 

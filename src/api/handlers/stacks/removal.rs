@@ -1,0 +1,73 @@
+//! `POST /stacks/{name}/remove`: removes a stack's services, secrets, configs and networks in a few transactions.
+//!
+//! It is not atomic: what cannot be removed stays, and the rest goes. The leader drops the history once nothing is left.
+
+use crate::backend::SubmitError;
+use crate::handlers::dry_run;
+use crate::handlers::services::WRITE_TRIES;
+use crate::server::error::ApiError;
+use crate::server::request::{Call, Outcome, empty};
+use axum::http::StatusCode;
+use swarm_core::audit_log::BATCH_MAX;
+use swarm_core::control::{self, StackPart};
+use swarm_core::store::Conflict;
+
+/// The most objects that the error message names.
+const NAMED_MAX: usize = 10;
+
+pub async fn remove(call: Call, name: &str) -> Outcome {
+    if dry_run::is_wanted(&call) {
+        return Err(ApiError::bad("dryRun is not supported for removing a stack"));
+    }
+    let groups = control::stack_parts(&call.view().await?, name);
+    if groups.iter().all(Vec::is_empty) {
+        return Err(ApiError::not_found(format!("nothing found in stack {name}")));
+    }
+    let mut failures = Vec::new();
+    for parts in &groups {
+        failures.extend(remove_group(&call, parts).await?);
+    }
+    if failures.is_empty() {
+        return empty(StatusCode::NO_CONTENT);
+    }
+    let omitted = failures.len().saturating_sub(NAMED_MAX);
+    failures.truncate(NAMED_MAX);
+    failures.extend((omitted > 0).then(|| format!("and {omitted} more")));
+    Err(ApiError::new(
+        StatusCode::CONFLICT,
+        format!("stack {name} was not removed completely: {}", failures.join("; ")),
+    ))
+}
+
+/// Returns a message for each part that stays. A transaction has at most as many objects as it can carry audit records.
+///
+/// A rejected transaction is halved until the cause is isolated: it may be too large, one of its objects may have been
+/// written meanwhile, or may be used by a service that the caller's token cannot see.
+async fn remove_group(call: &Call, mut left: &[StackPart]) -> Result<Vec<String>, ApiError> {
+    let failure =
+        |part: &StackPart, why: String| format!("failed to remove {} {}: {why}", part.object.words().0, part.name);
+    let (mut failures, mut size, mut tries) = (Vec::new(), BATCH_MAX, 1);
+    while !left.is_empty() {
+        let (batch, rest) = left.split_at(size.min(left.len()));
+        let (txn, refused) = control::remove_stack_parts(&call.view().await?, batch, call.ports.cluster.now());
+        let result = if txn.changes.is_empty() { Ok(()) } else { call.try_submit(txn).await };
+        match result {
+            Ok(()) => {
+                failures.extend(refused.into_iter().map(|(part, refusal)| failure(part, refusal.to_string())));
+                (left, size, tries) = (rest, BATCH_MAX.min(size * 2), 1);
+            }
+            Err(SubmitError::Conflict(_)) if batch.len() > 1 => size = batch.len() / 2,
+            Err(SubmitError::Conflict(Conflict::OutOfSequence { .. } | Conflict::NotFound { .. }))
+                if tries < WRITE_TRIES =>
+            {
+                tries += 1;
+            }
+            Err(SubmitError::Conflict(conflict)) => {
+                failures.push(failure(&batch[0], conflict.to_string()));
+                (left, tries) = (rest, 1);
+            }
+            Err(error @ SubmitError::Unavailable(_)) => return Err(error.into()),
+        }
+    }
+    Ok(failures)
+}

@@ -1,0 +1,101 @@
+//! `POST /stacks/{name}/remove`.
+
+use super::client::World;
+use axum::http::{Method, StatusCode};
+use http_body_util::BodyExt as _;
+use serde_json::{Value, json};
+use swarm_core::audit_log::{BATCH_MAX, Outcome};
+use swarm_core::model::LABEL_NAMESPACE;
+
+fn service(name: &str, stack: &str, network: &str) -> Value {
+    let task = json!({ "Networks": [{ "Target": network }], "ContainerSpec": { "Image": "web:1" } });
+    json!({ "Name": name, "Labels": { LABEL_NAMESPACE: stack }, "TaskTemplate": task })
+}
+
+/// A stack with two networks, a secret, a config and `count` services.
+async fn deploy(world: &World, stack: &str, count: usize) {
+    let named = |name: &str| json!({ "Name": format!("{stack}_{name}"), "Labels": { LABEL_NAMESPACE: stack } });
+    let with = |name: &str, key: &str, value: &str| {
+        let mut object = named(name);
+        object[key] = value.into();
+        object
+    };
+    let services = (0..count).map(|n| service(&format!("{stack}_{n}"), stack, &format!("{stack}_back")));
+    let body = json!({
+        "Networks": [with("back", "Driver", "overlay"), with("front", "Driver", "overlay")],
+        "Secrets": [with("key", "Data", "b25l")],
+        "Configs": [with("conf", "Data", "b25l")],
+        "Services": services.collect::<Vec<_>>(),
+    });
+    let answer = world.post(&format!("/stacks/{stack}/deploy"), body).await;
+    assert_eq!(answer.status, StatusCode::OK, "{}", answer.text());
+}
+
+fn left(world: &World, stack: &str) -> Vec<String> {
+    let parts = swarm_core::control::stack_parts(&world.cluster.view(), stack);
+    parts.into_iter().flatten().map(|part| part.name).collect()
+}
+
+async fn token(world: &World, request: Value) -> String {
+    world.post("/tokens/create", request).await.json()["Token"].as_str().unwrap().to_owned()
+}
+
+async fn remove(world: &World, token: Option<&str>, stack: &str) -> (StatusCode, String) {
+    let response = world.open_as(token, Method::POST, &format!("/stacks/{stack}/remove"), Vec::new()).await;
+    let status = response.status();
+    (status, String::from_utf8_lossy(&response.into_body().collect().await.unwrap().to_bytes()).into_owned())
+}
+
+#[tokio::test]
+async fn a_large_stack_takes_a_few_commits_and_each_object_is_audited() {
+    let world = World::manager();
+    deploy(&world, "shop", BATCH_MAX + 10).await;
+    deploy(&world, "blog", 1).await;
+    let before = world.cluster.view();
+    assert_eq!(remove(&world, None, "shop").await.0, StatusCode::NO_CONTENT);
+    let after = world.cluster.view();
+    assert_eq!(after.index() - before.index(), 3, "two for the services, one for the rest");
+    assert_eq!((left(&world, "shop").len(), left(&world, "blog").len()), (0, 5));
+    let count = |action: &str| {
+        let records = after.audit().records().filter(|record| record.action == action && record.stack == "shop");
+        records.filter(|record| record.outcome == Outcome::Success).count()
+    };
+    let counts = ["stack.remove", "service.remove", "network.remove", "secret.remove", "config.remove"].map(count);
+    assert_eq!(counts, [1, BATCH_MAX + 10, 2, 1, 1]);
+    assert_eq!(remove(&world, None, "shop").await.0, StatusCode::NOT_FOUND);
+}
+
+#[tokio::test]
+async fn what_another_stack_uses_stays_even_if_the_caller_cannot_see_that_stack() {
+    for is_scoped in [false, true] {
+        let world = World::manager();
+        deploy(&world, "shop", 2).await;
+        world.create("/services/create", service("blog_web", "blog", "shop_front")).await;
+        let key = token(&world, json!({ "Name": "ci", "Stacks": ["shop"] })).await;
+        let (status, message) = remove(&world, is_scoped.then_some(&key), "shop").await;
+        assert_eq!(status, StatusCode::CONFLICT);
+        assert!(message.contains("failed to remove network shop_front: ") && message.contains("in use"), "{message}");
+        assert_eq!(left(&world, "shop"), ["shop_front"]);
+    }
+}
+
+#[tokio::test]
+async fn other_tokens_and_dry_runs_remove_nothing() {
+    let world = World::manager();
+    deploy(&world, "shop", 1).await;
+    let other = token(&world, json!({ "Name": "other", "Stacks": ["blog"] })).await;
+    assert_eq!(remove(&world, Some(&other), "shop").await.0, StatusCode::NOT_FOUND);
+    let reader = token(&world, json!({ "Name": "reader", "ReadOnly": true })).await;
+    assert_eq!(remove(&world, Some(&reader), "shop").await.0, StatusCode::FORBIDDEN);
+    assert_eq!(world.post("/stacks/shop/remove?dryRun=1", Value::Null).await.status, StatusCode::BAD_REQUEST);
+    assert_eq!(left(&world, "shop").len(), 5);
+}
+
+#[tokio::test]
+async fn a_brief_stack_has_its_version_and_revisions_without_their_objects() {
+    let world = World::manager();
+    deploy(&world, "shop", 1).await;
+    let (full, brief) = (world.get("/stacks/shop").await.json(), world.get("/stacks/shop?brief=1").await.json());
+    assert_eq!((&brief["Version"], &brief["Revisions"][0]["Revision"]), (&full["Version"], &json!(1)));
+    assert_eq!([&full, &brief].map(|stack| stack["Revisions"][0].get("Services").is_some()), [true, false]);
+}
