@@ -25,20 +25,34 @@ pub struct Assignments {
     pub fabric: Option<FabricDelta>,
 }
 
-/// What a session has been told.
+impl Assignments {
+    /// `None` if it would tell the node nothing.
+    pub(super) fn if_any(self) -> Option<Self> {
+        (self != Self { index: self.index, ..Self::default() }).then_some(self)
+    }
+}
+
+/// Follows the assignments of a single node. The leader keeps only [`SentTasks`] for each, and computes the network
+/// changes of all nodes together.
 #[derive(Debug)]
 pub struct NodeWork {
+    sent: SentTasks,
+    fabric: FabricState,
+}
+
+/// The tasks, secrets and configs that a session has been sent.
+#[derive(Debug)]
+pub(super) struct SentTasks {
     node: NodeId,
     /// By desired state, pull request and pause: the only parts of a task that change for its agent.
     tasks: BTreeMap<TaskId, (TaskState, Option<u64>, bool)>,
     /// By version of the content, which never changes.
     secrets: BTreeSet<(SecretId, u64)>,
     configs: BTreeSet<(ConfigId, u64)>,
-    fabric: FabricState,
 }
 
 /// What a new view may change for nodes.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Touched {
     /// Those that differ, or whose tasks do; of the old view and of the new.
     pub nodes: BTreeSet<NodeId>,
@@ -68,57 +82,44 @@ fn is_withheld(view: &View, task: &Task) -> bool {
 impl NodeWork {
     /// Nothing sent yet.
     pub fn new(node: NodeId) -> Self {
-        Self {
-            node,
-            tasks: BTreeMap::new(),
-            secrets: BTreeSet::new(),
-            configs: BTreeSet::new(),
-            fabric: FabricState::default(),
-        }
-    }
-
-    /// The network state that was sent last.
-    pub(super) fn fabric(&self) -> &FabricState {
-        &self.fabric
+        Self { sent: SentTasks::new(node), fabric: FabricState::default() }
     }
 
     /// Everything, for the begin of a session.
     pub fn whole(&mut self, view: &View) -> Assignments {
-        *self = Self::new(self.node);
-        self.fabric = fabric::derive(view, self.node);
-        let fabric = Some(FabricDelta::complete(&self.fabric));
-        let mut all = Assignments { complete: true, index: view.index(), fabric, ..Assignments::default() };
-        self.tasks(view, &mut all);
-        all
+        *self = Self::new(self.sent.node);
+        self.fabric = fabric::derive(view, self.sent.node);
+        self.sent.whole(view, FabricDelta::complete(&self.fabric))
     }
 
     /// What is new in `view`, which differs by `delta` from that of the last call; `None` when nothing is.
     pub fn changes(&mut self, view: &View, delta: &Delta) -> Option<Assignments> {
-        self.news(view, delta, true)
+        let mut out = self.changes_around(view, delta).unwrap_or_default();
+        self.sent.update(view, &mut out);
+        Assignments { index: view.index(), ..out }.if_any()
     }
 
     /// The same, when neither the tasks of the node nor what they refer to differ.
     pub fn changes_around(&mut self, view: &View, delta: &Delta) -> Option<Assignments> {
-        self.news(view, delta, false)
+        let fabric = fabric::follow(&mut self.fabric, delta, view, self.sent.node);
+        Assignments { index: view.index(), fabric, ..Assignments::default() }.if_any()
+    }
+}
+
+impl SentTasks {
+    pub fn new(node: NodeId) -> Self {
+        Self { node, tasks: BTreeMap::new(), secrets: BTreeSet::new(), configs: BTreeSet::new() }
     }
 
-    fn news(&mut self, view: &View, delta: &Delta, of_node: bool) -> Option<Assignments> {
-        let mut out = Assignments { index: view.index(), ..Assignments::default() };
-        if of_node {
-            self.tasks(view, &mut out);
-        }
-        out.fabric = fabric::follow(&mut self.fabric, delta, view, self.node);
-        let nothing = out.tasks.is_empty()
-            && out.removed_tasks.is_empty()
-            && out.secrets.is_empty()
-            && out.removed_secrets.is_empty()
-            && out.configs.is_empty()
-            && out.removed_configs.is_empty()
-            && out.fabric.is_none();
-        (!nothing).then_some(out)
+    /// The first message of a session.
+    pub fn whole(&mut self, view: &View, fabric: FabricDelta) -> Assignments {
+        let mut all = Assignments { complete: true, index: view.index(), fabric: Some(fabric), ..Default::default() };
+        self.update(view, &mut all);
+        all
     }
 
-    fn tasks(&mut self, view: &View, out: &mut Assignments) {
+    /// Adds what differs in `view` to `out`.
+    pub fn update(&mut self, view: &View, out: &mut Assignments) {
         let wanted: BTreeMap<TaskId, Arc<Task>> = view
             .tasks_of_node(self.node)
             .filter(|task| task.status.state >= TaskState::Assigned && task.status.state != TaskState::Orphaned)

@@ -8,13 +8,17 @@
 
 mod assignments;
 pub mod conditions;
+mod deadlines;
+mod delivery;
 mod duplicates;
 mod leases;
 mod removals;
 mod verdict;
 
-use assignments::Touched;
 pub use assignments::{Assignments, NodeWork};
+use assignments::{SentTasks, Touched};
+use deadlines::Deadlines;
+use delivery::NewPeers;
 use duplicates::Contender;
 use leases::Leases;
 pub use removals::LONG_DOWN;
@@ -22,6 +26,7 @@ use removals::{Acks, Removals};
 use verdict::Grace;
 pub use verdict::{SESSION_DEADLINE, TAKEOVER_GRACE, heartbeat_interval};
 
+use crate::fabric::{Fanout, Subscriber, Topology};
 use crate::model::{NodeDescription, NodeState, NodeStatus, Task, TaskState, TaskStatus};
 use crate::store::{Change, View};
 use crate::{Mono, NodeId, TaskId, WallTime};
@@ -165,11 +170,12 @@ struct Session {
     node: NodeId,
     source: SocketAddr,
     last_heard: Mono,
-    /// A copy of the node's, because every input looks at every session's deadline.
+    /// A copy of the node's.
     allowance: Duration,
     /// It was given the time that this process stood still, once since it was heard.
     spared: bool,
-    work: NodeWork,
+    tasks: SentTasks,
+    network: Subscriber,
     acks: Acks,
 }
 
@@ -225,7 +231,10 @@ impl Session {
 pub struct Dispatch {
     started: Mono,
     view: View,
+    topology: Topology,
+    new_peers: NewPeers,
     sessions: BTreeMap<SessionId, Session>,
+    deadlines: Deadlines,
     contenders: BTreeMap<SessionId, Contender>,
     /// Sessions that wait for their `RestartAck`.
     restarts: BTreeSet<SessionId>,
@@ -260,7 +269,10 @@ impl Dispatch {
         let mut dispatch = Self {
             started: now,
             view: View::default(),
+            topology: Topology::default(),
+            new_peers: NewPeers::default(),
             sessions: BTreeMap::new(),
+            deadlines: Deadlines::default(),
             contenders: BTreeMap::new(),
             restarts: BTreeSet::new(),
             nodes: BTreeMap::new(),
@@ -275,25 +287,33 @@ impl Dispatch {
             ticked: now,
             wake_at: None,
         };
-        dispatch.look_at(view);
+        dispatch.look_at(now, view);
         dispatch
     }
 
     /// Every node of the view has its presence; those whose tasks or which themselves differ are looked at, and told.
-    fn look_at(&mut self, view: View) -> Touched {
+    fn look_at(&mut self, now: Mono, view: View) -> Touched {
         let touched = Touched::between(&self.view, &view);
         if self.view.cluster().map(|old| old.meta.version) != view.cluster().map(|new| new.meta.version) {
             // A shorter timeout may have passed already.
             self.dirty.extend(self.nodes.keys().copied());
+            self.nodes.keys().for_each(|node| self.deadlines.review(*node));
         }
+        self.topology.advance(&touched.delta, &view);
         self.view = view;
         let started = self.started;
         for id in &touched.nodes {
             if self.view.node(*id).is_some() {
                 self.nodes.entry(*id).or_insert_with(|| Presence::since(started));
+                self.deadlines.review(*id);
             } else if self.has_leases(*id) {
                 self.presence(*id);
             }
+        }
+        // A node that has just joined has as long to open its first session as the others had when the term began.
+        for node in touched.delta.nodes.iter().filter(|node| node.old.is_none()).flat_map(|node| &node.new) {
+            let presence = self.presence(node.id);
+            (presence.lost_since, presence.last_heard) = (now, now);
         }
         self.dirty.extend(touched.nodes.iter().copied());
         self.forget_over();
@@ -341,8 +361,11 @@ impl Dispatch {
                 for (node, allowance) in changes {
                     let presence = self.presence(node);
                     presence.allowance = allowance;
-                    if let Some(open) = presence.session.and_then(|session| self.sessions.get_mut(&session)) {
+                    if let Some(session) = presence.session
+                        && let Some(open) = self.sessions.get_mut(&session)
+                    {
                         open.allowance = allowance;
+                        self.deadlines.watch(session, open.expires_at());
                     }
                 }
             }
@@ -363,6 +386,7 @@ impl Dispatch {
     /// To be changed: what it is now is told.
     fn presence(&mut self, node: NodeId) -> &mut Presence {
         self.dirty.insert(node);
+        self.deadlines.review(node);
         if self.view.node(node).is_none() {
             self.strangers.insert(node);
         }
@@ -391,12 +415,15 @@ impl Dispatch {
         presence.gossip = None;
         if let Some(old) = presence.session.replace(session) {
             self.sessions.remove(&old);
+            self.removals.forget(old);
             out.sends.push((old, Message::End { reason: "replaced by a newer session of this node".to_owned() }));
         }
-        let mut work = NodeWork::new(node);
-        out.sends.push((session, Message::Assign(work.whole(&self.view))));
+        let (mut tasks, (network, state)) = (SentTasks::new(node), Subscriber::new(node, &self.topology));
+        out.sends.push((session, Message::Assign(tasks.whole(&self.view, state))));
         let acks = Acks::default();
-        self.sessions.insert(session, Session { node, source, last_heard: now, allowance, spared: false, work, acks });
+        let open = Session { node, source, last_heard: now, allowance, spared: false, tasks, network, acks };
+        self.deadlines.watch(session, open.expires_at());
+        self.sessions.insert(session, open);
     }
 
     /// The last words to a node that was removed: nothing is assigned to it any more.
@@ -449,6 +476,7 @@ impl Dispatch {
     fn close(&mut self, now: Mono, session: SessionId, out: &mut Effects) {
         self.contenders.remove(&session);
         let Some(open) = self.sessions.remove(&session) else { return };
+        self.removals.forget(session);
         let presence = self.presence(open.node);
         if presence.session == Some(session) {
             presence.session = None;
@@ -459,22 +487,11 @@ impl Dispatch {
     }
 
     fn committed(&mut self, now: Mono, wall: WallTime, view: View, out: &mut Effects) {
-        let touched = self.look_at(view);
-        let mut ended = Vec::new();
-        for (id, session) in &mut self.sessions {
-            if self.view.node(session.node).is_none() {
-                ended.push(*id);
-                continue;
-            }
-            let changes = match touched.contents || touched.nodes.contains(&session.node) {
-                true => session.work.changes(&self.view, &touched.delta),
-                false => session.work.changes_around(&self.view, &touched.delta),
-            };
-            if let Some(change) = changes.as_ref().and_then(|changes| changes.fabric.as_ref()) {
-                session.acks.sent(&self.view, change);
-            }
-            out.sends.extend(changes.map(|changes| (*id, Message::Assign(changes))));
-        }
+        let old = self.topology.clone();
+        let touched = self.look_at(now, view);
+        self.deliver(now, &Fanout::between(old, &self.topology, &touched.delta), &touched, out);
+        let removed = touched.nodes.iter().filter(|node| self.view.node(**node).is_none());
+        let ended: Vec<SessionId> = removed.filter_map(|node| self.session_of(*node)).collect();
         for id in ended {
             Self::dismiss(id, out);
             self.close(now, id, out);
@@ -486,6 +503,7 @@ impl Dispatch {
             let session = self.nodes.get(&node).and_then(|presence| presence.session);
             if session.is_none() && self.view.node(node).is_none() && !self.has_leases(node) {
                 self.nodes.remove(&node);
+                self.deadlines.review(node);
             }
         }
     }
@@ -525,6 +543,7 @@ impl Dispatch {
             out.sends.push((id, Message::End { reason: "heartbeat timed out".to_owned() }));
             self.close(now, id, out);
         }
+        self.deliver(now, &Fanout::default(), &Touched::default(), out);
     }
 
     /// Hands out one transaction if there is something to write and none is under way.
@@ -564,6 +583,7 @@ impl Dispatch {
         let timeouts = self.timeouts();
         for id in std::mem::take(&mut self.dirty) {
             changes.extend(self.over(now, wall, id));
+            self.deadlines.review(id);
             let (Some(node), Some(presence)) = (self.view.node(id), self.nodes.get_mut(&id)) else { continue };
             presence.track_grace(now, wall, &node.status, timeouts);
             if let Some((_, description)) = &presence.opened
@@ -599,18 +619,6 @@ impl Dispatch {
                 Change::TaskStatus { task: task.id, status }
             })
             .collect()
-    }
-
-    fn schedule(&mut self, out: &mut Effects) {
-        let timeouts = self.timeouts();
-        let sessions = self.sessions.values().map(Session::expires_at);
-        let absent = self.nodes.values().filter(|presence| presence.session.is_none());
-        let deadlines = absent.flat_map(|presence| [false, true].map(|seen| presence.down_at(seen, timeouts)));
-        let over = self.nodes.values().filter_map(|presence| presence.over_at);
-        let report = self.report_due.filter(|_| self.writing.is_none());
-        // One that passed during another input still waits for its tick.
-        self.wake_at = sessions.chain(deadlines).chain(over).chain(report).filter(|at| *at > self.ticked).min();
-        out.wake_at = self.wake_at;
     }
 }
 

@@ -14,7 +14,8 @@ use super::{Dispatch, Effects, Message, Session, SessionId};
 use crate::fabric::FabricDelta;
 use crate::model::{Health, NodeState, Task};
 use crate::store::View;
-use crate::{NodeId, TaskId, WallTime, fabric, feature};
+use crate::{NodeId, TaskId, WallTime, feature};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -54,7 +55,6 @@ impl Acks {
 /// Tasks of one node that wait for the same acknowledgements.
 #[derive(Debug)]
 struct Round {
-    session: SessionId,
     tasks: Vec<TaskId>,
     /// A log index at which they were out of load balancing.
     index: u64,
@@ -66,8 +66,14 @@ struct Round {
 pub(super) struct Removals {
     /// Named, but the store does not show them removed yet: the report of a failed health check is still in flight.
     early: BTreeMap<SessionId, BTreeSet<TaskId>>,
-    rounds: Vec<Round>,
+    rounds: BTreeMap<RoundId, Round>,
+    /// The rounds that wait for each node.
+    awaited: BTreeMap<NodeId, BTreeSet<RoundId>>,
+    begun: u64,
 }
+
+/// The session that named the tasks, and a serial number.
+type RoundId = (SessionId, u64);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Answer {
@@ -77,13 +83,20 @@ enum Answer {
     Unknown,
 }
 
-impl Round {
-    fn take(&mut self, node: NodeId, answer: Answer) {
-        self.confirmed &= answer != Answer::Unknown;
-        if answer == Answer::Pending {
-            self.waiting.insert(node);
-        } else {
-            self.waiting.remove(&node);
+impl Removals {
+    /// The session has ended.
+    pub(super) fn forget(&mut self, session: SessionId) {
+        self.early.remove(&session);
+        self.cancel(session, |_| true);
+    }
+
+    fn cancel(&mut self, session: SessionId, is_obsolete: impl Fn(&Round) -> bool) {
+        for (id, round) in self.rounds.extract_if((session, 0)..=(session, u64::MAX), |_, round| is_obsolete(round)) {
+            for node in round.waiting {
+                if self.awaited.get_mut(&node).is_some_and(|rounds| rounds.remove(&id) && rounds.is_empty()) {
+                    self.awaited.remove(&node);
+                }
+            }
         }
     }
 }
@@ -101,10 +114,9 @@ impl Dispatch {
         let mut early = self.removals.early.remove(&session).unwrap_or_default();
         early.retain(|task| tasks.contains(task));
         early.extend(tasks.difference(&open.acks.named));
-        self.removals.rounds.retain(|round| round.session != session || round.tasks.iter().any(|t| tasks.contains(t)));
+        self.removals.cancel(session, |round| !round.tasks.iter().any(|task| tasks.contains(task)));
         open.acks.named = tasks;
         self.begin_round(wall, session, early, out);
-        self.finish_rounds(out);
     }
 
     pub(super) fn network_applied(
@@ -133,14 +145,28 @@ impl Dispatch {
 
     /// Looks again at the rounds that wait for these nodes.
     pub(super) fn recheck(&mut self, wall: WallTime, nodes: impl IntoIterator<Item = NodeId>, out: &mut Effects) {
-        let mut rounds = std::mem::take(&mut self.removals.rounds);
         for node in nodes {
-            for round in rounds.iter_mut().filter(|round| round.waiting.contains(&node)) {
-                round.take(node, self.answer_of(wall, node, round.index, out));
+            for id in self.removals.awaited.remove(&node).unwrap_or_default() {
+                self.poll(wall, id, node, out);
             }
         }
-        self.removals.rounds = rounds;
-        self.finish_rounds(out);
+    }
+
+    /// Takes the answer of a node that the round waits for, and finishes the round with the last one.
+    fn poll(&mut self, wall: WallTime, id: RoundId, node: NodeId, out: &mut Effects) {
+        let Some(index) = self.removals.rounds.get(&id).map(|round| round.index) else { return };
+        let answer = self.answer_of(wall, node, index, out);
+        if answer == Answer::Pending {
+            self.removals.awaited.entry(node).or_default().insert(id);
+            return;
+        }
+        let Entry::Occupied(mut round) = self.removals.rounds.entry(id) else { return };
+        round.get_mut().confirmed &= answer == Answer::Applied;
+        round.get_mut().waiting.remove(&node);
+        if round.get().waiting.is_empty() {
+            let Round { tasks, confirmed, .. } = round.remove();
+            out.sends.push((id.0, Message::Removed { tasks, confirmed }));
+        }
     }
 
     fn begin_round(&mut self, wall: WallTime, session: SessionId, named: BTreeSet<TaskId>, out: &mut Effects) {
@@ -161,28 +187,34 @@ impl Dispatch {
         if tasks.is_empty() {
             return;
         }
-        let stored = || tasks.iter().filter_map(|id| view.task(*id));
-        let is_attached = stored().any(|task| !task.attachments.is_empty());
-        let is_shared = stored().any(|task| fabric::is_shared(&view, task));
-        // An ended task has left every state, and who had it is not recorded.
-        let has_ended = stored().any(|task| task.status.state.is_terminal());
-        let mut round = Round { session, tasks, index: view.index(), waiting: BTreeSet::new(), confirmed: true };
-        for node in view.nodes().map(|node| node.id).filter(|node| is_attached || *node == own) {
-            let has_endpoint = |open: &Session| {
-                let endpoints = &open.work.fabric().endpoints;
-                (is_shared || node == own) && round.tasks.iter().any(|task| endpoints.contains_key(task))
-            };
-            // What a node without a session has is not known.
-            let open = self.session_of(node).and_then(|session| self.sessions.get(&session));
-            if has_ended || open.is_none_or(|open| open.acks.may_have_withdrawn() || has_endpoint(open)) {
-                round.take(node, self.answer_of(wall, node, round.index, out));
-            }
+        let waiting = self.possible_senders(own, &tasks);
+        if waiting.is_empty() {
+            out.sends.push((session, Message::Removed { tasks, confirmed: true }));
+            return;
         }
-        self.removals.rounds.push(round);
+        self.removals.begun += 1;
+        let id = (session, self.removals.begun);
+        let round = Round { tasks, index: view.index(), waiting: waiting.clone(), confirmed: true };
+        self.removals.rounds.insert(id, round);
+        waiting.into_iter().for_each(|node| self.poll(wall, id, node, out));
     }
 
-    fn session_of(&self, node: NodeId) -> Option<SessionId> {
-        self.nodes.get(&node)?.session
+    /// The nodes that may still send to these tasks of node `own`.
+    fn possible_senders(&self, own: NodeId, tasks: &[TaskId]) -> BTreeSet<NodeId> {
+        let stored = || tasks.iter().filter_map(|id| self.view.task(*id));
+        let is_attached = stored().any(|task| !task.attachments.is_empty());
+        // An ended task has left every state, and who had it is not recorded.
+        let has_ended = stored().any(|task| task.status.state.is_terminal());
+        let holders = self.topology.holders(tasks);
+        let has_endpoint = |open: &Session| {
+            holders.as_ref().is_none_or(|holders| holders.contains(&open.node))
+                && tasks.iter().any(|task| open.network.has_endpoint(&self.view, *task))
+        };
+        let open =
+            self.sessions.values().filter(|open| has_ended || open.acks.may_have_withdrawn() || has_endpoint(open));
+        // What a node without a session has is not known.
+        let absent = self.nodes.iter().filter(|(_, presence)| presence.session.is_none()).map(|(node, _)| *node);
+        open.map(|open| open.node).chain(absent).filter(|node| is_attached || *node == own).collect()
     }
 
     /// Whether the node has applied the network state of log index `index`. Asks it if that is still open.
@@ -199,7 +231,7 @@ impl Dispatch {
             return Answer::Pending;
         };
         // Commits that do not concern a node are not sent to it, so its newest state may have a lower index.
-        let sent = open.work.fabric().index;
+        let sent = open.network.index;
         match open.acks.applied.filter(|(applied, _)| *applied >= index.min(sent)) {
             Some((_, true)) => Answer::Applied,
             Some((_, false)) => Answer::Unknown,
@@ -210,14 +242,6 @@ impl Dispatch {
                 }
                 Answer::Pending
             }
-        }
-    }
-
-    fn finish_rounds(&mut self, out: &mut Effects) {
-        let sessions = &self.sessions;
-        self.removals.rounds.retain(|round| sessions.contains_key(&round.session));
-        for Round { session, tasks, confirmed, .. } in self.removals.rounds.extract_if(.., |r| r.waiting.is_empty()) {
-            out.sends.push((session, Message::Removed { tasks, confirmed }));
         }
     }
 }

@@ -1,3 +1,5 @@
+mod peers;
+
 use super::*;
 use crate::ServiceId;
 use crate::model::*;

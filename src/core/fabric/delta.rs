@@ -74,7 +74,7 @@ impl FabricState {
     }
 }
 
-fn patch<K: Ord + Clone, V: Clone>(map: &mut OrdMap<K, V>, put: BTreeMap<K, V>, removed: &[K]) {
+pub(super) fn patch<K: Ord + Clone, V: Clone>(map: &mut OrdMap<K, V>, put: BTreeMap<K, V>, removed: &[K]) {
     for key in removed {
         map.remove(key);
     }

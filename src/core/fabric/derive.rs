@@ -33,12 +33,12 @@ pub fn derive(view: &View, me: NodeId) -> FabricState {
             endpoints.insert(attachment.id, endpoint);
         }
     }
-    FabricState { index: view.index(), peers: peers(view, me), networks, services, endpoints }
+    FabricState { index: view.index(), peers: peers(view, Some(me)), networks, services, endpoints }
 }
 
 /// One per key: a host that left and joined again is two nodes with one key, and two tunnels with one
 /// key cut each other off. The one in use is not down; of several the newest.
-pub(super) fn peers(view: &View, me: NodeId) -> OrdMap<NodeId, FabricPeer> {
+pub(super) fn peers(view: &View, me: Option<NodeId>) -> OrdMap<NodeId, FabricPeer> {
     let mut by_key: BTreeMap<[u8; 32], &Node> = BTreeMap::new();
     for node in view.nodes() {
         let Some(description) = node.description.as_ref().filter(|d| d.wireguard_port != 0) else { continue };
@@ -46,7 +46,7 @@ pub(super) fn peers(view: &View, me: NodeId) -> OrdMap<NodeId, FabricPeer> {
             continue;
         }
         let kept = by_key.entry(description.wireguard_key).or_insert(node);
-        let rank = |node: &Node| (node.id == me, node.status.state != NodeState::Down, node.meta.created.index);
+        let rank = |node: &Node| (Some(node.id) == me, node.status.state != NodeState::Down, node.meta.created.index);
         if rank(node) > rank(kept) {
             *kept = node;
         }
@@ -62,20 +62,23 @@ pub(super) fn peers(view: &View, me: NodeId) -> OrdMap<NodeId, FabricPeer> {
         .collect()
 }
 
-pub(super) fn networks(view: &View, me: NodeId) -> OrdMap<NetworkId, FabricNetwork> {
+fn networks(view: &View, me: NodeId) -> OrdMap<NetworkId, FabricNetwork> {
+    wanted_networks(view, me).into_iter().filter_map(|id| Some((id, visible_network(view, id)?))).collect()
+}
+
+pub(super) fn wanted_networks(view: &View, me: NodeId) -> BTreeSet<NetworkId> {
     let mine = view.tasks_of_node(me).filter(|task| !task.status.state.is_terminal());
     let mut wanted: BTreeSet<NetworkId> = mine.flat_map(|task| task.attachments.iter().map(|a| a.network)).collect();
     let own = view.attachments().filter(|attachment| attachment.node == me);
     wanted.extend(own.flat_map(|attachment| attachment.addresses.iter().map(|place| place.network)));
     wanted.extend(view.ingress_network().map(|network| network.id));
     wanted
-        .into_iter()
-        .filter_map(|id| {
-            let network = view.network(id)?;
-            let given = network.allocation.as_ref()?;
-            network.spec.driver.is_of_cluster().then(|| (id, FabricNetwork::of(&network.spec, given)))
-        })
-        .collect()
+}
+
+pub(super) fn visible_network(view: &View, id: NetworkId) -> Option<FabricNetwork> {
+    let network = view.network(id)?;
+    let given = network.allocation.as_ref()?;
+    network.spec.driver.is_of_cluster().then(|| FabricNetwork::of(&network.spec, given))
 }
 
 pub(super) fn visible_service(service: &Service, on: &impl Fn(NetworkId) -> bool) -> Option<FabricService> {
@@ -112,7 +115,7 @@ pub(super) fn is_routed(service: &Service) -> bool {
     has_routes(&service.spec) || service.previous_spec.as_deref().is_some_and(has_routes)
 }
 
-/// Whoever lets this read more of other objects adds it to `follow`.
+/// Whoever lets this read more of other objects adds it to `fanout::affected_tasks`.
 pub(super) fn visible_endpoint(
     view: &View,
     task: &Task,
@@ -183,13 +186,6 @@ pub(crate) fn receives(view: &View, task: &Task) -> bool {
     task.is_up() && task.desired == TaskState::Running && there && !is_frozen
 }
 
-/// Whether the task can be an endpoint on nodes other than its own.
-pub(crate) fn is_shared(view: &View, task: &Task) -> bool {
-    let ingress = view.ingress_network().map(|network| network.id);
-    let is_published = view.service(task.service).is_some_and(|service| publishes(service));
-    task.attachments.iter().any(|place| is_published || ingress != Some(place.network))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -212,7 +208,7 @@ mod tests {
     }
 
     fn seen(me: u128, nodes: Vec<Object>) -> Vec<u128> {
-        peers(&Store::restore(9, nodes).view(), NodeId(me)).keys().map(|id| id.0).filter(|id| *id != me).collect()
+        peers(&Store::restore(9, nodes).view(), Some(NodeId(me))).keys().map(|id| id.0).filter(|id| *id != me).collect()
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Whatever is committed: following it leads to what deriving anew says, for every node.
 
-use super::{FabricDelta, FabricState, derive, follow};
+use super::{FabricDelta, FabricState, Fanout, Subscriber, Topology, derive, follow};
 use crate::model::*;
 use crate::store::{Change, Delta, Object, ObjectRef, Store, Txn};
 use crate::{NetworkId, NodeId, ServiceId, TaskId};
@@ -17,6 +17,7 @@ const INGRESS: u8 = 1;
 enum Op {
     Node { id: u8, key: u8, is_down: bool },
     Network { id: u8, overlay_id: u32 },
+    Ingress { id: u8 },
     Service { id: u8, on: u8, publishes: bool, routed: bool },
     Task { id: u8, service: u8, node: u8, on: Vec<u8>, state: TaskState },
     Container { id: u8, node: u8, on: Vec<u8> },
@@ -37,6 +38,7 @@ fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         2 => (1..=NODES, id(), any::<bool>()).prop_map(|(id, key, is_down)| Op::Node { id, key, is_down }),
         1 => (id(), 1u32..3).prop_map(|(id, overlay_id)| Op::Network { id, overlay_id }),
+        1 => id().prop_map(|id| Op::Ingress { id }),
         4 => (id(), id(), any::<(bool, bool)>())
             .prop_map(|(id, on, (publishes, routed))| Op::Service { id, on, publishes, routed }),
         9 => task.prop_map(|(id, service, node, on, state)| Op::Task { id, service, node, on, state }),
@@ -60,10 +62,14 @@ fn node(id: u8, key: u8, is_down: bool) -> Object {
 }
 
 fn network(id: u8, overlay_id: u32) -> Object {
+    network_as(id, overlay_id, id == INGRESS)
+}
+
+fn network_as(id: u8, overlay_id: u32, ingress: bool) -> Object {
     let subnet = ipnet::IpNet::new(IpAddr::from([10, 0, id, 0]), 24).expect("a prefix of 24 bits");
     let allocation =
         NetworkAllocation { subnet, gateway: IpAddr::from([10, 0, id, 1]), overlay_id, further: Vec::new() };
-    let spec = NetworkSpec { name: format!("network-{id}"), ingress: id == INGRESS, ..NetworkSpec::default() };
+    let spec = NetworkSpec { name: format!("network-{id}"), ingress, ..NetworkSpec::default() };
     let (allocation, pending_reason) = (Some(allocation), String::new());
     let id = NetworkId(id.into());
     Object::Network(Arc::new(Network { id, meta: Meta::default(), spec, allocation, pending_reason, removing: false }))
@@ -122,6 +128,7 @@ fn change(store: &Store, op: &Op) -> Change {
     let object = match op {
         Op::Node { id, key, is_down } => node(*id, *key, *is_down),
         Op::Network { id, overlay_id } => network(*id, *overlay_id),
+        Op::Ingress { id } => network_as(*id, u32::from(*id), true),
         Op::Service { id, on, publishes, routed } => service(*id, *on, *publishes, *routed),
         Op::Task { id, service, node, on, state } => task(*id, *service, *node, on, *state),
         Op::Container { id, node, on } => container(*id, *node, on),
@@ -148,6 +155,9 @@ proptest! {
         // What managers hold of each node, and what the node holds that is told.
         let mut states: BTreeMap<u8, (FabricState, FabricState)> =
             (1..=NODES).map(|id| (id, (derived(id), derived(id)))).collect();
+        let mut topology = Topology::default();
+        topology.advance(&Delta::between(&Default::default(), &before), &before);
+        let mut subscribers = BTreeMap::from_iter((1..=NODES).map(|id| (id, Subscriber::new(NodeId(id.into()), &topology).0)));
         for ops in steps {
             // What does not apply is refused as a whole; the other steps go on.
             for op in &ops {
@@ -156,10 +166,24 @@ proptest! {
             }
             let view = store.view();
             let delta = Delta::between(&before, &view);
+            let old = topology.clone();
+            topology.advance(&delta, &view);
+            let fanout = Fanout::between(old, &topology, &delta);
             for (id, (held, told)) in &mut states {
                 let me = NodeId((*id).into());
                 let news: Option<FabricDelta> = follow(held, &delta, &view, me);
                 prop_assert_eq!(contents(held), contents(&derive(&view, me)), "node {}", id);
+                let has_changed = delta.nodes.iter().flat_map(|node| node.both()).any(|node| node.id == me);
+                let is_concerned = fanout.is_for_everyone() || fanout.peers_added || fanout.nodes().any(|node| node == me);
+                let subscriber = subscribers.get_mut(id).expect("every node has one");
+                let sent = if is_concerned || has_changed { subscriber.follow(&fanout, &topology) } else { None };
+                prop_assert_eq!(&sent, &news, "node {} is sent exactly the difference", id);
+                prop_assert_eq!(Subscriber::new(me, &topology).1, FabricDelta::complete(&derive(&view, me)));
+                for task in view.tasks().map(|task| task.id) {
+                    let is_held = held.endpoints.contains_key(&task);
+                    prop_assert_eq!(subscriber.has_endpoint(&view, task), is_held);
+                    prop_assert!(!is_held || topology.holders(&[task]).is_none_or(|holders| holders.contains(&me)));
+                }
                 if let Some(news) = news {
                     told.apply_delta(news).expect("it is for what the node has");
                 }

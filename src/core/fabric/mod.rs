@@ -6,6 +6,7 @@
 mod catalog;
 mod delta;
 mod derive;
+mod fanout;
 mod follow;
 #[cfg(test)]
 mod follow_tests;
@@ -17,7 +18,8 @@ pub mod trace;
 pub use catalog::{Catalog, Doubt, Doubts, Member};
 pub use delta::{FabricDelta, diff};
 pub use derive::derive;
-pub(crate) use derive::{is_shared, receives};
+pub(crate) use derive::receives;
+pub(crate) use fanout::{Fanout, Subscriber, Topology};
 pub use follow::follow;
 pub use outages::Outages;
 pub use routing::Routing;

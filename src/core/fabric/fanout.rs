@@ -1,0 +1,331 @@
+//! Turns a commit into the network changes of the nodes that it concerns.
+//!
+//! The leader keeps no copy of a node's state, which is a function of the view (`derive`). A commit yields the keys
+//! that may differ and the nodes that may have them; each of those nodes is sent the keys whose values differ for it
+//! between the two views. So memory does not grow with nodes × endpoints, and an unconcerned node costs nothing.
+
+use super::delta::{part, patch};
+use super::derive::{
+    is_routed, peers, publishes, visible_container, visible_endpoint, visible_network, visible_service, wanted_networks,
+};
+use super::{FabricDelta, FabricEndpoint, FabricPeer};
+use crate::model::{Attachment, Service, Task};
+use crate::store::{Changed, Delta, View};
+use crate::{NetworkId, NodeId, ServiceId, TaskId};
+use imbl::{OrdMap, OrdSet};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// An entry of a network state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Key {
+    Network(NetworkId),
+    Service(ServiceId),
+    Endpoint(TaskId),
+}
+
+/// Nodes that may have an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Audience {
+    Everyone,
+    Network(NetworkId),
+    Node(NodeId),
+}
+
+/// A view with what the states of all nodes share. Cloning is O(1).
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Topology {
+    view: View,
+    /// As every node sees them, except one that has lost its key to another.
+    peers: OrdMap<NodeId, FabricPeer>,
+    services: OrdSet<(Audience, ServiceId)>,
+}
+
+/// What one commit may change, by node.
+#[derive(Debug, Default)]
+pub(crate) struct Fanout {
+    old: Topology,
+    everyone: Vec<Key>,
+    by_node: BTreeMap<NodeId, Vec<Key>>,
+    /// The ingress network differs, which can affect any entry.
+    ingress: bool,
+    /// A peer was changed or removed.
+    peers_revoked: bool,
+    pub peers_added: bool,
+}
+
+/// What the leader remembers of the network state that it has sent in a session.
+#[derive(Debug)]
+pub(crate) struct Subscriber {
+    node: NodeId,
+    /// Of the state that was sent last.
+    pub index: u64,
+    networks: BTreeSet<NetworkId>,
+    /// Shares its memory with [`Topology::peers`].
+    peers: OrdMap<NodeId, FabricPeer>,
+}
+
+impl Topology {
+    /// Moves on to `view`, which differs from the present one by `delta`.
+    pub fn advance(&mut self, delta: &Delta, view: &View) {
+        self.view = view.clone();
+        if delta.cluster || !delta.nodes.is_empty() {
+            let (put, removed) = part(&self.peers, &peers(view, None));
+            patch(&mut self.peers, put, &removed);
+        }
+        for Changed { old, new } in &delta.services {
+            let entries = |service: &Service| service_audience(service).map(|to| (to, service.id)).collect::<Vec<_>>();
+            let (old, new) = (old.as_deref().map(entries), new.as_deref().map(entries));
+            if old != new {
+                for entry in old.iter().flatten() {
+                    self.services.remove(entry);
+                }
+                self.services.extend(new.into_iter().flatten());
+            }
+        }
+    }
+
+    /// The nodes that may have one of these tasks as an endpoint; `None` if any node may.
+    pub fn holders(&self, tasks: &[TaskId]) -> Option<BTreeSet<NodeId>> {
+        let tasks = tasks.iter().filter_map(|id| self.view.task(*id));
+        let audiences: BTreeSet<Audience> = tasks.flat_map(|task| task_audience(&self.view, task)).collect();
+        audiences.into_iter().try_fold(BTreeSet::new(), |mut nodes, audience| {
+            nodes.extend(self.nodes_of(audience)?);
+            Some(nodes)
+        })
+    }
+
+    /// `None` if that is every node.
+    fn nodes_of(&self, audience: Audience) -> Option<BTreeSet<NodeId>> {
+        match audience {
+            Audience::Node(node) => Some([node].into()),
+            Audience::Network(network) if ingress_of(&self.view) != Some(network) => {
+                let of_tasks = self.view.tasks_on_network(network).filter_map(|task| task.node);
+                Some(of_tasks.chain(self.containers_on(network).map(|container| container.node)).collect())
+            }
+            Audience::Network(_) | Audience::Everyone => None,
+        }
+    }
+
+    fn containers_on(&self, network: NetworkId) -> impl Iterator<Item = &Attachment> {
+        let containers = self.view.attachments().map(|container| &**container);
+        containers.filter(move |container| container.addresses.iter().any(|place| place.network == network))
+    }
+
+    fn services_of(&self, audience: Audience) -> impl Iterator<Item = ServiceId> {
+        self.services.range((audience, ServiceId(0))..=(audience, ServiceId(u128::MAX))).map(|(_, id)| *id)
+    }
+
+    /// Adds the entries that `me` may have because it is on `network`.
+    fn keys_on(&self, network: NetworkId, me: NodeId, keys: &mut BTreeSet<Key>) {
+        let view = &self.view;
+        keys.extend(self.services_of(Audience::Network(network)).map(Key::Service));
+        keys.extend(self.containers_on(network).map(|container| Key::Endpoint(container.id)));
+        if ingress_of(view) == Some(network) {
+            // Nearly every task is on it, but other nodes have only the published ones.
+            let published = self.services_of(Audience::Everyone).filter(|id| is_published(view, *id));
+            let tasks = published.flat_map(|service| view.tasks_of_service(service)).chain(view.tasks_of_node(me));
+            keys.extend(tasks.map(|task| Key::Endpoint(task.id)));
+        } else {
+            keys.extend(view.tasks_on_network(network).map(|task| Key::Endpoint(task.id)));
+        }
+    }
+
+    fn peers_of(&self, me: NodeId) -> OrdMap<NodeId, FabricPeer> {
+        let description = self.view.node(me).and_then(|node| node.description.as_ref());
+        let is_displaced = description.is_some_and(|own| own.wireguard_port != 0) && !self.peers.contains_key(&me);
+        if is_displaced { peers(&self.view, Some(me)) } else { self.peers.clone() }
+    }
+}
+
+impl Fanout {
+    /// `delta` leads from `old` to `new`.
+    pub fn between(old: Topology, new: &Topology, delta: &Delta) -> Self {
+        let mut keys: BTreeMap<Audience, Vec<Key>> = BTreeMap::new();
+        let mut add = |audience: Audience, key: Key| keys.entry(audience).or_default().push(key);
+        for network in ids(&delta.networks, |network| network.id) {
+            add(Audience::Network(network), Key::Network(network));
+        }
+        for service in delta.services.iter().flat_map(Changed::both) {
+            service_audience(service).for_each(|audience| add(audience, Key::Service(service.id)));
+        }
+        for task in &delta.tasks {
+            let (before, after) = (memberships(task.old.as_deref()), memberships(task.new.as_deref()));
+            for (node, network) in before.symmetric_difference(&after) {
+                add(Audience::Node(*node), Key::Network(*network));
+            }
+        }
+        for id in affected_tasks(&new.view, delta) {
+            // Most steps of a task, such as from preparing to starting, change no endpoint.
+            let [before, after] = [&old.view, &new.view].map(|view| Some((view, view.task(id)?)));
+            if before.and_then(|(view, task)| exposure(view, task))
+                != after.and_then(|(view, task)| exposure(view, task))
+            {
+                let audiences = before.into_iter().chain(after).flat_map(|(view, task)| task_audience(view, task));
+                audiences.for_each(|audience| add(audience, Key::Endpoint(id)));
+            }
+        }
+        let nodes: BTreeSet<NodeId> = ids(&delta.nodes, |node| node.id).collect();
+        let of_nodes = new.view.attachments().filter(|container| nodes.contains(&container.node));
+        for container in delta.attachments.iter().flat_map(Changed::both).chain(of_nodes) {
+            for place in &container.addresses {
+                add(Audience::Node(container.node), Key::Network(place.network));
+                add(Audience::Network(place.network), Key::Endpoint(container.id));
+            }
+        }
+        let (put, removed) = part(&old.peers, &new.peers);
+        let mut fanout = Self {
+            ingress: ingress_of(&old.view) != ingress_of(&new.view),
+            peers_revoked: !removed.is_empty() || put.keys().any(|node| old.peers.contains_key(node)),
+            peers_added: !put.is_empty(),
+            old,
+            ..Self::default()
+        };
+        for (audience, mut keys) in keys {
+            keys.dedup();
+            match new.nodes_of(audience) {
+                Some(nodes) => nodes.into_iter().for_each(|node| fanout.by_node.entry(node).or_default().extend(&keys)),
+                None => fanout.everyone.extend(keys),
+            }
+        }
+        fanout
+    }
+
+    /// Whether every subscriber must follow it. Otherwise only [`Self::nodes`] and the nodes that changed themselves
+    /// must; the others get added peers whenever they follow next.
+    pub fn is_for_everyone(&self) -> bool {
+        self.ingress || self.peers_revoked || !self.everyone.is_empty()
+    }
+
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.by_node.keys().copied()
+    }
+}
+
+impl Subscriber {
+    /// With the node's whole state.
+    pub fn new(node: NodeId, topology: &Topology) -> (Self, FabricDelta) {
+        let services = topology.services_of(Audience::Everyone).map(Key::Service);
+        let everyone = services.chain(topology.view.tasks_of_node(node).map(|task| Key::Endpoint(task.id))).collect();
+        let from_nothing = Fanout { everyone, ingress: true, ..Fanout::default() };
+        let index = topology.view.index();
+        let mut subscriber = Self { node, index, networks: BTreeSet::new(), peers: OrdMap::new() };
+        let all = subscriber.follow(&from_nothing, topology).unwrap_or_default();
+        (subscriber, FabricDelta { complete: true, base: 0, index, ..all })
+    }
+
+    /// What to send to the node; `None` if nothing, and then its index stays.
+    pub fn follow(&mut self, fanout: &Fanout, new: &Topology) -> Option<FabricDelta> {
+        let (old, me) = (&fanout.old, self.node);
+        let own = fanout.by_node.get(&me).into_iter().flatten();
+        let mut keys: BTreeSet<Key> = fanout.everyone.iter().chain(own).copied().collect();
+        let mut networks = None;
+        if fanout.ingress || keys.iter().any(|key| matches!(key, Key::Network(_))) {
+            let mut now = wanted_networks(&new.view, me);
+            now.retain(|network| visible_network(&new.view, *network).is_some());
+            for (topology, these, others) in [(old, &self.networks, &now), (new, &now, &self.networks)] {
+                for network in these.iter().filter(|network| fanout.ingress || !others.contains(network)) {
+                    keys.insert(Key::Network(*network));
+                    topology.keys_on(*network, me, &mut keys);
+                }
+            }
+            networks = Some(now);
+        }
+        let sides = [(&old.view, &self.networks), (&new.view, networks.as_ref().unwrap_or(&self.networks))];
+        let mut out = FabricDelta { base: self.index, index: new.view.index(), ..FabricDelta::default() };
+        for key in keys {
+            match key {
+                Key::Network(id) => {
+                    let values = sides.map(|(view, on)| visible_network(view, id).filter(|_| on.contains(&id)));
+                    compare(id, values, &mut out.networks, &mut out.removed_networks);
+                }
+                Key::Service(id) => {
+                    let values = sides.map(|(view, on)| visible_service(view.service(id)?, &|it| on.contains(&it)));
+                    compare(id, values, &mut out.services, &mut out.removed_services);
+                }
+                Key::Endpoint(id) => {
+                    let values = sides.map(|(view, on)| endpoint(view, id, me, on));
+                    compare(id, values, &mut out.endpoints, &mut out.removed_endpoints);
+                }
+            }
+        }
+        if let Some(networks) = networks {
+            self.networks = networks;
+        }
+        let peers = new.peers_of(me);
+        if !peers.ptr_eq(&self.peers) {
+            (out.peers, out.removed_peers) = part(&self.peers, &peers);
+            self.peers = peers;
+        }
+        if out.is_empty() {
+            return None;
+        }
+        self.index = out.index;
+        Some(out)
+    }
+
+    /// Whether the task is in the state that was sent last. `view` is the newest that was fanned out.
+    pub fn has_endpoint(&self, view: &View, task: TaskId) -> bool {
+        endpoint(view, task, self.node, &self.networks).is_some()
+    }
+}
+
+fn compare<K: Ord, V: PartialEq>(key: K, values: [Option<V>; 2], put: &mut BTreeMap<K, V>, removed: &mut Vec<K>) {
+    match values {
+        [old, Some(new)] if old.as_ref() != Some(&new) => drop(put.insert(key, new)),
+        [Some(_), None] => removed.push(key),
+        [_, Some(_)] | [None, None] => {}
+    }
+}
+
+fn endpoint(view: &View, id: TaskId, me: NodeId, networks: &BTreeSet<NetworkId>) -> Option<FabricEndpoint> {
+    let on = |network: NetworkId| networks.contains(&network);
+    match view.attachment(id) {
+        Some(container) => visible_container(view, container, me, &on),
+        None => visible_endpoint(view, view.task(id)?, me, &on),
+    }
+}
+
+fn ids<T, Id>(changes: &[Changed<T>], id: fn(&T) -> Id) -> impl Iterator<Item = Id> {
+    changes.iter().filter_map(move |changed| Some(id(changed.both().next()?)))
+}
+
+fn ingress_of(view: &View) -> Option<NetworkId> {
+    view.ingress_network().map(|network| network.id)
+}
+
+fn is_published(view: &View, service: ServiceId) -> bool {
+    view.service(service).is_some_and(|service| publishes(service))
+}
+
+/// The networks that a task brings its node to.
+fn memberships(task: Option<&Task>) -> BTreeSet<(NodeId, NetworkId)> {
+    let live = task.filter(|task| !task.status.state.is_terminal()).into_iter();
+    live.flat_map(|task| task.attachments.iter().filter_map(|place| Some((task.node?, place.network)))).collect()
+}
+
+/// Tasks whose endpoints may differ: they changed, or their node did, or the way their service is reached.
+fn affected_tasks(view: &View, delta: &Delta) -> BTreeSet<TaskId> {
+    let reach = |service: Option<&Service>| (service.is_some_and(publishes), service.is_some_and(is_routed));
+    let services = delta.services.iter().filter(|one| reach(one.old.as_deref()) != reach(one.new.as_deref()));
+    let of_services = services.filter_map(|one| one.both().next()).flat_map(|one| view.tasks_of_service(one.id));
+    let of_nodes = ids(&delta.nodes, |node| node.id).flat_map(|node| view.tasks_of_node(node));
+    of_services.chain(of_nodes).map(|task| task.id).chain(ids(&delta.tasks, |task| task.id)).collect()
+}
+
+/// All that determines a task's endpoint on any node, besides that node's networks.
+fn exposure(view: &View, task: &Task) -> Option<(FabricEndpoint, bool, bool)> {
+    let node = task.node?;
+    Some((visible_endpoint(view, task, node, &|_| true)?, view.is_node_down(node), is_published(view, task.service)))
+}
+
+fn task_audience(view: &View, task: &Task) -> impl Iterator<Item = Audience> {
+    let hidden = ingress_of(view).filter(|_| !is_published(view, task.service));
+    let networks = task.attachments.iter().map(|place| place.network).filter(move |network| Some(*network) != hidden);
+    networks.map(Audience::Network).chain(task.node.map(Audience::Node))
+}
+
+fn service_audience(service: &Service) -> impl Iterator<Item = Audience> {
+    let targets = service.spec.task.networks.iter().map(|target| target.target);
+    let networks = targets.chain(service.endpoint.vips.iter().map(|vip| vip.network));
+    networks.map(Audience::Network).chain(visible_service(service, &|_| false).map(|_| Audience::Everyone))
+}
