@@ -3,8 +3,7 @@
 //! Packets live for one hop, so this is not protobuf; nodes of different versions of this format
 //! do not hear each other, which the version byte makes visible instead of mysterious.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc;
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 use bincode::error::{DecodeError, EncodeError};
@@ -13,6 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::identity::{Horizon, MemberIdentity, NAME_BYTES_MAX};
+use super::sync::Filter;
 use super::view::Absence;
 use crate::NodeId;
 
@@ -33,6 +33,8 @@ const DIGEST: u8 = 3;
 const MEMBERS: u8 = 4;
 /// Earlier releases drop this kind as malformed.
 const ABSENT: u8 = 5;
+/// This one too.
+const FILTER: u8 = 6;
 
 /// What a packet is.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,6 +47,8 @@ pub(super) enum Packet {
     HelloReply(HelloReply),
     /// "This is the digest of the members I know: send me yours if it differs."
     Digest(u64),
+    /// "These are the members I know: send me the others."
+    Filter(Filter),
     /// Some of the members the sender knows.
     Members(Vec<foca::Member<MemberIdentity>>),
     /// "This generation of mine is away on purpose."
@@ -89,6 +93,10 @@ pub(super) fn encode_digest(digest: u64) -> Option<Bytes> {
     encode_packet(DIGEST, &digest)
 }
 
+pub(super) fn encode_filter(filter: &Filter) -> Option<Bytes> {
+    encode_packet(FILTER, filter)
+}
+
 pub(super) fn encode_absent(identity: &MemberIdentity, absence: Absence) -> Option<Bytes> {
     encode_packet(ABSENT, &(identity, absence))
 }
@@ -96,6 +104,18 @@ pub(super) fn encode_absent(identity: &MemberIdentity, absence: Absence) -> Opti
 /// The header of one of foca's packets, given with its envelope.
 pub(super) fn foca_header(packet: &[u8]) -> Option<foca::Header<MemberIdentity>> {
     decode(packet.strip_prefix(&[VERSION, FOCA])?).ok().map(|(header, _)| header)
+}
+
+/// The members that one of foca's packets, given without its envelope, mentions. An announcement mentions none.
+pub(super) fn foca_members(mut body: &[u8], horizon: &Horizon) -> Option<Vec<foca::Member<MemberIdentity>>> {
+    use foca::Codec as _;
+    let mut codec = Codec { news: None, horizon: horizon.clone() };
+    let header = codec.decode_header(&mut body).ok()?;
+    if matches!(header.message, foca::Message::Announce | foca::Message::Broadcast) {
+        return None;
+    }
+    let updates = (0..body.try_get_u16().ok()?).map(|_| codec.decode_member(&mut body).ok());
+    updates.chain([Some(foca::Member::new(header.src, header.src_incarnation, foca::State::Alive))]).collect()
 }
 
 /// Packets that hold all of `members`, as many in each as fit.
@@ -161,6 +181,7 @@ pub(super) fn decode_packet(mut packet: Bytes, horizon: &Horizon) -> Result<Pack
             Ok(Packet::HelloReply(reply))
         }
         DIGEST => Ok(Packet::Digest(decode_all(&packet)?)),
+        FILTER => Ok(Packet::Filter(decode_all(&packet)?)),
         MEMBERS => Ok(Packet::Members(decode_members(&packet, horizon)?)),
         ABSENT => decode_all(&packet).map(|(identity, absence)| Packet::Absent(identity, absence)),
         _ => Err(PacketError::Malformed),
@@ -197,24 +218,19 @@ pub(super) fn decode_all<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, PacketE
 
 /// foca's codec over bincode.
 ///
-/// It counts the members it encodes: foca encodes a member whenever it takes in news about one (to
-/// pass it on), so an unchanged count means unchanged beliefs, and the machine need not look at
-/// every member after every packet.
+/// It reports the members it encodes: foca encodes a member whenever it takes in news about one (to
+/// pass it on), so the machine need not look at the others after a packet.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Codec {
-    members_encoded: Arc<AtomicU64>,
+    news: Option<mpsc::Sender<NodeId>>,
     horizon: Horizon,
 }
 
 impl Codec {
-    /// A codec that refuses lives beyond `horizon`.
-    pub(super) fn new(horizon: Horizon) -> Self {
-        Self { members_encoded: Arc::default(), horizon }
-    }
-
-    /// The count, for the machine, which has given the codec itself to foca.
-    pub(super) fn members_encoded(&self) -> Arc<AtomicU64> {
-        Arc::clone(&self.members_encoded)
+    /// A codec that refuses lives beyond `horizon`, and its reports for the machine, which gives the codec to foca.
+    pub(super) fn new(horizon: Horizon) -> (Self, mpsc::Receiver<NodeId>) {
+        let (news, receiver) = mpsc::channel();
+        (Self { news: Some(news), horizon }, receiver)
     }
 }
 
@@ -269,7 +285,10 @@ impl foca::Codec<MemberIdentity> for Codec {
     }
 
     fn encode_member(&mut self, member: &foca::Member<MemberIdentity>, buffer: impl BufMut) -> Result<(), CodecError> {
-        self.members_encoded.fetch_add(1, Ordering::Relaxed);
+        if let Some(news) = &self.news {
+            // The receiver lives as long as this codec: both belong to the machine.
+            let _ = news.send(member.id().node);
+        }
         put(member, buffer)
     }
 
@@ -360,7 +379,7 @@ mod tests {
         let packet = encode_members(members.iter()).remove(0);
         assert_eq!(decode_packet(packet, &horizon), Ok(Packet::Members(vec![members[1].clone()])));
 
-        let mut codec = Codec::new(horizon);
+        let (mut codec, _) = Codec::new(horizon);
         let mut bytes = Vec::new();
         let header = foca::Header { src: far, src_incarnation: 1, dst: near.clone(), message: foca::Message::Ping(1) };
         codec.encode_header(&header, &mut bytes).unwrap();
@@ -400,7 +419,7 @@ mod tests {
         fn junk_is_refused_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
             let mut codec = Codec::default();
             let _ = decode_packet(Bytes::from(bytes.clone()), &Horizon::default());
-            for kind in 0..=ABSENT + 1 {
+            for kind in 0..=FILTER + 1 {
                 let _ = decode_packet(Bytes::from([&[VERSION, kind], bytes.as_slice()].concat()), &Horizon::default());
             }
             let _ = codec.decode_header(bytes.as_slice());

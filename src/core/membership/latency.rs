@@ -26,20 +26,20 @@ const LOSS_ALLOWANCE_MAX: Duration = Duration::from_secs(4);
 const ALLOWANCE_STEP_MS: u32 = 250;
 
 #[derive(Debug, Default)]
-struct Samples(VecDeque<Duration>);
+struct Samples {
+    recent: VecDeque<Duration>,
+    median: Duration,
+}
 
 impl Samples {
     fn add(&mut self, sample: Duration, keep: usize) {
-        if self.0.len() == keep {
-            self.0.pop_front();
+        if self.recent.len() == keep {
+            self.recent.pop_front();
         }
-        self.0.push_back(sample);
-    }
-
-    fn median(&self) -> Duration {
-        let mut sorted: Vec<Duration> = self.0.iter().copied().collect();
+        self.recent.push_back(sample);
+        let mut sorted: Vec<Duration> = self.recent.iter().copied().collect();
         sorted.sort_unstable();
-        sorted.get(sorted.len().saturating_sub(1) / 2).copied().unwrap_or_default()
+        self.median = sorted[(sorted.len() - 1) / 2];
     }
 }
 
@@ -97,7 +97,7 @@ impl Latency {
     /// The round trip to plan with for `node`. It is at least the typical one, because indirect probes and
     /// refutations travel through other peers, and because a peer of a large cluster may not have been probed yet.
     pub(super) fn round_trip(&self, node: NodeId) -> Duration {
-        self.peers.get(&node).map(Samples::median).unwrap_or_default().max(self.overall.median())
+        self.peers.get(&node).map(|peer| peer.median).unwrap_or_default().max(self.overall.median)
     }
 
     /// How much longer than on a LAN to wait for `node`.

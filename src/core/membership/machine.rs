@@ -3,23 +3,22 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tracing::debug;
 
 use super::codec::{
-    Codec, HelloReply, Packet, decode_packet, encode_absent, encode_digest, encode_hello, encode_hello_reply,
-    encode_members, foca_header,
+    Codec, HelloReply, Packet, decode_packet, encode_absent, encode_digest, encode_filter, encode_hello,
+    encode_hello_reply, encode_members, foca_header, foca_members,
 };
 use super::driver::{Collected, Event, Timed};
 use super::hints::{EndpointHint, HintHandler, encode_hint};
 use super::identity::{Horizon, MemberIdentity, MemberInfo, MemberInfoError};
 use super::latency::Latency;
 use super::random::Sequence;
-use super::sync::{Answers, digest};
+use super::sync::{Answers, Digest, Filter};
 use super::timing::{
     LATE, LocalHealth, PROBE_PERIOD, SEEK_PERIOD, SYNC_PERIOD, indirect_probe_after, probe_period, settings,
 };
@@ -35,6 +34,9 @@ const SEEDS_MAX: usize = 32;
 const FORGOTTEN_MAX: usize = 1024;
 /// Hints of any node that wait to be passed on, from which on this one adds none: some seconds of gossip. They are repeated.
 const HINTS_WAITING_MAX: usize = 256;
+/// Updates that wait to be passed on, from which on newcomers are not added to them. A packet holds ten, so when
+/// hundreds of nodes join, comparing lists spreads them with a fraction of the packets.
+const UPDATES_WAITING_MAX: usize = 32;
 /// Rejoins within [`CONTEST_WINDOW`] from which on somebody else must be using our node id.
 const CONTEST_REJOINS: usize = 5;
 const CONTEST_WINDOW: Duration = Duration::from_secs(30);
@@ -97,9 +99,9 @@ type Foca = foca::Foca<MemberIdentity, Codec, Sequence, HintHandler>;
 /// packets that have already arrived go first, because they may answer what a timer would judge.
 pub struct Membership {
     foca: Foca,
-    /// Grows whenever foca takes in news of a member.
-    news: Arc<AtomicU64>,
-    news_seen: u64,
+    /// Members of which foca has taken in news, and those of which it was given news that it does not pass on.
+    news: mpsc::Receiver<NodeId>,
+    quiet_news: Vec<NodeId>,
     hints: mpsc::Receiver<EndpointHint>,
     hint_count: u64,
     members: Members,
@@ -116,7 +118,10 @@ pub struct Membership {
     health: LocalHealth,
     latency: Latency,
     absence: Option<Absence>,
+    digest: Digest,
     sync_answers: Answers,
+    /// No member has a higher generation.
+    generation_max: u64,
     horizon: Horizon,
     /// Active members, ourselves included, rounded up to a power of two.
     size_class: usize,
@@ -147,13 +152,12 @@ impl Membership {
         let horizon = Horizon::default();
         let (handler, hints) = HintHandler::new(horizon.clone());
         let rng = Sequence::new(random.next());
-        let codec = Codec::new(horizon.clone());
-        let news = codec.members_encoded();
+        let (codec, news) = Codec::new(horizon.clone());
         let foca = foca::Foca::with_custom_broadcast(identity, settings(1), rng, codec, handler);
         let mut membership = Self {
             foca,
             news,
-            news_seen: 0,
+            quiet_news: Vec::new(),
             hints,
             hint_count: 0,
             members: Members::new(),
@@ -167,7 +171,9 @@ impl Membership {
             health: LocalHealth::default(),
             latency: Latency::default(),
             absence: None,
+            digest: Digest::default(),
             sync_answers: Answers::default(),
+            generation_max: 0,
             horizon,
             size_class: 1,
             connected: false,
@@ -249,6 +255,7 @@ impl Membership {
                 break;
             }
             let Some(Reverse(timed)) = self.timers.pop() else { break };
+            self.health.timer_ran(now.since(timed.due));
             let late = now.since(timed.due) >= LATE;
             if late {
                 self.health.trouble(now);
@@ -287,6 +294,9 @@ impl Membership {
     /// Tells the members that this node suspects directly, because the rumour may run out before it reaches them
     /// (Lifeguard's buddy system).
     fn notify_suspects(&self, out: &mut Effects) {
+        if self.suspected.is_empty() {
+            return;
+        }
         let suspects = self.foca.iter_members().filter(|member| member.state() == foca::State::Suspect);
         for suspect in suspects.filter(|member| self.suspected.contains(&member.id().node)) {
             let packets = encode_members(std::iter::once(suspect));
@@ -346,6 +356,11 @@ impl Membership {
         }
         match decode_packet(data, &self.horizon) {
             Ok(Packet::Foca(body)) => {
+                if self.foca.updates_backlog() >= UPDATES_WAITING_MAX {
+                    let mut newcomers = foca_members(&body, &self.horizon).unwrap_or_default();
+                    newcomers.retain(|member| self.is_newcomer(member));
+                    self.apply_quietly(now, newcomers, out);
+                }
                 self.drive(now, out, |foca, runtime| foca.handle_data(&body, runtime));
             }
             Ok(Packet::Hello(asker)) => {
@@ -356,12 +371,10 @@ impl Membership {
                 }
             }
             Ok(Packet::HelloReply(reply)) => self.hello_reply(now, reply, out),
-            Ok(Packet::Digest(theirs)) => self.answer_digest(now, from, theirs, out),
-            Ok(Packet::Members(members)) => {
-                // News that were not passed on are not counted, so the comparison is forced.
-                self.news_seen = u64::MAX;
-                self.drive(now, out, |foca, runtime| foca.apply_many(members.into_iter(), false, runtime));
-            }
+            Ok(Packet::Digest(theirs)) if theirs == self.digest.value(self.identity()) => {}
+            Ok(Packet::Digest(_)) => self.send_list(now, from, None, out),
+            Ok(Packet::Filter(theirs)) => self.send_list(now, from, Some(&theirs), out),
+            Ok(Packet::Members(members)) => self.apply_quietly(now, members, out),
             Ok(Packet::Absent(identity, absence)) => {
                 if let Some(member) = self.members.get_mut(&identity.node)
                     && member.identity == identity
@@ -377,29 +390,47 @@ impl Membership {
         }
     }
 
+    fn is_newcomer(&self, member: &foca::Member<MemberIdentity>) -> bool {
+        let node = member.id().node;
+        member.state() == foca::State::Alive && node != self.identity().node && !self.members.contains_key(&node)
+    }
+
+    /// Takes in what another member believes, without passing it on.
+    fn apply_quietly(&mut self, now: Mono, mut members: Vec<foca::Member<MemberIdentity>>, out: &mut Effects) {
+        // foca searches its whole list for each one, and this state of a known generation overrides nothing.
+        members.retain(|member| {
+            (member.state(), member.incarnation()) != (foca::State::Alive, 0)
+                || self.members.get(&member.id().node).is_none_or(|known| known.identity != *member.id())
+        });
+        self.quiet_news.extend(members.iter().map(|member| member.id().node));
+        self.drive(now, out, |foca, runtime| foca.apply_many(members.into_iter(), false, runtime));
+    }
+
     /// Asks a random active member whether it knows the same members.
     fn sync(&mut self, out: &mut Effects) {
-        let active = |member: &&Member| member.state == MemberState::Alive;
-        let count = self.members.values().filter(active).count();
+        let active = || self.members.values().filter(|member| member.state == MemberState::Alive);
+        let count = active().count();
         if count == 0 {
             return;
         }
-        let chosen = self.random.next() as usize % count;
-        let peer = self.members.values().filter(active).nth(chosen);
-        let packet = encode_digest(digest(self.identity(), &self.members));
-        if let (Some(peer), Some(packet)) = (peer, packet) {
-            out.sends.push((peer.identity.info.gossip, packet));
-        }
+        let Some(peer) = active().nth(self.random.next() as usize % count) else { return };
+        let peer = peer.identity.info.gossip;
+        let packet = match self.digest.wants_filter(self.members.len()) {
+            true => encode_filter(&Filter::of(self.foca.identity(), &self.members, self.random.next())),
+            false => encode_digest(self.digest.value(self.identity())),
+        };
+        out.sends.extend(packet.map(|packet| (peer, packet)));
     }
 
-    /// Tells a member that knows something else all active members, itself included.
-    fn answer_digest(&mut self, now: Mono, from: SocketAddr, theirs: u64, out: &mut Effects) {
-        if theirs == digest(self.identity(), &self.members) || !self.sync_answers.allow(now) {
+    /// Tells a member that knows something else all active members, itself included, except those that it has.
+    fn send_list(&mut self, now: Mono, to: SocketAddr, has: Option<&Filter>, out: &mut Effects) {
+        if !self.sync_answers.allow(now) {
             return;
         }
         let own = foca::Member::alive(self.identity().clone());
-        let packets = encode_members(self.foca.iter_members().chain([&own]));
-        out.sends.extend(packets.into_iter().map(|packet| (from, packet)));
+        let members = self.foca.iter_members().chain([&own]);
+        let packets = encode_members(members.filter(|member| has.is_none_or(|has| !has.contains(member.id()))));
+        out.sends.extend(packets.into_iter().map(|packet| (to, packet)));
     }
 
     /// Somebody is there. Introduces this node, with a generation that will be accepted.
@@ -469,6 +500,9 @@ impl Membership {
         let own = self.identity().clone();
         if !self.connected && !self.horizon.allows(own.generation) {
             self.become_identity(now, MemberIdentity { generation: self.horizon.generation_now(), ..own }, out);
+        }
+        if self.horizon.allows(self.generation_max) {
+            return;
         }
         let future = |member: &&Member| !self.horizon.allows(member.identity.generation);
         let gone: Vec<NodeId> = self.members.values().filter(future).map(|member| member.identity.node).collect();
@@ -544,17 +578,18 @@ impl Membership {
     }
 
     fn schedule_foca(&mut self, now: Mono, event: foca::Timer<MemberIdentity>, after: Duration, round_trip: Duration) {
+        let backoff = self.health.backoff(self.members.len());
         let after = match &event {
             foca::Timer::ChangeSuspectToDown { member_id, .. } => {
                 self.suspected.insert(member_id.node);
-                after * self.health.factor()
+                after * self.health.factor().max(backoff)
             }
-            foca::Timer::ProbeRandomMember(_) => probe_period(round_trip),
-            foca::Timer::SendIndirectProbe { .. } => indirect_probe_after(round_trip),
-            foca::Timer::PeriodicAnnounce(_)
-            | foca::Timer::PeriodicAnnounceDown(_)
-            | foca::Timer::PeriodicGossip(_)
-            | foca::Timer::RemoveDown(_) => after,
+            foca::Timer::ProbeRandomMember(_) => probe_period(round_trip) * backoff,
+            foca::Timer::SendIndirectProbe { .. } => indirect_probe_after(round_trip) * backoff,
+            foca::Timer::PeriodicGossip(_) => after * backoff,
+            foca::Timer::PeriodicAnnounce(_) | foca::Timer::PeriodicAnnounceDown(_) | foca::Timer::RemoveDown(_) => {
+                after
+            }
         };
         self.schedule(now + after, Event::Foca(event));
     }
@@ -586,12 +621,13 @@ impl Membership {
 
     /// Brings the members map up to date with foca and tells what changed.
     fn compare(&mut self, now: Mono, out: &mut Effects) {
-        let news = self.news.load(Ordering::Relaxed);
-        if std::mem::replace(&mut self.news_seen, news) == news {
-            return;
-        }
+        let mut news = std::mem::take(&mut self.quiet_news);
+        news.extend(self.news.try_iter());
+        news.sort_unstable();
+        news.dedup();
         let own = self.foca.identity().node;
-        for theirs in self.foca.iter_membership_state() {
+        let is_news = |member: &&foca::Member<MemberIdentity>| news.binary_search(&member.id().node).is_ok();
+        for theirs in self.foca.iter_membership_state().filter(is_news).take(news.len()) {
             let (identity, state) = (theirs.id(), MemberState::from_foca(theirs.state()));
             if identity.node == own {
                 continue; // An earlier life of this node.
@@ -617,6 +653,8 @@ impl Membership {
             let absence = known.filter(|known| known.identity == *identity).and_then(|known| known.absence);
             let allowance = self.latency.allowance(identity.node);
             let member = Member { identity: identity.clone(), state, since, absence, allowance };
+            self.digest.replace(known, &member);
+            self.generation_max = self.generation_max.max(identity.generation);
             self.members.insert(identity.node, member);
             self.revision += 1;
         }

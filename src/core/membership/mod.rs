@@ -29,7 +29,7 @@ pub use duplicate::{CheckStep, DuplicateCheck};
 pub use hints::EndpointHint;
 pub use identity::{MemberIdentity, MemberInfo, MemberInfoError, NAME_BYTES_MAX};
 pub use machine::{Counters, Effects, Input, Membership};
-pub use view::{Absence, Member, MemberState, Members, Notice};
+pub use view::{Absence, Member, MemberState, Members, Notice, changed_members};
 
 #[cfg(test)]
 mod tests;

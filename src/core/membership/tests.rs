@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 mod absence;
 mod duplicates;
+mod growth;
 mod wan;
 
 use super::random::Sequence;

@@ -46,6 +46,15 @@ const HEALTH_MAX: u32 = 3;
 /// A score decreases by one after this time without trouble.
 const HEALTH_RECOVERY: Duration = Duration::from_secs(5);
 
+/// From this many members on, a node whose timers run late gossips more slowly. Enough others are then left to notice a
+/// failure in time.
+const BACKOFF_FROM_MEMBERS: usize = 32;
+/// Each time that timers are this late adds the usual length to every period, up to [`BACKOFF_MAX`] times that length.
+const BACKOFF_LAG: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: u32 = 10;
+/// The lag loses one part in so many at each timer: half of it in about 2 s.
+const LAG_DECAY: u32 = 32;
+
 /// foca's settings for a cluster with this many active members, ourselves included.
 pub(super) fn settings(members: usize) -> foca::Config {
     let members = members.max(1);
@@ -103,6 +112,8 @@ fn suspicion(members: usize) -> Duration {
 pub(super) struct LocalHealth {
     score: u32,
     last_change: crate::Mono,
+    /// How late timers have been recently.
+    lag: Duration,
 }
 
 impl LocalHealth {
@@ -110,6 +121,18 @@ impl LocalHealth {
     pub(super) fn trouble(&mut self, now: crate::Mono) {
         self.score = (self.score + 1).min(HEALTH_MAX);
         self.last_change = now;
+    }
+
+    /// A timer ran this long after it was due.
+    pub(super) fn timer_ran(&mut self, late: Duration) {
+        self.lag = late.min(BACKOFF_LAG * BACKOFF_MAX).max(self.lag - self.lag / LAG_DECAY);
+    }
+
+    /// How many times longer periods and timeouts are now. A node that is short of CPU time misses responses, and each
+    /// false suspicion makes work for every member; if many are short of it, that would feed itself.
+    pub(super) fn backoff(&self, members: usize) -> u32 {
+        let steps = u32::try_from(self.lag.as_millis() / BACKOFF_LAG.as_millis()).unwrap_or(BACKOFF_MAX);
+        if members < BACKOFF_FROM_MEMBERS { 1 } else { (1 + steps).min(BACKOFF_MAX) }
     }
 
     /// Called now and then.
@@ -143,6 +166,19 @@ mod tests {
     fn updates_are_passed_on_more_often_in_larger_clusters() {
         assert_eq!(transmissions(3).get(), 6);
         assert_eq!(transmissions(1000).get(), 13);
+    }
+
+    #[test]
+    fn late_timers_slow_down_gossip_in_large_clusters_only_and_not_for_long() {
+        let mut health = LocalHealth::default();
+        health.timer_ran(Duration::from_millis(19));
+        assert_eq!(health.backoff(1000), 1);
+        health.timer_ran(Duration::from_millis(50));
+        assert_eq!((health.backoff(31), health.backoff(32)), (1, 3));
+        health.timer_ran(Duration::from_secs(3600));
+        assert_eq!(health.backoff(1000), 10);
+        (0..75).for_each(|_| health.timer_ran(Duration::ZERO));
+        assert_eq!(health.backoff(1000), 1);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use imbl::ordmap::DiffItem;
 use serde::{Deserialize, Serialize};
 
 use crate::{Mono, NodeId};
@@ -56,6 +57,14 @@ pub struct Member {
 
 /// All other nodes ever heard of, by id. Cloning is cheap.
 pub type Members = imbl::OrdMap<NodeId, Member>;
+
+/// The members that differ in `new`, with `None` for one that is gone. The cost is that of the differences.
+pub fn changed_members<'a>(old: &'a Members, new: &'a Members) -> impl Iterator<Item = (NodeId, Option<&'a Member>)> {
+    old.diff(new).map(|item| match item {
+        DiffItem::Add(node, member) | DiffItem::Update { new: (node, member), .. } => (*node, Some(member)),
+        DiffItem::Remove(node, _) => (*node, None),
+    })
+}
 
 /// A change, in the order it happened. The members map already shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]

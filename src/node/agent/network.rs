@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::fabric::{Doubt, Doubts, FabricState, Outages};
-use swarm_core::membership::{MemberState, Members, Notice};
+use swarm_core::membership::{MemberState, Members, Notice, changed_members};
 use swarm_core::{NodeId, TaskId};
 use tokio::sync::{broadcast::error::RecvError, watch};
 use tokio_util::sync::CancellationToken;
@@ -28,11 +28,13 @@ pub(super) async fn follow_gossip(
     doubts: watch::Sender<Doubts>,
 ) {
     let (mut members, mut notices, mut outages) = (gossip.members(), gossip.notices(), Outages::default());
+    let mut unheard = Unheard::default();
     loop {
         let state = states.borrow_and_update().clone().unwrap_or_default();
         crate::oplog::learn_names(&state);
         let hints = outages.step(clock.mono(), &state, &down.borrow_and_update());
-        let new = Doubts { nodes: unheard(&members.borrow_and_update().members), tasks: outages.tasks() };
+        unheard.update(members.borrow_and_update().members.clone());
+        let new = Doubts { nodes: unheard.nodes.clone(), tasks: outages.tasks() };
         if *doubts.borrow() != new {
             doubts.send_replace(new);
         }
@@ -60,13 +62,24 @@ pub(super) async fn follow_gossip(
     }
 }
 
-fn unheard(members: &Members) -> BTreeMap<NodeId, Doubt> {
-    let nodes = members.iter().filter_map(|(node, member)| match member.state {
-        MemberState::Alive => None,
-        MemberState::Suspect => Some((*node, Doubt::Suspected)),
-        MemberState::Down => Some((*node, Doubt::Lost)),
-    });
-    nodes.collect()
+/// The members that are not alive.
+#[derive(Default)]
+struct Unheard {
+    nodes: BTreeMap<NodeId, Doubt>,
+    seen: Members,
+}
+
+impl Unheard {
+    fn update(&mut self, members: Members) {
+        for (node, member) in changed_members(&self.seen, &members) {
+            match member.map(|member| member.state) {
+                None | Some(MemberState::Alive) => self.nodes.remove(&node),
+                Some(MemberState::Suspect) => self.nodes.insert(node, Doubt::Suspected),
+                Some(MemberState::Down) => self.nodes.insert(node, Doubt::Lost),
+            };
+        }
+        self.seen = members;
+    }
 }
 
 pub(super) async fn run(

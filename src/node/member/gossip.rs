@@ -6,9 +6,10 @@ use crate::clock::Clock;
 use crate::disk::{DataDir, MemberState};
 use crate::gossip::{GOSSIP_PORT, GossipConfig, GossipError, GossipHandle, Snapshot, next_generation, start};
 use crate::gossip_view::{GossipMember, GossipView};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use swarm_core::NodeId;
-use swarm_core::membership::{MemberInfo, MemberState as Liveness};
+use swarm_core::membership::{MemberInfo, MemberState as Liveness, Members, changed_members};
 use swarm_core::model::{GossipKey, NodeDescription, NodeRole};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -21,6 +22,10 @@ pub(super) struct Gossip {
     handle: GossipHandle,
     info: MemberInfo,
     snapshot: watch::Receiver<Snapshot>,
+    /// The members as of the last [`Gossip::update`].
+    seen: Members,
+    /// The control addresses of the managers among them.
+    pub managers: BTreeMap<NodeId, SocketAddr>,
 }
 
 impl Gossip {
@@ -53,7 +58,7 @@ impl Gossip {
         let seeds = state.managers.iter().filter(|(manager, _)| *manager != node);
         handle.join(seeds.map(|(_, at)| SocketAddr::new(at.ip(), GOSSIP_PORT)).collect()).await;
         let snapshot = handle.members();
-        Ok(Self { handle, info, snapshot })
+        Ok(Self { handle, info, snapshot, seen: Members::new(), managers: BTreeMap::new() })
     }
 
     /// Resolves at the next change of the members.
@@ -63,10 +68,15 @@ impl Gossip {
         }
     }
 
-    /// The members now.
-    pub fn view(&mut self) -> GossipView {
-        let snapshot = self.snapshot.borrow_and_update();
-        let members = snapshot.members.iter().map(|(node, member)| {
+    /// Applies the changes since the last call to `view`.
+    pub fn update(&mut self, view: &mut GossipView) {
+        let now = self.snapshot.borrow_and_update().members.clone();
+        for (node, member) in changed_members(&self.seen, &now) {
+            self.managers.remove(&node);
+            let Some(member) = member else {
+                view.members.remove(&node);
+                continue;
+            };
             let info = &member.identity.info;
             let seen = GossipMember {
                 alive: member.state != Liveness::Down,
@@ -75,9 +85,10 @@ impl Gossip {
                 absence: member.absence,
                 allowance: member.allowance,
             };
-            (*node, seen)
-        });
-        GossipView { members: members.collect() }
+            self.managers.extend(seen.manager.then_some((node, seen.control)));
+            view.members.insert(node, seen);
+        }
+        self.seen = now;
     }
 
     /// Uses these keys from now on.

@@ -244,7 +244,8 @@ impl Member {
         let description = options.description_at(state.data_path_port);
         let mut gossip = Gossip::start(node, role, &description, &state, dir, &options.clock).await?;
         gossip.handle().set_absence(vault.is_locked().then_some(Absence::Locked)).await;
-        let (gossip_view, gossip_seen) = watch::channel(gossip.view());
+        let (gossip_view, gossip_seen) = watch::channel(GossipView::default());
+        gossip_view.send_modify(|view| gossip.update(view));
         let session =
             SessionControl::new(gossip_seen.clone(), options.certificates.clone(), options.maintenance.clone());
         let addresses =
@@ -425,13 +426,10 @@ impl Member {
                 self.retry_pause = RETRY;
             }
             Event::Gossip => {
-                let view = self.gossip.view();
-                for (node, member) in &view.members {
-                    if member.manager {
-                        self.managers.moved(*node, member.control);
-                    }
+                self.gossip_view.send_modify(|view| self.gossip.update(view));
+                for (node, address) in &self.gossip.managers {
+                    self.managers.moved(*node, *address);
                 }
-                self.gossip_view.send_replace(view);
                 return Ok(());
             }
             Event::Rejected(duplicate) => return Err(duplicate.into()),

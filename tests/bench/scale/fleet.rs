@@ -22,12 +22,14 @@ use serde::{Deserialize, Serialize};
 use swarm_core::fabric::{Doubts, FabricState};
 use swarm_core::model::{Availability, NodeDescription};
 use swarm_core::{Sensitive, ServiceId, TaskId};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::watch;
 use wire::pb::images::{Report, to_tracker};
 
 use crate::cluster::NODE_NETWORK;
 use crate::fake::{FakeEngine, Shared};
 
+const API_VERSION: &str = "1.51";
 /// Joins in progress at a time in one process.
 const CONCURRENT_JOINS: usize = 4;
 /// Between attempts to reach the image tracker, as in the real engine.
@@ -148,12 +150,18 @@ impl Host {
         let network = Arc::new(Network { key: rand::random(), has_new_session: Arc::default() });
         // A tmpfs: on real hosts, nodes do not share a disk.
         let dir = DataDir::open(&Path::new("/run/nodes").join(&hostname)).expect("a data directory");
+        let (carrier, mut connections) = node::carry::carrier(API_VERSION.to_owned());
+        tokio::spawn(async move {
+            while let Some(connection) = connections.recv().await {
+                tokio::spawn(accept_request(connection));
+            }
+        });
         let options = NodeOptions {
             engine: Arc::new(Shared(engine.clone())),
             fabric: network.clone(),
             description: NodeDescription { hostname, ..NodeDescription::default() },
             clock: node::clock::Clock::new(),
-            carrier: node::carry::carrier(String::new()).0,
+            carrier,
             certificates: Default::default(),
             maintenance: Default::default(),
         };
@@ -181,6 +189,15 @@ impl Host {
     fn known(&self) -> usize {
         self.node.status().member.map_or(0, |member| member.addresses.gossip.borrow().members.len())
     }
+}
+
+/// The leader sends each node its list of volumes, and repeats that until it succeeds.
+async fn accept_request(connection: impl AsyncRead + AsyncWrite + Unpin) -> std::io::Result<u64> {
+    let (mut connection, mut line) = (tokio::io::BufReader::new(connection), String::new());
+    while connection.read_line(&mut line).await? > "\r\n".len() {}
+    connection.write_all(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n").await?;
+    connection.shutdown().await?;
+    tokio::io::copy(&mut connection, &mut tokio::io::sink()).await
 }
 
 /// Keeps the second connection that a real node has to the leader.
