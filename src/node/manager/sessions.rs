@@ -25,6 +25,10 @@ use wire::{Message, Wire, WireError, pb};
 const INPUTS: usize = 4096;
 /// Messages one session may leave unread; then it is closed and begins anew.
 const OUTBOX: usize = 256;
+/// After a commit that went to many nodes, the next one waits this long for each of them. Commits that come meanwhile
+/// are sent as one, so a busy cluster gets larger messages instead of more than the leader can deliver.
+const PAUSE_PER_NODE: Duration = Duration::from_micros(250);
+const PAUSE_FROM_NODES: u32 = 32;
 /// For one message to fit into what a node has not read yet.
 const SEND: Duration = Duration::from_secs(30);
 /// Bytes of one part of assignments: well below the 4 MiB of a frame, with one config of 1 MB over it.
@@ -44,9 +48,11 @@ struct Open {
     node: NodeId,
     outbox: mpsc::Sender<pb::dispatch::ToNode>,
     instruction: Option<Instruction>,
-    /// The policy is kept apart, where comparing it at each commit costs nothing.
-    told: Option<(pb::dispatch::ClusterInfo, Arc<swarm_core::model::ImagePolicy>)>,
+    told: Option<(Arc<ClusterInfo>, NodeRole)>,
 }
+
+/// What all nodes are told of the cluster. The policy is kept apart, where comparing it at each commit costs nothing.
+type ClusterInfo = (pb::dispatch::ClusterInfo, Arc<swarm_core::model::ImagePolicy>);
 
 /// The autoscaler's side: what nodes tell of their tasks goes there, and from there comes of which services.
 pub struct LoadParts {
@@ -68,9 +74,13 @@ struct Shell {
     sampling: Arc<Sampling>,
     term: u64,
     dispatch: Dispatch,
+    /// The last one that `dispatch` was given, and the end of the pause after it.
+    view: View,
+    paused_until: Mono,
     sessions: BTreeMap<SessionId, Open>,
     /// What gossip said last.
     gossiped: GossipView,
+    cluster: Arc<ClusterInfo>,
     next: u64,
     inputs: mpsc::Sender<Seen>,
     wake_at: Option<Mono>,
@@ -88,21 +98,37 @@ pub async fn run(
     let mut gossip = parts.addresses.gossip.clone();
     let (inputs, mut seen) = mpsc::channel(INPUTS);
     let clock = parts.clock.host().clone();
-    let dispatch = Dispatch::new(clock.mono(), view);
+    let dispatch = Dispatch::new(clock.mono(), view.clone());
     let (sessions, gossiped) = (BTreeMap::new(), GossipView::default());
-    let asked = Arc::default();
-    let mut shell =
-        Shell { parts, loads, sampling: asked, term, dispatch, sessions, gossiped, next: 0, inputs, wake_at: None };
+    let (asked, cluster) = Default::default();
+    let mut shell = Shell {
+        parts,
+        loads,
+        sampling: asked,
+        term,
+        dispatch,
+        view,
+        paused_until: Mono(0),
+        sessions,
+        gossiped,
+        cluster,
+        next: 0,
+        inputs,
+        wake_at: None,
+    };
     shell.gossip(gossip.borrow_and_update().clone());
     shell.input(Input::Tick);
     loop {
-        let wake = shell.wake_at;
+        // Heartbeats and reports are many and cheap. Taking turns with commits and new sessions would starve them.
+        shell.catch_up(&mut seen);
+        let (wake, pause) = (shell.wake_at, Some(shell.paused_until).filter(|until| *until > clock.mono()));
         tokio::select! {
-            changed = views.changed() => {
+            () = clock.sleep_until(pause), if pause.is_some() => {}
+            changed = views.changed(), if pause.is_none() => {
                 if changed.is_err() { return }
                 let view = views.borrow_and_update().clone();
-                shell.input(Input::Committed(view.clone()));
-                shell.tell_cluster(&view);
+                shell.commit(&view);
+                shell.tell_cluster(&view, ..);
                 shell.instruct(&view);
             }
             Some(input) = seen.recv() => shell.seen(input),
@@ -119,14 +145,11 @@ pub async fn run(
                 let state = gossip.borrow_and_update().clone();
                 shell.gossip(state);
                 let view = shell.parts.writer.feed.view();
-                shell.tell_cluster(&view);
+                shell.tell_cluster(&view, ..);
             }
             () = clock.sleep_until(wake), if wake.is_some() => {
                 // Who was heard is not silent, however long its word has waited here.
-                for _ in 0..INPUTS {
-                    let Ok(input) = seen.try_recv() else { break };
-                    shell.seen(input);
-                }
+                shell.catch_up(&mut seen);
                 shell.input(Input::Tick);
             }
         }
@@ -134,10 +157,23 @@ pub async fn run(
 }
 
 impl Shell {
+    fn catch_up(&mut self, seen: &mut mpsc::Receiver<Seen>) {
+        std::iter::from_fn(|| seen.try_recv().ok()).take(INPUTS).for_each(|input| self.seen(input));
+    }
+
+    fn commit(&mut self, view: &View) {
+        self.view = view.clone();
+        self.input(Input::Committed(view.clone()));
+    }
+
     fn input(&mut self, input: Input) {
         let mut out = Effects::default();
         self.dispatch.input(self.parts.clock.mono(), self.parts.clock.wall(), input, &mut out);
         self.wake_at = out.wake_at;
+        let updates = out.sends.iter().filter(|(_, message)| matches!(message, ToNode::Assign(_))).count();
+        if let Ok(nodes @ PAUSE_FROM_NODES..) = u32::try_from(updates) {
+            self.paused_until = self.paused_until.max(self.parts.clock.mono() + PAUSE_PER_NODE * nodes);
+        }
         for (session, message) in out.sends {
             self.send(session, message);
         }
@@ -189,8 +225,7 @@ impl Shell {
         if matches!(input, Input::Written { .. } | Input::Confirmed { .. }) {
             // What was written is in this view: decided on an older one, it would be written again. And a node is told
             // what was decided of its tasks before it is granted a lease for them.
-            let view = self.parts.writer.feed.view();
-            self.input(Input::Committed(view));
+            self.commit(&self.parts.writer.feed.view());
         }
         self.input(input);
     }
@@ -198,8 +233,12 @@ impl Shell {
     fn write(&self, changes: Vec<Change>) {
         let txn = Txn { term: Some(self.term), wall: self.parts.clock.wall(), preconditions: Vec::new(), changes };
         let (writer, inputs) = (self.parts.writer.clone(), self.inputs.clone());
+        let (clock, paused_until) = (self.parts.clock.host().clone(), self.paused_until);
         tokio::spawn(async move {
             let written = writer.propose(&txn).await;
+            if paused_until > clock.mono() {
+                clock.sleep_until(Some(paused_until)).await;
+            }
             if let Err(error) = &written {
                 tracing::debug!(%error, "failed to commit task statuses");
             }
@@ -248,7 +287,11 @@ impl Shell {
         }
         self.sessions.insert(session, Open { node: offer.node, outbox, instruction: None, told: None });
         let (node, addr, description) = (offer.node, offer.addr, offer.description);
-        self.tell_cluster(&view);
+        self.tell_cluster(&view, session..);
+        // A node that has just joined must not be taken for one that was removed.
+        if self.view.node(node).is_none() {
+            self.commit(&view);
+        }
         self.input(Input::Opened { session, node, source, addr, description });
         self.instruct(&view);
     }
@@ -315,8 +358,8 @@ impl Shell {
         }
     }
 
-    /// Tells each session what changed of managers, keys and its role.
-    fn tell_cluster(&mut self, view: &View) {
+    /// Tells these sessions what changed of managers, keys and their role.
+    fn tell_cluster(&mut self, view: &View, sessions: impl std::ops::RangeBounds<SessionId>) {
         let Some(cluster) = view.cluster() else { return };
         let members = view.nodes().filter(|node| node.raft.is_some());
         let managers: Vec<_> = members
@@ -325,23 +368,22 @@ impl Shell {
                 Some(pb::trust::ManagerAddress { node: node.id.to_wire(), addr: addr.to_wire() })
             })
             .collect();
-        let authorities = authorities(cluster);
-        for open in self.sessions.values_mut() {
+        let (gossip_keys, authorities) = (cluster.gossip_keys.to_wire(), authorities(cluster));
+        let info = pb::dispatch::ClusterInfo { managers, gossip_keys, authorities, ..Default::default() };
+        let current = (info, cluster.image_policy.clone());
+        if *self.cluster != current {
+            self.cluster = Arc::new(current);
+        }
+        let (info, policy) = &*self.cluster;
+        for (_, open) in self.sessions.range_mut(sessions) {
             let role = view.node(open.node).map_or(NodeRole::Worker, |node| node.spec.role);
-            let info = pb::dispatch::ClusterInfo {
-                managers: managers.clone(),
-                gossip_keys: cluster.gossip_keys.to_wire(),
-                role: role.to_wire(),
-                authorities: authorities.clone(),
-                image_policy: None,
-            };
-            let current = (info, cluster.image_policy.clone());
-            let message = || {
-                let image_policy = (!current.1.is_empty()).then(|| current.1.to_wire());
-                pb::dispatch::to_node::Message::Cluster(pb::dispatch::ClusterInfo { image_policy, ..current.0.clone() })
-            };
-            if open.told.as_ref() == Some(&current) || open.outbox.try_send(frame(message())).is_ok() {
-                open.told = Some(current);
+            if open.told.as_ref().is_some_and(|told| Arc::ptr_eq(&told.0, &self.cluster) && told.1 == role) {
+                continue;
+            }
+            let image_policy = (!policy.is_empty()).then(|| policy.to_wire());
+            let info = pb::dispatch::ClusterInfo { image_policy, role: role.to_wire(), ..info.clone() };
+            if open.outbox.try_send(frame(pb::dispatch::to_node::Message::Cluster(info))).is_ok() {
+                open.told = Some((self.cluster.clone(), role));
             }
         }
     }

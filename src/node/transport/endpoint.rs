@@ -77,6 +77,7 @@ impl Endpoint {
     ) -> Result<Self, TransportError> {
         let bind = |source| TransportError::Bind { address, source: Arc::new(source) };
         let socket = UdpSocket::bind(address).map_err(bind)?;
+        super::socket::enlarge_receive_buffer(&socket);
         let server = identity.as_ref().map(server_config).transpose()?;
         let config = endpoint_config(identity.as_ref())?;
         let runtime = Arc::new(quinn::TokioRuntime);

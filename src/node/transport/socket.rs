@@ -10,8 +10,21 @@ use std::pin::Pin;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::task::{Context, Poll, ready};
 
+use nix::sys::socket::{setsockopt, sockopt};
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
+
+/// Room for a packet from each of 1,000 nodes, which answer a commit or find a new leader at the same moment. The
+/// kernel's default holds about a hundred. It is a limit, not an allocation.
+const RECEIVE_BUFFER_BYTES: usize = 4 * 1024 * 1024;
+
+/// Without `CAP_NET_ADMIN`, the kernel grants at most `net.core.rmem_max`.
+pub(super) fn enlarge_receive_buffer(socket: &std::net::UdpSocket) {
+    let forced = setsockopt(socket, sockopt::RcvBufForce, &RECEIVE_BUFFER_BYTES);
+    if let Err(error) = forced.or_else(|_| setsockopt(socket, sockopt::RcvBuf, &RECEIVE_BUFFER_BYTES)) {
+        tracing::debug!(%error, "cannot enlarge the receive buffer");
+    }
+}
 
 /// After [`Self::close`] it discards what is sent and receives nothing.
 #[derive(Debug)]
