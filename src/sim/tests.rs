@@ -52,16 +52,17 @@ fn runs_rotate_the_ca_and_split_oversized_transactions() {
 #[test]
 fn runs_pause_services_and_confirm_removals() {
     let log = Rc::new(RefCell::new(String::new()));
-    for seed in 30..34 {
+    let missing =
+        || ["is frozen", "is thawed", "confirms the removal"].into_iter().find(|it| !log.borrow().contains(it));
+    // Which seeds have these events shifts with every change to the simulated code.
+    for seed in (30..50).take_while(|seed| *seed < 34 || missing().is_some()) {
         let small = Settings::small(seed);
         let asks = Asks { pause: true, probes: true, old_node: false, ..small.asks };
         let lines = Rc::clone(&log);
         let sink = Box::new(move |line: &str| lines.borrow_mut().push_str(line));
         assert_good(&run(Settings { asks, ..small }, Some(sink)));
     }
-    for event in ["is frozen", "is thawed", "confirms the removal"] {
-        assert!(log.borrow().contains(event), "no run logged {event:?}");
-    }
+    assert_eq!(missing(), None, "no run logged this event");
 }
 
 #[test]

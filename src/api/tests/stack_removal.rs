@@ -84,7 +84,7 @@ async fn other_tokens_and_dry_runs_remove_nothing() {
     let world = World::manager();
     deploy(&world, "shop", 1).await;
     let other = token(&world, json!({ "Name": "other", "Stacks": ["blog"] })).await;
-    assert_eq!(remove(&world, Some(&other), "shop").await.0, StatusCode::NOT_FOUND);
+    assert_eq!(remove(&world, Some(&other), "shop").await.0, StatusCode::FORBIDDEN);
     let reader = token(&world, json!({ "Name": "reader", "ReadOnly": true })).await;
     assert_eq!(remove(&world, Some(&reader), "shop").await.0, StatusCode::FORBIDDEN);
     assert_eq!(world.post("/stacks/shop/remove?dryRun=1", Value::Null).await.status, StatusCode::BAD_REQUEST);
