@@ -7,7 +7,7 @@ use crate::model::{
 use crate::store::{Change, View};
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 /// Tunnel ids are below this: 24 bits of the tunnel header.
@@ -49,26 +49,32 @@ fn allocated(network: &Network, allocation: Option<NetworkAllocation>, reason: S
     Change::NetworkAllocated { network: network.id, allocation, reason }
 }
 
+fn range(net: IpNet) -> Option<(u32, u32)> {
+    let IpNet::V4(net) = net else { return None };
+    Some((net.network().to_bits(), net.broadcast().to_bits()))
+}
+
 /// What networks and hosts hold.
 struct Taken<'a> {
     subnets: Vec<(IpNet, &'a NetworkSpec)>,
     overlay_ids: BTreeSet<u32>,
-    /// Addresses of hosts: a subnet drawn for a network never covers one.
-    hosts: Vec<IpAddr>,
+    /// The first and last IPv4 address of each subnet and host. A drawn subnet covers none of them.
+    ranges: BTreeSet<(u32, u32)>,
 }
 
 impl<'a> Taken<'a> {
     fn of(view: &'a View) -> Self {
-        let mut taken = Self { subnets: Vec::new(), overlay_ids: BTreeSet::new(), hosts: Vec::new() };
-        for network in view.networks() {
-            network.allocation.iter().for_each(|given| taken.hold(network, given));
-        }
-        taken.hosts = view.nodes().filter_map(|node| node.status.addr).collect();
-        taken
+        let allocated = || view.networks().filter_map(|network| Some((network.allocation.as_ref()?, &network.spec)));
+        let subnets: Vec<_> =
+            allocated().flat_map(|(given, spec)| given.subnets().map(move |subnet| (subnet.net, spec))).collect();
+        let hosts = view.nodes().filter_map(|node| node.status.addr).map(IpNet::from);
+        let ranges = subnets.iter().map(|(net, _)| *net).chain(hosts).filter_map(range).collect();
+        Self { subnets, overlay_ids: allocated().map(|(given, _)| given.overlay_id).collect(), ranges }
     }
 
     fn hold(&mut self, network: &'a Network, given: &NetworkAllocation) {
         self.subnets.extend(given.subnets().map(|subnet| (subnet.net, &network.spec)));
+        self.ranges.extend(given.subnets().filter_map(|subnet| range(subnet.net)));
         self.overlay_ids.insert(given.overlay_id);
     }
 
@@ -96,6 +102,7 @@ impl<'a> Taken<'a> {
         let mut sizes = first.saturating_sub(grown as u8)..=first;
         let subnet = sizes.find_map(|size| pools.iter().find_map(|pool| self.draw_from(pool, size)))?;
         self.subnets.push((subnet.into(), &network.spec));
+        self.ranges.extend(range(subnet.into()));
         given.further.push(Subnet::of(subnet.into()));
         Some(given)
     }
@@ -139,19 +146,13 @@ impl<'a> Taken<'a> {
         let step = 1u64 << (32 - size);
         let end = u64::from(u32::from(pool.broadcast()));
         let mut at = u64::from(u32::from(pool.network()));
-        while at <= end {
-            let subnet = Ipv4Net::new(Ipv4Addr::from(u32::try_from(at).ok()?), size).ok()?;
-            let net = IpNet::V4(subnet);
-            let last_in_the_way =
-                self.subnets.iter().filter(|(other, _)| overlap(other, &net)).map(|(o, _)| o.broadcast()).max();
-            at = match last_in_the_way {
-                Some(IpAddr::V4(last)) => (u64::from(u32::from(last)) / step + 1) * step,
-                Some(IpAddr::V6(_)) => return None,
-                None if self.hosts.iter().any(|host| net.contains(host)) => at + step,
-                None => return Some(subnet),
-            };
+        for (first, last) in &self.ranges {
+            if u64::from(*first) >= at + step {
+                break;
+            }
+            at = at.max((u64::from(*last) + 1).next_multiple_of(step));
         }
-        None
+        Ipv4Net::new(Ipv4Addr::from(u32::try_from(at).ok().filter(|_| at <= end)?), size).ok()
     }
 
     /// Starts from the random id of the network, so that the id of a network that was just deleted is

@@ -67,6 +67,18 @@ fn a_subnet_that_covers_the_address_of_a_host_is_not_drawn() {
 
 proptest! {
     #[test]
+    fn a_network_gets_the_lowest_free_subnet(named in proptest::collection::vec((0u32..1 << 13, 21u8..29), 0..24)) {
+        let net = |offset: u32, size| ipnet::IpNet::new(std::net::Ipv4Addr::from((10 << 24) + offset).into(), size).unwrap();
+        let named = named.iter().zip(10..).map(|((at, size), id)| network(id, Some(&net(*at, *size).trunc().to_string())));
+        let view = allocate(&mut store((1..=3).map(|id| network(id, None)).chain(named).collect()));
+        let held = || view.networks().filter(|n| n.id.0 >= 10).filter_map(|n| n.allocation.as_ref());
+        let free = (0..).map(|n| net(n << 8, 24)).filter(|net| !held().any(|given| overlap(&given.subnet, net)));
+        for (id, lowest) in (1..=3).zip(free) {
+            prop_assert_eq!(subnet(&view, id), lowest.to_string());
+        }
+    }
+
+    #[test]
     fn drawn_subnets_never_overlap_and_tunnel_ids_are_never_used_twice(
         asked in proptest::collection::vec(proptest::option::of((0u32..1 << 12, 12u8..29)), 1..40),
         removed in 0usize..40,
