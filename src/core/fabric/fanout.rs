@@ -8,11 +8,13 @@ use super::delta::{part, patch};
 use super::derive::{
     is_routed, peers, publishes, visible_container, visible_endpoint, visible_network, visible_service, wanted_networks,
 };
+use super::exposure::Exposure;
 use super::{FabricDelta, FabricEndpoint, FabricPeer};
 use crate::model::{Attachment, Service, Task};
 use crate::store::{Changed, Delta, View};
 use crate::{NetworkId, NodeId, ServiceId, TaskId};
 use imbl::{OrdMap, OrdSet};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An entry of a network state.
@@ -46,6 +48,8 @@ pub(crate) struct Fanout {
     old: Topology,
     everyone: Vec<Key>,
     by_node: BTreeMap<NodeId, Vec<Key>>,
+    /// Tasks before and after the commit. Each is looked up once, however many nodes have it.
+    exposures: RefCell<BTreeMap<TaskId, Box<[Option<Exposure>; 2]>>>,
     /// The ingress network differs, which can affect any entry.
     ingress: bool,
     /// A peer was changed or removed.
@@ -154,12 +158,13 @@ impl Fanout {
                 add(Audience::Node(*node), Key::Network(*network));
             }
         }
+        let mut exposures = BTreeMap::new();
         for id in affected_tasks(&new.view, delta) {
             // Most steps of a task, such as from preparing to starting, change no endpoint.
             let [before, after] = [&old.view, &new.view].map(|view| Some((view, view.task(id)?)));
-            if before.and_then(|(view, task)| exposure(view, task))
-                != after.and_then(|(view, task)| exposure(view, task))
-            {
+            let sides = [before, after].map(|side| side.and_then(|(view, task)| Exposure::of(view, task)));
+            if sides[0] != sides[1] {
+                exposures.insert(id, Box::new(sides));
                 let audiences = before.into_iter().chain(after).flat_map(|(view, task)| task_audience(view, task));
                 audiences.for_each(|audience| add(audience, Key::Endpoint(id)));
             }
@@ -178,6 +183,7 @@ impl Fanout {
             peers_revoked: !removed.is_empty() || put.keys().any(|node| old.peers.contains_key(node)),
             peers_added: !put.is_empty(),
             old,
+            exposures: RefCell::new(exposures),
             ..Self::default()
         };
         for (audience, mut keys) in keys {
@@ -194,6 +200,22 @@ impl Fanout {
     /// must; the others get added peers whenever they follow next.
     pub fn is_for_everyone(&self) -> bool {
         self.ingress || self.peers_revoked || !self.everyone.is_empty()
+    }
+
+    /// An endpoint as `me` sees it before and after the commit, given the view and its networks at each time.
+    fn endpoints(
+        &self,
+        id: TaskId,
+        me: NodeId,
+        sides: [(&View, &BTreeSet<NetworkId>); 2],
+    ) -> [Option<FabricEndpoint>; 2] {
+        if sides.iter().any(|(view, _)| view.attachment(id).is_some()) {
+            return sides.map(|(view, on)| endpoint(view, id, me, on));
+        }
+        let mut exposures = self.exposures.borrow_mut();
+        let both =
+            exposures.entry(id).or_insert_with(|| Box::new(sides.map(|(view, _)| Exposure::of(view, view.task(id)?))));
+        [0, 1].map(|side| both[side].as_ref()?.seen_by(me, sides[side].1))
     }
 
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
@@ -243,7 +265,7 @@ impl Subscriber {
                     compare(id, values, &mut out.services, &mut out.removed_services);
                 }
                 Key::Endpoint(id) => {
-                    let values = sides.map(|(view, on)| endpoint(view, id, me, on));
+                    let values = fanout.endpoints(id, me, sides);
                     compare(id, values, &mut out.endpoints, &mut out.removed_endpoints);
                 }
             }
@@ -310,12 +332,6 @@ fn affected_tasks(view: &View, delta: &Delta) -> BTreeSet<TaskId> {
     let of_services = services.filter_map(|one| one.both().next()).flat_map(|one| view.tasks_of_service(one.id));
     let of_nodes = ids(&delta.nodes, |node| node.id).flat_map(|node| view.tasks_of_node(node));
     of_services.chain(of_nodes).map(|task| task.id).chain(ids(&delta.tasks, |task| task.id)).collect()
-}
-
-/// All that determines a task's endpoint on any node, besides that node's networks.
-fn exposure(view: &View, task: &Task) -> Option<(FabricEndpoint, bool, bool)> {
-    let node = task.node?;
-    Some((visible_endpoint(view, task, node, &|_| true)?, view.is_node_down(node), is_published(view, task.service)))
 }
 
 fn task_audience(view: &View, task: &Task) -> impl Iterator<Item = Audience> {

@@ -98,11 +98,14 @@ fn task(id: u8, service: u8, node: u8, on: &[u8], state: TaskState) -> Object {
         aliases: Vec::new(),
         addr6: None,
     };
+    let mut spec = TaskSpec::default();
+    spec.container.hostname = "db".to_owned();
     Object::Task(Arc::new(Task {
+        host_ports: Vec::from_iter(id.is_multiple_of(2).then(PortConfig::default)),
         node: Some(NodeId(node.into())),
         status: TaskStatus { state, ..TaskStatus::default() },
         attachments: on.iter().map(attach).collect(),
-        ..Task::new(TaskId(id.into()), ServiceId(service.into()), 1, Arc::default())
+        ..Task::new(TaskId(id.into()), ServiceId(service.into()), 1, Arc::new(spec))
     }))
 }
 

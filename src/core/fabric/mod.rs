@@ -6,6 +6,7 @@
 mod catalog;
 mod delta;
 mod derive;
+mod exposure;
 mod fanout;
 mod follow;
 #[cfg(test)]
