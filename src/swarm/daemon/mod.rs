@@ -4,6 +4,8 @@ mod args;
 pub mod backend;
 mod changes;
 mod config;
+#[cfg(target_env = "gnu")]
+mod heap;
 mod host;
 mod listener;
 mod log;
@@ -100,6 +102,8 @@ fn start(
     if let Role::Guard(plan) = handover.role {
         return upgrade::guard::run(&args, plan, handover.unlock_key, &launcher).map(|()| 0);
     }
+    #[cfg(target_env = "gnu")]
+    heap::configure();
     let (log, flush_at_exit) = log::start(&args)?;
     upgrade::reap_inherited_children();
     if !nix::unistd::geteuid().is_root() {
