@@ -11,6 +11,7 @@ mod profile;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::OnceLock;
 
 use swarm_core::seccomp::{Condition, Profile, ProfileError};
 
@@ -64,7 +65,11 @@ enum Enosys {
 impl Filter {
     /// Docker's default profile for a container with these capabilities, for this machine's architectures.
     pub fn docker_default(caps: CapSet) -> Self {
-        let instructions = bpf::assemble(&arch::native(), &profile::policy(caps));
+        // A shim needs the same one for its container and for every exec and health check.
+        static FIRST: OnceLock<(CapSet, Vec<Instruction>)> = OnceLock::new();
+        let assemble = || bpf::assemble(&arch::native(), &profile::policy(caps));
+        let (first_caps, first) = FIRST.get_or_init(|| (caps, assemble()));
+        let instructions = if *first_caps == caps { first.clone() } else { assemble() };
         Self { instructions, flags: libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW }
     }
 

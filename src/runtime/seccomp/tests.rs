@@ -182,3 +182,10 @@ fn the_kernel_takes_the_filter_and_enforces_it() {
     .expect("thread");
     assert_eq!(result, (-1, Some(libc::EPERM), -1, Some(libc::ENOSYS)));
 }
+
+#[test]
+fn the_cached_default_filter_is_not_used_for_other_capabilities() {
+    for caps in [CapSet::all(), default_caps(), CapSet::all()] {
+        assert_eq!(Filter::docker_default(caps).instructions, bpf::assemble(&arch::native(), &profile::policy(caps)));
+    }
+}

@@ -93,7 +93,7 @@ impl LogWriter {
         let now_ns = now_ns();
         let now = rfc3339_nanos(now_ns);
         let mut pending = std::mem::take(&mut self.partial[index]);
-        for (line, piece) in (0..).zip(bytes.split_inclusive(|byte| *byte == b'\n')) {
+        for (line, piece) in (0..).zip(lines(bytes)) {
             pending.extend_from_slice(piece);
             if let Some(numbering) = &mut self.numbering {
                 // Loki takes equal lines with equal times for duplicates.
@@ -194,12 +194,39 @@ pub(super) fn whole_characters(bytes: &[u8]) -> usize {
     (bytes.len().saturating_sub(3)..bytes.len()).find(is_cut).unwrap_or(bytes.len())
 }
 
+/// Splits after each newline.
+fn lines(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let end = memchr::memchr(b'\n', rest).map_or(rest.len(), |at| at + 1);
+        rest.split_off(..end).filter(|line| !line.is_empty())
+    })
+}
+
+/// Appends `bytes` as a JSON string, with invalid UTF-8 replaced.
+fn json_string(out: &mut Vec<u8>, bytes: &[u8]) {
+    if let Some(text) = bytes.strip_suffix(b"\n").filter(|text| is_plain(text)) {
+        [&b"\""[..], text, b"\\n\""].into_iter().for_each(|part| out.extend_from_slice(part));
+        return;
+    }
+    // The strict check is several times as fast as the lossy conversion.
+    let text = std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Into::into);
+    // Writing into a vector cannot fail.
+    let _ = serde_json::to_writer(out, &*text);
+}
+
+/// Whether it is ASCII that JSON does not escape.
+fn is_plain(text: &[u8]) -> bool {
+    // Eight bytes at a time: a high bit is set if a byte is above 0x7f, or wraps around because it is below 0x20.
+    let is_printable = |word: u64| (word | word.wrapping_sub(0x2020_2020_2020_2020)) & 0x8080_8080_8080_8080 == 0;
+    let (words, rest) = text.as_chunks::<8>();
+    words.iter().all(|word| is_printable(u64::from_ne_bytes(*word)))
+        && rest.iter().all(|byte| (0x20..0x80).contains(byte))
+        && memchr::memchr2(b'"', b'\\', text).is_none()
+}
+
 fn entry(out: &mut Vec<u8>, line: &[u8], output: Output, time: &str) {
     out.extend_from_slice(b"{\"log\":");
-    // The strict check is several times as fast as the lossy conversion.
-    let text = std::str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Into::into);
-    // Writing into a vector cannot fail.
-    let _ = serde_json::to_writer(&mut *out, &*text);
+    json_string(out, line);
     for part in [",\"stream\":\"", output.name(), "\",\"time\":\"", time, "\"}\n"] {
         out.extend_from_slice(part.as_bytes());
     }
@@ -258,6 +285,18 @@ pub(crate) fn parse_rfc3339(text: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_byte_at_every_position_is_split_and_escaped_as_the_libraries_do() {
+        for (at, byte) in (0..40).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
+            let mut line = [&[b'x'; 39][..], b"\n"].concat();
+            line[at] = byte;
+            let mut written = Vec::new();
+            json_string(&mut written, &line);
+            assert_eq!(written, serde_json::to_vec(&String::from_utf8_lossy(&line)).unwrap());
+            assert!(lines(&line).eq(line.split_inclusive(|byte| *byte == b'\n')));
+        }
+    }
 
     fn writer(dir: &std::path::Path, limits: LogLimits) -> LogWriter {
         LogWriter::open(dir.to_owned(), limits).expect("open")
