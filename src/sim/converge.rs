@@ -23,6 +23,9 @@ const LOOK_US: u64 = SECOND;
 /// The longest update: as many slots as there may be, one at a time, each with its grace period and monitor time; and
 /// what was begun before the faults stopped runs into its own deadlines first.
 const BOUND_US: u64 = 400 * SECOND;
+/// From this long after the last fault, restart loops run in rounds. A round outlasts any container that exits by itself.
+const ROUNDS_FROM_US: u64 = 300 * SECOND;
+const ROUND_US: u64 = 20 * SECOND;
 
 impl World {
     /// Faults stop, and all but a minority of managers and a few workers come back.
@@ -92,6 +95,15 @@ impl World {
             return 0;
         }
         voters.len().saturating_sub(1) / 2
+    }
+
+    /// How much longer it takes to prepare a task that will not stay up.
+    ///
+    /// Convergence is checked at an idle moment, which many replicas that restart forever may never leave. Late in a run
+    /// they therefore all restart together. They still fail, and any other endless activity still fails the check.
+    pub fn restart_loop_delay(&self, task: &Task) -> u64 {
+        let is_late = self.healed_at.is_some_and(|at| self.now - at >= ROUNDS_FROM_US);
+        if is_late && !stays_up(self.check.newest(), &task.spec) { ROUND_US - self.now % ROUND_US } else { 0 }
     }
 
     /// Whether it is there; if not, looks again, or gives up.

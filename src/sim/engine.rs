@@ -29,7 +29,7 @@ pub enum Fate {
     Crashes,
     /// Exits with 0 after a while.
     Completes,
-    /// There is no such image, until 300 s after the last fault.
+    /// There is no such image.
     NoImage,
     /// Its command is not in its image.
     NoCommand,
@@ -227,9 +227,7 @@ impl World {
     /// Why the host cannot pull an image of this fate now.
     pub fn pull_error(&mut self, host: HostId, fate: Fate) -> Option<&'static str> {
         let flaky = fate == Fate::Flaky && !self.calm && self.chance(20);
-        // Many replicas that are rejected forever may never leave the idle moment that convergence is checked in.
-        let is_pushed = self.healed_at.is_some_and(|at| self.now - at >= 300 * SECOND);
-        if fate == Fate::NoImage && !is_pushed {
+        if fate == Fate::NoImage {
             return Some("no such image");
         }
         (flaky || self.hosts[host].engine.offline && !self.calm).then_some("the registry does not answer")

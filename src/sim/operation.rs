@@ -112,7 +112,7 @@ impl World {
             Work::Prepare { task, .. } => {
                 let fate = Fate::of(&task.spec.container.image);
                 let slow_pull = if fate == Fate::SlowPull { 4 * SECOND } else { 0 };
-                self.draw(5 * MS, 200 * MS) + slow_pull
+                self.draw(5 * MS, 200 * MS) + slow_pull + self.restart_loop_delay(task)
             }
             Work::Start { .. } => self.draw(5 * MS, 60 * MS),
             Work::Stop { grace } => self.signal(host, operation.task, micros(*grace)),
