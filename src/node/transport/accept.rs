@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
+use super::backlog::Backlog;
 use super::conversation::{Conversation, Dialler, IMAGE_TRACKER, by_alpn};
 use super::dial::{WELCOME, dialled_peer, wall_now};
 use super::error::Refusal;
@@ -154,7 +155,8 @@ impl Acceptor {
     /// Accepts until the endpoint is closed.
     pub(super) async fn run(self, endpoint: quinn::Endpoint) {
         let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        while let Some(incoming) = endpoint.accept().await {
+        let mut backlog = Backlog::default();
+        while let Some(incoming) = backlog.next(&endpoint).await {
             let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
                 incoming.refuse();
                 continue;
@@ -193,7 +195,7 @@ impl Acceptor {
         let mut peer = Peer { identity: dialled_peer(&connection), address, former: false };
         match self.let_in(conversation, &mut peer) {
             Ok((registration, None)) => {
-                super::config::widen_for_clients(&connection, conversation, STREAMS_MAX);
+                super::config::raise_limits(&connection, conversation, STREAMS_MAX);
                 if welcome(&connection).await {
                     self.streams(&connection, conversation, peer, &registration).await;
                 }

@@ -10,7 +10,7 @@ use quinn::{
 };
 use ring::hmac;
 
-use super::conversation::{CONVERSATIONS, Conversation, ENGINE, LOGS};
+use super::conversation::{CONVERSATIONS, Conversation, DISPATCH, ENGINE, LOGS};
 use super::error::TransportError;
 use crate::trust::tls::{self, FailureSlot};
 use crate::trust::{NodeIdentity, TrustError, random_bytes};
@@ -18,6 +18,9 @@ use swarm_core::trust::CaDigest;
 
 /// Streams a peer may have open at once on one connection.
 const STREAMS_PER_CONNECTION_MAX: u32 = 256;
+/// The limit until the peer is authenticated, and for sessions, which use one stream at a time. quinn allocates about
+/// 80 bytes for each stream that is allowed, and the leader has connections to every node.
+const INITIAL_STREAMS_MAX: u32 = 24;
 /// Bytes in flight towards us on one connection before the peer must wait: the product of 10 Gbit/s
 /// and 5 ms, rounded up.
 const RECEIVE_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
@@ -74,6 +77,7 @@ pub(super) fn server_config(identity: &NodeIdentity) -> Result<ServerConfig, Tra
     let mut config = ServerConfig::with_crypto(Arc::new(quic));
     let mut transport = base_transport(SERVER_IDLE)?;
     transport.max_concurrent_uni_streams(VarInt::from_u32(0));
+    transport.max_concurrent_bidi_streams(VarInt::from_u32(INITIAL_STREAMS_MAX));
     config.transport_config(Arc::new(transport));
     config.migration(false);
     Ok(config)
@@ -105,6 +109,7 @@ pub(super) fn client_config(
     }
     // The one stream by which the accepting side says that it accepts.
     transport.max_concurrent_uni_streams(VarInt::from_u32(1));
+    transport.max_concurrent_bidi_streams(VarInt::from_u32(0));
     config.transport_config(Arc::new(transport));
     Ok((config, failure))
 }
@@ -117,12 +122,14 @@ fn carries_clients(conversation: &Conversation) -> bool {
     [LOGS.alpn, ENGINE.alpn].contains(&conversation.alpn)
 }
 
-/// Applies [`carries_clients`] on the accepting side, once the peer is authenticated. `streams`: how many the node
+/// Raises the limits on the accepting side, once the peer is authenticated. `streams`: how many the node
 /// serves at once; one more may be opened, so that it is rejected as busy and does not wait.
-pub(super) fn widen_for_clients(connection: &quinn::Connection, conversation: &Conversation, streams: usize) {
+pub(super) fn raise_limits(connection: &quinn::Connection, conversation: &Conversation, streams: usize) {
     if carries_clients(conversation) {
         connection.set_receive_window(VarInt::MAX);
         connection.set_max_concurrent_bi_streams(VarInt::from_u32(u32::try_from(streams + 1).unwrap_or(u32::MAX)));
+    } else if conversation.alpn != DISPATCH.alpn {
+        connection.set_max_concurrent_bi_streams(VarInt::from_u32(STREAMS_PER_CONNECTION_MAX));
     }
 }
 
@@ -130,7 +137,6 @@ fn base_transport(idle: Duration) -> Result<TransportConfig, TransportError> {
     let mut transport = TransportConfig::default();
     let idle = IdleTimeout::try_from(idle).map_err(|_| no_initial_suite())?;
     transport
-        .max_concurrent_bidi_streams(VarInt::from_u32(STREAMS_PER_CONNECTION_MAX))
         .receive_window(VarInt::from_u32(RECEIVE_WINDOW_BYTES))
         .stream_receive_window(VarInt::from_u32(STREAM_WINDOW_BYTES))
         .send_window(u64::from(RECEIVE_WINDOW_BYTES))

@@ -20,6 +20,7 @@ use super::conversation::{Conversation, JOIN};
 use super::dial::{Established, Expect, dial};
 use super::error::{Refusal, TransportError};
 use super::pool::{Pool, SWEEP_PERIOD};
+use super::runtime::EagerReceive;
 use super::socket::ClosableSocket;
 use super::stream::Stream;
 use crate::trust::{NodeIdentity, PeerIdentity};
@@ -80,8 +81,8 @@ impl Endpoint {
         super::socket::enlarge_receive_buffer(&socket);
         let server = identity.as_ref().map(server_config).transpose()?;
         let config = endpoint_config(identity.as_ref())?;
-        let runtime = Arc::new(quinn::TokioRuntime);
-        let socket = ClosableSocket::new(runtime.wrap_udp_socket(socket).map_err(bind)?);
+        let socket = ClosableSocket::new(quinn::TokioRuntime.wrap_udp_socket(socket).map_err(bind)?);
+        let runtime = Arc::new(EagerReceive::new(socket.clone()));
         let quic = quinn::Endpoint::new_with_abstract_socket(config, server, socket.clone(), runtime).map_err(bind)?;
         let (own_cluster, own_cluster_seen) = watch::channel(identity.as_ref().map(|identity| identity.peer().cluster));
         let (standing, standing_seen) = watch::channel(Standing::default());
@@ -252,6 +253,11 @@ impl Endpoint {
         let reply = timeout_at(deadline, exchange(&mut stream, request.into(), address)).await;
         established.connection.close(quinn::VarInt::from_u32(0), b"");
         reply.unwrap_or(Err(TransportError::Deadline { address, waited: within }))
+    }
+
+    /// Stops keeping a connection for reuse.
+    pub(crate) fn release(&self, address: SocketAddr, expect: Expect, conversation: &'static Conversation) {
+        self.inner.pool.release(address, expect, conversation);
     }
 
     /// Whether both are handles of one endpoint.

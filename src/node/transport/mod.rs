@@ -13,12 +13,14 @@
 //! is harmless.
 
 mod accept;
+mod backlog;
 mod config;
 mod conversation;
 mod dial;
 mod endpoint;
 mod error;
 mod pool;
+mod runtime;
 mod socket;
 mod stream;
 

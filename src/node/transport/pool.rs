@@ -100,6 +100,11 @@ impl Pool {
         }
     }
 
+    /// Stops keeping a connection, which closes with its last stream.
+    pub(super) fn release(&self, address: SocketAddr, expect: Expect, conversation: &'static Conversation) {
+        self.lock().remove(&Key { address, expect, alpn: conversation.alpn });
+    }
+
     /// Forgets a connection that does not answer; its streams end by themselves.
     pub(super) async fn forget(
         &self,

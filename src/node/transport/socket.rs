@@ -7,6 +7,7 @@
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::task::{Context, Poll, ready};
 
@@ -28,19 +29,27 @@ pub(super) fn enlarge_receive_buffer(socket: &std::net::UdpSocket) {
 
 /// After [`Self::close`] it discards what is sent and receives nothing.
 #[derive(Debug)]
-pub(super) struct ClosableSocket(RwLock<Option<Arc<dyn AsyncUdpSocket>>>);
+pub(super) struct ClosableSocket {
+    open: RwLock<Option<Arc<dyn AsyncUdpSocket>>>,
+    may_have_more: AtomicBool,
+}
 
 impl ClosableSocket {
     pub fn new(socket: Arc<dyn AsyncUdpSocket>) -> Arc<Self> {
-        Arc::new(Self(RwLock::new(Some(socket))))
+        Arc::new(Self { open: RwLock::new(Some(socket)), may_have_more: AtomicBool::new(false) })
+    }
+
+    /// Whether the last read returned datagrams, and so may have left some in the receive buffer.
+    pub fn may_have_more(&self) -> bool {
+        self.may_have_more.load(Ordering::Relaxed)
     }
 
     pub fn close(&self) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).take();
+        self.open.write().unwrap_or_else(PoisonError::into_inner).take();
     }
 
     fn if_open<T>(&self, call: impl FnOnce(&Arc<dyn AsyncUdpSocket>) -> T) -> Option<T> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).as_ref().map(call)
+        self.open.read().unwrap_or_else(PoisonError::into_inner).as_ref().map(call)
     }
 }
 
@@ -59,7 +68,9 @@ impl AsyncUdpSocket for ClosableSocket {
         buffers: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
-        self.if_open(|socket| socket.poll_recv(cx, buffers, meta)).unwrap_or(Poll::Pending)
+        let received = self.if_open(|socket| socket.poll_recv(cx, buffers, meta)).unwrap_or(Poll::Pending);
+        self.may_have_more.store(received.is_ready(), Ordering::Relaxed);
+        received
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
