@@ -107,6 +107,8 @@ impl Drop for Fleet {
 
 /// Runs the nodes with these numbers until standard input ends.
 pub fn serve(numbers: std::ops::Range<usize>) {
+    // The kernel's autogroups share CPU time by session. In one session, all nodes together would weigh as one manager.
+    nix::unistd::setsid().expect("a new session");
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
     let hosts: Vec<Host> = numbers.map(|number| runtime.block_on(Host::start(number))).collect();

@@ -29,7 +29,7 @@ const USAGE: &str = "usage: scale BINARY [--nodes N]... [--rounds N] [--logs DIR
 const SIZES: [usize; 3] = [10, 100, 1000];
 /// One node is killed, and the applications' subnets come from a /8.
 const NODES: std::ops::RangeInclusive<usize> = 2..=10_000;
-const ROUND_TIMEOUT: Duration = Duration::from_secs(600);
+const ROUND_TIMEOUT: Duration = Duration::from_secs(1800);
 /// `--write` replaces the text between these.
 const BEGIN: &str = "<!-- results: written by make bench-scale -->\n";
 const END: &str = "<!-- end of scale results -->";

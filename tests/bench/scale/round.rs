@@ -17,11 +17,11 @@ const MANAGERS: usize = 3;
 /// Processes for the lightweight nodes, besides the one for the node that is killed.
 const FLEETS: usize = 4;
 /// API clients that create and update at the same time.
-const CLIENTS: usize = 8;
+const CLIENTS: usize = 32;
 /// How long the cluster is left alone before it counts as idle, and how long it is then observed.
 const SETTLE: Duration = Duration::from_secs(3);
 const IDLE: Duration = Duration::from_secs(5);
-const PHASE_TIMEOUT: Duration = Duration::from_secs(180);
+const PHASE_TIMEOUT: Duration = Duration::from_secs(600);
 
 struct Round {
     cluster: Cluster,
