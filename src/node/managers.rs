@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 use swarm_core::NodeId;
+use swarm_core::dispatch::overload_grace;
 use tokio::sync::watch;
 
 /// Managers kept in mind at most: far more than a cluster has.
@@ -43,13 +46,27 @@ impl ManagersWatch {
 #[derive(Clone, Debug)]
 pub struct Managers {
     known: Arc<watch::Sender<Known>>,
+    cluster_size: Arc<AtomicUsize>,
 }
 
 impl Managers {
     /// A book with these entries.
     pub fn new(addresses: impl IntoIterator<Item = (NodeId, SocketAddr)>) -> Self {
         let addresses = addresses.into_iter().take(MANAGERS_MAX).collect();
-        Self { known: Arc::new(watch::Sender::new(Known { addresses, ..Known::default() })) }
+        Self {
+            known: Arc::new(watch::Sender::new(Known { addresses, ..Known::default() })),
+            cluster_size: Arc::default(),
+        }
+    }
+
+    /// The number of nodes that share these managers.
+    pub(crate) fn set_cluster_size(&self, nodes: usize) {
+        self.cluster_size.store(nodes, Ordering::Relaxed);
+    }
+
+    /// A random delay, up to the overload grace, so that the nodes of a large cluster do not all reconnect at once.
+    pub(crate) fn reconnect_jitter(&self) -> Duration {
+        overload_grace(self.cluster_size.load(Ordering::Relaxed)).mul_f64(rand::random())
     }
 
     /// How this node reaches itself, when it is a manager: without a way through the outside.

@@ -60,7 +60,9 @@ impl TrackerClient {
         let (began, first) = (Instant::now(), encode(first));
         loop {
             match self.open_once(&first).await {
-                Err(NoTracker::Unreachable) if began.elapsed() < LEADER_WAIT => sleep(LEADER_PAUSE).await,
+                Err(NoTracker::Unreachable) if began.elapsed() < LEADER_WAIT => {
+                    sleep(LEADER_PAUSE + self.managers.reconnect_jitter()).await
+                }
                 result => return result,
             }
         }

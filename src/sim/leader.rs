@@ -80,7 +80,7 @@ impl World {
             token: 0,
             told: false,
             clock,
-            sessions: Sessions::new(now, view),
+            sessions: Sessions::new(now, view, self.settings.pacing),
             members: Membership::default(),
             scaling: Scaling::default(),
         };

@@ -12,7 +12,7 @@ use crate::world::World;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
-use swarm_core::dispatch::{Dispatch, Effects, Input, Liveness, Message, SessionId};
+use swarm_core::dispatch::{Dispatch, Effects, Input, Liveness, Message, Pacing, SessionId};
 use swarm_core::model::{NodeDescription, NodeRole};
 use swarm_core::store::{Txn, View};
 use swarm_core::trust::authorities;
@@ -36,8 +36,9 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    pub fn new(now: Mono, view: View) -> Self {
-        Self { dispatch: Dispatch::new(now, view), open: BTreeMap::new(), gossiped: BTreeMap::new(), next: 0, token: 0 }
+    pub fn new(now: Mono, view: View, pacing: Pacing) -> Self {
+        let dispatch = Dispatch::new(now, view).with_pacing(pacing);
+        Self { dispatch, open: BTreeMap::new(), gossiped: BTreeMap::new(), next: 0, token: 0 }
     }
 
     pub fn has(&self, node: NodeId) -> bool {

@@ -4,6 +4,8 @@ use crate::mutate::Mutation;
 use crate::scenarios::Scenario;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use std::time::Duration;
+use swarm_core::dispatch::Pacing;
 
 /// Microseconds of virtual time.
 pub const MS: u64 = 1_000;
@@ -51,6 +53,7 @@ pub struct Settings {
     pub skew_ms: i64,
     /// A loop of the leader looks at a change after this at most.
     pub lag_us: u64,
+    pub pacing: Pacing,
     /// What users ask for besides the usual.
     pub asks: Asks,
     pub trouble: Trouble,
@@ -163,6 +166,11 @@ impl Settings {
                 _ => Trouble::Any,
             },
             entry_changes_max: [None, None, None, Some(6), Some(16)][rng.random_range(0..5)],
+            pacing: match rng.random_range(0..4) {
+                // An update to all nodes causes the pause that it would with 1,000 of them.
+                0 => Pacing { from_nodes: 2, pause_per_node: Duration::from_millis(500 / (managers + workers) as u64) },
+                _ => Pacing::default(),
+            },
             mutation: None,
             scenario: None,
         }
@@ -181,6 +189,7 @@ impl Settings {
             late_permille: 0,
             skew_ms: 0,
             lag_us: MS,
+            pacing: Pacing::default(),
             scenario: Some(scenario),
             asks: Asks {
                 old_node: false,

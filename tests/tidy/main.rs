@@ -205,7 +205,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("dependency", &["store"]),
     ("dispatch", &["fabric", "feature", "lease", "store"]),
-    ("distribution", &["access", "feature", "image", "store"]),
+    ("distribution", &["access", "dispatch", "feature", "image", "store"]),
     ("dns", &["fabric"]),
     ("error", &[]),
     ("fabric", &["spec", "store", "template"]),

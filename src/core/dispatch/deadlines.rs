@@ -29,7 +29,7 @@ impl Deadlines {
 impl Dispatch {
     pub(super) fn schedule(&mut self, out: &mut Effects) {
         let report = self.report_due.filter(|_| self.writing.is_none());
-        let all = [self.first_expiry(), self.next_node_deadline(), self.new_peers.due()];
+        let all = [self.first_expiry(), self.next_node_deadline(), self.new_peers.due(), self.pacer.due()];
         // One that passed during another input still waits for its tick.
         self.wake_at = all.into_iter().flatten().chain(report.filter(|at| *at > self.ticked)).min();
         out.wake_at = self.wake_at;

@@ -25,7 +25,10 @@ impl Dispatch {
     /// A heartbeat of a node with such tasks asks for a lease.
     pub(super) fn ask_lease(&mut self, session: SessionId, sequence: u64, out: &mut Effects) {
         let Some(node) = self.sessions.get(&session).map(|open| open.node) else { return };
-        if !self.view.tasks_of_node(node).any(|task| task_over_after(task).is_some()) {
+        let cached = self.nodes.get(&node).and_then(|presence| presence.has_leases);
+        let has_leases = cached.unwrap_or_else(|| self.has_leases(node));
+        self.nodes.entry(node).and_modify(|presence| presence.has_leases = Some(has_leases));
+        if !has_leases {
             return;
         }
         self.leases.waiting.insert(session, sequence);

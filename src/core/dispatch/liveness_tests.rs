@@ -200,3 +200,50 @@ fn a_host_with_a_new_address_gets_in_when_its_old_session_ends() {
     assert!(matches!(bench.open_elsewhere()[0], (COPY, Message::Assign(_))));
     assert_eq!((bench.state(), bench.status().addr), (NodeState::Ready, "192.0.2.2".parse().ok()));
 }
+
+/// The cluster grows to 1,000 nodes after the session was opened.
+fn large_cluster() -> Bench {
+    let mut bench = Bench::ready();
+    bench.commit((2..=1000).map(|id| Change::Create(node(NodeId(id)))).collect());
+    bench
+}
+
+#[test]
+fn in_a_large_cluster_a_silent_node_that_gossip_sees_gets_the_overload_grace() {
+    let grace = Duration::from_millis(15_500);
+    assert_eq!([31, 1000].map(overload_grace), [Duration::ZERO, grace]);
+    let mut bench = large_cluster();
+    bench.live(HEARTBEAT_TIMEOUT + grace - SECOND);
+    assert_eq!(bench.dispatch.session_of(NODE), Some(SESSION));
+    bench.assert_down_after(SECOND + SESSION_DEADLINE + grace * 2, NodeState::Ready);
+}
+
+#[test]
+fn in_a_large_cluster_a_node_that_gossip_has_lost_is_down_as_soon_as_in_a_small_one() {
+    let mut bench = large_cluster();
+    bench.gossip(Liveness::Down);
+    bench.assert_down_after(HEARTBEAT_TIMEOUT, NodeState::Ready);
+}
+
+#[test]
+fn the_overload_grace_ends_at_the_moment_that_gossip_loses_the_node() {
+    let mut bench = large_cluster();
+    bench.live(SECOND * 12);
+    bench.gossip(Liveness::Down);
+    assert_eq!(bench.dispatch.wake_at, Some(bench.now));
+    bench.apply(Input::Tick);
+    assert_eq!(bench.state(), NodeState::Down);
+}
+
+#[test]
+fn a_new_leader_of_a_large_cluster_waits_for_as_long_as_nodes_keep_arriving() {
+    let mut bench = large_cluster();
+    bench.change_leader();
+    for id in 2..=4 {
+        bench.live(SECOND * 30);
+        let (session, node, addr) = (SessionId(id.into()), NodeId(id.into()), IpAddr::from([192, 0, 2, id]));
+        let (source, description) = (SocketAddr::new(addr, 2377), NodeDescription::default());
+        bench.apply(Input::Opened { session, node, source, addr, description });
+    }
+    bench.assert_down_after(overload_grace(1000) * 2, NodeState::Ready);
+}

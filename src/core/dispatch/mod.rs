@@ -12,7 +12,9 @@ mod deadlines;
 mod delivery;
 mod duplicates;
 mod leases;
+mod pacing;
 mod removals;
+mod reports;
 mod verdict;
 
 pub use assignments::{Assignments, NodeWork};
@@ -21,13 +23,16 @@ use deadlines::Deadlines;
 use delivery::NewPeers;
 use duplicates::Contender;
 use leases::Leases;
+use pacing::Pacer;
+pub use pacing::Pacing;
 pub use removals::LONG_DOWN;
 use removals::{Acks, Removals};
+use reports::report_bytes;
 use verdict::Grace;
-pub use verdict::{SESSION_DEADLINE, TAKEOVER_GRACE, heartbeat_interval};
+pub use verdict::{SESSION_DEADLINE, TAKEOVER_GRACE, heartbeat_interval, overload_grace};
 
 use crate::fabric::{Fanout, Subscriber, Topology};
-use crate::model::{NodeDescription, NodeState, NodeStatus, Task, TaskState, TaskStatus};
+use crate::model::{NodeDescription, NodeState, NodeStatus, TaskState, TaskStatus};
 use crate::store::{Change, View};
 use crate::{Mono, NodeId, TaskId, WallTime};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +47,9 @@ pub const LATE: Duration = Duration::from_millis(250);
 /// Status reports wait this long at most for others to be written with them.
 pub const REPORT_DELAY: Duration = Duration::from_millis(20);
 /// Reports in one transaction at most: about 300 bytes each.
-pub const REPORTS_PER_TXN_MAX: usize = 500;
+pub const REPORTS_PER_TXN_MAX: usize = 5000;
+/// The same by estimated size, which keeps long messages and port lists within a Raft log entry.
+const REPORT_BYTES_PER_TXN_MAX: usize = 1536 * 1024;
 
 /// Tells sessions of one node apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -172,6 +179,7 @@ struct Session {
     last_heard: Mono,
     /// A copy of the node's.
     allowance: Duration,
+    overload_grace: Duration,
     /// It was given the time that this process stood still, once since it was heard.
     spared: bool,
     tasks: SentTasks,
@@ -195,6 +203,8 @@ struct Presence {
     opened: Option<(IpAddr, NodeDescription)>,
     /// When the next of its tasks with a lease is over for certain.
     over_at: Option<Mono>,
+    /// Whether it has a task with a lease. Every heartbeat asks, so it is kept until one of its tasks changes.
+    has_leases: Option<bool>,
 }
 
 impl Presence {
@@ -210,6 +220,7 @@ impl Presence {
             grace: None,
             opened: None,
             over_at: None,
+            has_leases: None,
         }
     }
 }
@@ -217,7 +228,7 @@ impl Presence {
 impl Session {
     /// When it is closed if it stays silent.
     fn expires_at(&self) -> Mono {
-        self.last_heard + HEARTBEAT_TIMEOUT + self.allowance
+        self.last_heard + HEARTBEAT_TIMEOUT + self.allowance + self.overload_grace
     }
 
     fn hear(&mut self, at: Mono) {
@@ -230,9 +241,12 @@ impl Session {
 #[derive(Debug)]
 pub struct Dispatch {
     started: Mono,
+    /// When a node that was a member at the start of the term last opened its first session.
+    last_arrival: Mono,
     view: View,
     topology: Topology,
     new_peers: NewPeers,
+    pacer: Pacer,
     sessions: BTreeMap<SessionId, Session>,
     deadlines: Deadlines,
     contenders: BTreeMap<SessionId, Contender>,
@@ -240,8 +254,9 @@ pub struct Dispatch {
     restarts: BTreeSet<SessionId>,
     nodes: BTreeMap<NodeId, Presence>,
     reports: BTreeMap<TaskId, TaskStatus>,
-    /// Sessions and sequences whose reports are in `reports`, or in the write under way.
-    waiting: Vec<(SessionId, u64)>,
+    /// The last sequence of each session whose reports are in `reports`, or in the write under way. One acknowledgement
+    /// covers all earlier ones.
+    waiting: BTreeMap<SessionId, u64>,
     writing: Option<Writing>,
     report_due: Option<Mono>,
     leases: Leases,
@@ -257,7 +272,7 @@ pub struct Dispatch {
 
 #[derive(Debug)]
 struct Writing {
-    acks: Vec<(SessionId, u64)>,
+    acks: BTreeMap<SessionId, u64>,
     reports: BTreeMap<TaskId, TaskStatus>,
     /// Nodes whose status is in it.
     nodes: BTreeSet<NodeId>,
@@ -268,16 +283,18 @@ impl Dispatch {
     pub fn new(now: Mono, view: View) -> Self {
         let mut dispatch = Self {
             started: now,
+            last_arrival: now,
             view: View::default(),
             topology: Topology::default(),
             new_peers: NewPeers::default(),
+            pacer: Pacer::default(),
             sessions: BTreeMap::new(),
             deadlines: Deadlines::default(),
             contenders: BTreeMap::new(),
             restarts: BTreeSet::new(),
             nodes: BTreeMap::new(),
             reports: BTreeMap::new(),
-            waiting: Vec::new(),
+            waiting: BTreeMap::new(),
             writing: None,
             report_due: None,
             leases: Leases::default(),
@@ -300,11 +317,18 @@ impl Dispatch {
             self.nodes.keys().for_each(|node| self.deadlines.review(*node));
         }
         self.topology.advance(&touched.delta, &view);
+        let grace = self.timeouts().overload_grace;
         self.view = view;
+        if self.timeouts().overload_grace != grace {
+            for node in Vec::from_iter(self.nodes.keys().copied()) {
+                self.presence(node);
+                self.update_overload_grace(now, node);
+            }
+        }
         let started = self.started;
         for id in &touched.nodes {
             if self.view.node(*id).is_some() {
-                self.nodes.entry(*id).or_insert_with(|| Presence::since(started));
+                self.nodes.entry(*id).or_insert_with(|| Presence::since(started)).has_leases = None;
                 self.deadlines.review(*id);
             } else if self.has_leases(*id) {
                 self.presence(*id);
@@ -322,6 +346,8 @@ impl Dispatch {
 
     /// Takes one input.
     pub fn input(&mut self, now: Mono, wall: WallTime, input: Input, out: &mut Effects) {
+        let earlier_sends = out.sends.len();
+        self.release_before(now, wall, &input, out);
         match input {
             Input::Opened { session, node, source, addr, description } => {
                 if !self.hold_contender(now, session, node, source) {
@@ -372,12 +398,14 @@ impl Dispatch {
             Input::Gossip(changes) => {
                 for (node, liveness) in changes {
                     self.presence(node).gossip = Some(liveness);
+                    self.update_overload_grace(now, node);
                 }
             }
-            Input::Committed(view) => self.committed(now, wall, view, out),
-            Input::Written { committed } => self.written(now, committed, out),
+            Input::Committed(view) => self.pace_commit(now, wall, view, out),
+            Input::Written { committed } => self.pace_written(now, committed, out),
             Input::Tick => self.tick(now, out),
         }
+        self.pacer.sent(&out.sends[earlier_sends..]);
         self.write(now, wall, out);
         self.acknowledge_restarts(out);
         self.schedule(out);
@@ -407,6 +435,13 @@ impl Dispatch {
             Self::dismiss(session, out);
             return;
         }
+        if self
+            .nodes
+            .get(&node)
+            .is_some_and(|presence| presence.opened.is_none() && presence.lost_since == self.started)
+        {
+            self.last_arrival = now;
+        }
         let presence = self.presence(node);
         presence.opened = Some(introduction);
         presence.restarting = false;
@@ -420,8 +455,9 @@ impl Dispatch {
         }
         let (mut tasks, (network, state)) = (SentTasks::new(node), Subscriber::new(node, &self.topology));
         out.sends.push((session, Message::Assign(tasks.whole(&self.view, state))));
-        let acks = Acks::default();
-        let open = Session { node, source, last_heard: now, allowance, spared: false, tasks, network, acks };
+        let (acks, overload_grace) = (Acks::default(), self.timeouts().overload_grace);
+        let open =
+            Session { node, source, last_heard: now, allowance, overload_grace, spared: false, tasks, network, acks };
         self.deadlines.watch(session, open.expires_at());
         self.sessions.insert(session, open);
     }
@@ -430,33 +466,6 @@ impl Dispatch {
     fn dismiss(session: SessionId, out: &mut Effects) {
         out.sends.push((session, Message::Assign(Assignments { complete: true, ..Assignments::default() })));
         out.sends.push((session, Message::End { reason: "this node was removed from the cluster".to_owned() }));
-    }
-
-    fn reported(
-        &mut self,
-        now: Mono,
-        heard: Mono,
-        session: SessionId,
-        sequence: u64,
-        reports: Vec<(TaskId, TaskStatus)>,
-    ) {
-        let Some(open) = self.sessions.get_mut(&session) else { return };
-        open.hear(heard);
-        let node = open.node;
-        for (task, mut status) in reports {
-            status.bound();
-            // An agent speaks for the tasks of its own node only.
-            let own = self.view.task(task).is_some_and(|known| known.node == Some(node));
-            let newer = self.reports.get(&task).is_none_or(|pending| pending.state <= status.state);
-            if own && newer {
-                if self.view.task(task).is_some_and(|known| is_urgent(&self.view, known, &status)) {
-                    self.report_due = Some(now);
-                }
-                self.reports.insert(task, status);
-            }
-        }
-        self.waiting.push((session, sequence));
-        self.report_due.get_or_insert(now + REPORT_DELAY);
     }
 
     /// Answers the announcements whose node is no longer `Ready` in the store, and is not about to be.
@@ -520,7 +529,9 @@ impl Dispatch {
         for (task, status) in writing.reports {
             self.reports.entry(task).or_insert(status);
         }
-        self.waiting.splice(0..0, writing.acks);
+        for (session, sequence) in writing.acks {
+            self.waiting.entry(session).or_insert(sequence);
+        }
         self.report_due = Some(now + REPORT_DELAY);
     }
 
@@ -556,10 +567,12 @@ impl Dispatch {
             let Change::NodeStatus { node, .. } = change else { return None };
             Some(*node)
         });
-        let mut writing = Writing { acks: Vec::new(), reports: BTreeMap::new(), nodes: nodes.collect() };
+        let mut writing = Writing { acks: BTreeMap::new(), reports: BTreeMap::new(), nodes: nodes.collect() };
         if self.report_due.is_some_and(|due| due <= now) || !changes.is_empty() {
-            while writing.reports.len() < REPORTS_PER_TXN_MAX {
+            let mut bytes = 0;
+            while writing.reports.len() < REPORTS_PER_TXN_MAX && bytes < REPORT_BYTES_PER_TXN_MAX {
                 let Some((task, status)) = self.reports.pop_first() else { break };
+                bytes += report_bytes(&status);
                 changes.push(Change::TaskStatus { task, status: status.clone() });
                 writing.reports.insert(task, status);
             }
@@ -620,15 +633,6 @@ impl Dispatch {
             })
             .collect()
     }
-}
-
-/// Requests or the next step of a rolling update are waiting for this report, so it does not wait for others.
-fn is_urgent(view: &View, known: &Task, status: &TaskStatus) -> bool {
-    let is_ready = status.container.as_ref().is_some_and(|container| container.ready == Some(true));
-    let is_step = status.state >= TaskState::Running && *status != known.status;
-    let update = view.service(known.service).and_then(|service| service.update_status.as_ref());
-    is_ready && known.wake_port.is_some() && !known.is_up()
-        || is_step && update.is_some_and(|update| update.completed.is_none())
 }
 
 #[cfg(test)]

@@ -250,3 +250,19 @@ fn every_node_is_asked_about_a_task_that_has_ended_and_so_left_all_states() {
     bench.commit(vec![Change::TaskStatus { task: TASK, status }]);
     assert_eq!(sent(&stop(&mut bench, 1)), (vec![1, 2, 3], vec![]), "node 4 has acknowledged its newest state");
 }
+
+#[test]
+fn a_node_that_lost_other_endpoints_is_asked_only_if_they_were_too_many_to_remember() {
+    for (extra, expected) in [(1, vec![1]), (removals::WITHDRAWN_MAX as u128, vec![1, 2, 3, 4])] {
+        let mut bench = ingress_bench();
+        let model = Task::clone(bench.store.view().task(TaskId(2)).unwrap());
+        let create = |id, node| {
+            Change::Create(Object::Task(Arc::new(Task { id: TaskId(id), node: Some(NodeId(node)), ..model.clone() })))
+        };
+        bench.commit((0..extra).flat_map(|n| [create(1000 + n, 2), create(2000 + n, 3)]).collect());
+        publish(&mut bench, &[80]);
+        publish(&mut bench, &[]);
+        bench.commit(vec![create(50, 1)]);
+        assert_eq!(sent(&stop_on(&mut bench, 50, 1)).0, expected);
+    }
+}

@@ -5,7 +5,7 @@
 //! again in each new session, and stops waiting by its own timeout.
 //!
 //! The state that a node was last sent is not all that it may have in effect. So a node is also asked if it has not
-//! acknowledged a state that took the endpoint of a live task away, or any state in its present session.
+//! acknowledged a state that took the task's endpoint away, or any state in its present session.
 //!
 //! A session has at most one question outstanding, and one answer covers every earlier removal. So a node sends no more
 //! acknowledgements than it gets network updates, and none while no task stops.
@@ -21,6 +21,8 @@ use std::time::Duration;
 
 /// A node that has been down for this long is not about to reconnect, and no longer slows stops down.
 pub const LONG_DOWN: Duration = Duration::from_secs(60);
+/// Withdrawn endpoints that are remembered for one session.
+pub(super) const WITHDRAWN_MAX: usize = 512;
 
 /// One session's part in removals.
 #[derive(Debug, Default)]
@@ -32,8 +34,10 @@ pub(super) struct Acks {
     asked: Option<u64>,
     /// The index of the newest network state that it has applied completely.
     complete: Option<u64>,
-    /// The index of the newest network state that took the endpoint of a live task away.
-    withdrawn: u64,
+    /// Live tasks whose endpoints were taken away since then, with the index of the network state that did so.
+    withdrawn: BTreeMap<TaskId, u64>,
+    /// The index at which `withdrawn` last overflowed: until that is applied, the node may have any endpoint.
+    overflowed: u64,
 }
 
 impl Acks {
@@ -41,14 +45,17 @@ impl Acks {
     /// removed, when its node goes down, and when the receiving node leaves its networks.
     pub(super) fn sent(&mut self, view: &View, change: &FabricDelta) {
         let is_live = |id: &TaskId| view.task(*id).is_some_and(|task| !task.status.state.is_terminal());
-        if change.removed_endpoints.iter().any(is_live) {
-            self.withdrawn = change.index;
+        self.withdrawn.extend(change.removed_endpoints.iter().copied().filter(is_live).map(|id| (id, change.index)));
+        if self.withdrawn.len() > WITHDRAWN_MAX {
+            self.withdrawn.clear();
+            self.overflowed = change.index;
         }
     }
 
-    /// Whether the node may still send to a live task that is not in the state it was last sent.
-    fn may_have_withdrawn(&self) -> bool {
-        self.complete.is_none_or(|complete| complete < self.withdrawn)
+    /// Whether the node may still send to one of these live tasks, even if it is not in the state it was last sent.
+    fn may_have_withdrawn(&self, tasks: &[TaskId]) -> bool {
+        self.complete.is_none_or(|complete| complete < self.overflowed)
+            || tasks.iter().any(|task| self.withdrawn.contains_key(task))
     }
 }
 
@@ -130,6 +137,7 @@ impl Dispatch {
         (open.acks.asked, open.acks.applied) = (None, Some((index, complete)));
         if complete {
             open.acks.complete = Some(index);
+            open.acks.withdrawn.retain(|_, at| *at > index);
         }
         let node = open.node;
         self.recheck(wall, [node], out);
@@ -210,8 +218,10 @@ impl Dispatch {
             holders.as_ref().is_none_or(|holders| holders.contains(&open.node))
                 && tasks.iter().any(|task| open.network.has_endpoint(&self.view, *task))
         };
-        let open =
-            self.sessions.values().filter(|open| has_ended || open.acks.may_have_withdrawn() || has_endpoint(open));
+        let open = self
+            .sessions
+            .values()
+            .filter(|open| has_ended || open.acks.may_have_withdrawn(tasks) || has_endpoint(open));
         // What a node without a session has is not known.
         let absent = self.nodes.iter().filter(|(_, presence)| presence.session.is_none()).map(|(node, _)| *node);
         open.map(|open| open.node).chain(absent).filter(|node| is_attached || *node == own).collect()

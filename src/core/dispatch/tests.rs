@@ -1,4 +1,6 @@
+mod pacing;
 mod peers;
+mod reports;
 
 use super::*;
 use crate::ServiceId;

@@ -99,7 +99,9 @@ impl Tracker {
         if query.layers.len() > LAYERS_MAX {
             return Err(format!("an image cannot have more than {LAYERS_MAX} layers"));
         }
-        let is_new = now.since(self.started) < WARM_UP;
+        // Nodes spread their reconnects over the overload grace, and may need a second attempt.
+        let [nodes, ..] = view.counts();
+        let is_new = now.since(self.started) < WARM_UP + crate::dispatch::overload_grace(nodes) * 2;
         let search = match Search::new(view, download.node, query) {
             // A new leader may not have applied the log up to the task yet.
             Err(_) if is_new => return Ok(Answer::Wait("waiting for the new leader".to_owned())),

@@ -20,7 +20,8 @@ use super::latency::Latency;
 use super::random::Sequence;
 use super::sync::{Answers, Digest, Filter};
 use super::timing::{
-    LATE, LocalHealth, PROBE_PERIOD, SEEK_PERIOD, SYNC_PERIOD, indirect_probe_after, probe_period, settings,
+    LATE, LocalHealth, PROBE_PERIOD, SEEK_PERIOD, SYNC_BACKOFF_MAX, SYNC_PERIOD, indirect_probe_after, probe_period,
+    settings,
 };
 use super::view::{Absence, Member, MemberState, Members, Notice};
 use crate::model::NodeRole;
@@ -276,7 +277,8 @@ impl Membership {
                     self.sync(out);
                     self.greet_unknown_seeds(out);
                     self.publish_allowances();
-                    self.schedule(now + SYNC_PERIOD, Event::Sync);
+                    let backoff = self.health.backoff(self.members.len()).min(SYNC_BACKOFF_MAX);
+                    self.schedule(now + SYNC_PERIOD * backoff, Event::Sync);
                 }
                 Event::Seek => {
                     self.end_future_lives(now, out);
@@ -586,10 +588,8 @@ impl Membership {
             }
             foca::Timer::ProbeRandomMember(_) => probe_period(round_trip) * backoff,
             foca::Timer::SendIndirectProbe { .. } => indirect_probe_after(round_trip) * backoff,
-            foca::Timer::PeriodicGossip(_) => after * backoff,
-            foca::Timer::PeriodicAnnounce(_) | foca::Timer::PeriodicAnnounceDown(_) | foca::Timer::RemoveDown(_) => {
-                after
-            }
+            foca::Timer::PeriodicGossip(_) | foca::Timer::PeriodicAnnounceDown(_) => after * backoff,
+            foca::Timer::PeriodicAnnounce(_) | foca::Timer::RemoveDown(_) => after,
         };
         self.schedule(now + after, Event::Foca(event));
     }

@@ -34,6 +34,8 @@ pub(super) const SEEK_PERIOD: Duration = Duration::from_millis(500);
 
 /// How often a member compares what it knows with a random other's: 20 bytes when they agree.
 pub(super) const SYNC_PERIOD: Duration = Duration::from_secs(2);
+/// A comparison visits every member, so a node that is short of CPU time waits up to this many periods.
+pub(super) const SYNC_BACKOFF_MAX: u32 = 4;
 /// Full lists sent within [`SYNC_WINDOW`] to members that know something else. A list of 1,000
 /// members has 120 packets; who gets none asks another member soon.
 pub(super) const SYNC_ANSWERS_MAX: u32 = 8;

@@ -283,6 +283,11 @@ impl View {
         self.tasks_by_service.contains_key(&service)
     }
 
+    /// An O(1) check that no node differs. It may return false for equal nodes.
+    pub fn shares_nodes(&self, other: &Self) -> bool {
+        self.nodes.ptr_eq(&other.nodes)
+    }
+
     /// How many objects there are, for audits and figures: nodes, services, tasks, networks.
     pub fn counts(&self) -> [usize; 4] {
         [self.nodes.len(), self.services.len(), self.tasks.len(), self.networks.len()]

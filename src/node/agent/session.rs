@@ -3,6 +3,7 @@
 
 mod control;
 mod decode;
+mod pulse;
 
 pub use control::{Restart, SessionControl};
 
@@ -10,7 +11,8 @@ use crate::clock::Clock;
 use crate::managers::{Managers, ManagersWatch};
 use crate::transport::{DISPATCH, Endpoint, Expect, FrameReceiver, FrameSender, Refusal, TransportError};
 use decode::{Heard, read};
-use std::collections::{BTreeSet, VecDeque};
+use pulse::Pulse;
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use swarm_core::autoscale::{Loads, Sampling};
@@ -124,7 +126,10 @@ pub async fn run(
 ) {
     let mut retry = RETRY_MIN;
     let mut book = managers.watch();
+    // At-most-one tasks stop if their lease is not renewed, so a node that may have one reconnects without jitter.
+    let mut had_lease = None;
     loop {
+        let jitter;
         if !wanted(&mut wishes, &mut outgoing.reports).await {
             return;
         }
@@ -140,8 +145,11 @@ pub async fn run(
                 }
                 // Those of an earlier time say nothing about now.
                 while outgoing.loads.try_recv().is_ok() {}
-                let pulse = Pulse::new(clock.clone(), opened.period);
-                let reason = converse(*opened, pulse, &mut outgoing, &inbox, &mut wishes, (leader, &managers)).await;
+                let mut pulse = Pulse::new(clock.clone(), opened.period);
+                let reason =
+                    converse(*opened, &mut pulse, &mut outgoing, &inbox, &mut wishes, (leader, &managers)).await;
+                had_lease = had_lease.max(Some(pulse.had_lease));
+                jitter = if reason == Over::Changed { Duration::ZERO } else { managers.reconnect_jitter() };
                 if inbox.send(FromSession::Lost).await.is_err() || reason == Over::Agent {
                     return;
                 }
@@ -160,11 +168,18 @@ pub async fn run(
                 if removed && inbox.send(FromSession::Removed).await.is_err() {
                     return;
                 }
+                jitter = managers.reconnect_jitter();
                 if removed { Next::Later } else { Next::Soon }
             }
         };
+        let wait = async {
+            if had_lease == Some(false) && !jitter.is_zero() {
+                sleep(jitter).await;
+            }
+            pause(next, &mut retry, &mut book).await;
+        };
         tokio::select! {
-            () = pause(next, &mut retry, &mut book) => {}
+            () = wait => {}
             // What could not be reported is told again when a session opens.
             () = drain(&mut outgoing.reports) => return,
         }
@@ -239,7 +254,7 @@ impl From<WireError> for Failed {
 
 async fn connect(endpoint: &Endpoint, managers: &Managers, wishes: &Wishes) -> Result<(NodeId, Box<Opened>), Failed> {
     let ask = |node, address| {
-        let within = OPEN_TIMEOUT + wishes.control.allowance(node);
+        let within = OPEN_TIMEOUT + wishes.control.session_allowance(node);
         timeout(within, try_one(endpoint, node, address, wishes, within))
     };
     let mut last = Failed::because("no manager is known");
@@ -256,6 +271,8 @@ async fn connect(endpoint: &Endpoint, managers: &Managers, wishes: &Wishes) -> R
                 return Ok((node, opened));
             }
             Ok(Ok(Answer::Elsewhere(leader, at))) => {
+                // A follower would otherwise answer the keep-alives of every node for another minute.
+                endpoint.release(address, Expect::Node(node), &DISPATCH);
                 managers.set_leader(leader, at);
                 let at = managers.address(leader).unwrap_or(at);
                 match ask(leader, at).await {
@@ -357,40 +374,9 @@ impl std::fmt::Display for Over {
     }
 }
 
-/// Heartbeats that may be answered with a lease still; an answer that is older is worth none.
-const BEATS_MAX: usize = 64;
-
-/// The heartbeats of a session, and when each was sent.
-struct Pulse {
-    clock: Clock,
-    period: Duration,
-    sequence: u64,
-    sent: VecDeque<(u64, Mono)>,
-}
-
-impl Pulse {
-    fn new(clock: Clock, period: Duration) -> Self {
-        Self { clock, period, sequence: 0, sent: VecDeque::new() }
-    }
-
-    /// The next one, which is sent after this.
-    fn beat(&mut self) -> pb::dispatch::Heartbeat {
-        self.sequence += 1;
-        self.sent.push_back((self.sequence, self.clock.mono()));
-        if self.sent.len() > BEATS_MAX {
-            self.sent.pop_front();
-        }
-        pb::dispatch::Heartbeat { sequence: self.sequence }
-    }
-
-    fn sent(&self, sequence: u64) -> Option<Mono> {
-        self.sent.iter().find(|(number, _)| *number == sequence).map(|(_, at)| *at)
-    }
-}
-
 async fn converse(
     Opened { mut sender, receiver, accepts_restart, confirms_removals, .. }: Opened,
-    mut pulse: Pulse,
+    pulse: &mut Pulse,
     outgoing: &mut Outgoing,
     inbox: &mpsc::Sender<FromSession>,
     wishes: &mut Wishes,
@@ -459,15 +445,16 @@ async fn converse(
             },
             message = received.recv() => {
                 heard = Instant::now();
+                pulse.had_lease |= matches!(message, Some(Ok(Some(Heard::Lease(_)))));
                 match message {
                 None => break Over::Peer("the stream ended".to_owned()),
                 Some(Err(reason)) => break Over::Peer(reason),
                 Some(Ok(Some(Heard::Lease(sequence)))) => if let Some(sent) = pulse.sent(sequence)
                     && inbox.send(FromSession::Leased { sent }).await.is_err() { break Over::Agent },
                 Some(Ok(Some(Heard::Message(message)))) => if inbox.send(message).await.is_err() { break Over::Agent },
-                Some(Ok(Some(Heard::LeaderTime(time)))) => {
+                Some(Ok(Some(Heard::LeaderTime(time)))) => if pulse.acknowledged_promptly(pulse.clock.mono()) {
                     control.clock_offset_ms.send_replace(pulse.clock.wall().0.saturating_sub(time.0));
-                }
+                },
                 Some(Ok(Some(Heard::Certificates(changes)))) => control.certificates.receive(changes),
                 Some(Ok(Some(Heard::Maintenance(instruction)))) => control.maintenance.instruct(instruction),
                 Some(Ok(Some(Heard::ConfirmNetwork(index)))) => drop(outgoing.network_asked.send_replace(index)),
@@ -492,7 +479,7 @@ async fn converse(
                 }
             }
             _ = beat.tick() => {
-                if heard.elapsed() > period * SILENT_PERIODS + control.allowance(leader) {
+                if heard.elapsed() > period * SILENT_PERIODS + control.session_allowance(leader) {
                     break Over::Peer("the manager stopped responding to heartbeats".to_owned());
                 }
                 let heartbeat = pulse.beat();

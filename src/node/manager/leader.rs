@@ -12,6 +12,7 @@ use crate::clock::TermClock;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::task::TaskTracker;
 
 /// Sessions that may wait to be taken in.
 const OFFERS: usize = 1024;
@@ -27,6 +28,8 @@ pub struct LeaderParts {
     pub certificates: Distribution,
     /// The newest report of the node that has a maintenance instruction.
     pub maintenance_report: watch::Sender<Option<swarm_core::maintenance::Report>>,
+    /// The loops that have their own threads. They use the runtime's timers, so they must end before it does.
+    pub threads: TaskTracker,
 }
 
 /// The tasks of one term. Dropping it stops all of them; when one ends by itself, the others are
@@ -46,8 +49,8 @@ impl LeaderTerm {
         let (sampling, sampling_seen) = watch::channel(Arc::default());
         let load = sessions::LoadParts { loads, sampling: sampling_seen };
         let tasks: [(&str, tokio::task::JoinHandle<()>); 6] = [
-            ("orchestration", spawn(&stop, orchestrate::run(term, parts.clone()))),
-            ("dispatch", spawn(&stop, sessions::run(term, parts.clone(), offered, load))),
+            ("orchestration", spawn_on_thread(&parts.threads, &stop, orchestrate::run(term, parts.clone()))),
+            ("dispatch", spawn_on_thread(&parts.threads, &stop, sessions::run(term, parts.clone(), offered, load))),
             ("autoscale", spawn(&stop, autoscale::run(term, parts.clone(), told, sampling))),
             ("certificates", spawn(&stop, certificates::run(term, parts.clone()))),
             ("maintenance", spawn(&stop, super::maintenance::run(term, parts.clone()))),
@@ -80,5 +83,18 @@ fn spawn(stop: &CancellationToken, work: impl Future<Output = ()> + Send + 'stat
     let stop = stop.clone();
     tokio::spawn(async move {
         stop.run_until_cancelled(work).await;
+    })
+}
+
+/// For a loop whose steps can take a second in a large cluster. On the runtime's workers, of which there may be only one
+/// or two, it would hold up Raft heartbeats and QUIC, and cost this manager the leadership.
+fn spawn_on_thread(
+    threads: &TaskTracker,
+    stop: &CancellationToken,
+    work: impl Future<Output = ()> + Send + 'static,
+) -> tokio::task::JoinHandle<()> {
+    let (stop, runtime) = (stop.clone(), tokio::runtime::Handle::current());
+    threads.spawn_blocking(move || {
+        runtime.block_on(stop.run_until_cancelled(work));
     })
 }

@@ -56,6 +56,7 @@ use swarm_core::{NodeId, Sensitive};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 use wire::{Message, Wire, pb};
 
 /// Log messages on their way out: the log does not wait for more.
@@ -97,6 +98,7 @@ pub struct Manager {
     sealing_key: Sensitive<[u8; 32]>,
     stop: CancellationToken,
     ended: watch::Receiver<Option<ManagerEnd>>,
+    threads: TaskTracker,
     _serving: [ServeGuard; 6],
 }
 
@@ -143,16 +145,18 @@ impl Manager {
         let term = CurrentTerm::default();
         // Each term begins with a clock of its own.
         let clock = TermClock::begin(parts.clock, writer.feed.time(), &writer.feed.view());
+        let threads = TaskTracker::new();
         let leader_parts = LeaderParts {
             writer: writer.clone(),
             addresses: parts.addresses,
             clock,
             certificates: Distribution::default(),
             maintenance_report: watch::Sender::default(),
+            threads: threads.clone(),
         };
         tokio::spawn(lead(leader_parts, term.clone(), stop.clone()));
         let serving = serve(&parts.endpoint, answering, term, log);
-        Ok(Self { writer, issuer, sealing_key: parts.sealing_key, stop, ended: ended_seen, _serving: serving })
+        Ok(Self { writer, issuer, sealing_key: parts.sealing_key, stop, ended: ended_seen, threads, _serving: serving })
     }
 
     /// Reads and writes of the store.
@@ -196,6 +200,8 @@ impl Manager {
         let mut ended = self.ended.clone();
         // An error means that it has ended.
         let _ = ended.wait_for(Option::is_some).await;
+        self.threads.close();
+        self.threads.wait().await;
     }
 }
 

@@ -23,12 +23,10 @@ use wire::{Message, Wire, WireError, pb};
 
 /// Inputs of all sessions that may wait.
 const INPUTS: usize = 4096;
+/// Inputs handled after each new session, so that many reconnecting nodes do not hold up the heartbeats of the rest.
+const INPUTS_PER_OFFER: usize = 32;
 /// Messages one session may leave unread; then it is closed and begins anew.
 const OUTBOX: usize = 256;
-/// After a commit that went to many nodes, the next one waits this long for each of them. Commits that come meanwhile
-/// are sent as one, so a busy cluster gets larger messages instead of more than the leader can deliver.
-const PAUSE_PER_NODE: Duration = Duration::from_micros(250);
-const PAUSE_FROM_NODES: u32 = 32;
 /// For one message to fit into what a node has not read yet.
 const SEND: Duration = Duration::from_secs(30);
 /// Bytes of one part of assignments: well below the 4 MiB of a frame, with one config of 1 MB over it.
@@ -44,9 +42,12 @@ pub struct SessionOffer {
     pub stream: Stream,
 }
 
+/// Boxed, because a channel allocates room for 32 at a time, and there is one for each node.
+type Frame = Box<pb::dispatch::ToNode>;
+
 struct Open {
     node: NodeId,
-    outbox: mpsc::Sender<pb::dispatch::ToNode>,
+    outbox: mpsc::Sender<Frame>,
     instruction: Option<Instruction>,
     told: Option<(Arc<ClusterInfo>, NodeRole)>,
 }
@@ -74,9 +75,8 @@ struct Shell {
     sampling: Arc<Sampling>,
     term: u64,
     dispatch: Dispatch,
-    /// The last one that `dispatch` was given, and the end of the pause after it.
-    view: View,
-    paused_until: Mono,
+    /// The log index up to which cluster information and maintenance instructions have been sent.
+    announced: u64,
     sessions: BTreeMap<SessionId, Open>,
     /// What gossip said last.
     gossiped: GossipView,
@@ -98,7 +98,7 @@ pub async fn run(
     let mut gossip = parts.addresses.gossip.clone();
     let (inputs, mut seen) = mpsc::channel(INPUTS);
     let clock = parts.clock.host().clone();
-    let dispatch = Dispatch::new(clock.mono(), view.clone());
+    let dispatch = Dispatch::new(clock.mono(), view);
     let (sessions, gossiped) = (BTreeMap::new(), GossipView::default());
     let (asked, cluster) = Default::default();
     let mut shell = Shell {
@@ -107,8 +107,7 @@ pub async fn run(
         sampling: asked,
         term,
         dispatch,
-        view,
-        paused_until: Mono(0),
+        announced: 0,
         sessions,
         gossiped,
         cluster,
@@ -119,17 +118,15 @@ pub async fn run(
     shell.gossip(gossip.borrow_and_update().clone());
     shell.input(Input::Tick);
     loop {
-        // Heartbeats and reports are many and cheap. Taking turns with commits and new sessions would starve them.
-        shell.catch_up(&mut seen);
-        let (wake, pause) = (shell.wake_at, Some(shell.paused_until).filter(|until| *until > clock.mono()));
+        // Heartbeats, reports and new sessions are many. Taking turns with commits, one by one, would starve them.
+        shell.catch_up(&mut offers, &mut seen);
+        shell.announce();
+        let wake = shell.wake_at;
         tokio::select! {
-            () = clock.sleep_until(pause), if pause.is_some() => {}
-            changed = views.changed(), if pause.is_none() => {
+            changed = views.changed() => {
                 if changed.is_err() { return }
                 let view = views.borrow_and_update().clone();
-                shell.commit(&view);
-                shell.tell_cluster(&view, ..);
-                shell.instruct(&view);
+                shell.input(Input::Committed(view));
             }
             Some(input) = seen.recv() => shell.seen(input),
             Ok(()) = sampling.changed() => {
@@ -149,7 +146,7 @@ pub async fn run(
             }
             () = clock.sleep_until(wake), if wake.is_some() => {
                 // Who was heard is not silent, however long its word has waited here.
-                shell.catch_up(&mut seen);
+                shell.catch_up(&mut offers, &mut seen);
                 shell.input(Input::Tick);
             }
         }
@@ -157,23 +154,35 @@ pub async fn run(
 }
 
 impl Shell {
-    fn catch_up(&mut self, seen: &mut mpsc::Receiver<Seen>) {
-        std::iter::from_fn(|| seen.try_recv().ok()).take(INPUTS).for_each(|input| self.seen(input));
+    /// Handles what is waiting now, but not all that arrives meanwhile.
+    fn catch_up(&mut self, offers: &mut mpsc::Receiver<Box<SessionOffer>>, seen: &mut mpsc::Receiver<Seen>) {
+        for _ in 0..offers.len() {
+            let Ok(offer) = offers.try_recv() else { break };
+            self.open(*offer);
+            self.take_inputs(seen, INPUTS_PER_OFFER);
+        }
+        let waiting = seen.len();
+        self.take_inputs(seen, waiting);
     }
 
-    fn commit(&mut self, view: &View) {
-        self.view = view.clone();
-        self.input(Input::Committed(view.clone()));
+    fn take_inputs(&mut self, seen: &mut mpsc::Receiver<Seen>, count: usize) {
+        std::iter::from_fn(|| seen.try_recv().ok()).take(count).for_each(|input| self.seen(input));
+    }
+
+    /// Visits every session, so it follows the dispatcher's pace instead of every commit.
+    fn announce(&mut self) {
+        let delivered = self.dispatch.delivered().index();
+        if std::mem::replace(&mut self.announced, delivered) != delivered {
+            let view = self.parts.writer.feed.view();
+            self.tell_cluster(&view, ..);
+            self.instruct(&view);
+        }
     }
 
     fn input(&mut self, input: Input) {
         let mut out = Effects::default();
         self.dispatch.input(self.parts.clock.mono(), self.parts.clock.wall(), input, &mut out);
         self.wake_at = out.wake_at;
-        let updates = out.sends.iter().filter(|(_, message)| matches!(message, ToNode::Assign(_))).count();
-        if let Ok(nodes @ PAUSE_FROM_NODES..) = u32::try_from(updates) {
-            self.paused_until = self.paused_until.max(self.parts.clock.mono() + PAUSE_PER_NODE * nodes);
-        }
         for (session, message) in out.sends {
             self.send(session, message);
         }
@@ -222,10 +231,13 @@ impl Shell {
                 return;
             }
         };
+        if let Input::Closed { session } = &input {
+            self.sessions.remove(session);
+        }
         if matches!(input, Input::Written { .. } | Input::Confirmed { .. }) {
             // What was written is in this view: decided on an older one, it would be written again. And a node is told
             // what was decided of its tasks before it is granted a lease for them.
-            self.commit(&self.parts.writer.feed.view());
+            self.input(Input::Committed(self.parts.writer.feed.view()));
         }
         self.input(input);
     }
@@ -233,12 +245,8 @@ impl Shell {
     fn write(&self, changes: Vec<Change>) {
         let txn = Txn { term: Some(self.term), wall: self.parts.clock.wall(), preconditions: Vec::new(), changes };
         let (writer, inputs) = (self.parts.writer.clone(), self.inputs.clone());
-        let (clock, paused_until) = (self.parts.clock.host().clone(), self.paused_until);
         tokio::spawn(async move {
             let written = writer.propose(&txn).await;
-            if paused_until > clock.mono() {
-                clock.sleep_until(Some(paused_until)).await;
-            }
             if let Err(error) = &written {
                 tracing::debug!(%error, "failed to commit task statuses");
             }
@@ -271,6 +279,10 @@ impl Shell {
         let session = SessionId(self.next);
         let source = offer.stream.peer_address();
         let (sender, receiver) = offer.stream.split();
+        // The node gave up while this waited, and has probably sent another.
+        if sender.is_stopped() {
+            return;
+        }
         let (outbox, waiting) = mpsc::channel(OUTBOX);
         let certificates = offer.certificates.map(|known| self.parts.certificates.feed(known));
         tokio::spawn(send_all(sender, waiting, certificates));
@@ -289,8 +301,8 @@ impl Shell {
         let (node, addr, description) = (offer.node, offer.addr, offer.description);
         self.tell_cluster(&view, session..);
         // A node that has just joined must not be taken for one that was removed.
-        if self.view.node(node).is_none() {
-            self.commit(&view);
+        if self.dispatch.delivered().node(node).is_none() {
+            self.input(Input::Committed(view.clone()));
         }
         self.input(Input::Opened { session, node, source, addr, description });
         self.instruct(&view);
@@ -398,8 +410,8 @@ fn liveness(member: &GossipMember) -> Liveness {
     }
 }
 
-fn frame(message: pb::dispatch::to_node::Message) -> pb::dispatch::ToNode {
-    pb::dispatch::ToNode { message: Some(message) }
+fn frame(message: pb::dispatch::to_node::Message) -> Frame {
+    Box::new(pb::dispatch::ToNode { message: Some(message) })
 }
 
 /// Assignments cut so that each part fits a frame.
@@ -435,11 +447,7 @@ fn split(assignments: swarm_core::dispatch::Assignments) -> impl Iterator<Item =
     parts.into_iter()
 }
 
-async fn send_all(
-    mut sender: FrameSender,
-    mut waiting: mpsc::Receiver<pb::dispatch::ToNode>,
-    mut certificates: Option<Feed>,
-) {
+async fn send_all(mut sender: FrameSender, mut waiting: mpsc::Receiver<Frame>, mut certificates: Option<Feed>) {
     // `Opened` must be the first message.
     let mut next = waiting.recv().await;
     while let Some(message) = next {

@@ -427,6 +427,7 @@ impl Member {
             }
             Event::Gossip => {
                 self.gossip_view.send_modify(|view| self.gossip.update(view));
+                self.managers.set_cluster_size(self.gossip_view.borrow().members.len() + 1);
                 for (node, address) in &self.gossip.managers {
                     self.managers.moved(*node, *address);
                 }

@@ -23,20 +23,23 @@ const PARTING: Duration = Duration::from_secs(15);
 pub(super) async fn follow(feed: StoreFeed, endpoint: Endpoint, gossip: GossipHandle, stop: CancellationToken) {
     let mut views = feed.views.clone();
     let mut members = gossip.members();
-    let mut known = nodes(&views.borrow_and_update());
+    let mut view = views.borrow_and_update().clone();
+    let mut known = nodes(&view);
     let mut removed = BTreeSet::new();
     let mut managers = Managers::default();
     endpoint.set_managers(managers.see(&feed.view(), Instant::now()));
     loop {
         let parted = managers.next_parted();
+        // Most commits change no node, and what follows visits all of them.
+        let differs = |new: &View| !new.shares_nodes(&view) || new.cluster().is_some() != view.cluster().is_some();
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            changed = views.changed() => if changed.is_err() { return },
+            is_open = async { views.wait_for(differs).await.is_ok() } => if !is_open { return },
             changed = members.changed() => if changed.is_err() { return },
             () = sleep_until(parted.unwrap_or_else(Instant::now)), if parted.is_some() => {}
         }
-        let view = views.borrow_and_update().clone();
+        view = views.borrow_and_update().clone();
         let before = managers.told.clone();
         let heard = managers.see(&view, Instant::now());
         if managers.told != before {

@@ -80,4 +80,14 @@ impl SessionControl {
     pub fn allowance(&self, manager: NodeId) -> Duration {
         self.gossip.borrow().members.get(&manager).map(|member| member.allowance).unwrap_or_default()
     }
+
+    /// The same, plus the overload grace unless gossip has lost the manager.
+    pub(super) fn session_allowance(&self, manager: NodeId) -> Duration {
+        let allowance = self.allowance(manager);
+        let members = &self.gossip.borrow().members;
+        match members.get(&manager).is_none_or(|member| member.alive) {
+            true => allowance + swarm_core::dispatch::overload_grace(members.len() + 1),
+            false => allowance,
+        }
+    }
 }
