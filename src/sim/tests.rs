@@ -98,3 +98,19 @@ fn a_repeated_or_lost_scheduled_run_is_noticed() {
         assert_eq!(outcome.violations.first().map(|violation| violation.invariant), Some(mutation.breaks()[0]));
     }
 }
+
+#[test]
+fn late_in_a_run_only_tasks_that_cannot_stay_up_wait_for_the_next_round() {
+    use crate::settings::SECOND;
+    use swarm_core::model::{Task, TaskSpec};
+    let mut world = crate::world::World::new(Settings::small(1), crate::log::Log::default());
+    world.healed_at = Some(0);
+    for (image, now, delay) in [("absent:1", 299, 0), ("absent:1", 303, 17), ("crashes:1", 311, 9), ("runs:1", 303, 0)]
+    {
+        let mut spec = TaskSpec::default();
+        spec.container.image = image.to_owned();
+        let task = Task::new(swarm_core::TaskId(1), swarm_core::ServiceId(1), 1, spec.into());
+        world.now = now * SECOND;
+        assert_eq!(world.restart_loop_delay(&task), delay * SECOND, "{image} at {now} s");
+    }
+}
