@@ -64,12 +64,12 @@ struct Taken<'a> {
 
 impl<'a> Taken<'a> {
     fn of(view: &'a View) -> Self {
-        let allocated = || view.networks().filter_map(|network| Some((network.allocation.as_ref()?, &network.spec)));
-        let subnets: Vec<_> =
-            allocated().flat_map(|(given, spec)| given.subnets().map(move |subnet| (subnet.net, spec))).collect();
-        let hosts = view.nodes().filter_map(|node| node.status.addr).map(IpNet::from);
-        let ranges = subnets.iter().map(|(net, _)| *net).chain(hosts).filter_map(range).collect();
-        Self { subnets, overlay_ids: allocated().map(|(given, _)| given.overlay_id).collect(), ranges }
+        let hosts = view.nodes().filter_map(|node| range(node.status.addr?.into()));
+        let mut taken = Self { subnets: Vec::new(), overlay_ids: BTreeSet::new(), ranges: hosts.collect() };
+        for network in view.networks() {
+            network.allocation.iter().for_each(|given| taken.hold(network, given));
+        }
+        taken
     }
 
     fn hold(&mut self, network: &'a Network, given: &NetworkAllocation) {

@@ -16,6 +16,11 @@ pub struct Pacing {
     pub pause_per_node: Duration,
 }
 
+impl Pacing {
+    /// No commit waits. For callers whose clock does not advance.
+    pub const OFF: Self = Self { from_nodes: u32::MAX, pause_per_node: Duration::ZERO };
+}
+
 impl Default for Pacing {
     fn default() -> Self {
         Self { from_nodes: 32, pause_per_node: Duration::from_micros(500) }

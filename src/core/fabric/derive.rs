@@ -109,6 +109,14 @@ pub(super) fn publishes(service: &Service) -> bool {
     is_routed(service) || service.endpoint.ports.iter().any(|port| port.mode == PublishMode::Ingress)
 }
 
+pub(super) fn ingress_of(view: &View) -> Option<NetworkId> {
+    view.ingress_network().map(|network| network.id)
+}
+
+pub(super) fn is_published(view: &View, service: ServiceId) -> bool {
+    view.service(service).is_some_and(|service| publishes(service))
+}
+
 /// It has routes, or had them before its last update: requests that are in progress then can finish.
 pub(super) fn is_routed(service: &Service) -> bool {
     let has_routes = |spec: &ServiceSpec| !spec.endpoint.routes.is_empty();
@@ -132,9 +140,8 @@ pub(super) fn visible_endpoint(
         return None;
     }
     // On the network of published ports other nodes reach what publishes; the rest is there for its way out.
-    let is_published = || view.service(task.service).is_some_and(|service| publishes(service));
-    let ingress = view.ingress_network().map(|network| network.id);
-    let reached = |network: NetworkId| node == me || ingress != Some(network) || is_published();
+    let ingress = ingress_of(view);
+    let reached = |network: NetworkId| node == me || ingress != Some(network) || is_published(view, task.service);
     let attachments: Vec<_> =
         task.attachments.iter().filter(|a| on(a.network) && reached(a.network)).cloned().collect();
     if attachments.is_empty() && (node != me || task.host_ports.is_empty()) {

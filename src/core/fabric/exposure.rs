@@ -3,7 +3,7 @@
 //! The result equals that of `derive::visible_endpoint`, which `follow_tests` checks.
 
 use super::FabricEndpoint;
-use super::derive::{publishes, visible_endpoint};
+use super::derive::{ingress_of, is_published, visible_endpoint};
 use crate::model::{Task, TaskAttachment};
 use crate::store::View;
 use crate::{NetworkId, NodeId};
@@ -25,8 +25,8 @@ impl Exposure {
         Some(Self {
             whole: visible_endpoint(view, task, node, &|_| true)?,
             is_node_down: view.is_node_down(node),
-            is_published: view.service(task.service).is_some_and(|service| publishes(service)),
-            ingress: view.ingress_network().map(|network| network.id),
+            is_published: is_published(view, task.service),
+            ingress: ingress_of(view),
         })
     }
 

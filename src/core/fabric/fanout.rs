@@ -6,7 +6,8 @@
 
 use super::delta::{part, patch};
 use super::derive::{
-    is_routed, peers, publishes, visible_container, visible_endpoint, visible_network, visible_service, wanted_networks,
+    ingress_of, is_published, is_routed, peers, publishes, visible_container, visible_endpoint, visible_network,
+    visible_service, wanted_networks,
 };
 use super::exposure::Exposure;
 use super::{FabricDelta, FabricEndpoint, FabricPeer};
@@ -309,14 +310,6 @@ fn endpoint(view: &View, id: TaskId, me: NodeId, networks: &BTreeSet<NetworkId>)
 
 fn ids<T, Id>(changes: &[Changed<T>], id: fn(&T) -> Id) -> impl Iterator<Item = Id> {
     changes.iter().filter_map(move |changed| Some(id(changed.both().next()?)))
-}
-
-fn ingress_of(view: &View) -> Option<NetworkId> {
-    view.ingress_network().map(|network| network.id)
-}
-
-fn is_published(view: &View, service: ServiceId) -> bool {
-    view.service(service).is_some_and(|service| publishes(service))
 }
 
 /// The networks that a task brings its node to.

@@ -30,12 +30,16 @@ pub(super) async fn follow(feed: StoreFeed, endpoint: Endpoint, gossip: GossipHa
     endpoint.set_managers(managers.see(&feed.view(), Instant::now()));
     loop {
         let parted = managers.next_parted();
-        // Most commits change no node, and what follows visits all of them.
-        let differs = |new: &View| !new.shares_nodes(&view) || new.cluster().is_some() != view.cluster().is_some();
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            is_open = async { views.wait_for(differs).await.is_ok() } => if !is_open { return },
+            changed = views.changed() => {
+                if changed.is_err() { return }
+                let newest = views.borrow_and_update().clone();
+                let old = std::mem::replace(&mut view, newest);
+                // Most commits change no node, and what follows visits all of them.
+                if view.shares_nodes(&old) && view.cluster().is_some() == old.cluster().is_some() { continue }
+            }
             changed = members.changed() => if changed.is_err() { return },
             () = sleep_until(parted.unwrap_or_else(Instant::now)), if parted.is_some() => {}
         }

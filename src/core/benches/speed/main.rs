@@ -9,7 +9,7 @@ mod cluster;
 use divan::Bencher;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use swarm_core::dispatch::{Dispatch, Effects, Input, SessionId};
+use swarm_core::dispatch::{Dispatch, Effects, Input, Pacing, SessionId};
 use swarm_core::fabric;
 use swarm_core::leader::Ledger;
 use swarm_core::model::{TaskState, TaskStatus};
@@ -129,7 +129,7 @@ fn one_task_fails_while_others_fit_nowhere(bencher: Bencher, stuck: u128) {
 fn dispatch_one_change(bencher: Bencher) {
     let mut store = cluster::running(20_000, 1_000, 1_000);
     let view = store.view();
-    let mut dispatch = Dispatch::new(Mono(0), view.clone());
+    let mut dispatch = Dispatch::new(Mono(0), view.clone()).with_pacing(Pacing::OFF);
     let mut give = move |input| {
         let mut out = Effects::default();
         dispatch.input(Mono(0), WallTime(0), input, &mut out);

@@ -15,8 +15,7 @@ struct Cluster {
 impl Cluster {
     fn new() -> Self {
         let store = Store::restore(1, (1..=NODES).map(|id| peer(id, id)));
-        let unpaced = Pacing { pause_per_node: Duration::ZERO, ..Pacing::default() };
-        let dispatch = Dispatch::new(Mono(0), store.view()).with_pacing(unpaced);
+        let dispatch = Dispatch::new(Mono(0), store.view()).with_pacing(Pacing::OFF);
         let mut cluster = Self { bench: Bench { store, dispatch, now: Mono(0) }, states: BTreeMap::new() };
         for id in 1..=NODES {
             let (session, node, addr) = (SessionId(id.into()), NodeId(id.into()), address(id));
