@@ -23,6 +23,7 @@ pub mod node;
 pub mod oplog;
 pub mod ports;
 pub mod raft;
+mod reserved;
 pub mod storage;
 pub mod tracker;
 pub mod transport;

@@ -153,6 +153,18 @@ pub fn is_newest(version: ApiVersion, answer: Answer) -> bool {
     }
 }
 
+/// Whether [`write()`] may change this encoded object. Services and tasks only lose fields, which few of them have, and
+/// searching for their names costs far less than parsing.
+pub fn may_change(version: ApiVersion, answer: Answer, json: &[u8]) -> bool {
+    let occurs = |name: &str| memchr::memmem::find(json, name.trim_end_matches("[]").as_bytes()).is_some();
+    let may_lose = |(minor, path): &Since| !version.has(*minor) && path.rsplit('.').all(occurs);
+    if matches!(answer, Answer::Service | Answer::Task) {
+        rows(answer).iter().chain(TASK_SPEC).any(may_lose)
+    } else {
+        !is_newest(version, answer)
+    }
+}
+
 fn rows(answer: Answer) -> &'static [Since] {
     match answer {
         Answer::Service => SERVICE,
@@ -348,6 +360,28 @@ mod tests {
                     assert_eq!(has(&written, &path), minor >= *since, "1.{minor} {answer:?} {path}");
                 }
                 assert!(has(&written, "Old"), "1.{minor} {answer:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn services_and_tasks_are_rewritten_only_if_they_have_a_newer_field() {
+        let cases = [
+            (Answer::Service, "", SERVICE),
+            (Answer::Service, "PreviousSpec.TaskTemplate", TASK_SPEC),
+            (Answer::Task, "", TASK),
+            (Answer::Task, "Spec", TASK_SPEC),
+        ];
+        for (answer, prefix, rows) in cases {
+            for object in rows.chunks(1).map(|row| whole(row, prefix)) {
+                for version in (24..=ApiVersion::MAX.minor).map(at) {
+                    let changes = write(version, answer, object.clone()) != object;
+                    assert_eq!(
+                        may_change(version, answer, object.to_string().as_bytes()),
+                        changes,
+                        "{version} {object}"
+                    );
+                }
             }
         }
     }

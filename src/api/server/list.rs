@@ -31,9 +31,13 @@ impl Piece {
         if self.0.len() > 1 {
             self.0.push(b',');
         }
-        match compat::is_newest(version, kind) {
-            true => Fields::append(&mut self.0, write),
-            false => compat::write(version, kind, write(Fields::new()).into()).write(&mut self.0),
+        let start = self.0.len();
+        Fields::append(&mut self.0, write);
+        if compat::may_change(version, kind, &self.0[start..])
+            && let Ok(object) = serde_json::from_slice(&self.0[start..])
+        {
+            self.0.truncate(start);
+            compat::write(version, kind, object).write(&mut self.0);
         }
     }
 }
@@ -81,6 +85,15 @@ fn pieces<T>(objects: Vec<T>) -> impl Iterator<Item = Vec<T>> {
 mod tests {
     use super::*;
     use http_body_util::BodyExt as _;
+
+    #[test]
+    fn only_the_object_with_a_newer_field_is_rewritten() {
+        let (version, mut piece) = (ApiVersion { major: 1, minor: 40 }, Piece(vec![b'[']));
+        piece.push(version, Answer::Task, |fields| fields.set("Name", "JobIteration"));
+        piece.push(version, Answer::Task, |fields| fields.set("Name", "job").set("JobIteration", 1u64));
+        piece.push(version, Answer::Task, |fields| fields.set("Name", "web"));
+        assert_eq!(piece.0, br#"[{"Name":"JobIteration"},{"Name":"job"},{"Name":"web"}"#);
+    }
 
     #[tokio::test]
     async fn a_list_of_any_length_has_each_object_once_and_in_order() {

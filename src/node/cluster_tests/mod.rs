@@ -6,6 +6,7 @@ mod fake;
 mod liveness;
 mod locking;
 mod membership;
+mod overload;
 mod probes;
 mod refusals;
 mod restore;

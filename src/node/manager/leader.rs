@@ -87,7 +87,7 @@ fn spawn(stop: &CancellationToken, work: impl Future<Output = ()> + Send + 'stat
 }
 
 /// For a loop whose steps can take a second in a large cluster. On the runtime's workers, of which there may be only one
-/// or two, it would hold up Raft heartbeats and QUIC, and cost this manager the leadership.
+/// or two, it would hold up the API and the connections of all nodes.
 fn spawn_on_thread(
     threads: &TaskTracker,
     stop: &CancellationToken,

@@ -99,7 +99,7 @@ pub struct Manager {
     stop: CancellationToken,
     ended: watch::Receiver<Option<ManagerEnd>>,
     threads: TaskTracker,
-    _serving: [ServeGuard; 6],
+    _serving: (ServeGuard, [ServeGuard; 5]),
 }
 
 type CurrentTerm = Arc<Mutex<Option<LeaderTerm>>>;
@@ -107,14 +107,22 @@ type CurrentTerm = Arc<Mutex<Option<LeaderTerm>>>;
 impl Manager {
     /// Takes part in the group with the log at `log_path`.
     pub async fn start(parts: ManagerParts<'_>) -> Result<Self, RaftError> {
+        let raft_io = crate::reserved::RAFT_IO.thread().map_err(RaftError::Threads)?;
         let (machine, feed) = StoreMachine::new(parts.clock.clone());
         let (outgoing, to_send) = mpsc::channel(OUTGOING);
         let running = start_log(parts.log_path, parts.data_key, machine, outgoing).await?;
         let stop = CancellationToken::new();
         let log = running.handle.clone();
-        let way =
-            peers::Way { endpoint: parts.endpoint.clone(), addresses: parts.addresses.clone(), feed: feed.clone() };
-        tokio::spawn(peers::send_all(way, to_send, log.clone(), stop.clone()));
+        let inbox = log.clone();
+        let receive = move |peer: Peer, stream: Stream| peers::receive(peer, stream, inbox.clone());
+        let raft = parts.endpoint.serve_on(&raft_io, &RAFT, receive).map_err(RaftError::Threads)?;
+        let way = peers::Way {
+            endpoint: parts.endpoint.clone(),
+            addresses: parts.addresses.clone(),
+            feed: feed.clone(),
+            daemon: tokio::runtime::Handle::current(),
+        };
+        tokio::spawn(raft_io.spawn(peers::send_all(way, to_send, log.clone(), stop.clone())));
         let recall = recall::run(parts.recall_path, parts.endpoint.clone(), parts.addresses.clone(), feed.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(recall));
         let writer = Writer {
@@ -155,7 +163,7 @@ impl Manager {
             threads: threads.clone(),
         };
         tokio::spawn(lead(leader_parts, term.clone(), stop.clone()));
-        let serving = serve(&parts.endpoint, answering, term, log);
+        let serving = (raft, serve(&parts.endpoint, answering, term, log));
         Ok(Self { writer, issuer, sealing_key: parts.sealing_key, stop, ended: ended_seen, threads, _serving: serving })
     }
 
@@ -205,15 +213,13 @@ impl Manager {
     }
 }
 
-fn serve(endpoint: &Endpoint, answering: Answering, term: CurrentTerm, log: raft::LogHandle) -> [ServeGuard; 6] {
+fn serve(endpoint: &Endpoint, answering: Answering, term: CurrentTerm, log: raft::LogHandle) -> [ServeGuard; 5] {
     let control = answering.clone();
     let joining = answering.clone();
     let Answering { writer, addresses, clock, .. } = answering.clone();
-    let snapshots = log.clone();
     [
         tracker::serve(endpoint, writer, addresses, clock),
-        endpoint.serve(&SNAPSHOT, move |peer: Peer, stream: Stream| transfer::receive(peer, stream, snapshots.clone())),
-        endpoint.serve(&RAFT, move |peer: Peer, stream: Stream| peers::receive(peer, stream, log.clone())),
+        endpoint.serve(&SNAPSHOT, move |peer: Peer, stream: Stream| transfer::receive(peer, stream, log.clone())),
         endpoint.serve_calls(&CONTROL, move |peer, request| {
             let control = control.clone();
             async move { control.control(peer, request).await }

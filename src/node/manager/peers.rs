@@ -49,6 +49,8 @@ pub struct Way {
     pub endpoint: Endpoint,
     pub addresses: Addresses,
     pub feed: StoreFeed,
+    /// Sends snapshots, which would delay messages on their reserved thread.
+    pub daemon: tokio::runtime::Handle,
 }
 
 struct Sender {
@@ -68,7 +70,7 @@ impl Sender {
                 while transfers.try_join_next().is_some() {}
                 // Raft repeats a snapshot that takes long. The transfer in progress reports for both.
                 if transfers.is_empty() {
-                    transfers.spawn(self.transfer(node, message));
+                    transfers.spawn_on(self.transfer(node, message), &self.way.daemon);
                 }
                 continue;
             }

@@ -13,6 +13,7 @@ mod handle;
 mod shell;
 #[cfg(test)]
 mod tests;
+mod watchdog;
 
 pub use handle::{Handle, LeaderState, ProposeError, RaftStatus, ReadError};
 
@@ -84,6 +85,8 @@ pub enum RaftError {
     Panicked,
     #[error("the Raft database thread ended unexpectedly; restart the daemon")]
     DiskThread,
+    #[error("cannot start Raft's threads: {0}; check the daemon's limits on processes and open files")]
+    Threads(std::io::Error),
 }
 
 /// A running member.

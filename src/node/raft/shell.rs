@@ -2,7 +2,9 @@
 
 use super::disk::Disk;
 use super::handle::{Answer, Command, Handle, LeaderState, ProposeError, RaftStatus, ReadError};
+use super::watchdog::Watchdog;
 use super::{Outgoing, RaftError, Running, StateMachine};
+use crate::reserved;
 use crate::storage::{Identity, RaftStorage};
 use bytes::Bytes;
 use std::collections::{HashMap, VecDeque};
@@ -56,6 +58,8 @@ struct Shell<S: StateMachine> {
     /// Inputs that follow from carrying out effects.
     follow_up: VecDeque<Input>,
     epoch: Instant,
+    /// The daemon's runtime. The task itself runs on a reserved thread.
+    daemon: tokio::runtime::Handle,
 }
 
 enum Flow {
@@ -71,6 +75,7 @@ pub(super) async fn spawn<S: StateMachine>(
     machine: S,
     outgoing: mpsc::Sender<Outgoing>,
 ) -> Result<Running<S::Reply>, RaftError> {
+    let thread = reserved::RAFT.thread().map_err(RaftError::Threads)?;
     let mut first = Effects::default();
     let config = Config { raft_id: identity.raft_id, node: identity.node, seed: rand::random() };
     let consensus = Consensus::new(Mono(0), config, recovered, &mut first)?;
@@ -98,13 +103,14 @@ pub(super) async fn spawn<S: StateMachine>(
         gather_until: None,
         follow_up: VecDeque::new(),
         epoch: Instant::now(),
+        daemon: tokio::runtime::Handle::current(),
     };
     // Before anyone gets a handle: the state is restored, or the error is the caller's.
     if let Err(error) = shell.begin(first) {
         shell.disk.close().await;
         return Err(error);
     }
-    let task = tokio::spawn(shell.run(commands_out, inbox_out, encoded_out));
+    let task = thread.spawn(shell.run(commands_out, inbox_out, encoded_out));
     let ended = tokio::spawn(async move {
         // raft-rs panics where going on could damage the log; that ends the member, not the process.
         let result = task.await.unwrap_or(Err(RaftError::Panicked));
@@ -150,6 +156,7 @@ impl<S: StateMachine> Shell<S> {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut taken = Vec::with_capacity(COMMAND_BATCH);
         let mut messages = Vec::with_capacity(MESSAGE_BATCH);
+        let mut watchdog = Watchdog::new(self.daemon.clone());
         loop {
             let gather_until = self.gather_until;
             tokio::select! {
@@ -161,6 +168,7 @@ impl<S: StateMachine> Shell<S> {
                     self.propose()?;
                 }
                 _ = ticks.tick() => {
+                    watchdog.check().await;
                     if let Some((every, keep)) = self.machine.snapshot_entries() {
                         self.consensus.set_snapshot_entries(every, keep);
                     }
@@ -354,7 +362,7 @@ impl<S: StateMachine> Shell<S> {
     fn make_snapshot(&mut self, request: SnapshotRequest) {
         let make = self.machine.snapshot();
         let encoded = self.encoded.clone();
-        tokio::spawn(async move {
+        self.daemon.spawn(async move {
             let state = tokio::task::spawn_blocking(make).await.ok();
             // The task may have ended meanwhile.
             let _ = encoded.send((request, state)).await;

@@ -20,7 +20,9 @@ use super::backlog::Backlog;
 use super::conversation::{Conversation, Dialler, IMAGE_TRACKER, by_alpn};
 use super::dial::{WELCOME, dialled_peer, wall_now};
 use super::error::Refusal;
+use super::runtime::Driver;
 use super::stream::Stream;
+use crate::reserved::Thread;
 use crate::trust::PeerIdentity;
 
 /// A handler's future.
@@ -77,6 +79,7 @@ where
 #[derive(Clone)]
 struct Registration {
     handler: Arc<dyn Handler>,
+    thread: Option<Thread>,
     permits: Arc<Semaphore>,
     ended: CancellationToken,
 }
@@ -98,11 +101,12 @@ impl Registry {
         self: &Arc<Self>,
         conversation: &'static Conversation,
         handler: Arc<dyn Handler>,
+        thread: Option<Thread>,
     ) -> ServeGuard {
         let ended = CancellationToken::new();
         let streams = if *conversation == IMAGE_TRACKER { TRACKER_STREAMS_MAX } else { STREAMS_MAX };
         let permits = Arc::new(Semaphore::new(streams));
-        let registration = Registration { handler, permits, ended: ended.clone() };
+        let registration = Registration { handler, thread, permits, ended: ended.clone() };
         let mut map = self.by_alpn.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(old) = map.insert(conversation.alpn, registration) {
             old.ended.cancel();
@@ -177,7 +181,8 @@ impl Acceptor {
 
     async fn connection(mut self, incoming: Incoming) {
         let address = incoming.remote_address();
-        let connection = match timeout(HANDSHAKE_TIMEOUT, incoming).await {
+        let (handshake, driver) = Driver::of(|| incoming.into_future());
+        let connection = match timeout(HANDSHAKE_TIMEOUT, handshake).await {
             Ok(Ok(connection)) => connection,
             Ok(Err(error)) => {
                 info!(peer = %address, %error, "handshake of an incoming connection failed");
@@ -195,6 +200,9 @@ impl Acceptor {
         let mut peer = Peer { identity: dialled_peer(&connection), address, former: false };
         match self.let_in(conversation, &mut peer) {
             Ok((registration, None)) => {
+                if let Some(thread) = &registration.thread {
+                    driver.move_to(thread.clone());
+                }
                 super::config::raise_limits(&connection, conversation, STREAMS_MAX);
                 if welcome(&connection).await {
                     self.streams(&connection, conversation, peer, &registration).await;
@@ -294,10 +302,14 @@ impl Acceptor {
             let mut stream = Stream::new(conversation, peer.address, halves, None);
             match Arc::clone(&registration.permits).try_acquire_owned() {
                 Ok(permit) => {
-                    let handler = Arc::clone(&registration.handler);
+                    let (handler, thread) = (Arc::clone(&registration.handler), registration.thread.clone());
                     tokio::spawn(async move {
                         if let Ok(true) = timeout(OPENING_TIMEOUT, stream.expect_announcement()).await {
-                            handler.handle(peer, stream).await;
+                            let handling = handler.handle(peer, stream);
+                            match thread {
+                                Some(thread) => drop(thread.spawn(handling).await),
+                                None => handling.await,
+                            }
                         }
                         drop(permit);
                     });

@@ -1,9 +1,9 @@
 //! Load shedding for incoming handshakes.
 //!
 //! After a leader change, every node dials the new leader. If all those handshakes ran at once, they would crowd out the
-//! task that reads the socket, Raft's packets would be dropped, and the next leader would meet the same crowd. So
-//! handshakes start one at a time, with other tasks in between. One that has waited too long is dropped without a
-//! response, and its client retransmits with QUIC's exponential backoff.
+//! sessions that are already open, whose nodes would then time out and dial again. So handshakes start one at a time, with
+//! other tasks in between. One that has waited too long is dropped without a response, and its client retransmits with
+//! QUIC's exponential backoff.
 
 use futures_util::FutureExt as _;
 use quinn::{Endpoint, Incoming};

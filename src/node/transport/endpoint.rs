@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quinn::Runtime as _;
 use swarm_core::trust::{CaDigest, KnownManagers};
 use swarm_core::{ClusterId, NodeId};
 use tokio::sync::{Semaphore, watch};
@@ -20,9 +19,10 @@ use super::conversation::{Conversation, JOIN};
 use super::dial::{Established, Expect, dial};
 use super::error::{Refusal, TransportError};
 use super::pool::{Pool, SWEEP_PERIOD};
-use super::runtime::EagerReceive;
+use super::runtime::{Driver, MovableDrivers};
 use super::socket::ClosableSocket;
 use super::stream::Stream;
+use crate::reserved::Thread;
 use crate::trust::{NodeIdentity, PeerIdentity};
 
 /// UDP port on which nodes listen for each other.
@@ -42,6 +42,8 @@ struct Current {
 struct Inner {
     quic: quinn::Endpoint,
     socket: Arc<ClosableSocket>,
+    /// `None` once it has moved to a reserved thread.
+    driver: Mutex<Option<Driver>>,
     pool: Pool,
     registry: Arc<Registry>,
     current: watch::Sender<Current>,
@@ -81,16 +83,18 @@ impl Endpoint {
         super::socket::enlarge_receive_buffer(&socket);
         let server = identity.as_ref().map(server_config).transpose()?;
         let config = endpoint_config(identity.as_ref())?;
-        let socket = ClosableSocket::new(quinn::TokioRuntime.wrap_udp_socket(socket).map_err(bind)?);
-        let runtime = Arc::new(EagerReceive::new(socket.clone()));
-        let quic = quinn::Endpoint::new_with_abstract_socket(config, server, socket.clone(), runtime).map_err(bind)?;
+        let socket = ClosableSocket::new(socket).map_err(bind)?;
+        let runtime = Arc::new(MovableDrivers);
+        let (quic, driver) =
+            Driver::of(|| quinn::Endpoint::new_with_abstract_socket(config, server, socket.clone(), runtime));
         let (own_cluster, own_cluster_seen) = watch::channel(identity.as_ref().map(|identity| identity.peer().cluster));
         let (standing, standing_seen) = watch::channel(Standing::default());
         let (current, _) = watch::channel(Current { number: 0, identity: identity.map(Arc::new) });
         let registry = Arc::new(Registry::default());
         let inner = Arc::new(Inner {
-            quic,
+            quic: quic.map_err(bind)?,
             socket,
+            driver: Mutex::new(Some(driver)),
             pool: Pool::default(),
             registry: Arc::clone(&registry),
             current,
@@ -159,7 +163,25 @@ impl Endpoint {
 
     /// Serves a conversation with a handler of streams while the guard lives.
     pub fn serve(&self, conversation: &'static Conversation, handler: impl Handler) -> ServeGuard {
-        self.inner.registry.serve(conversation, Arc::new(handler))
+        self.inner.registry.serve(conversation, Arc::new(handler), None)
+    }
+
+    /// Like [`Endpoint::serve`], but the protocol's connections and handlers run on `thread`. So does the task that reads
+    /// the socket, for the rest of the endpoint's life.
+    pub(crate) fn serve_on(
+        &self,
+        thread: &Thread,
+        conversation: &'static Conversation,
+        handler: impl Handler,
+    ) -> std::io::Result<ServeGuard> {
+        let mut driver = self.inner.driver.lock().unwrap_or_else(PoisonError::into_inner);
+        if driver.is_some() {
+            self.inner.socket.move_to(thread)?;
+        }
+        if let Some(driver) = driver.take() {
+            driver.move_to(thread.clone());
+        }
+        Ok(self.inner.registry.serve(conversation, Arc::new(handler), Some(thread.clone())))
     }
 
     /// Serves a conversation of calls: `answer` makes the reply to a request. `None` gives the

@@ -1,48 +1,67 @@
-//! quinn's Tokio runtime, with longer turns for the task that reads the socket.
+//! quinn's Tokio runtime, with driver tasks that can move to a reserved thread.
 //!
-//! quinn's endpoint driver yields after about one batch of datagrams, and then queues behind every connection that has
-//! work. With thousands of connections, packets would wait in the kernel for seconds, while their connections retransmit
-//! and time out.
+//! quinn spawns a driver for each endpoint and connection. Where it belongs is known only later: when the node becomes a
+//! manager, or when the handshake has named the protocol and authenticated the peer.
 
-use super::socket::ClosableSocket;
+use crate::reserved::Thread;
+use futures_util::task::AtomicWaker;
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime};
+use std::cell::Cell;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::Poll;
+use std::task::{Context, Wake, Waker};
 use std::time::Instant;
+use tokio::sync::oneshot;
 
-/// Polls in one turn: about 1,000 datagrams, so that a flood still leaves time for other tasks.
-const POLLS_MAX: usize = 32;
-
-#[derive(Debug)]
-pub(super) struct EagerReceive {
-    socket: Arc<ClosableSocket>,
-    has_driver: AtomicBool,
+tokio::task_local! {
+    static DESTINATION: Cell<Option<oneshot::Receiver<Thread>>>;
 }
 
-impl EagerReceive {
-    pub fn new(socket: Arc<ClosableSocket>) -> Self {
-        Self { socket, has_driver: AtomicBool::new(false) }
+/// A driver task. It stays where it is if this is dropped.
+pub(super) struct Driver(oneshot::Sender<Thread>);
+
+impl Driver {
+    /// Returns the endpoint or connection that `create` creates, and its driver.
+    pub fn of<T>(create: impl FnOnce() -> T) -> (T, Self) {
+        let (driver, destination) = oneshot::channel();
+        (DESTINATION.sync_scope(Cell::new(Some(destination)), create), Self(driver))
+    }
+
+    /// A connection's timer stays on the old runtime, but quinn also checks its deadline on every packet.
+    pub fn move_to(self, thread: Thread) {
+        // The driver may have ended.
+        let _ = self.0.send(thread);
     }
 }
 
-impl Runtime for EagerReceive {
-    fn spawn(&self, mut future: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        // An endpoint spawns its driver when it is created, before any connection.
-        if self.has_driver.swap(true, Ordering::Relaxed) {
-            return TokioRuntime.spawn(future);
-        }
-        let socket = Arc::clone(&self.socket);
-        tokio::spawn(std::future::poll_fn(move |cx| {
-            for _ in 0..POLLS_MAX {
-                let poll = future.as_mut().poll(cx);
-                if poll.is_ready() || !socket.may_have_more() {
-                    return poll;
-                }
+/// Wakes the task that has the driver now. An endpoint's driver keeps the first waker that it is given.
+struct Relay(AtomicWaker);
+
+impl Wake for Relay {
+    fn wake(self: Arc<Self>) {
+        self.0.wake();
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct MovableDrivers;
+
+impl Runtime for MovableDrivers {
+    fn spawn(&self, mut driver: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        let Ok(Some(destination)) = DESTINATION.try_with(Cell::take) else { return TokioRuntime.spawn(driver) };
+        let relay = Arc::new(Relay(AtomicWaker::new()));
+        let waker = Waker::from(Arc::clone(&relay));
+        let mut driver = std::future::poll_fn(move |cx| {
+            relay.0.register(cx.waker());
+            driver.as_mut().poll(&mut Context::from_waker(&waker))
+        });
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                Ok(thread) = destination => drop(thread.spawn(driver).await),
+                () = &mut driver => {}
             }
-            Poll::Pending
-        }));
+        });
     }
 
     fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {

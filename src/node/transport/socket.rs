@@ -7,13 +7,14 @@
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::task::{Context, Poll, ready};
 
 use nix::sys::socket::{setsockopt, sockopt};
 use quinn::udp::{RecvMeta, Transmit};
-use quinn::{AsyncUdpSocket, UdpPoller};
+use quinn::{AsyncUdpSocket, Runtime as _, TokioRuntime, UdpPoller};
+
+use crate::reserved::Thread;
 
 /// Room for a packet from each of 1,000 nodes, which answer a commit or find a new leader at the same moment. The
 /// kernel's default holds about a hundred. It is a limit, not an allocation.
@@ -30,18 +31,28 @@ pub(super) fn enlarge_receive_buffer(socket: &std::net::UdpSocket) {
 /// After [`Self::close`] it discards what is sent and receives nothing.
 #[derive(Debug)]
 pub(super) struct ClosableSocket {
-    open: RwLock<Option<Arc<dyn AsyncUdpSocket>>>,
-    may_have_more: AtomicBool,
+    open: RwLock<Option<Open>>,
+}
+
+#[derive(Debug)]
+struct Open {
+    socket: std::net::UdpSocket,
+    /// A duplicate of `socket`, registered with a runtime.
+    polled: Arc<dyn AsyncUdpSocket>,
 }
 
 impl ClosableSocket {
-    pub fn new(socket: Arc<dyn AsyncUdpSocket>) -> Arc<Self> {
-        Arc::new(Self { open: RwLock::new(Some(socket)), may_have_more: AtomicBool::new(false) })
+    pub fn new(socket: std::net::UdpSocket) -> io::Result<Arc<Self>> {
+        let polled = TokioRuntime.wrap_udp_socket(socket.try_clone()?)?;
+        Ok(Arc::new(Self { open: RwLock::new(Some(Open { socket, polled })) }))
     }
 
-    /// Whether the last read returned datagrams, and so may have left some in the receive buffer.
-    pub fn may_have_more(&self) -> bool {
-        self.may_have_more.load(Ordering::Relaxed)
+    /// From now on, `thread` waits for packets. The reader must be woken afterwards.
+    pub fn move_to(&self, thread: &Thread) -> io::Result<()> {
+        if let Some(open) = self.open.write().unwrap_or_else(PoisonError::into_inner).as_mut() {
+            open.polled = thread.register(|| TokioRuntime.wrap_udp_socket(open.socket.try_clone()?))?;
+        }
+        Ok(())
     }
 
     pub fn close(&self) {
@@ -49,7 +60,7 @@ impl ClosableSocket {
     }
 
     fn if_open<T>(&self, call: impl FnOnce(&Arc<dyn AsyncUdpSocket>) -> T) -> Option<T> {
-        self.open.read().unwrap_or_else(PoisonError::into_inner).as_ref().map(call)
+        self.open.read().unwrap_or_else(PoisonError::into_inner).as_ref().map(|open| call(&open.polled))
     }
 }
 
@@ -68,9 +79,7 @@ impl AsyncUdpSocket for ClosableSocket {
         buffers: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
-        let received = self.if_open(|socket| socket.poll_recv(cx, buffers, meta)).unwrap_or(Poll::Pending);
-        self.may_have_more.store(received.is_ready(), Ordering::Relaxed);
-        received
+        self.if_open(|socket| socket.poll_recv(cx, buffers, meta)).unwrap_or(Poll::Pending)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
