@@ -66,7 +66,18 @@ impl Managers {
 
     /// A random delay, up to the overload grace, so that the nodes of a large cluster do not all reconnect at once.
     pub(crate) fn reconnect_jitter(&self) -> Duration {
-        overload_grace(self.cluster_size.load(Ordering::Relaxed)).mul_f64(rand::random())
+        self.overload_grace().mul_f64(rand::random())
+    }
+
+    /// Waits until the session has found the leader, for at most the overload grace. Other protocols then dial it directly,
+    /// and their handshakes do not compete with the session's.
+    pub(crate) async fn await_leader(&self) {
+        let mut known = self.known.subscribe();
+        let _ = tokio::time::timeout(self.overload_grace(), known.wait_for(|known| known.leader.is_some())).await;
+    }
+
+    fn overload_grace(&self) -> Duration {
+        overload_grace(self.cluster_size.load(Ordering::Relaxed))
     }
 
     /// How this node reaches itself, when it is a manager: without a way through the outside.
@@ -153,5 +164,33 @@ impl Managers {
             edit(known);
             *known != before
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt as _;
+
+    #[test]
+    fn only_a_large_cluster_spreads_its_reconnects() {
+        let managers = Managers::new([]);
+        managers.set_cluster_size(31);
+        assert_eq!(managers.reconnect_jitter(), Duration::ZERO);
+        managers.set_cluster_size(1000);
+        let delays: Vec<Duration> = (0..1000).map(|_| managers.reconnect_jitter()).collect();
+        let (grace, longest) = (overload_grace(1000), *delays.iter().max().unwrap());
+        assert!(*delays.iter().min().unwrap() < grace / 4 && grace / 2 < longest && longest <= grace);
+    }
+
+    #[tokio::test]
+    async fn a_node_of_a_large_cluster_waits_for_its_session_to_find_the_leader() {
+        let managers = Managers::new([]);
+        tokio::time::timeout(Duration::from_secs(5), managers.await_leader()).await.unwrap();
+        managers.set_cluster_size(1000);
+        let mut waiting = std::pin::pin!(managers.await_leader());
+        assert!(tokio::time::timeout(Duration::from_millis(50), &mut waiting).await.is_err());
+        managers.leads(NodeId(1));
+        assert_eq!(waiting.now_or_never(), Some(()));
     }
 }

@@ -57,6 +57,7 @@ fn decode(frame: Bytes) -> Option<Reply> {
 impl TrackerClient {
     /// Finds the leader, and returns the stream with the reply to `first`.
     pub async fn open(&self, first: Request) -> Result<(TrackerStream, Reply), NoTracker> {
+        self.managers.await_leader().await;
         let (began, first) = (Instant::now(), encode(first));
         loop {
             match self.open_once(&first).await {
@@ -97,6 +98,8 @@ impl TrackerClient {
                         else {
                             break;
                         };
+                        // A follower would otherwise keep a connection to every node for another minute.
+                        self.endpoint.release(address, Expect::Node(node), &IMAGE_TRACKER);
                         (node, address) = (leader, at);
                     }
                     Some(reply) => return Ok((TrackerStream::new(node, self.managers.clone(), stream), reply)),

@@ -77,6 +77,10 @@ impl Dispatch {
         let is_lost =
             presence.session.is_none() && matches!(state, None | Some(NodeState::Down | NodeState::Disconnected));
         presence.over_at = None;
+        // After a leader change, every tick asks this of every node that has not reconnected yet.
+        if !is_lost && self.leases.over.is_empty() {
+            return Vec::new();
+        }
         let mut changes = Vec::new();
         for task in self.view.tasks_of_node(node) {
             let Some(after) = task_over_after(task) else { continue };

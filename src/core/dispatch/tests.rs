@@ -443,3 +443,15 @@ fn a_node_whose_task_was_called_over_gets_no_lease_until_that_is_in_the_store() 
     bench.commit(again);
     assert_eq!(bench.task_state(5), TaskState::Orphaned);
 }
+
+#[test]
+fn a_node_asks_for_leases_exactly_while_it_has_an_at_most_one_task() {
+    let mut bench = Bench::new();
+    bench.open(SESSION);
+    assert!(!bench.beat(1).confirm);
+    bench.give(Input::Committed(Store::restore(2, [node(NODE), single(7, NODE)]).view()));
+    assert!(bench.beat(2).confirm);
+    bench.give(Input::Confirmed { leads: true });
+    bench.give(Input::Committed(Store::restore(3, [node(NODE)]).view()));
+    assert!(!bench.beat(3).confirm);
+}

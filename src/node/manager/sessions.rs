@@ -348,7 +348,8 @@ impl Shell {
             }
         };
         let full = frames.into_iter().any(|message| open.outbox.try_send(frame(message)).is_err());
-        if full {
+        // A closed outbox means that the stream has failed, which `send_all` has logged.
+        if full && !open.outbox.is_closed() {
             tracing::warn!(node = %open.node, "node is not reading its assignments; closing its session");
         }
         if full || last {

@@ -168,7 +168,9 @@ impl<S: StateMachine> Shell<S> {
                     self.propose()?;
                 }
                 _ = ticks.tick() => {
-                    watchdog.check().await;
+                    if watchdog.is_stuck() {
+                        self.pause(&mut watchdog).await?;
+                    }
                     if let Some((every, keep)) = self.machine.snapshot_entries() {
                         self.consensus.set_snapshot_entries(every, keep);
                     }
@@ -190,6 +192,16 @@ impl<S: StateMachine> Shell<S> {
                 Some((request, state)) = encoded.recv() => self.snapshot_encoded(request, state)?,
             }
         }
+    }
+
+    /// A transfer saves the election timeout, in which at-most-one leases would not be renewed.
+    async fn pause(&mut self, watchdog: &mut Watchdog) -> Result<(), RaftError> {
+        if self.leader.borrow().is_leader {
+            self.input(Input::TransferLeader { to: None })?;
+        }
+        tracing::warn!("the daemon is not responding; pausing Raft so that another manager can lead");
+        watchdog.recovered().await;
+        Ok(())
     }
 
     fn mono(&self, at: Instant) -> Mono {

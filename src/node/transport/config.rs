@@ -31,6 +31,10 @@ const STREAM_WINDOW_BYTES: u32 = 2 * 1024 * 1024;
 const INITIAL_RTT: Duration = Duration::from_millis(50);
 /// Idle timeout offered by the accepting side; the dialling side's shorter one wins.
 const SERVER_IDLE: Duration = Duration::from_secs(60);
+/// Handshakes that wait to be started, and their buffered packets. A manager reads its socket even while the task that
+/// accepts is stuck. Further packets are dropped, and their clients retransmit.
+const INCOMING_MAX: usize = 1024;
+const INCOMING_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Length of our connection ids.
 const CONNECTION_ID_BYTES: usize = 8;
 
@@ -80,6 +84,7 @@ pub(super) fn server_config(identity: &NodeIdentity) -> Result<ServerConfig, Tra
     transport.max_concurrent_bidi_streams(VarInt::from_u32(INITIAL_STREAMS_MAX));
     config.transport_config(Arc::new(transport));
     config.migration(false);
+    config.max_incoming(INCOMING_MAX).incoming_buffer_size_total(INCOMING_BYTES_MAX);
     Ok(config)
 }
 

@@ -9,9 +9,11 @@ use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime};
 use std::cell::Cell;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Wake, Waker};
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::Instant;
+use tokio::runtime::{self, Handle};
 use tokio::sync::oneshot;
+use tokio::time::{Sleep, sleep_until};
 
 tokio::task_local! {
     static DESTINATION: Cell<Option<oneshot::Receiver<Thread>>>;
@@ -27,7 +29,6 @@ impl Driver {
         (DESTINATION.sync_scope(Cell::new(Some(destination)), create), Self(driver))
     }
 
-    /// A connection's timer stays on the old runtime, but quinn also checks its deadline on every packet.
     pub fn move_to(self, thread: Thread) {
         // The driver may have ended.
         let _ = self.0.send(thread);
@@ -40,6 +41,36 @@ struct Relay(AtomicWaker);
 impl Wake for Relay {
     fn wake(self: Arc<Self>) {
         self.0.wake();
+    }
+}
+
+/// A timer that follows its driver. On the old runtime it would fire late, and panic once that has shut down.
+#[derive(Debug)]
+struct Timer {
+    sleep: Pin<Box<Sleep>>,
+    runtime: runtime::Id,
+}
+
+impl Timer {
+    fn new(at: Instant) -> Self {
+        Self { sleep: Box::pin(sleep_until(at.into())), runtime: Handle::current().id() }
+    }
+
+    fn on_current_runtime(&mut self) -> Pin<&mut Sleep> {
+        if self.runtime != Handle::current().id() {
+            *self = Self::new(self.sleep.deadline().into_std());
+        }
+        self.sleep.as_mut()
+    }
+}
+
+impl AsyncTimer for Timer {
+    fn reset(mut self: Pin<&mut Self>, at: Instant) {
+        self.on_current_runtime().reset(at.into());
+    }
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        Future::poll(self.on_current_runtime(), cx)
     }
 }
 
@@ -65,7 +96,7 @@ impl Runtime for MovableDrivers {
     }
 
     fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {
-        TokioRuntime.new_timer(at)
+        Box::pin(Timer::new(at))
     }
 
     fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> std::io::Result<Arc<dyn AsyncUdpSocket>> {
@@ -74,5 +105,20 @@ impl Runtime for MovableDrivers {
 
     fn now(&self) -> Instant {
         TokioRuntime.now()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn a_timer_outlives_the_runtime_that_created_it() {
+        let runtime = || runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let at = Instant::now() + Duration::from_millis(20);
+        let mut timer = runtime().block_on(async { MovableDrivers.new_timer(at) });
+        runtime().block_on(std::future::poll_fn(|cx| timer.as_mut().poll(cx)));
+        assert!(Instant::now() >= at);
     }
 }
