@@ -152,3 +152,17 @@ fn a_host_that_is_cut_off_is_named_and_its_containers_stay_listed() {
     });
     assert_success("docker exec after healing", &output);
 }
+
+/// Host 1 still has a connection to the killed process. After a join, the next one has another stateless reset key.
+#[test]
+fn the_first_request_after_a_daemon_was_killed_and_restarted_succeeds() {
+    prereq::require!("docker");
+    let (cluster, name, _) = with_a_container_on_host_3("carrykill");
+    for _ in 0..2 {
+        assert_eq!(cluster.swarm(1, &["logs", &name]).trim(), WORDS);
+        cluster.kill_with_data_path(3);
+        cluster.dev(&["start", "3"]);
+        wait_until("host 3 serves its container", SOON, || cluster.try_swarm(3, &["logs", &name]).status.success());
+    }
+    assert_eq!(cluster.swarm(1, &["logs", &name]).trim(), WORDS);
+}

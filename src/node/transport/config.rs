@@ -42,7 +42,8 @@ const CONNECTION_ID_BYTES: usize = 8;
 ///
 /// The stateless-reset key (RFC 9000 section 10.3) is derived from the node's private key: after a
 /// crash the new process can tell peers at once that their old connections are dead, instead of
-/// letting them wait for their idle timeout.
+/// letting them wait for their idle timeout. That works only if both processes started with the same key, so not after a
+/// join, a renewal or a locked start. New requests do not depend on it: see [`super::probe`].
 pub(super) fn endpoint_config(identity: Option<&NodeIdentity>) -> Result<EndpointConfig, TransportError> {
     let secret = match identity {
         Some(identity) => identity.key_pkcs8().expose().clone(),

@@ -20,6 +20,7 @@ mod dial;
 mod endpoint;
 mod error;
 mod pool;
+mod probe;
 mod runtime;
 mod socket;
 mod stream;

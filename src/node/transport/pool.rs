@@ -1,6 +1,6 @@
 //! Connections kept for the next call: one per peer and conversation.
 //!
-//! A slot's lock is held while it dials, so callers for one peer wait for one handshake. After a
+//! A slot's lock is held while it probes or dials, so callers for one peer wait for one handshake. After a
 //! failure the slot answers with the same error until its backoff is over, so a dead peer costs its
 //! callers nothing.
 
@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use super::conversation::Conversation;
 use super::dial::{Established, Expect};
 use super::error::TransportError;
+use super::probe::Liveness;
 
 /// First and longest pause after failed attempts to dial a peer. The longest is short because a
 /// returning manager must be found again within a second.
@@ -35,7 +36,7 @@ struct Key {
 
 #[derive(Default)]
 struct Slot {
-    established: Option<Established>,
+    established: Option<(Established, Liveness)>,
     /// Which of our identities it was made with.
     identity: u64,
     failure: Option<Failure>,
@@ -77,7 +78,7 @@ impl Pool {
             return Err(TransportError::Unreachable { address, waited: start.elapsed() });
         };
         slot.last_used = Some(Instant::now());
-        if let Some(live) = slot.live(identity) {
+        if let Some(live) = slot.live(identity, conversation, deadline).await {
             return Ok(live);
         }
         if let Some(failure) = &slot.failure
@@ -88,7 +89,7 @@ impl Pool {
         }
         match dial().await {
             Ok(established) => {
-                slot.established = Some(established.clone());
+                slot.established = Some((established.clone(), Liveness::new(&established.connection)));
                 slot.identity = identity;
                 slot.failure = None;
                 Ok(established)
@@ -120,7 +121,7 @@ impl Pool {
             let same = slot
                 .established
                 .as_ref()
-                .is_some_and(|kept| kept.connection.stable_id() == established.connection.stable_id());
+                .is_some_and(|(kept, _)| kept.connection.stable_id() == established.connection.stable_id());
             if same {
                 slot.established = None;
             }
@@ -145,8 +146,8 @@ impl Pool {
     pub(super) fn close_where(&self, gone: impl Fn(&Established) -> bool, code: quinn::VarInt) {
         for slot in self.lock().values() {
             if let Ok(mut slot) = slot.try_lock()
-                && slot.established.as_ref().is_some_and(&gone)
-                && let Some(established) = slot.established.take()
+                && slot.established.as_ref().is_some_and(|(established, _)| gone(established))
+                && let Some((established, _)) = slot.established.take()
             {
                 established.connection.close(code, b"");
             }
@@ -160,9 +161,10 @@ impl Pool {
 }
 
 impl Slot {
-    fn live(&mut self, identity: u64) -> Option<Established> {
-        let established = self.established.as_ref()?;
-        if established.connection.close_reason().is_some() || self.identity != identity {
+    async fn live(&mut self, identity: u64, conversation: &Conversation, deadline: Instant) -> Option<Established> {
+        let (established, liveness) = self.established.as_mut()?;
+        let is_usable = established.connection.close_reason().is_none() && self.identity == identity;
+        if !is_usable || !liveness.check(&established.connection, conversation, deadline).await {
             self.established = None;
             return None;
         }
@@ -181,7 +183,7 @@ impl Slot {
     }
 
     fn has_streams(&self) -> bool {
-        self.established.as_ref().is_some_and(|established| {
+        self.established.as_ref().is_some_and(|(established, _)| {
             established.connection.close_reason().is_none() && Arc::strong_count(&established.in_use) > 1
         })
     }

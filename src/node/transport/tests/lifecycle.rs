@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use futures_util::FutureExt as _;
 use swarm_core::WallTime;
 use swarm_core::trust::KnownManagers;
 use tokio::runtime::Runtime;
@@ -57,24 +58,70 @@ fn restart(identity: NodeIdentity, address: SocketAddr) -> Mortal {
     Mortal::start(identity, address)
 }
 
+/// Longer than a connection on loopback is reused without a probe.
+const QUIET: Duration = Duration::from_millis(500);
+
 #[test]
-fn a_restarted_node_is_reached_again_long_before_the_idle_timeout() {
-    let cluster = TestCluster::new(1);
-    let identity = cluster.manager(10);
-    let server = Mortal::start(identity.clone(), any_port());
-    let address = server.address;
-    let runtime = Runtime::new().unwrap();
+fn the_first_request_to_a_restarted_node_succeeds() {
+    let (cluster, runtime) = (TestCluster::new(1), Runtime::new().unwrap());
     let client = runtime.block_on(async { bind(cluster.worker(11)).0 });
-    let call = |text: &'static str| runtime.block_on(client.call(address, Expect::Manager, &CONTROL, text, WITHIN));
-    assert_eq!(call("one").unwrap(), echo_of(11, "one"));
+    let mut identity = cluster.manager(10);
+    let mut server = Mortal::start(identity.clone(), any_port());
+    let address = server.address;
+    let call = async || client.call(address, Expect::Manager, &CONTROL, "hi", WITHIN).await;
+    let answered = async || Ok(client.open_answered(address, Expect::Manager, &CONTROL, "hi", WITHIN).await?.1);
+    let opened = async || {
+        let (_, mut stream) = client.open(address, Expect::Manager, &CONTROL, WITHIN).await?;
+        stream.send("hi").await?;
+        Ok(stream.receive().await?.unwrap())
+    };
+    runtime.block_on(call()).unwrap();
+    // With a new key, the new process cannot send valid stateless resets.
+    for has_new_key in [false, true] {
+        for request in [call().boxed_local(), answered().boxed_local(), opened().boxed_local()] {
+            server.kill();
+            if has_new_key {
+                identity = cluster.manager(10);
+            }
+            server = restart(identity.clone(), address);
+            std::thread::sleep(QUIET);
+            assert_eq!(runtime.block_on(request).unwrap(), echo_of(11, "hi"), "new key: {has_new_key}");
+        }
+    }
     server.kill();
-    let server = restart(identity, address);
-    let start = Instant::now();
-    // The first call may be the one that learns of the restart.
-    let second = call("two").or_else(|_| call("two"));
-    assert_eq!(second.unwrap(), echo_of(11, "two"));
-    assert!(start.elapsed() < Duration::from_secs(2), "{:?}", start.elapsed());
+}
+
+#[test]
+fn a_request_to_a_dead_node_is_reported_as_not_sent() {
+    let (cluster, runtime) = (TestCluster::new(1), Runtime::new().unwrap());
+    let client = runtime.block_on(async { bind(cluster.worker(11)).0 });
+    let server = Mortal::start(cluster.manager(10), any_port());
+    let address = server.address;
+    let call = |within| runtime.block_on(client.call(address, Expect::Manager, &CONTROL, "hi", within));
+    call(WITHIN).unwrap();
     server.kill();
+    std::thread::sleep(QUIET);
+    let error = call(Duration::from_secs(1)).unwrap_err();
+    assert!(matches!(error, TransportError::Unreachable { .. }), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_quiet_connection_is_reused_and_its_probe_reaches_no_handler() {
+    let cluster = TestCluster::new(1);
+    let ((server, address), (client, _)) = (bind(cluster.manager(10)), bind(cluster.worker(11)));
+    let (accepted, mut streams) = tokio::sync::mpsc::unbounded_channel();
+    let _serving = server.serve(&CONTROL, move |_: Peer, stream: Stream| {
+        accepted.send(stream).unwrap();
+        async {}
+    });
+    for text in ["one", "two"] {
+        let (_, mut near) = client.open(address, Expect::Manager, &CONTROL, WITHIN).await.unwrap();
+        near.send(text).await.unwrap();
+        assert_eq!(streams.recv().await.unwrap().receive().await.unwrap(), Some(Bytes::from(text)));
+        tokio::time::sleep(QUIET).await;
+    }
+    assert!(streams.is_empty());
+    assert_eq!(client.dialled(), 1);
 }
 
 #[test]
