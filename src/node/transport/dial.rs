@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use super::config::{DialTrust, client_config};
 use super::conversation::Conversation;
 use super::error::{TransportError, from_connection, from_handshake};
+use super::probe::LastResponse;
 use crate::trust::tls::SERVER_NAME;
 use crate::trust::{PeerError, PeerIdentity};
 
@@ -41,6 +42,7 @@ pub(super) struct Established {
     pub peer: PeerIdentity,
     /// One reference here, one in each half of each stream.
     pub in_use: Arc<()>,
+    pub last_response: LastResponse,
 }
 
 /// Now, by the clock certificates are checked with.
@@ -89,7 +91,7 @@ pub(super) async fn dial(
     check_expected(address, expect, &peer)?;
     match timeout_at(deadline, welcome(&connection)).await {
         Err(_) => Err(unreachable()),
-        Ok(Ok(true)) => Ok(Established { connection, peer, in_use: Arc::new(()) }),
+        Ok(Ok(true)) => Ok(Established { connection, peer, in_use: Arc::new(()), last_response: LastResponse::now() }),
         Ok(Ok(false)) => Err(TransportError::NotASwarmNode {
             address,
             detail: "it uses a different transport protocol version".to_owned(),

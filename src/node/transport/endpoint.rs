@@ -215,10 +215,10 @@ impl Endpoint {
         let heard = established.connection.stats().udp_rx.datagrams;
         let exchange = exchange(&mut stream, request.into(), address);
         let Ok(reply) = timeout_at(deadline, exchange).await else {
-            self.forget_if_silent(address, expect, conversation, (&established, heard)).await;
+            self.forget_if_silent(address, expect, conversation, (&established, heard));
             return Err(TransportError::Deadline { address, waited: within });
         };
-        reply
+        reply.inspect(|_| established.last_response.record())
     }
 
     /// Opens a stream of frames, `within` a time for dialling. Also returns who answered.
@@ -252,10 +252,12 @@ impl Endpoint {
             stream.receive().await?.ok_or(TransportError::EndedEarly { address })
         };
         let Ok(answer) = timeout_at(deadline, greeting).await else {
-            self.forget_if_silent(address, expect, conversation, (&established, heard)).await;
+            self.forget_if_silent(address, expect, conversation, (&established, heard));
             return Err(TransportError::Deadline { address, waited: within });
         };
-        Ok((stream, answer?))
+        let answer = answer?;
+        established.last_response.record();
+        Ok((stream, answer))
     }
 
     /// One call of the joining conversation, to a node that proves to have the CA of `digest`;
@@ -324,7 +326,7 @@ impl Endpoint {
     }
 
     /// Forgets a kept connection on which nothing came since `heard` datagrams.
-    async fn forget_if_silent(
+    fn forget_if_silent(
         &self,
         address: SocketAddr,
         expect: Expect,
@@ -332,7 +334,7 @@ impl Endpoint {
         (established, heard): (&Established, u64),
     ) {
         if established.connection.stats().udp_rx.datagrams == heard {
-            self.inner.pool.forget(address, expect, conversation, established).await;
+            self.inner.pool.forget(address, expect, conversation, established);
         }
     }
 

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use super::conversation::Conversation;
 use super::dial::{Established, Expect};
 use super::error::TransportError;
-use super::probe::Liveness;
+use super::probe;
 
 /// First and longest pause after failed attempts to dial a peer. The longest is short because a
 /// returning manager must be found again within a second.
@@ -36,7 +36,7 @@ struct Key {
 
 #[derive(Default)]
 struct Slot {
-    established: Option<(Established, Liveness)>,
+    established: Option<Established>,
     /// Which of our identities it was made with.
     identity: u64,
     failure: Option<Failure>,
@@ -78,8 +78,9 @@ impl Pool {
             return Err(TransportError::Unreachable { address, waited: start.elapsed() });
         };
         slot.last_used = Some(Instant::now());
-        if let Some(live) = slot.live(identity, conversation, deadline).await {
-            return Ok(live);
+        let pooled = slot.live(identity);
+        if let Some(fresh) = pooled.as_ref().filter(|pooled| !probe::is_due(pooled, conversation)) {
+            return Ok(fresh.clone());
         }
         if let Some(failure) = &slot.failure
             && failure.identity == identity
@@ -87,9 +88,13 @@ impl Pool {
         {
             return Err(failure.error.clone());
         }
-        match dial().await {
+        let result = match pooled {
+            Some(pooled) => probe::reuse_or_dial(pooled, dial(), deadline).await,
+            None => dial().await,
+        };
+        match result {
             Ok(established) => {
-                slot.established = Some((established.clone(), Liveness::new(&established.connection)));
+                slot.established = Some(established.clone());
                 slot.identity = identity;
                 slot.failure = None;
                 Ok(established)
@@ -107,7 +112,7 @@ impl Pool {
     }
 
     /// Forgets a connection that does not answer; its streams end by themselves.
-    pub(super) async fn forget(
+    pub(super) fn forget(
         &self,
         address: SocketAddr,
         expect: Expect,
@@ -116,12 +121,12 @@ impl Pool {
     ) {
         let key = Key { address, expect, alpn: conversation.alpn };
         let slot = self.lock().get(&key).cloned();
-        if let Some(slot) = slot {
-            let mut slot = slot.lock().await;
+        // Waiting for a caller that probes or dials would overrun this caller's deadline.
+        if let Some(Ok(mut slot)) = slot.as_ref().map(|slot| slot.try_lock()) {
             let same = slot
                 .established
                 .as_ref()
-                .is_some_and(|(kept, _)| kept.connection.stable_id() == established.connection.stable_id());
+                .is_some_and(|kept| kept.connection.stable_id() == established.connection.stable_id());
             if same {
                 slot.established = None;
             }
@@ -146,8 +151,8 @@ impl Pool {
     pub(super) fn close_where(&self, gone: impl Fn(&Established) -> bool, code: quinn::VarInt) {
         for slot in self.lock().values() {
             if let Ok(mut slot) = slot.try_lock()
-                && slot.established.as_ref().is_some_and(|(established, _)| gone(established))
-                && let Some((established, _)) = slot.established.take()
+                && slot.established.as_ref().is_some_and(&gone)
+                && let Some(established) = slot.established.take()
             {
                 established.connection.close(code, b"");
             }
@@ -161,10 +166,9 @@ impl Pool {
 }
 
 impl Slot {
-    async fn live(&mut self, identity: u64, conversation: &Conversation, deadline: Instant) -> Option<Established> {
-        let (established, liveness) = self.established.as_mut()?;
-        let is_usable = established.connection.close_reason().is_none() && self.identity == identity;
-        if !is_usable || !liveness.check(&established.connection, conversation, deadline).await {
+    fn live(&mut self, identity: u64) -> Option<Established> {
+        let established = self.established.as_ref()?;
+        if established.connection.close_reason().is_some() || self.identity != identity {
             self.established = None;
             return None;
         }
@@ -183,7 +187,7 @@ impl Slot {
     }
 
     fn has_streams(&self) -> bool {
-        self.established.as_ref().is_some_and(|(established, _)| {
+        self.established.as_ref().is_some_and(|established| {
             established.connection.close_reason().is_none() && Arc::strong_count(&established.in_use) > 1
         })
     }

@@ -5,65 +5,107 @@
 //!
 //! The probe is an empty stream. Every release resets such a stream without passing it to a handler.
 
+use std::pin::pin;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use quinn::{Connection, ReadError};
-use tokio::time::{Instant, timeout_at};
+use quinn::ReadError;
+use tokio::time::{Instant, timeout};
 
 use super::conversation::{Conversation, DISPATCH, IMAGE_TRACKER, RAFT};
+use super::dial::Established;
+use super::error::TransportError;
 
-/// The longest silence that is not suspicious, apart from round trips.
-const SILENCE_MAX: Duration = Duration::from_millis(250);
+/// How long after a response a connection is used without a probe. systemd waits 500 ms before it restarts a daemon.
+const FRESH_MAX: Duration = Duration::from_millis(250);
+/// How long a probe runs alone, before a new connection is dialled beside it.
+const HEAD_START: Duration = Duration::from_millis(500);
 
-/// When a connection last received a packet. quinn only counts packets, so this is a lower bound from sampling its counter.
-pub(super) struct Liveness {
-    received: u64,
-    sampled: Instant,
-    heard: Instant,
-}
+/// When the peer last responded on a connection. Clones share the value.
+#[derive(Debug, Clone)]
+pub(super) struct LastResponse(Arc<Mutex<Instant>>);
 
-impl Liveness {
-    /// For a connection whose peer has just responded.
-    pub fn new(connection: &Connection) -> Self {
-        let now = Instant::now();
-        Self { received: connection.stats().udp_rx.datagrams, sampled: now, heard: now }
+impl LastResponse {
+    pub fn now() -> Self {
+        Self(Arc::new(Mutex::new(Instant::now())))
     }
 
-    /// Whether the peer is still there. Takes at most half the time until `deadline`, so that the caller can dial again.
-    pub async fn check(&mut self, connection: &Connection, conversation: &Conversation, deadline: Instant) -> bool {
-        if has_own_retries(conversation) {
-            return true;
-        }
-        let (now, stats) = (Instant::now(), connection.stats());
-        if stats.udp_rx.datagrams != self.received {
-            self.heard = self.sampled;
-        }
-        (self.received, self.sampled) = (stats.udp_rx.datagrams, now);
-        let silence_max = SILENCE_MAX + stats.path.rtt * 3;
-        if now - self.heard <= silence_max {
-            return true;
-        }
-        let wait = silence_max.min(deadline.saturating_duration_since(now) / 2);
-        let is_alive = match timeout_at(now + wait, probe(connection)).await {
-            Ok(responded) => responded,
-            // A busy peer may have sent only an acknowledgement so far.
-            Err(_) => connection.stats().udp_rx.datagrams != self.received,
+    pub fn record(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+    }
+
+    fn age(&self) -> Duration {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
+    }
+}
+
+/// Whether `pooled` must be probed before a request is sent on it.
+pub(super) fn is_due(pooled: &Established, conversation: &Conversation) -> bool {
+    // These clients reconnect by themselves, and slow probes would add their handshakes to an overloaded leader's work.
+    let has_own_retries = [RAFT.alpn, DISPATCH.alpn, IMAGE_TRACKER.alpn].contains(&conversation.alpn);
+    !has_own_retries && pooled.last_response.age() > FRESH_MAX
+}
+
+/// Returns `pooled` if its peer responds before `dial` ends, and otherwise the result of `dial`.
+pub(super) async fn reuse_or_dial(
+    pooled: Established,
+    dial: impl Future<Output = Result<Established, TransportError>>,
+    deadline: Instant,
+) -> Result<Established, TransportError> {
+    let mut probe = pin!(probe(pooled));
+    let head_start = HEAD_START.min(deadline.saturating_duration_since(Instant::now()) / 2);
+    match timeout(head_start, &mut probe).await {
+        Ok(Some(alive)) => Ok(alive),
+        Ok(None) => dial.await,
+        // The peer may only be slow, and then a handshake takes longer still.
+        Err(_) => tokio::select! {
+            biased;
+            Some(alive) = probe => Ok(alive),
+            dialled = dial => dialled,
+        },
+    }
+}
+
+/// `None` if the connection ends before the peer responds.
+async fn probe(pooled: Established) -> Option<Established> {
+    let (mut send, mut receive) = pooled.connection.open_bi().await.ok()?;
+    send.finish().ok()?;
+    if let Err(ReadError::ConnectionLost(_)) = receive.read(&mut [0]).await {
+        return None;
+    }
+    pooled.last_response.record();
+    Some(pooled)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::CONTROL;
+    use super::super::config::{DialTrust, server_config};
+    use super::super::dial::{Expect, WELCOME, dial};
+    use super::*;
+    use crate::trust::testing::TestCluster;
+    use tokio::sync::oneshot;
+
+    #[tokio::test]
+    async fn a_probe_that_is_answered_late_still_wins_against_a_slower_handshake() {
+        let (cluster, any) = (TestCluster::new(1), "127.0.0.1:0".parse().unwrap());
+        let server = quinn::Endpoint::server(server_config(&cluster.manager(10)).unwrap(), any).unwrap();
+        let (address, (dialling, has_dialled)) = (server.local_addr().unwrap(), oneshot::channel());
+        tokio::spawn(async move {
+            let connection = server.accept().await.unwrap().await.unwrap();
+            connection.open_uni().await.unwrap().write_all(&WELCOME).await.unwrap();
+            has_dialled.await.unwrap();
+            drop(connection.accept_bi().await.unwrap());
+            connection.closed().await;
+        });
+        let (client, identity) = (quinn::Endpoint::client(any).unwrap(), cluster.worker(11));
+        let (trust, deadline) = (DialTrust::Cluster(&identity), Instant::now() + Duration::from_secs(10));
+        let pooled = dial(&client, address, Expect::Manager, &CONTROL, &trust, deadline).await.unwrap();
+        let never = async {
+            dialling.send(()).unwrap();
+            std::future::pending().await
         };
-        if is_alive {
-            *self = Self::new(connection);
-        }
-        is_alive
+        let used = reuse_or_dial(pooled.clone(), never, deadline).await.unwrap();
+        assert_eq!(used.connection.stable_id(), pooled.connection.stable_id());
     }
-}
-
-/// These clients reconnect by themselves. Every node is one, so probes that time out at an overloaded leader would add a
-/// wave of handshakes to its load.
-fn has_own_retries(conversation: &Conversation) -> bool {
-    [RAFT.alpn, DISPATCH.alpn, IMAGE_TRACKER.alpn].contains(&conversation.alpn)
-}
-
-/// Returns whether the peer responded before the connection ended.
-async fn probe(connection: &Connection) -> bool {
-    let Ok((mut send, mut receive)) = connection.open_bi().await else { return false };
-    send.finish().is_ok() && !matches!(receive.read(&mut [0]).await, Err(ReadError::ConnectionLost(_)))
 }

@@ -58,8 +58,8 @@ fn restart(identity: NodeIdentity, address: SocketAddr) -> Mortal {
     Mortal::start(identity, address)
 }
 
-/// Longer than a connection on loopback is reused without a probe.
-const QUIET: Duration = Duration::from_millis(500);
+/// Longer than a connection is reused without a probe.
+const QUIET: Duration = Duration::from_millis(300);
 
 #[test]
 fn the_first_request_to_a_restarted_node_succeeds() {
