@@ -212,13 +212,9 @@ impl Endpoint {
     ) -> Result<Bytes, TransportError> {
         let deadline = Instant::now() + within;
         let (established, mut stream) = self.open_by(address, expect, conversation, deadline).await?;
-        let heard = established.connection.stats().udp_rx.datagrams;
         let exchange = exchange(&mut stream, request.into(), address);
-        let Ok(reply) = timeout_at(deadline, exchange).await else {
-            self.forget_if_silent(address, expect, conversation, (&established, heard));
-            return Err(TransportError::Deadline { address, waited: within });
-        };
-        reply.inspect(|_| established.last_response.record())
+        let reply = self.await_response(address, expect, conversation, &established, deadline, exchange).await;
+        reply.ok_or(TransportError::Deadline { address, waited: within })?
     }
 
     /// Opens a stream of frames, `within` a time for dialling. Also returns who answered.
@@ -246,18 +242,13 @@ impl Endpoint {
     ) -> Result<(Stream, Bytes), TransportError> {
         let deadline = Instant::now() + within;
         let (established, mut stream) = self.open_by(address, expect, conversation, deadline).await?;
-        let heard = established.connection.stats().udp_rx.datagrams;
         let greeting = async {
             stream.send(first).await?;
             stream.receive().await?.ok_or(TransportError::EndedEarly { address })
         };
-        let Ok(answer) = timeout_at(deadline, greeting).await else {
-            self.forget_if_silent(address, expect, conversation, (&established, heard));
-            return Err(TransportError::Deadline { address, waited: within });
-        };
-        let answer = answer?;
-        established.last_response.record();
-        Ok((stream, answer))
+        let answer = self.await_response(address, expect, conversation, &established, deadline, greeting).await;
+        let answer = answer.ok_or(TransportError::Deadline { address, waited: within })?;
+        Ok((stream, answer?))
     }
 
     /// One call of the joining conversation, to a node that proves to have the CA of `digest`;
@@ -325,17 +316,25 @@ impl Endpoint {
         Ok((established, stream))
     }
 
-    /// Forgets a kept connection on which nothing came since `heard` datagrams.
-    fn forget_if_silent(
+    /// Records a response on a pooled connection. Returns `None` at the deadline, and then forgets the connection if no
+    /// packet arrived meanwhile.
+    async fn await_response(
         &self,
         address: SocketAddr,
         expect: Expect,
         conversation: &'static Conversation,
-        (established, heard): (&Established, u64),
-    ) {
-        if established.connection.stats().udp_rx.datagrams == heard {
-            self.inner.pool.forget(address, expect, conversation, established);
-        }
+        established: &Established,
+        deadline: Instant,
+        response: impl Future<Output = Result<Bytes, TransportError>>,
+    ) -> Option<Result<Bytes, TransportError>> {
+        let heard = established.connection.stats().udp_rx.datagrams;
+        let Ok(response) = timeout_at(deadline, response).await else {
+            if established.connection.stats().udp_rx.datagrams == heard {
+                self.inner.pool.forget(address, expect, conversation, established);
+            }
+            return None;
+        };
+        Some(response.inspect(|_| established.last_response.record()))
     }
 
     /// Opens a stream on a connection; waits while the peer allows no further one.
