@@ -1,10 +1,10 @@
-//! The commands of the manual's getting-started page, run as they are written.
+//! The commands of the manual's quickstart page, run as they are written.
 
 use crate::harness::{Cluster, SWARM, assert_success};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-const PAGE: &str = include_str!("../../docs/getting-started.md");
+const PAGE: &str = include_str!("../../docs/quickstart.md");
 /// The page waits in `until` loops, which have no limit of their own.
 const LIMIT_SECONDS: &str = "200";
 
@@ -29,5 +29,5 @@ fn the_getting_started_page_works_from_top_to_bottom() {
     if !output.status.success() {
         Command::new(SWARM).args(["dev", "down", "--name", &name]).status().expect("swarm runs");
     }
-    assert_success("the getting-started page", &output);
+    assert_success("the quickstart page", &output);
 }

@@ -1,4 +1,4 @@
-"""The differences from Docker that are on purpose. Each names its row in docs/migrating.md and pins our value."""
+"""The intended differences from Docker. Each names its row in docs/from-docker-swarm.md and pins our value."""
 
 from harness.compare import ABSENT, Expected
 

@@ -1,4 +1,4 @@
-"""Runs the probes against Docker 28 and against swarm, and compares the results. See docs/testing.md."""
+"""Runs the probes against Docker 28 and against swarm, and compares the results. See docs/internals/testing.md."""
 
 import argparse
 import contextlib
@@ -84,7 +84,7 @@ def run_sides(programs: dict[str, str], names: list[str], results: Path) -> None
 def report(names: list[str], results: Path) -> bool:
     docker, swarm = (json.loads((results / f"{side}.json").read_text()) for side in ("docker", "swarm"))
     verdicts = {name: list(compare.judge(name, docker[name], swarm[name], EXPECTED)) for name in names}
-    problems = list(compare.check_list(EXPECTED, set(PROBES), (TOP / "docs/migrating.md").read_text()))
+    problems = list(compare.check_list(EXPECTED, set(PROBES), (TOP / "docs/from-docker-swarm.md").read_text()))
     for line in [*(line for lines in verdicts.values() for line in lines), *problems]:
         print(f"FAIL {line}")
     failed = {name for name, lines in verdicts.items() if lines}

@@ -69,7 +69,7 @@ def differences(docker: Json, swarm: Json, path: str = "") -> Iterator[tuple[str
 class Expected:
     """A difference on purpose: in each of `probes`, we have exactly `swarm` at `path`, and Docker does not."""
 
-    # The first cell of a table row in docs/migrating.md.
+    # The first cell of a table row in docs/from-docker-swarm.md.
     row: str
     # Names, separated by spaces.
     probes: str
@@ -85,7 +85,7 @@ def rows_of(page: str) -> set[str]:
 
 def check_list(expected: list[Expected], probes: set[str], page: str) -> Iterator[str]:
     for row in sorted({item.row for item in expected} - rows_of(page)):
-        yield f"docs/migrating.md has no row {row!r}"
+        yield f"docs/from-docker-swarm.md has no row {row!r}"
     for name in sorted({name for item in expected for name in item.probes.split()} - probes):
         yield f"expected.py names {name}, which is not a probe"
 
