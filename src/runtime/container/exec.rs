@@ -12,6 +12,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 
+use super::exec_files::SweepOnDrop;
 use super::link::Link;
 use super::{Containers, Error, Exit, Output, Result};
 use crate::shim::protocol::{Request, Response};
@@ -65,6 +66,7 @@ impl Containers {
     pub async fn exec(&self, id: &str, process: &ProcessSpec) -> Result<ExecHandle> {
         let failed = |error: io::Error| self.link_error(id, error);
         let mut link = self.link(id).await?;
+        let _sweep = SweepOnDrop(self.run_dir(id));
         let mut ours = Vec::new();
         let mut theirs: Vec<OwnedFd> = Vec::new();
         if !process.tty {

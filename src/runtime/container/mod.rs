@@ -6,6 +6,7 @@
 //! Called by the agent. Must never call libcontainer, which is unsafe in a threaded process.
 
 mod exec;
+mod exec_files;
 mod figures;
 mod files;
 mod foreign;

@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use super::exec_files::SweepOnDrop;
 use super::{Containers, Error, Exit, KILL_MS_MAX, Result, Status, blocking, io_error};
 use crate::shim::exit_file;
 use crate::shim::log::now_ns;
@@ -35,7 +36,11 @@ impl Containers {
         for id in ids {
             let found = match self.status(&id).await {
                 Ok(Status::Exited(exit)) => Ok(Found::Ended(exit)),
-                Ok(status) => Ok(Found::Alive(status)),
+                Ok(status) => {
+                    // An earlier release may have left files.
+                    drop(SweepOnDrop(self.run_dir(&id)));
+                    Ok(Found::Alive(status))
+                }
                 Err(Error::NotFound(_)) => self.bury(&id).await,
                 Err(error) => Err(error),
             };
