@@ -1644,6 +1644,7 @@ definitions:
       CreatedAt: {type: integer}
       Up: {type: boolean}
       Outdated: {type: boolean, description: "An update will replace it"}
+      UpToDate: {type: boolean, description: "It has ended, and it matches the current spec of its service"}
       SpecVersion: {type: integer}
       Reason: {type: string, description: "Why it waits or failed"}
       Health: {type: string}

@@ -9,6 +9,7 @@ use crate::server::request::{Call, Outcome, ok};
 use crate::server::{list, logs, lookup};
 use std::collections::BTreeSet;
 use swarm_core::model::{Task, TaskState};
+use swarm_core::plan::is_current;
 use swarm_core::store::View;
 use swarm_core::{NodeId, ServiceId};
 
@@ -40,7 +41,7 @@ fn narrow(call: &Call, view: &View, filters: &Filters) -> Result<Narrowed, ApiEr
 
 fn up_to_date(task: &Task, view: &View) -> bool {
     view.service(task.service).is_some_and(|service| {
-        task.spec_version == service.spec_version && task.job_iteration == service.job.map(|job| job.iteration)
+        is_current(view, service, task) && task.job_iteration == service.job.map(|job| job.iteration)
     })
 }
 

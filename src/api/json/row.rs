@@ -104,6 +104,7 @@ pub fn task(task: &Task, service: &Service, view: &View, now: WallTime, fields: 
         .set("CreatedAt", task.meta.created.wall.0)
         .filled("Up", task.is_up() && !is_lost)
         .filled("Outdated", task.is_wanted() && !is_current(view, service, task))
+        .filled("UpToDate", status.state.is_terminal() && is_current(view, service, task))
         .set("SpecVersion", task.spec_version)
         .filled("Reason", waiting.as_ref().unwrap_or(&status.err))
         .opt("Health", health.map(Health::as_str))

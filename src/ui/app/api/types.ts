@@ -122,6 +122,8 @@ export interface Task extends Row {
   Up?: true;
   /** Still wanted, but created from an earlier spec. */
   Outdated?: true;
+  /** It has ended, and it matches the service's current spec. */
+  UpToDate?: true;
   SpecVersion: number;
   /** Why it waits, or why it failed. */
   Reason?: string;

@@ -39,7 +39,7 @@ export function rolloutOf(service: Service, tasks: readonly Task[]): Rollout | u
     const fresh = wanted.filter((task) => !task.Outdated);
     const deciding: Record<SlotState, Task | undefined> = {
       updated: fresh.find((task) => task.Up),
-      failed: own.find((task) => hasFailed(task) && task.SpecVersion === service.SpecVersion && task.Since >= started),
+      failed: own.find((task) => hasFailed(task) && task.UpToDate && task.Since >= started),
       starting: fresh[0],
       old: wanted[0],
     };

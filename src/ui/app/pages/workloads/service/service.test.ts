@@ -43,11 +43,12 @@ const task = (Slot: number, rest: Partial<Task>): Task => {
   return { ID: "t", ServiceID: "s", Slot, State: "running", Since: 2000, CreatedAt: 0, SpecVersion: 2, ...rest };
 };
 const OLD = { SpecVersion: 1, Outdated: true, Up: true } as const;
-const FAILED = { State: "failed", Desired: "shutdown" };
+const OLD_FAILED = { State: "failed", Desired: "shutdown", SpecVersion: 1 };
+const FAILED = { ...OLD_FAILED, UpToDate: true } as const;
 
 test("each slot is in one state", () => {
   const tasks = [
-    [task(10, OLD), task(10, { ...FAILED, SpecVersion: 1 }), task(10, { ...FAILED, Since: 500 })],
+    [task(10, OLD), task(10, OLD_FAILED), task(10, { ...FAILED, Since: 500 })],
     [task(1, FAILED), task(1, { Up: true })],
     [task(2, OLD), task(2, { State: "starting" })],
     [task(3, FAILED), task(3, { State: "ready", Desired: "ready" })],
