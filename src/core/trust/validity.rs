@@ -70,10 +70,9 @@ pub fn check_validity(validity: Validity, now: WallTime) -> Result<(), ValidityE
 /// Two clocks that are too far apart for one cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "clock skew: the joining host's clock is {} s {} the manager's, more than the {} s allowed (set the time on both, for example with chrony, and join again)",
+    "the clock of the joining host is {} s {} the manager's (synchronize both, e.g. with NTP)",
     apart.as_secs(),
-    if *.ahead { "ahead of" } else { "behind" },
-    BACKDATE.as_secs()
+    if *.ahead { "ahead of" } else { "behind" }
 )]
 pub struct ClockSkew {
     /// How far the clocks are apart.
@@ -82,12 +81,12 @@ pub struct ClockSkew {
     pub ahead: bool,
 }
 
-/// Compares a joining host's clock with the manager's. Beyond [`BACKDATE`] a certificate issued now
+/// Compares a joining host's clock with the manager's. From [`BACKDATE`] on, a certificate issued now
 /// is not valid yet on one of the two, so the join is refused with the reason instead.
 pub fn check_skew(joiner: WallTime, manager: WallTime) -> Result<(), ClockSkew> {
     let ahead = joiner > manager;
     let apart = if ahead { joiner.since(manager) } else { manager.since(joiner) };
-    if apart > BACKDATE { Err(ClockSkew { apart, ahead }) } else { Ok(()) }
+    if apart >= BACKDATE { Err(ClockSkew { apart, ahead }) } else { Ok(()) }
 }
 
 /// When to renew: half the lifetime, plus a share of a small spread chosen by `jitter`
@@ -124,8 +123,9 @@ mod tests {
     #[test]
     fn clocks_more_than_an_hour_apart_are_refused_with_the_difference() {
         let other = |offset_ms: i64| WallTime(NOW.0 + offset_ms);
-        assert_eq!(check_skew(other(3_600_000), NOW), Ok(()));
-        assert_eq!(check_skew(other(-3_600_000), NOW), Ok(()));
+        assert_eq!(check_skew(other(3_599_999), NOW), Ok(()));
+        assert_eq!(check_skew(other(-3_599_999), NOW), Ok(()));
+        assert_eq!(check_skew(other(3_600_000), NOW), Err(ClockSkew { apart: BACKDATE, ahead: true }));
         let ahead = check_skew(other(3_601_000), NOW).expect_err("too far ahead");
         assert!(ahead.to_string().contains("3601 s ahead of the manager's"), "{ahead}");
         let behind = check_skew(other(-7_200_000), NOW).expect_err("too far behind");

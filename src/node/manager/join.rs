@@ -13,8 +13,8 @@ use swarm_core::model::{
 };
 use swarm_core::store::{Change, Conflict, ObjectRef, Precondition, Txn, View};
 use swarm_core::trust::{
-    Admission, IssueRequest, KnownNode, Requester, TokenSecret, Validity, admit_join, authorities, lasting_authority,
-    may_issue,
+    Admission, IssueRequest, KnownNode, Requester, TokenSecret, Validity, admit_join, authorities, check_skew,
+    lasting_authority, may_issue,
 };
 use swarm_core::{NodeId, Sensitive, WallTime, feature};
 use tokio::time::timeout;
@@ -23,8 +23,6 @@ use wire::{Wire, pb};
 
 /// What the CA's key is sealed for.
 const CA_KEY_CONTEXT: &str = "key of the cluster's certificate authority";
-/// Clocks may differ by this much: certificates are dated back an hour.
-const SKEW_MAX: Duration = Duration::from_secs(3600);
 
 /// For a token that was just made to be known at this manager: a round or two of log messages.
 const TOKEN_WAIT: Duration = Duration::from_millis(500);
@@ -196,7 +194,7 @@ impl Issuer {
         request: pb::trust::JoinRequest,
     ) -> Result<pb::trust::JoinReply, Refusal> {
         let now = self.clock.wall();
-        check_clock(now, WallTime(request.wall))?;
+        check_skew(WallTime(request.wall), now).map_err(Refusal::denied)?;
         let secret: TokenSecret = request.secret.parse().map_err(Refusal::denied)?;
         admit_here(&answering.writer.feed, &secret, &request.csr_der, now).await?;
         for _ in 0..JOIN_TRIES {
@@ -286,19 +284,6 @@ async fn admit_here(feed: &StoreFeed, secret: &TokenSecret, csr: &[u8], now: Wal
         Some(cluster) => admit_join(cluster, secret, csr, now).map(drop).map_err(Refusal::denied),
         None => Ok(()),
     }
-}
-
-fn check_clock(own: WallTime, theirs: WallTime) -> Result<(), Refusal> {
-    let ahead = theirs.since(own).max(own.since(theirs));
-    if ahead < SKEW_MAX {
-        return Ok(());
-    }
-    let direction = if theirs > own { "ahead of" } else { "behind" };
-    let message = format!(
-        "the clock of the joining host is {} s {direction} the manager's (synchronize both, e.g. with NTP)",
-        ahead.as_secs()
-    );
-    Err(Refusal { kind: FailureKind::Denied, message })
 }
 
 /// A node as it enters the store.
