@@ -1,7 +1,6 @@
 use super::examples::EXAMPLES;
 use super::*;
 use crate::command_line::command;
-use std::path::{Path, PathBuf};
 
 fn find<'a>(root: &'a Command, path: &str) -> Option<&'a Command> {
     path.split_whitespace().try_fold(root, |parent, name| parent.find_subcommand(name))
@@ -46,28 +45,16 @@ fn every_example_parses_and_uses_its_command() {
     }
 }
 
-/// The files `cli-COMMIT.txt`, one per release, with a line `COMMAND | FLAGS` per command.
-fn released_interfaces() -> Vec<PathBuf> {
-    let named = std::env::var_os("SWARM_RELEASED").map(PathBuf::from);
-    let default = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/released");
-    let Ok(entries) = std::fs::read_dir(named.as_ref().unwrap_or(&default)) else {
-        assert_eq!(named, None, "SWARM_RELEASED is not a directory");
-        prereq::missing("the lists of released commands and flags are absent (set SWARM_RELEASED)");
-        return Vec::new();
-    };
-    let lists = entries.flatten().filter(|entry| entry.file_name().to_string_lossy().starts_with("cli-"));
-    let lists: Vec<PathBuf> = lists.map(|entry| entry.path()).collect();
-    assert!(!lists.is_empty(), "the directory of released interfaces has no cli-COMMIT.txt");
-    lists
-}
+/// One list per release, with a line `COMMAND | FLAGS` per command. A hidden alias is enough to keep an entry working.
+const RELEASED: [&str; 2] = [include_str!("released/0.1.0.txt"), include_str!("released/0.2.0.txt")];
 
 #[test]
 fn every_released_command_and_flag_still_exists() {
     let mut root = command();
     root.build();
     let mut missing = Vec::new();
-    for list in released_interfaces() {
-        for line in std::fs::read_to_string(&list).expect("the list is readable").lines() {
+    for list in RELEASED {
+        for line in list.lines() {
             let (path, flags) = line.split_once('|').expect("COMMAND | FLAGS");
             let Some(command) = find(&root, path) else {
                 missing.push(path.to_owned());
