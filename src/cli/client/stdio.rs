@@ -142,6 +142,8 @@ async fn follow_size(client: &Client, path: &str) -> Infallible {
         let (rows, columns) = (rows.to_string(), columns.to_string());
         client.post(&path, &[("h", Some(&rows)), ("w", Some(&columns))], None).await.is_ok()
     };
+    // Subscribe before the size is read, or a change during the first request would be lost.
+    let changes = signal(SignalKind::window_change());
     // It has its terminal a moment after it is started.
     for _ in 0..RESIZE_TRIES {
         if resize().await {
@@ -149,7 +151,7 @@ async fn follow_size(client: &Client, path: &str) -> Infallible {
         }
         tokio::time::sleep(RESIZE_PAUSE).await;
     }
-    let Ok(mut changes) = signal(SignalKind::window_change()) else { return std::future::pending().await };
+    let Ok(mut changes) = changes else { return std::future::pending().await };
     while changes.recv().await.is_some() {
         // The next change tries again.
         resize().await;

@@ -149,9 +149,12 @@ pub async fn start(client: &Client, args: StartArgs) -> Result<()> {
     let condition = if flag(&container, "/HostConfig/AutoRemove") { "removed" } else { "next-exit" };
     let mut end = Waiting::begin(client, id, Some(condition)).await?;
     let path = format!("/containers/{}", segment(id));
-    client.post(&format!("{path}/start"), &[], None).await?;
     let how = How { stdin, tty, keys, is_proxied: !tty };
-    let joined = stdio::join_sized(client, &path, streams, how);
+    // The container starts only once signals are forwarded to it.
+    let joined = async {
+        client.post(&format!("{path}/start"), &[], None).await?;
+        stdio::join_sized(client, &path, streams, how).await
+    };
     match signals::proxied(client, id, !tty, joined).await? {
         Ended::Detached => Ok(()),
         Ended::Output => end.code().await,

@@ -41,6 +41,8 @@ struct Script {
     container: Mutex<(Program, Value)>,
     /// Whether the image `missing:1` was pulled; it is gone with the next container of it.
     is_pulled: AtomicBool,
+    /// Responses to paths with this suffix are withheld.
+    withheld: tokio::sync::watch::Sender<Option<&'static str>>,
 }
 
 pub struct Daemon {
@@ -64,9 +66,14 @@ impl Daemon {
         running.spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let script = asked.clone();
-                let service = service_fn(move |request| {
+                let service = service_fn(move |request: Request<Incoming>| {
                     let script = script.clone();
-                    async move { Ok::<_, Infallible>(script.serve(request).await) }
+                    async move {
+                        let (uri, mut withheld) = (request.uri().clone(), script.withheld.subscribe());
+                        let response = script.serve(request).await;
+                        let _ = withheld.wait_for(|suffix| suffix.is_none_or(|end| !uri.path().ends_with(end))).await;
+                        Ok::<_, Infallible>(response)
+                    }
                 });
                 let connection =
                     hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service);
@@ -85,6 +92,11 @@ impl Daemon {
     /// The credentials that were sent since the last time.
     pub fn take_auths(&self) -> Vec<Value> {
         std::mem::take(&mut self.script.auths.lock().expect("nobody panics with it"))
+    }
+
+    /// Withholds the responses to paths that end with `suffix`, until the next call.
+    pub fn withhold(&self, suffix: Option<&'static str>) {
+        self.script.withheld.send_replace(suffix);
     }
 
     pub fn host(&self) -> String {

@@ -156,3 +156,23 @@ fn signals_go_to_the_container_that_runs_in_the_foreground() {
     drop(child.stdin.take());
     assert!(child.wait().expect("it ends").success(), "it ends with the container, not with the signal");
 }
+
+#[test]
+fn a_signal_is_not_lost_while_the_first_request_awaits_its_response() {
+    for (line, first, signal, next) in [
+        ("exec -it shop_web.1.abc cat", "/resize", Signal::SIGWINCH, "/resize"),
+        ("start -a shop_web.1.abc", "/start", Signal::SIGUSR1, "/kill?signal=USR1"),
+    ] {
+        let daemon = Daemon::start();
+        let was_requested = |path: &str| daemon.take_requests().iter().any(|(line, _)| line.contains(path));
+        daemon.withhold(Some(first));
+        let mut session = Session::start(&daemon, line);
+        session.wait_until("the first request", |_| was_requested(first));
+        kill(Pid::from_raw(session.child.id() as i32), signal).expect("it runs");
+        // Resizes are sent one at a time.
+        if signal == Signal::SIGWINCH {
+            daemon.withhold(None);
+        }
+        session.wait_until(signal.as_str(), |_| was_requested(next));
+    }
+}
