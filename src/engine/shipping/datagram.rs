@@ -41,6 +41,7 @@ impl Datagrams {
 
     pub fn unix(path: &str) -> io::Result<Self> {
         let (socket, file) = connect_unix(path)?;
+        super::journal_limit::check(path.as_ref());
         Ok(Self::Unix { socket, path: path.to_owned(), file })
     }
 

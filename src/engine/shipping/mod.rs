@@ -7,6 +7,7 @@ mod datagram;
 mod format;
 #[cfg(test)]
 mod format_tests;
+mod journal_limit;
 mod loki;
 mod resolve;
 mod shipper;
@@ -14,6 +15,8 @@ mod sink;
 mod stream;
 #[cfg(test)]
 mod tests;
+
+pub use journal_limit::JournalLimit;
 
 use crate::tasks::{Notes, name_of, now_ns};
 use format::Format;

@@ -18,6 +18,7 @@ use cli::client::Client;
 use cli::commands::cluster::{self, SwarmCommand};
 use cli::error::{CliError, Result};
 use cli::output::table::write_out;
+use engine::shipping::JournalLimit;
 use ipnet::Ipv4Net;
 use judge::Ranges;
 use node::node::MemberStatus;
@@ -175,6 +176,8 @@ fn host_checks(subject: &Subject, request: &DoctorRequest, ports_tested: bool) -
             judge::boot(&facts::boot(subject.in_daemon)),
             judge::clock(facts::clock_is_synchronised()),
         ]);
+        checks
+            .extend(JournalLimit::detected().map(|limit| Topic("journald").warning(limit.to_string(), limit.remedy())));
     }
     checks
 }
