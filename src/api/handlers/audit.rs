@@ -7,7 +7,7 @@ use crate::server::role::require_manager;
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
-use futures_util::{StreamExt as _, stream};
+use futures_util::stream;
 use std::convert::Infallible;
 use std::time::Duration;
 use swarm_core::access::Scope;
@@ -182,6 +182,6 @@ pub async fn list(call: Call) -> Outcome {
             let _ = tokio::time::timeout(FOLLOW_POLL_INTERVAL, cluster.audit_changed(view.audit().last_id())).await;
         }
     });
-    let body = Body::from_stream(chunks.take_until(call.shutdown.cancelled_owned()));
+    let body = Body::from_stream(chunks);
     Ok(([(CONTENT_TYPE, "application/x-ndjson")], body).into_response())
 }

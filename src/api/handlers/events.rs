@@ -194,7 +194,7 @@ pub async fn events(call: Call, server: &Server) -> Outcome {
         // Stable: what one node tells stays in its order.
         history.sort_by_key(|record| record.time_ns);
     }
-    let end = server.shutdown.child_token();
+    let end = CancellationToken::new();
     if let Some(until_ns) = until_ns {
         end_at(until_ns.saturating_sub(now_ns), end.clone());
     }
@@ -215,13 +215,13 @@ pub async fn events(call: Call, server: &Server) -> Outcome {
     Ok(([(CONTENT_TYPE, form.media_type)], Body::from_stream(lines)).into_response())
 }
 
-/// The events that `scope` may see from now on, after this node's recent ones if `with_past`. The stream ends with
-/// `server`'s shutdown, or when its reader falls behind.
+/// The events that `scope` may see from now on, after this node's recent ones if `with_past`. The stream ends
+/// when its reader falls behind.
 pub async fn follow(server: &Server, scope: Scope, with_past: bool) -> Option<stream::BoxStream<'static, Arc<Record>>> {
     let filters = Filters::read(&Default::default(), &FILTERS).ok()?;
     let elsewhere = Some(server.events.others.listen().await);
     let Subscription { history, live } = server.events.subscribe().await.ok()?;
-    let (history, end) = (if with_past { history.into() } else { VecDeque::new() }, server.shutdown.child_token());
+    let (history, end) = (if with_past { history.into() } else { VecDeque::new() }, CancellationToken::new());
     let client = Client { history, mark: None, live, elsewhere, scope, filters, since_ns: None, until_ns: None, end };
     let records = stream::unfold(client, |mut client| async move {
         match client.next().await? {

@@ -253,7 +253,17 @@ pub async fn start(mut call: Call, server: &Server, id: &str) -> Outcome {
             Ok(stream::switching(media_type))
         }
         None => {
-            let noted = futures_util::stream::once(end.note()).filter_map(|()| std::future::ready(None));
+            // A task records the exit, so that this also happens if the response is dropped.
+            let (streaming, streamed) = oneshot::channel::<()>();
+            let noting = tokio::spawn(async move {
+                let _ = streamed.await;
+                end.note().await;
+            });
+            let noted = futures_util::stream::once(async move {
+                drop(streaming);
+                noting.await
+            });
+            let noted = noted.filter_map(|_| std::future::ready(None));
             Ok(stream::plain(output.chain(noted).boxed(), media_type))
         }
     }

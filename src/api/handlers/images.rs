@@ -179,7 +179,7 @@ pub async fn create(mut call: Call) -> Outcome {
             auth: auth(&call),
             platform: call.query.text("platform").to_owned(),
         };
-        return stream_progress(&call, call.ports.local.pull(request).await?).await;
+        return stream_progress(call.ports.local.pull(request).await?).await;
     }
     if source.is_empty() {
         return Err(ApiError::bad("fromImage or fromSrc is required"));
@@ -193,7 +193,7 @@ pub async fn create(mut call: Call) -> Outcome {
     };
     if source == "-" {
         let body = upload(&mut call);
-        return stream_progress(&call, call.ports.local.import(body, request).await?).await;
+        return stream_progress(call.ports.local.import(body, request).await?).await;
     }
     // As Docker has it, an address without a scheme is one of http.
     let source = if source.contains("://") { source } else { format!("http://{source}") };
@@ -201,7 +201,7 @@ pub async fn create(mut call: Call) -> Outcome {
     let status = format!("Downloading from {source}");
     let begun = stream::iter([Ok(Progress { status, ..Progress::default() })]);
     let progress = call.ports.local.import(archive, request).await?;
-    stream_progress(&call, begun.chain(progress).boxed()).await
+    stream_progress(begun.chain(progress).boxed()).await
 }
 
 /// `POST /images/{name}/push`; a tag in the name is ignored, and without one in the query all are pushed.
@@ -211,7 +211,7 @@ pub async fn push(call: Call, name: &str) -> Outcome {
     let tag = Some(call.query.text("tag")).filter(|tag| !tag.is_empty()).map(str::to_owned);
     let request =
         PushRequest { name: name.to_owned(), tag, auth: auth(&call), platforms: platforms(&call, "platform")? };
-    stream_progress(&call, call.ports.local.push(request).await?).await
+    stream_progress(call.ports.local.push(request).await?).await
 }
 
 pub fn upload(call: &mut Call) -> Upload {
@@ -226,17 +226,16 @@ pub async fn load(mut call: Call) -> Outcome {
         _ => return Err(ApiError::bad("platform: only one platform per image is supported")),
     };
     let body = upload(&mut call);
-    stream_progress(&call, call.ports.local.load(body, platform.to_owned()).await?).await
+    stream_progress(call.ports.local.load(body, platform.to_owned()).await?).await
 }
 
 /// An operation that fails before it says anything fails with its HTTP status; later, in a line of the stream.
-async fn stream_progress(call: &Call, mut progress: ProgressStream) -> Outcome {
+async fn stream_progress(mut progress: ProgressStream) -> Outcome {
     let first = match progress.next().await {
         Some(Err(failure)) => return Err(failure.into()),
         first => first,
     };
-    let until = call.shutdown.clone().cancelled_owned();
-    let lines = stream::iter(first).chain(progress).take_until(until).map(|item| {
+    let lines = stream::iter(first).chain(progress).map(|item| {
         let line = match item {
             Ok(progress) => write_progress(&progress),
             Err(failure) => {

@@ -5,6 +5,7 @@
 
 use crate::handlers::services::decide_and_submit;
 use crate::json::{Fields, rfc3339_ms};
+use crate::server::auth::commit;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, created, decode_base64, empty, ok};
 use axum::http::StatusCode;
@@ -72,6 +73,7 @@ pub async fn certificate(mut call: Call, name: &str) -> Outcome {
         .ok_or_else(|| ApiError::bad("Request: must be a base64-encoded PKCS#10 request in DER format"))?;
     object.finish()?;
     let view = call.view().await?;
+    commit::verify(&call).await?;
     let issued = call.ports.cluster.issue_client(find(&view, name)?.id, request).await?;
     let written = Fields::new().set("Certificate", issued.certificate).set("Authority", issued.authority);
     created(written.set("ExpiresAt", rfc3339_ms(issued.expires)))

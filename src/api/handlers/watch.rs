@@ -96,7 +96,7 @@ pub async fn stream(call: Call, server: &Server) -> Outcome {
     };
     let live = stream::select(changes, events.map(Some)).take_while(|lines| std::future::ready(lines.is_some()));
     let lines = stream::iter([snapshot]).chain(live.map(Option::unwrap_or_default));
-    let body = Body::from_stream(lines.take_until(call.shutdown.cancelled_owned()).map(Ok::<_, Infallible>));
+    let body = Body::from_stream(lines.map(Ok::<_, Infallible>));
     Ok(([(CONTENT_TYPE, "application/x-ndjson"), (CACHE_CONTROL, "no-store")], body).into_response())
 }
 

@@ -278,7 +278,7 @@ fn answer(
     let multiplexed = parts.headers.get(CONTENT_TYPE).is_some_and(|of| of.as_bytes() == MULTIPLEXED_STREAM.as_bytes());
     let told = Told { node: there.name.clone(), frames: multiplexed.then(Frames::default) };
     if parts.status != StatusCode::SWITCHING_PROTOCOLS {
-        return Response::from_parts(parts, streamed(body, told, shutdown));
+        return Response::from_parts(parts, streamed(body, told));
     }
     let Some(near) = near else {
         let words = format!("node {} upgraded the connection without an upgrade request", there.name);
@@ -314,8 +314,8 @@ impl Told {
     }
 }
 
-/// Ends in failure, not as if it were whole, when the node goes away; ends with the daemon.
-fn streamed(body: Incoming, mut told: Told, shutdown: CancellationToken) -> Body {
+/// Ends in failure, not as if it were whole, when the node goes away.
+fn streamed(body: Incoming, mut told: Told) -> Body {
     let pieces = Body::new(body).into_data_stream().flat_map(move |piece| match piece {
         Ok(bytes) => {
             told.pass(&bytes);
@@ -331,7 +331,7 @@ fn streamed(body: Incoming, mut told: Told, shutdown: CancellationToken) -> Body
             words.chain(stream::once(end)).right_stream()
         }
     });
-    Body::from_stream(pieces.take_until(shutdown.cancelled_owned()))
+    Body::from_stream(pieces)
 }
 
 /// Passes bytes both ways. The client may end its direction and go on listening; when the node has ended its own,

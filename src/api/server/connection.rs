@@ -4,6 +4,7 @@
 //! only while the server waits for a request, and at shutdown.
 
 use crate::backend::{Connections, Duplex, Io};
+use crate::server::socket::Socket;
 use crate::server::{dashboard, dispatch, drain};
 use crate::{Caller, Server};
 use axum::body::Body;
@@ -36,6 +37,8 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 /// `silent` has [`SILENT_MAX`] permits, shared by all connections.
 pub(crate) async fn serve(io: impl Duplex, caller: Caller, server: Server, silent: Arc<Semaphore>) {
     let shutdown = server.shutdown.clone();
+    let io = Socket::new(io);
+    let closer = io.closer.clone();
     let is_anonymous = matches!(caller, Caller::Browser { anonymous: true, .. });
     let (caller, requested) = (Arc::new(caller), CancellationToken::new());
     let stalled = requested.clone().run_until_cancelled_owned(async move {
@@ -46,12 +49,14 @@ pub(crate) async fn serve(io: impl Duplex, caller: Caller, server: Server, silen
     });
     let service = hyper::service::service_fn(move |request: Request<Incoming>| {
         requested.cancel();
-        let (server, caller) = (server.clone(), caller.clone());
+        closer.set(None);
+        let (server, caller, closer) = (server.clone(), caller.clone(), closer.clone());
         let enough = CancellationToken::new();
         let request = request.map(|body| drain::hear_out(Body::new(body), enough.clone()));
         async move {
             let api = |request| dispatch::respond(&server, request, Some(&caller));
-            let response = dashboard::respond(&server, request, &caller, api).await;
+            let mut response = dashboard::respond(&server, request, &caller, api).await;
+            closer.set(response.extensions_mut().remove());
             if response.status() == StatusCode::UNAUTHORIZED {
                 enough.cancel(); // An unauthenticated client does not keep a connection by writing to it.
             }

@@ -1,9 +1,10 @@
 //! Takes a request through authorization and proxying to its handler, as its row in [`routes`] says.
 
 use super::auth::{self, Caller};
+use super::cutoff;
 use super::error::ApiError;
 use super::request::{Call, Outcome, Query, segments};
-use super::routes::{self, Proxy};
+use super::routes::{self, Proxy, Route};
 use super::version::{self, ApiVersion};
 use crate::Server;
 use crate::audit;
@@ -51,7 +52,7 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>, audi
         return Err(ApiError::page_not_found());
     }
     let method = parts.method.as_str();
-    let whole = &server.ports;
+    let (whole, daemon) = (&server.ports, &server.shutdown);
     let access = routes::access(method, &path);
     let (found, query) = (routes::find(method, &path), Query::parse(&parts.uri));
     let (entry, origin) = match caller {
@@ -68,7 +69,7 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>, audi
         ),
     };
     let server = &entry.server;
-    let mut call = Call {
+    let call = Call {
         ports: server.ports.clone(),
         unscoped: whole.clone(),
         scope: entry.scope,
@@ -80,15 +81,28 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>, audi
         headers: parts.headers,
         body: body.into(),
         shutdown: server.shutdown.clone(),
+        has_committed: false.into(),
         upgrade: parts.extensions.remove::<hyper::upgrade::OnUpgrade>(),
         uri: parts.uri.clone(),
     };
+    cutoff::run(call, found.map(|(route, _)| route), daemon, |call| handle(call, server, method, &path, found)).await
+}
+
+/// Passes an admitted request to its handler, or to another node.
+async fn handle(
+    mut call: Call,
+    server: &Server,
+    method: &str,
+    path: &[&str],
+    found: Option<(&Route, &[&str])>,
+) -> Outcome {
+    let origin = call.origin;
     if origin == Origin::Manager && found.is_none_or(|(route, _)| route.proxy == Proxy::Never) {
         let words = format!("{method} /{} cannot be proxied from another node", path.join("/"));
         return Err(ApiError::new(StatusCode::FORBIDDEN, words));
     }
-    auth::explain(&call, whole, &path).await?;
-    auth::check_exec(&mut call, method, &path).await?;
+    auth::explain(&call, &call.unscoped, path).await?;
+    auth::check_exec(&mut call, method, path).await?;
     let (route, name) = found.ok_or_else(ApiError::page_not_found)?;
     let name = name.join("/");
     let elsewhere = match route.proxy {
@@ -99,7 +113,7 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>, audi
     };
     match elsewhere {
         Some(there) => {
-            if audit.proxied(there.path()) {
+            if call.audit.proxied(there.path()) {
                 call.body = Body::from(call.value().await?.to_string()).into();
             }
             proxy::pass(call, method, there).await

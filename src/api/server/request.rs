@@ -19,6 +19,7 @@ use base64::engine::GeneralPurpose;
 use base64::engine::general_purpose::GeneralPurposeConfig;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use swarm_core::Sensitive;
 use swarm_core::access::Scope;
@@ -111,8 +112,11 @@ pub struct Call {
     pub body: Mutex<Body>,
     /// There when the connection can be taken over (`Upgrade`).
     pub upgrade: Option<hyper::upgrade::OnUpgrade>,
-    /// Cancelled when the daemon ends: an answer without end must end with it.
+    /// Cancelled when the daemon stops or the token is revoked. [`super::cutoff`] ends both bodies then, so a handler
+    /// needs this only to close an upgraded connection in good order.
     pub shutdown: CancellationToken,
+    /// The request has taken effect, and may finish even if its token is revoked.
+    pub has_committed: AtomicBool,
 }
 
 impl Call {
@@ -193,7 +197,7 @@ impl Call {
 
     /// Commits a transaction together with its audit records. Handlers write to the store in no other way.
     pub async fn try_submit(&self, txn: Txn) -> Result<(), SubmitError> {
-        self.audit.submit(&*self.ports.cluster, txn).await
+        super::auth::commit::submit(self, txn).await
     }
 
     /// `X-Registry-Auth`, as sent; see [`credentials`].

@@ -31,9 +31,9 @@ pub type Output = BoxStream<'static, Bytes>;
 /// How the streams came to their end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// The process closed its output, or the daemon ends.
+    /// The process closed its output.
     Output,
-    /// The client went away first.
+    /// The client went away first, its token was revoked, or the daemon stops.
     Client,
     /// The client typed the keys to detach with.
     Detached,
@@ -100,11 +100,11 @@ impl Pump {
         };
         let (reader, writer) = tokio::io::split(TokioIo::new(upgraded));
         let (over, mut input_over) = oneshot::channel();
-        let reading = tokio::spawn(async move {
+        let reading = tokio::spawn(shutdown.clone().run_until_cancelled_owned(async move {
             let (detached, _input) = read_input(reader, input, detach).await;
             // Before the input is closed, which may end the process. Whoever asked may have ended first.
             let _ = over.send(detached);
-        });
+        }));
         let mut connection = Connection { writer: Box::new(writer), reading };
         let mut half_closed = false;
         loop {
@@ -117,7 +117,7 @@ impl Pump {
                     half_closed = true;
                     continue;
                 }
-                () = shutdown.cancelled() => None,
+                () = shutdown.cancelled() => return (Ended::Client, output, Some(connection)),
                 chunk = output.next() => chunk,
                 () = tokio::time::sleep(GONE_LOOK), if half_closed => {
                     if still_there(&mut connection.writer).await.is_err() {
@@ -137,7 +137,7 @@ impl Pump {
 /// What is left of a connection whose streams have ended.
 pub struct Connection {
     writer: Box<dyn AsyncWrite + Send + Unpin>,
-    reading: tokio::task::JoinHandle<()>,
+    reading: tokio::task::JoinHandle<Option<()>>,
 }
 
 impl Connection {

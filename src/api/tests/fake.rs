@@ -42,6 +42,8 @@ pub struct FakeCluster {
     stopped: AtomicBool,
     /// Other nodes: where a connection to one is brought, and the newest version of the API it has.
     pub peers: Mutex<BTreeMap<NodeId, (mpsc::Sender<Io>, String)>>,
+    /// Writes of other clients. One is committed just before each submitted transaction.
+    pub racing: Mutex<std::collections::VecDeque<Txn>>,
 }
 
 #[derive(Default)]
@@ -62,6 +64,7 @@ impl Default for FakeCluster {
             watchers: broadcast::Sender::new(64),
             stopped: AtomicBool::new(false),
             peers: Mutex::default(),
+            racing: Mutex::default(),
         }
     }
 }
@@ -287,6 +290,9 @@ impl crate::backend::Cluster for FakeCluster {
     }
 
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<(), SubmitError>> {
+        if let Some(first) = self.racing.lock().unwrap().pop_front() {
+            self.commit(first).unwrap();
+        }
         Box::pin(async { self.commit(txn) })
     }
 

@@ -66,7 +66,18 @@ impl Containers for FakeLocal {
         let last = stream::iter([Ok((LogStream::Stderr, Bytes::from_static(b"bye")))]);
         let input = request.attach_stdin.then_some(input);
         let output = if input.is_some() { echoed.chain(last).boxed() } else { last.boxed() };
-        let session = ExecSession { pid: 42, output, input, exit: Box::pin(async { Ok(3) }), resize: None };
+        let mut session = ExecSession { pid: 42, output, input, exit: Box::pin(async { Ok(3) }), resize: None };
+        if request.command == ["yes"] {
+            let chunks = stream::repeat(Bytes::from_static(&[b'y'; 1 << 16]));
+            session.output = chunks
+                .then(async |chunk| {
+                    tokio::task::yield_now().await;
+                    Ok((LogStream::Stdout, chunk))
+                })
+                .boxed();
+        } else if request.command == ["pause"] {
+            (session.output, session.exit) = (stream::pending().boxed(), Box::pin(std::future::pending()));
+        }
         Box::pin(async { Ok(session) })
     }
 

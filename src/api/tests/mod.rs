@@ -25,6 +25,7 @@ mod metrics;
 mod networks;
 mod recorded;
 mod reference;
+mod revocation;
 mod roundtrip;
 mod routes;
 mod stack_file;

@@ -61,7 +61,7 @@ pub async fn stats(call: Call, id: &str) -> Outcome {
         };
         Some((Bytes::from(format!("{sample}\n")), (sampler, None)))
     });
-    let body = lines.take_until(call.shutdown.clone().cancelled_owned()).map(Ok::<_, Infallible>);
+    let body = lines.map(Ok::<_, Infallible>);
     Ok(([(CONTENT_TYPE, "application/json")], Body::from_stream(body)).into_response())
 }
 

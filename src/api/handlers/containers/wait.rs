@@ -33,7 +33,7 @@ pub async fn wait(call: Call, id: &str) -> Outcome {
         return ok(write(waiting.await));
     }
     let written = async move { Bytes::from(format!("{}\n", write(waiting.await))) };
-    let body = stream::once(written).take_until(call.shutdown.clone().cancelled_owned()).map(Ok::<_, Infallible>);
+    let body = stream::once(written).map(Ok::<_, Infallible>);
     Ok(([(CONTENT_TYPE, "application/json")], Body::from_stream(body)).into_response())
 }
 

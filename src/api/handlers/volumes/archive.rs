@@ -3,7 +3,6 @@
 //! These routes are not in the access table, so only callers with full access have them.
 
 use super::peer::volumes_of;
-use crate::backend::Archive;
 use crate::handlers::images::upload;
 use crate::handlers::services::decide_and_submit;
 use crate::server::error::ApiError;
@@ -13,12 +12,9 @@ use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::IntoResponse as _;
-use futures_util::{StreamExt as _, stream};
-use std::io;
 use swarm_core::control::volume::register;
 use swarm_core::store::{Txn, View};
 use swarm_core::{NodeId, feature};
-use tokio_util::sync::CancellationToken;
 
 /// Set on an export that a container may have written to meanwhile.
 const IN_USE: &str = "swarm-volume-in-use";
@@ -42,7 +38,7 @@ pub async fn export(call: Call, name: &str) -> Outcome {
     };
     let volumes = node.map_or_else(|| call.ports.local.volume_data(), |node| volumes_of(&call.ports, node))?;
     let in_use = volumes.inventory(Some(name), false).await?.copies.get(name).is_some_and(|copy| copy.in_use);
-    let archive = fail_on(call.shutdown.clone(), volumes.export(name).await?);
+    let archive = volumes.export(name).await?;
     let mut response = ([(CONTENT_TYPE, "application/x-tar")], Body::from_stream(archive)).into_response();
     if in_use {
         response.headers_mut().insert(IN_USE, HeaderValue::from_static("true"));
@@ -52,7 +48,7 @@ pub async fn export(call: Call, name: &str) -> Outcome {
 
 /// `PUT`. On a manager the volume is then recorded on its node, so that its tasks start there.
 pub async fn import(mut call: Call, name: &str) -> Outcome {
-    let archive = fail_on(call.shutdown.clone(), upload(&mut call));
+    let archive = upload(&mut call);
     let status = call.ports.cluster.status();
     if !status.manager && call.query.text("node").is_empty() {
         call.ports.local.volume_data()?.import(name, archive).await?;
@@ -63,6 +59,8 @@ pub async fn import(mut call: Call, name: &str) -> Outcome {
     let node = node.ok_or_else(|| ApiError::unavailable("this node has left the swarm"))?;
     check_holder(&view, name, node)?;
     volumes_of(&call.ports, node)?.import(name, archive).await?;
+    // The data is in place, and must not be left unrecorded.
+    call.has_committed = true.into();
     let recorded = decide_and_submit(&call, |view, now| {
         check_holder(view, name, node)?;
         if view.volume_by_name(name).is_some() || !feature::active(view) {
@@ -93,13 +91,4 @@ fn check_holder(view: &View, name: &str, node: NodeId) -> Result<(), ApiError> {
         Some(_) | None => return Ok(()),
     };
     Err(ApiError::new(StatusCode::CONFLICT, message))
-}
-
-/// Ends the stream with an error when the daemon stops or the caller's token is revoked.
-fn fail_on(shutdown: CancellationToken, archive: Archive) -> Archive {
-    let interrupted = shutdown.clone();
-    let end = stream::once(async move {
-        interrupted.is_cancelled().then(|| Err(io::Error::other("the daemon is stopping, or the token was revoked")))
-    });
-    archive.take_until(shutdown.cancelled_owned()).chain(end.filter_map(std::future::ready)).boxed()
 }

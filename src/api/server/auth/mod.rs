@@ -4,13 +4,14 @@
 //! one is held to its scope, also at the unix socket, which would let him do everything without. Then
 //! - [`rule`] checks the scope against the route's access rule: a request without a route needs full access,
 //! - [`scoped`] puts a cluster before the handler that has only what is of the scope and takes only what is, and
-//! - what goes on without end is ended with the token ([`sessions`]).
+//! - open requests end with the token ([`sessions`], [`super::cutoff`]), and [`commit`] checks it again.
 //!
 //! All this happens at the manager that was asked. What it carries to other nodes is asked in its own name, and they
 //! answer what managers ask of them: so what is carried must be found to be within the scope before.
 
 mod attempts;
 mod caller;
+pub mod commit;
 pub mod login;
 mod rule;
 mod scoped;
