@@ -3,7 +3,7 @@
 
 // Included by path, so that the fuzzer does not have to build the whole daemon.
 #[allow(dead_code)]
-#[path = "../src/node/backup/envelope.rs"]
+#[path = "../src/backup/envelope.rs"]
 mod envelope;
 
 use envelope::FileKey;

@@ -1,6 +1,6 @@
 //! TLS of the API over TCP: the settings of both sides, from files as docker's are (`ca.pem`, `cert.pem`, `key.pem`).
 
-use node::trust::tls::provider;
+use pki::tls::provider;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //! what else is in it as it is.
 
 use crate::error::{CliError, Result};
-use node::trust::write_private_file;
+use pki::write_private_file;
 use serde::Serialize as _;
 use serde_json::{Map, Value};
 use std::os::unix::fs::DirBuilderExt as _;

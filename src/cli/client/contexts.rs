@@ -7,7 +7,7 @@ use crate::client::endpoint::{Endpoint, Host};
 use crate::error::{CliError, Result};
 use crate::json::{flag, text};
 use crate::tls::{self, ClientTls, Pair};
-use node::trust::write_private_file;
+use pki::write_private_file;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};

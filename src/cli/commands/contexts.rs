@@ -259,7 +259,7 @@ fn export(store: &Store, args: ExportArgs) -> Result<()> {
     }
     // There may be a key in it.
     let file = std::path::absolute(&file).map_err(|error| CliError::file("find", &file, &error))?;
-    node::trust::write_private_file(&file, &archive).map_err(|error| CliError::file("write", &file, &error))?;
+    pki::write_private_file(&file, &archive).map_err(|error| CliError::file("write", &file, &error))?;
     eprintln!("Written file \"{}\"", file.display());
     Ok(())
 }

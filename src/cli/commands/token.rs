@@ -10,7 +10,7 @@ use crate::units::{ago, parse_duration_ns};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
-use node::trust::{NodeKey, pem, write_private_file};
+use pki::{NodeKey, pem, write_private_file};
 use serde_json::{Value, json};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -150,7 +150,7 @@ fn prepare(folder: &Path) -> Result<()> {
 
 /// The key is made here and stays here.
 async fn write_certificate(client: &Client, token: &str, folder: &Path) -> Result<()> {
-    let failed = |error: node::trust::TrustError| CliError::usage(node::error::chain(&error));
+    let failed = |error: pki::TrustError| CliError::usage(swarm_core::error::chain(&error));
     let key = NodeKey::generate().map_err(failed)?;
     let request = json!({ "Request": STANDARD.encode(key.client_request().map_err(failed)?) });
     let issued = client.post(&format!("/tokens/{}/certificate", segment(token)), &[], Some(&request)).await?;

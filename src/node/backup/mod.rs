@@ -4,59 +4,15 @@
 //! The daemon handles only plaintext. The client encrypts and decrypts with [`envelope`], so the passphrase never
 //! reaches a manager.
 
-pub mod envelope;
 pub(crate) mod recall;
 pub(crate) mod rejoin;
 
-pub use wire::Backup;
+pub use backup::{Backup, RestoreError, check, envelope};
 
-use crate::manager::{WriteError, open_ca};
+use crate::manager::WriteError;
 use crate::node::MemberStatus;
-use crate::trust::{ClusterCa, SealingKey, TrustError};
-use std::sync::Arc;
 use swarm_core::WallTime;
-use swarm_core::model::Cluster;
-use swarm_core::restore::Displaced;
-use swarm_core::store::{Conflict, Store};
-
-/// Displaced tasks that an error lists.
-const LISTED_MAX: usize = 20;
-
-/// Why a backup cannot be restored. Nothing was changed, on this host or on any other.
-#[derive(Debug, thiserror::Error)]
-pub enum RestoreError {
-    #[error("the backup cannot be decoded: {0}")]
-    Malformed(wire::WireError),
-    #[error("the backup is of a cluster at feature level {level}, which this version does not support; upgrade swarm")]
-    TooNew { level: u32 },
-    #[error("the backup contains no cluster")]
-    NoCluster,
-    #[error("the CA in the backup is not usable: {}", crate::error::chain(.0))]
-    Ca(TrustError),
-    #[error("the backup is inconsistent: {0}")]
-    Inconsistent(Conflict),
-    #[error(
-        "manager {name} of the backed-up cluster is still running, and its state is newer than the backup; run \"swarm init --force-new-cluster\" there, or stop it for good and restore again"
-    )]
-    ManagerRunning { name: String },
-    #[error(
-        "the backed-up cluster is still running: node {name} has a leader; to try out a backup, use a host that cannot reach the cluster"
-    )]
-    ClusterRunning { name: String },
-    #[error(
-        "restoring would stop running containers that are newer than the backup:\n{}use a newer backup, or pass --discard-newer to stop them (their volumes are kept)",
-        listed(displaced)
-    )]
-    NewerTasks { displaced: Vec<Displaced> },
-}
-
-fn listed(displaced: &[Displaced]) -> String {
-    // The names come from the nodes.
-    let line =
-        |one: &Displaced| format!("  {} on {}: {}\n", one.task.escape_debug(), one.hostname.escape_debug(), one.reason);
-    let more = (displaced.len() > LISTED_MAX).then(|| format!("  and {} more\n", displaced.len() - LISTED_MAX));
-    displaced.iter().take(LISTED_MAX).map(line).chain(more).collect()
-}
+use swarm_core::store::Store;
 
 /// What a restore did.
 #[derive(Clone, Debug, Default)]
@@ -83,34 +39,4 @@ pub async fn take(member: &MemberStatus, now: WallTime) -> Option<Result<Backup,
         addresses: view.nodes().filter_map(|node| Some((node.id, member.addresses.of(&view, node.id)?))).collect(),
         store: Store::from_view(view),
     }))
-}
-
-/// Checks that the backup has a cluster whose CA can issue a certificate at `now`, and returns both.
-pub fn check(backup: &Backup, now: WallTime) -> Result<(Arc<Cluster>, ClusterCa), RestoreError> {
-    let cluster = backup.store.view().cluster().cloned().ok_or(RestoreError::NoCluster)?;
-    if cluster.feature_level > swarm_core::feature::LEVEL {
-        return Err(RestoreError::TooNew { level: cluster.feature_level });
-    }
-    let ca = open_ca(&cluster, &SealingKey::new(&backup.sealing_key)).map_err(RestoreError::Ca)?;
-    ca.try_out(cluster.id, cluster.spec.node_cert_expiry, now).map_err(RestoreError::Ca)?;
-    Ok((cluster, ca))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::envelope::{FileKey, salt_of};
-    use super::*;
-
-    #[test]
-    fn a_file_of_format_version_1_can_be_restored() {
-        let file = include_bytes!("../../../fuzz/seeds/backup/file");
-        let key = FileKey::derive(b"passphrase of the seed", salt_of(file).unwrap()).unwrap();
-        let backup = Backup::decode(&key.open(file.to_vec()).unwrap()).unwrap();
-        check(&backup, backup.created).unwrap();
-        let view = backup.store.view();
-        assert_eq!(view.secret_by_name("pw").unwrap().spec.data.expose(), b"s\n");
-        assert_eq!((view.services().count(), view.nodes().count(), backup.addresses.len()), (2, 4, 4));
-        let other_key = Backup { sealing_key: swarm_core::Sensitive::new([0; 32]), ..backup.clone() };
-        assert!(matches!(check(&other_key, backup.created), Err(RestoreError::Ca(_))));
-    }
 }

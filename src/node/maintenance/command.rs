@@ -7,17 +7,14 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Duration;
 use swarm_core::model::{StepOutcome, StepResult};
-use tokio::time::{sleep, timeout};
+use systemctl::is_shutdown_pending;
+use tokio::time::sleep;
 
 /// The lock is this shell's standard input, which the command and the daemons that it starts must not inherit.
 const SUPERVISOR: &str = r#"/bin/sh -c "$1" </dev/null; echo "$2 $?" >"$3""#;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// `systemctl reboot` may return a moment before systemd reports that it is stopping.
-const SHUTDOWN_NOTICE: Duration = Duration::from_secs(1);
-const SYSTEMCTL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shells report death by signal N as this plus N.
 const SIGNAL_BASE: u8 = 128;
 
@@ -92,16 +89,4 @@ impl Command {
 
 fn create(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(true).mode(fsutil::PRIVATE).open(path)
-}
-
-/// Whether systemd is shutting this host down, or has scheduled that. Under systemd, this takes about a second.
-pub async fn is_shutdown_pending() -> bool {
-    if !Path::new("/run/systemd/system").exists() {
-        return false;
-    }
-    sleep(SHUTDOWN_NOTICE).await;
-    let mut systemctl = tokio::process::Command::new("systemctl");
-    let state = systemctl.arg("is-system-running").stdin(Stdio::null()).kill_on_drop(true).output();
-    Path::new("/run/systemd/shutdown/scheduled").exists()
-        || matches!(timeout(SYSTEMCTL_TIMEOUT, state).await, Ok(Ok(output)) if output.stdout.trim_ascii() == b"stopping")
 }

@@ -4,7 +4,7 @@
 mod command;
 mod journal;
 
-pub use command::is_shutdown_pending;
+pub use systemctl::is_shutdown_pending;
 
 use command::Command;
 use futures_util::future::BoxFuture;

@@ -5,7 +5,9 @@ use super::machine::StoreFeed;
 use super::write::{WriteError, Writer};
 use crate::clock::Clock;
 use crate::trust::client::{ServerNames, server_config};
-use crate::trust::{ClientRequest, ClientSpec, ClusterCa, PeerIdentity, SealingKey, SigningRequest, TrustError, pem};
+use crate::trust::{
+    ClientRequest, ClientSpec, ClusterCa, PeerIdentity, SealingKey, SigningRequest, TrustError, open_ca, pem, seal_ca,
+};
 use std::net::IpAddr;
 use std::time::Duration;
 use swarm_core::model::{
@@ -20,9 +22,6 @@ use swarm_core::{NodeId, Sensitive, WallTime, feature};
 use tokio::time::timeout;
 use wire::pb::control::{FailureKind, reply::Reply};
 use wire::{Wire, pb};
-
-/// What the CA's key is sealed for.
-const CA_KEY_CONTEXT: &str = "key of the cluster's certificate authority";
 
 /// For a token that was just made to be known at this manager: a round or two of log messages.
 const TOKEN_WAIT: Duration = Duration::from_millis(500);
@@ -261,16 +260,6 @@ impl Issuer {
             authorities: authorities(cluster),
         }))
     }
-}
-
-/// The cluster's issuing CA, with its key unsealed.
-pub fn open_ca(cluster: &Cluster, sealing: &SealingKey) -> Result<ClusterCa, TrustError> {
-    ClusterCa::load(&cluster.ca.certificate_der, &sealing.open(CA_KEY_CONTEXT, cluster.ca.sealed_key.expose())?)
-}
-
-/// Seals the key of an authority for the store.
-pub fn seal_ca(ca: &ClusterCa, sealing: &SealingKey) -> Result<Sensitive<Vec<u8>>, TrustError> {
-    sealing.seal(CA_KEY_CONTEXT, ca.key_pkcs8().expose()).map(Sensitive::new)
 }
 
 /// Whoever has no token makes no work for the other managers. A new token may be on its way to this one.

@@ -12,14 +12,14 @@ use crate::json::{int, text, texts};
 use crate::output::escape;
 use crate::output::table::write_out;
 use crate::units::local_rfc3339;
+use backup::envelope::{EnvelopeError, FILE_BYTES_MAX, FileKey, salt_of};
+use backup::{Backup, RestoreError};
 use clap::{Args, Subcommand};
-use node::backup::envelope::{EnvelopeError, FILE_BYTES_MAX, FileKey, salt_of};
-use node::backup::{Backup, RestoreError};
-use node::clock::Clock;
 use serde_json::Value;
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
+use swarm_core::WallTime;
 
 const NOT_INCLUDED: &str = "Volumes and images are not included: back them up separately.\n";
 /// Enough of a file to recognise a backup by.
@@ -116,7 +116,8 @@ fn decrypt(path: &Path, passphrase: &PassphraseArgs) -> Result<Vec<u8>> {
 /// Decodes every object, and has the CA issue a certificate.
 fn checked(path: &Path, state: &[u8]) -> Result<Backup> {
     let backup = Backup::decode(state).map_err(|error| unusable(path, RestoreError::Malformed(error)))?;
-    node::backup::check(&backup, Clock::new().wall()).map_err(|error| unusable(path, error))?;
+    let now = WallTime(time::OffsetDateTime::now_utc().unix_timestamp() * 1000);
+    backup::check(&backup, now).map_err(|error| unusable(path, error))?;
     Ok(backup)
 }
 

@@ -74,7 +74,7 @@ pub async fn run(client: &Client, args: LockArgs) -> Result<()> {
     }
     let ended = execute(tokio::process::Command::new(program).args(arguments), &mut signals).await;
     let (status, is_killed) = exit_status(program, ended);
-    if is_local && node::maintenance::is_shutdown_pending().await {
+    if is_local && systemctl::is_shutdown_pending().await {
         eprintln!("This host is shutting down. The lock is released when its node is back.");
     } else if is_killed {
         eprintln!(
