@@ -7,15 +7,13 @@
 
 pub mod audit;
 pub mod backend;
-pub mod browser;
-pub mod detach;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 mod handlers;
-pub mod json;
 mod proxy;
 mod server;
 
+pub use api_types::{browser, detach, json};
 pub use axum::serve::Listener;
 /// The former name of [`backend`].
 pub use backend as ports;

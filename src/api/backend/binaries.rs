@@ -1,21 +1,7 @@
 //! The daemon's own executable on one node, for `swarm upgrade`.
 
-use super::{Answer, Archive, Upload};
+use super::{Answer, Archive, BinaryOffer, Upload};
 use serde::{Deserialize, Serialize};
-
-/// The largest binary that a node accepts.
-pub const BINARY_BYTES_MAX: u64 = 256 << 20;
-
-/// Describes a binary before it is sent.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct BinaryOffer {
-    /// In lower-case hex.
-    pub sha256: String,
-    pub size: u64,
-    /// As `uname -m`.
-    pub architecture: String,
-}
 
 /// A node's response to a [`BinaryOffer`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

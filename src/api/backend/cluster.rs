@@ -1,17 +1,19 @@
 //! The swarm this node is (or is not) part of.
 
-use super::{Answer, Dialled, LogOptions, LogRecords, LogSelector, MemberCounters, RestoreReport, RestoreRequest};
+use super::{
+    Answer, Dialled, JoinTokens, LogOptions, LogRecords, LogSelector, MemberCounters, RestoreReport, RestoreRequest,
+    SwarmStatus,
+};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use swarm_core::audit_log::Record;
 use swarm_core::health::Measurements;
 use swarm_core::model::{self, Availability, ClusterSpec};
 use swarm_core::store::{Conflict, Event, Txn, View};
-use swarm_core::{AccessId, ClusterId, NodeId, Sensitive, WallTime};
+use swarm_core::{AccessId, NodeId, Sensitive, WallTime};
 
 /// A read that could not be made linearizable: no leader, or this node is no manager.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -27,48 +29,6 @@ pub enum SubmitError {
     /// No leader, or lost on the way; it may still be committed.
     #[error("{0}")]
     Unavailable(String),
-}
-
-/// API `LocalNodeState`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum SwarmState {
-    /// In no swarm.
-    #[default]
-    Inactive,
-    /// Joining, not in yet.
-    Pending,
-    Active,
-    /// A manager that waits for its unlock key.
-    Locked,
-    /// Was in a swarm and cannot be: `SwarmStatus::error` says why.
-    Error,
-}
-
-/// A manager as this node sees it now.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ManagerPeer {
-    pub node: NodeId,
-    /// Where other nodes reach it.
-    pub addr: SocketAddr,
-    pub reachable: bool,
-}
-
-/// This node's place in the swarm. Cheap to ask; reads no store.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SwarmStatus {
-    pub state: SwarmState,
-    pub error: String,
-    pub cluster: Option<ClusterId>,
-    pub node: Option<NodeId>,
-    /// The address this node advertises.
-    pub addr: Option<IpAddr>,
-    /// This node is a manager and its store can be asked.
-    pub manager: bool,
-    pub leader: Option<NodeId>,
-    /// All managers known to this node, itself included when it is one.
-    pub managers: Vec<ManagerPeer>,
-    /// On a manager: the nodes that its gossip does not reach.
-    pub unreachable: BTreeSet<NodeId>,
 }
 
 /// API `SwarmInitRequest`. Addresses as the user wrote them (`IP`, `IP:port`, `interface[:port]`; empty: choose).
@@ -109,13 +69,6 @@ pub struct DoctorRequest {
     pub peers: Vec<String>,
     /// The subnets of this host's bridge networks, with their names.
     pub bridges: Vec<(String, IpNet)>,
-}
-
-/// The texts of the join tokens.
-#[derive(Clone, Debug)]
-pub struct JoinTokens {
-    pub worker: Sensitive<String>,
-    pub manager: Sensitive<String>,
 }
 
 /// A certificate authority of the operator's own. Both in PEM.

@@ -1,14 +1,13 @@
 //! Containers of this host.
 
-use super::{Answer, Failure, LogOptions, LogRecords, LogStream, Upload};
+use super::{Answer, ContainerNetwork, Failure, LogOptions, LogRecords, LogStream, Upload};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use swarm_core::TaskId;
-use swarm_core::model::{self, ContainerLimits, ContainerRestart, Family, StandaloneSpec, Subnet};
+use swarm_core::model::{self, ContainerLimits, ContainerRestart, StandaloneSpec};
 
 /// Life of a container (API `ContainerState.Status`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -185,34 +184,6 @@ pub struct ContainerMount {
     pub read_only: bool,
     /// `rprivate` and the like, of a bind.
     pub propagation: &'static str,
-}
-
-/// A container's place on a network.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ContainerNetwork {
-    pub name: String,
-    pub id: String,
-    pub addr: IpAddr,
-    pub prefix_len: u8,
-    pub gateway: Option<IpAddr>,
-    /// Its further names there.
-    pub aliases: Vec<String>,
-    /// On a network with both families: its address of IPv6, and the subnet of that.
-    pub addr6: Option<(IpAddr, Subnet)>,
-    pub interface: model::InterfaceConfig,
-}
-
-impl ContainerNetwork {
-    /// Its address of `family`, the length of the prefix and the gateway, as the API has them: empty where there is none.
-    pub fn of_family(&self, family: Family) -> (String, u8, String) {
-        let second = self.addr6.map(|(addr, subnet)| (addr, subnet.net.prefix_len(), Some(subnet.gateway)));
-        let mut both = std::iter::once((self.addr, self.prefix_len, self.gateway)).chain(second);
-        let found = both.find(|(addr, ..)| Family::of(*addr) == family && !addr.is_unspecified());
-        let text = |addr: IpAddr| addr.to_string();
-        found
-            .map(|(addr, prefix_len, gateway)| (text(addr), prefix_len, gateway.map(text).unwrap_or_default()))
-            .unwrap_or_default()
-    }
 }
 
 /// What `exec` runs (API `ExecConfig`).

@@ -1,6 +1,6 @@
 //! This host as a whole.
 
-use super::{Answer, NodeCounters, NodeSample};
+use super::{Answer, LocalEvent, NodeCounters, NodeSample};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use std::collections::BTreeMap;
@@ -47,18 +47,6 @@ pub struct HostInfo {
     /// The default for containers. Its options may contain credentials.
     pub log_driver: swarm_core::model::LogDriver,
     pub warnings: Vec<String>,
-}
-
-/// Something that happened to what this host keeps (API `EventMessage`).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LocalEvent {
-    /// `image`, `container` or `volume`.
-    pub kind: &'static str,
-    /// `pull`, `tag`, `start`, `die`, ...
-    pub action: String,
-    pub id: String,
-    pub attributes: BTreeMap<String, String>,
-    pub time_ns: i64,
 }
 
 /// Bytes in use (API `SystemDataUsageResponse`).

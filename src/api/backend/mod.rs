@@ -19,6 +19,7 @@ mod proxy;
 mod volume_data;
 mod volumes;
 
+pub use api_types::records::*;
 pub use backup::*;
 pub use binaries::*;
 pub use cluster::*;

@@ -12,7 +12,6 @@ pub mod error;
 pub mod filters;
 pub mod list;
 pub mod logs;
-pub mod lookup;
 pub mod request;
 pub mod role;
 pub mod routes;
@@ -20,3 +19,5 @@ pub mod socket;
 pub mod stream;
 pub mod version;
 pub mod websocket;
+
+pub use api_types::lookup;

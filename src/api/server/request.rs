@@ -1,5 +1,7 @@
 //! One request, taken apart: version, path, query, body.
 
+pub use api_types::encoding::decode_base64;
+
 use crate::Ports;
 use crate::audit;
 use crate::backend::{ContainerRecord, SubmitError, VolumeRecord};
@@ -14,9 +16,6 @@ use axum::extract::Query as AxumQuery;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use base64::Engine as _;
-use base64::engine::GeneralPurpose;
-use base64::engine::general_purpose::GeneralPurposeConfig;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use std::sync::atomic::AtomicBool;
@@ -30,16 +29,6 @@ use tokio_util::sync::CancellationToken;
 
 /// Bytes of a JSON body: the largest legitimate one is a config of 1000 KiB in base64, with room for a large spec.
 const JSON_BODY_BYTES_MAX: usize = 8 * 1024 * 1024;
-
-/// Both alphabets of base64 occur in headers, with and without padding.
-const URL_BASE64: GeneralPurpose = GeneralPurpose::new(
-    &base64::alphabet::URL_SAFE,
-    GeneralPurposeConfig::new().with_decode_padding_mode(base64::engine::DecodePaddingMode::Indifferent),
-);
-const STD_BASE64: GeneralPurpose = GeneralPurpose::new(
-    &base64::alphabet::STANDARD,
-    GeneralPurposeConfig::new().with_decode_padding_mode(base64::engine::DecodePaddingMode::Indifferent),
-);
 
 /// What handlers give back.
 pub type Outcome = Result<Response, ApiError>;
@@ -223,11 +212,6 @@ pub fn credentials(text: &str) -> Option<Sensitive<String>> {
 /// The JSON inside a base64 `AuthConfig`.
 pub fn decode_auth(text: &str) -> Option<Value> {
     serde_json::from_slice(&decode_base64(text)?).ok()
-}
-
-/// Base64 in either alphabet, padded or not.
-pub fn decode_base64(text: &str) -> Option<Vec<u8>> {
-    URL_BASE64.decode(text).or_else(|_| STD_BASE64.decode(text)).ok()
 }
 
 /// The segments of a path, decoded.

@@ -5,7 +5,7 @@ use crate::client::{Client, Streams};
 use crate::error::{CliError, Result};
 use crate::output::logs::{Output, Reader};
 use crate::output::terminal::{self, Raw};
-use api::detach::{DetachKeys, Watch};
+use api_types::detach::{DetachKeys, Watch};
 use bytes::BytesMut;
 use std::convert::Infallible;
 use std::time::Duration;

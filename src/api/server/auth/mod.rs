@@ -29,8 +29,8 @@ use crate::server::request::Call;
 use crate::server::role::{recent_view, require_manager};
 use crate::{Ports, Server};
 use axum::body::Body;
+use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
-use axum::http::{HeaderMap, StatusCode};
 use login::Identity;
 use scoped::Narrowed;
 use std::sync::Arc;
@@ -38,18 +38,6 @@ use swarm_core::access::{Denied, Scope};
 use swarm_core::model::Cluster;
 use swarm_core::store::View;
 use swarm_core::trust::{AccessRefusal, Credential, admit_client};
-
-impl From<Denied> for ApiError {
-    fn from(denied: Denied) -> Self {
-        Self::new(StatusCode::FORBIDDEN, denied.0)
-    }
-}
-
-impl From<AccessRefusal> for ApiError {
-    fn from(refusal: AccessRefusal) -> Self {
-        Self::new(StatusCode::UNAUTHORIZED, refusal.to_string())
-    }
-}
 
 /// The token of `Authorization: Bearer ...` (RFC 6750 section 2.1), in any case of letters. Other schemes are for others
 /// on the way: docker's daemon ignores them too.

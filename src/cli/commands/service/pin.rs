@@ -7,7 +7,7 @@ use crate::client::registry_auth;
 use crate::client::{Client, image_segment};
 use crate::error::CliError;
 use crate::json::{list, text};
-use api::json::Pinned;
+use api_types::json::Pinned;
 use serde_json::Value;
 
 /// Asks for an image; none when there is no answer, which is told.

@@ -169,7 +169,7 @@ impl DeployArgs {
         check_external(client, stack).await?;
         existing::tell_networks(client, stack).await?;
         existing::tell_volumes(client, stack).await?;
-        let mut body = api::json::stack_request(stack).map_err(|error| CliError::usage(error.to_string()))?;
+        let mut body = api_types::json::stack_request(stack).map_err(|error| CliError::usage(error.to_string()))?;
         self.images.resolve(client, &stack.name, &mut body, built).await?;
         build::pin(&mut body, built);
         set(&mut body, "/Author", author());
@@ -264,7 +264,7 @@ mod tests {
             networks: {back: {}, far: {external: true}}\nsecrets: {key: {file: ./key}}\n";
         std::fs::write(&file, yaml).expect("a file");
         std::fs::write(directory.path().join("key"), "abc").expect("a file");
-        let body = api::json::stack_request(&load_of("shop", &[file], &BTreeMap::new()).expect("a stack").stack)
+        let body = api_types::json::stack_request(&load_of("shop", &[file], &BTreeMap::new()).expect("a stack").stack)
             .expect("a body");
         let spec = &body["Services"][0]["TaskTemplate"];
         let targets: Vec<&str> =

@@ -54,7 +54,7 @@ fn named(source: &MountSource) -> Option<(&str, &MountSource)> {
 /// What of the network `found`, as the API has it, is another than the file's; empty: nothing.
 fn of_network(found: &Value, wanted: &NetworkSpec) -> Vec<String> {
     // The policy is the one thing that a deploy changes.
-    let mut after = api::json::network_request(&NetworkSpec { policy: None, ..wanted.clone() });
+    let mut after = api_types::json::network_request(&NetworkSpec { policy: None, ..wanted.clone() });
     let mut before = json!({ "Name": wanted.name });
     let keys = ["Driver", "Scope", "Labels", "Internal", "Attachable", "EnableIPv4", "EnableIPv6"];
     for key in keys.into_iter().filter(|key| after.get(key).is_some() || found[key] == false) {

@@ -8,7 +8,7 @@ use crate::commands::service::options::CONTAINER;
 use crate::commands::service::pin;
 use crate::error::Result;
 use crate::json::{list, list_mut, object, text};
-use api::json::Pinned;
+use api_types::json::Pinned;
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,10 +1,10 @@
 //! Decides which requests on the loopback port are forwarded: those of the one browser that has opened the link.
 //!
-//! Every local user and every web page can connect to the port. [`api::browser`] explains the cookie and the key.
+//! Every local user and every web page can connect to the port. [`api_types::browser`] explains the cookie and the key.
 
 use super::peer;
 use super::upstream::{Body, Upstream, full, read_json};
-use api::browser::{self, Page, SESSION_PATH};
+use api_types::browser::{self, Page, SESSION_PATH};
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, SET_COOKIE};
 use hyper::{Method, Request, Response, StatusCode};

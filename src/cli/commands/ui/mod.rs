@@ -6,7 +6,7 @@ mod upstream;
 
 use crate::Context;
 use crate::error::{CliError, Result};
-use api::browser::Page;
+use api_types::browser::Page;
 use clap::Args;
 use gateway::Gateway;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -40,7 +40,7 @@ pub async fn run(context: &Context, args: UiArgs, page: Page) -> Result<()> {
         let (message, hint) = Page::MISSING.trim_end().split_once('\n').unwrap_or_default();
         return Err(CliError::hinted(message, hint.replace('\n', " ")));
     }
-    let session = context.client().await?.get(api::browser::SESSION_PATH).await.map_err(|error| {
+    let session = context.client().await?.get(api_types::browser::SESSION_PATH).await.map_err(|error| {
         let message = format!("the daemon at {} does not support the dashboard", context.endpoint.host);
         if error.is_not_found() { CliError::hinted(message, "upgrade swarm on that host") } else { error }
     })?;

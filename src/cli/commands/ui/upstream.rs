@@ -1,7 +1,7 @@
 //! Forwards the dashboard's requests to a manager, and fails over to another when it stops responding.
 
 use crate::client::endpoint::{Endpoint, Host};
-use api::browser::{self, SESSION_PATH, SUBPROTOCOL};
+use api_types::browser::{self, SESSION_PATH, SUBPROTOCOL};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;

@@ -2,7 +2,7 @@
 
 use crate::error::{CliError, Result};
 use crate::units::binary_size;
-use api::backend::{BINARY_BYTES_MAX, BinaryOffer};
+use api_types::records::{BINARY_BYTES_MAX, BinaryOffer};
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 use std::io::{self, Read};

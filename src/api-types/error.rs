@@ -1,0 +1,99 @@
+//! Errors as clients see them: a status and `{"message": "..."}`.
+
+#[cfg(feature = "server")]
+use axum::{
+    Json,
+    response::{IntoResponse, Response},
+};
+use http::StatusCode;
+use swarm_core::access::Denied;
+use swarm_core::control::{Refusal, Refused};
+use swarm_core::trust::AccessRefusal;
+
+/// An answer that is an error.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ApiError {
+    pub status: StatusCode,
+    pub message: String,
+}
+
+impl ApiError {
+    pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
+        Self { status, message: message.into() }
+    }
+
+    /// 400.
+    pub fn bad(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    /// 404.
+    pub fn not_found(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, message)
+    }
+
+    /// The answer to paths the Engine API does not have.
+    pub fn page_not_found() -> Self {
+        Self::not_found("page not found")
+    }
+
+    /// 501, for what the Engine API has and this server has not.
+    pub fn not_implemented(what: &str) -> Self {
+        Self::new(StatusCode::NOT_IMPLEMENTED, format!("{what} is not implemented yet"))
+    }
+
+    /// The answer to an update that is based on an older version of the object. Docker's store gives this error no code,
+    /// so it leaves the engine as one of its own; tools that try again go by its words.
+    pub fn out_of_sequence() -> Self {
+        let words = "rpc error: code = Unknown desc = update out of sequence";
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, words)
+    }
+
+    /// 503.
+    pub fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, message)
+    }
+}
+
+#[cfg(feature = "server")]
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        (self.status, Json(serde_json::json!({ "message": self.message }))).into_response()
+    }
+}
+
+impl From<Refusal> for ApiError {
+    fn from(refusal: Refusal) -> Self {
+        let status = match &refusal {
+            Refusal::OutOfSequence { .. } => return Self::out_of_sequence(),
+            Refusal::Invalid(_) | Refusal::NotNow(_) => StatusCode::BAD_REQUEST,
+            Refusal::Forbidden(_) => StatusCode::FORBIDDEN,
+            Refusal::NotFound(_) => StatusCode::NOT_FOUND,
+            Refusal::Exists(_) | Refusal::Overtaken(_) => StatusCode::CONFLICT,
+            Refusal::Unsupported(_) => StatusCode::NOT_IMPLEMENTED,
+        };
+        Self::new(status, refusal.to_string())
+    }
+}
+
+impl From<Refused> for ApiError {
+    fn from(refused: Refused) -> Self {
+        let message = refused.to_string();
+        match refused.refusal {
+            refusal @ Refusal::OutOfSequence { .. } => refusal.into(),
+            refusal => Self { message, ..refusal.into() },
+        }
+    }
+}
+
+impl From<Denied> for ApiError {
+    fn from(denied: Denied) -> Self {
+        Self::new(StatusCode::FORBIDDEN, denied.0)
+    }
+}
+
+impl From<AccessRefusal> for ApiError {
+    fn from(refusal: AccessRefusal) -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, refusal.to_string())
+    }
+}

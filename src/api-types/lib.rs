@@ -1,0 +1,12 @@
+//! What the API's server and its clients share: JSON forms, errors, detach keys and the rules for browsers. No I/O.
+#![forbid(unsafe_code)]
+
+pub mod browser;
+pub mod detach;
+pub mod encoding;
+mod error;
+pub mod json;
+pub mod lookup;
+pub mod records;
+
+pub use error::ApiError;
