@@ -3,6 +3,7 @@
 //!
 //! Each test prints every place that breaks its rule, not only the first.
 
+mod client;
 mod terms;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,8 +16,24 @@ const FILE_LINES_MAX: usize = 1000;
 const FILE_LINES_TARGET: usize = 500;
 
 /// The crates of the workspace, by the name of their folder in `src/`.
-const CRATES: [&str; 13] = [
-    "core", "compose", "fsutil", "wire", "overlay", "proxy", "runtime", "node", "api", "engine", "cli", "sim", "swarm",
+const CRATES: [&str; 17] = [
+    "api-types",
+    "backup",
+    "pki",
+    "systemctl",
+    "core",
+    "compose",
+    "fsutil",
+    "wire",
+    "overlay",
+    "proxy",
+    "runtime",
+    "node",
+    "api",
+    "engine",
+    "cli",
+    "sim",
+    "swarm",
 ];
 
 fn read_sources() -> Vec<Source> {
@@ -42,7 +59,7 @@ struct Imports {
 }
 
 /// The import table of the design.
-const IMPORTS: [Imports; 13] = [
+const IMPORTS: [Imports; 17] = [
     Imports {
         name: "core",
         ours: &[],
@@ -97,13 +114,13 @@ const IMPORTS: [Imports; 13] = [
     },
     Imports {
         name: "node",
-        ours: &["core", "fsutil", "wire"],
+        ours: &["core", "fsutil", "wire", "backup", "pki", "systemctl"],
         never: &["axum", "bollard", "bollard-stubs", "clap"],
         only: None,
     },
     Imports {
         name: "api",
-        ours: &["core", "compose", "fsutil"],
+        ours: &["core", "compose", "fsutil", "api-types"],
         never: &["bollard", "bollard-stubs", "quinn", "raft", "redb", "prost", "rtnetlink", "libcontainer", "clap"],
         only: None,
     },
@@ -113,10 +130,18 @@ const IMPORTS: [Imports; 13] = [
         never: &["axum", "clap", "raft", "redb", "quinn", "libcontainer"],
         only: None,
     },
-    // It takes key files and the backup format from node, and JSON writers from api.
+    Imports { name: "api-types", ours: &["core", "compose"], never: &["tokio", "hyper", "nix", "libc"], only: None },
+    Imports { name: "pki", ours: &["core", "fsutil"], never: &["tokio", "nix", "libc"], only: None },
+    Imports {
+        name: "backup",
+        ours: &["core", "wire", "pki"],
+        never: &[],
+        only: Some(&["argon2", "ring", "thiserror"]),
+    },
+    Imports { name: "systemctl", ours: &[], never: &[], only: Some(&["tokio"]) },
     Imports {
         name: "cli",
-        ours: &["core", "compose", "node", "api"],
+        ours: &["core", "compose", "api-types", "backup", "pki", "systemctl"],
         never: &["axum", "raft", "redb", "quinn", "prost", "rtnetlink", "libcontainer"],
         only: None,
     },
@@ -234,7 +259,6 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("lease", &[]),
     ("logging", &["template", "units"]),
-    ("managers", &["consensus", "dispatch", "maintenance", "spec", "store", "units"]),
     ("maintenance", &["consensus", "scheduler", "store", "volume"]),
     ("managers", &["consensus", "dispatch", "maintenance", "spec", "store", "units"]),
     ("membership", &[]),
@@ -332,9 +356,8 @@ fn handlers_of_the_api_do_not_use_the_route_table() {
 
 #[test]
 fn only_the_route_table_imports_the_handlers_of_the_api() {
-    let is_below = |s: &&Source| {
-        ["backend", "json", "proxy", "server"].iter().any(|m| s.path.starts_with(&format!("src/api/{m}/")))
-    };
+    let is_below =
+        |s: &&Source| ["backend", "proxy", "server"].iter().any(|m| s.path.starts_with(&format!("src/api/{m}/")));
     let imports =
         |s: &&Source| s.path != "src/api/server/routes.rs" && names_after(&s.code(), "crate::").contains("handlers");
     let found: Vec<String> = read_sources().iter().filter(is_below).filter(imports).map(|s| s.path.clone()).collect();
@@ -368,7 +391,7 @@ fn no_source_file_is_longer_than_the_limit() {
 #[test]
 fn unsafe_code_is_forbidden_where_nothing_needs_it() {
     let mut found = Vec::new();
-    for name in ["core", "compose", "fsutil", "wire", "sim", "api"] {
+    for name in ["core", "compose", "fsutil", "wire", "sim", "api", "api-types", "backup", "pki", "systemctl"] {
         let path = root().join("src").join(name).join("lib.rs");
         let text = std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
         if !text.lines().any(|l| l.trim() == "#![forbid(unsafe_code)]") {
