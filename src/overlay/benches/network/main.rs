@@ -6,7 +6,7 @@
 mod cores;
 mod dns;
 mod flood;
-#[path = "../../tests/lab/mod.rs"]
+#[path = "../../tests/kernel/lab/mod.rs"]
 mod lab;
 mod mesh;
 mod peers;
