@@ -102,10 +102,9 @@ put_tests() {
     strip "$root/tests/$crate-tests"/* "$root$program"
 }
 
-# Those that depend most on the kernel: the distribution's is older than a developer's, and has SCTP.
 put_overlay() {
     local program
-    put_tests overlay overlay-holder --test data_path --test big_frames --test services --test shards --test addresses --test clients
+    put_tests overlay overlay-holder --test kernel
     for program in ethtool nstat ss pgrep; do put "$(found $program)" "/usr/bin/$program"; done
     ln -s ../run "$root/var/run"
 }

@@ -27,22 +27,26 @@ nested() {
     mkdir /sys/fs/cgroup/container
     sh -c 'echo $$ > /sys/fs/cgroup/container/cgroup.procs
         exec /usr/bin/unshare -C -m sh -c "umount /sys/fs/cgroup; mount -t cgroup2 cgroup2 /sys/fs/cgroup
-            exec timeout -s KILL 120 /tests/runtime-tests/limits --test-threads=1 limits_are_written"'
+            exec timeout -s KILL 120 /tests/runtime-tests/kernel --test-threads=1 limits_are_written"'
 }
 runtime() {
     cd /tests || return
-    for test in runtime-tests/*; do
-        name=${test##*/}
+    timeout -s KILL 600 runtime-tests/runtime --test-threads=1 $filter || failed="$failed runtime"
+    tests=$(runtime-tests/kernel --list $filter) || failed="$failed kernel"
+    for name in $(echo "$tests" | sed -n 's/::.*: test$//p' | uniq); do
         echo "vm: $name"
-        timeout -s KILL 600 "$test" --test-threads=1 $filter || failed="$failed $name"
+        timeout -s KILL 600 runtime-tests/kernel --test-threads=1 --exact $(echo "$tests" | sed -n "/^$name::/s/: test$//p") ||
+            failed="$failed $name"
     done
     nested || failed="$failed nested"
     echo "vm: cgroups left: $(cd /sys/fs/cgroup && ls -d swarm* 2>/dev/null)"
 }
 # Each in a process of its own, whose number its hosts are named after.
+# Only the modules that depend most on the kernel: the distribution's is older than a developer's, and has SCTP.
 overlay() {
+    modules='data_path|big_frames|services|shards|addresses|clients'
     for test in /tests/overlay-tests/*; do
-        for name in $("$test" --list $filter | sed -n 's/: test$//p'); do
+        for name in $("$test" --list $filter | sed -n 's/: test$//p' | grep -E "(^|::)($modules)::"); do
             timeout -s KILL 300 "$test" --exact --nocapture "$name" || failed="$failed $name"
         done
     done

@@ -1,8 +1,6 @@
 //! IPv6 beside IPv4, more subnets, macvlans; and that no network sees another.
 
-mod lab;
-
-use lab::*;
+use crate::lab::*;
 use std::net::{IpAddr, Ipv6Addr, UdpSocket};
 use swarm_core::TaskId;
 use swarm_core::model::{EndpointMode, PortConfig, Protocol, PublishMode};

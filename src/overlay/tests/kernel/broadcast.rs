@@ -1,8 +1,6 @@
 //! Subnet prefixes on interfaces, and broadcast and multicast between the containers of one host.
 
-mod lab;
-
-use lab::{INGRESS, Lab, PATIENCE, call, inside, run, run_in, six, wait};
+use crate::lab::{INGRESS, Lab, PATIENCE, call, inside, run, run_in, six, wait};
 use socket2::SockRef;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::os::unix::fs::PermissionsExt;

@@ -1,8 +1,6 @@
 //! Clients of published ports whose addresses and ports say too little: they are those of others, or of our own networks.
 
-mod lab;
-
-use lab::{CONNECT, INGRESS, Lab, call, echo, inside, port, run_in, six};
+use crate::lab::{self, CONNECT, INGRESS, Lab, call, echo, inside, port, run_in, six};
 use socket2::{Domain, Socket, Type};
 use std::io::Read;
 use std::net::{IpAddr, SocketAddr, TcpStream, UdpSocket};

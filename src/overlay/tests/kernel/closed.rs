@@ -1,8 +1,6 @@
 //! What nobody published stays closed: to other containers, to other hosts, by any way around.
 
-mod lab;
-
-use lab::{INGRESS, Lab, greet, inside, port, run};
+use crate::lab::{self, INGRESS, Lab, greet, inside, port, run};
 use std::net::{IpAddr, Ipv4Addr};
 use swarm_core::model::{EndpointMode, Protocol, PublishMode};
 

@@ -1,8 +1,6 @@
 //! Hosts with other firewalls and settings: what others undo is restored, and what administrators forbid stays forbidden.
 
-mod lab;
-
-use lab::{INGRESS, Lab, NEAR, call, inside, is_shut, port, run_in, serve, wait};
+use crate::lab::{self, INGRESS, Lab, NEAR, call, inside, is_shut, port, run_in, serve, wait};
 use overlay::FabricError;
 use overlay::preflight::{self, Firewall};
 use std::io::Write;

@@ -1,11 +1,9 @@
 //! The name server inside containers.
 
-mod lab;
-
+use crate::lab::{self, Lab, inside, wait};
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::rdata::SOA;
 use hickory_proto::rr::{Name, RData, RecordType};
-use lab::{Lab, inside, wait};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream, UdpSocket};
 use std::path::Path;

@@ -1,8 +1,6 @@
 //! One host: containers come, talk and go, and nothing is left.
 
-mod lab;
-
-use lab::{INGRESS, Lab, greet, greet_udp, inside, port, run, serve, wait};
+use crate::lab::{self, INGRESS, Lab, greet, greet_udp, inside, port, run, serve, wait};
 use overlay::{AttachSpec, FabricError};
 use std::net::Ipv4Addr;
 use swarm_core::TaskId;

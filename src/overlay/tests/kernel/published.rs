@@ -1,9 +1,7 @@
 //! Published ports: on every host, from outside, from the host and its containers, beside firewalls
 //! that drop what is forwarded.
 
-mod lab;
-
-use lab::{INGRESS, Lab, greet, greet_udp, inside, port, run};
+use crate::lab::{self, INGRESS, Lab, greet, greet_udp, inside, port, run};
 use overlay::FabricError;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};

@@ -1,8 +1,6 @@
 //! How connections are balanced, what policies let pass, and what else a published port can be.
 
-mod lab;
-
-use lab::*;
+use crate::lab::*;
 use socket2::{Domain, Socket, Type};
 use std::collections::BTreeSet;
 use std::io::{Read, Write};

@@ -1,9 +1,7 @@
 //! Three hosts: the encrypted way between them, isolation of networks, service addresses, names, and
 //! what a restart of the daemon leaves alone.
 
-mod lab;
-
-use lab::{INGRESS, Lab, greet, greet_udp, inside, serve, wait};
+use crate::lab::{self, INGRESS, Lab, greet, greet_udp, inside, serve, wait};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -70,38 +68,6 @@ async fn networks_do_not_see_each_other_even_with_the_same_subnet() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_address_spreads_over_receiving_tasks_and_reaches_its_own_task_too() {
-    let mut lab = Lab::new(3).await;
-    let tasks = three_tasks(&mut lab).await;
-    let count = |from: &std::path::Path, times: u32| {
-        let mut seen = BTreeMap::new();
-        for _ in 0..times {
-            let (name, _) = greet(from, (VIP.into(), 80)).expect("greeted");
-            *seen.entry(name).or_insert(0u32) += 1;
-        }
-        seen
-    };
-    for from in &tasks {
-        // In turn: each as often as any other, itself included.
-        assert_eq!(count(from, 9).into_values().collect::<Vec<_>>(), [3, 3, 3]);
-        assert!(greet_udp(from, (VIP.into(), 80), b"x").is_ok());
-    }
-    lab.state.endpoints.get_mut(&TaskId(2)).expect("task").receives = false;
-    lab.apply().await;
-    assert_eq!(count(&tasks[0], 6).into_keys().collect::<Vec<_>>(), ["t1", "t3"]);
-    // It is still reached by its own address.
-    assert_eq!(greet(&tasks[0], (at(12).into(), 80)).expect("greeted").0, "t2");
-    for id in lab.state.endpoints.clone().keys() {
-        lab.state.endpoints[id].receives = false;
-    }
-    lab.apply().await;
-    let begin = Instant::now();
-    let refused = greet(&tasks[0], (VIP.into(), 80)).expect_err("nobody is there");
-    assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
-    assert!(begin.elapsed() < Duration::from_secs(1), "a client waits instead of being refused");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_connection_outlives_the_end_of_new_ones_and_udp_leaves_a_removed_task() {
     let mut lab = Lab::new(2).await;
     lab.network(1, false);
@@ -158,33 +124,6 @@ async fn nothing_on_the_wire_can_be_read() {
     // Any 8 bytes of it, and the inner addresses.
     assert!(!secret.windows(8).any(has), "the payload is readable");
     assert!(!has(&[at(5), at(6)].concat()), "the inner header is readable");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_restarted_daemon_takes_over_its_containers_and_heals() {
-    let mut lab = Lab::new(3).await;
-    let tasks = three_tasks(&mut lab).await;
-    let mut stream = inside(&tasks[0], || TcpStream::connect((Ipv4Addr::from(at(12)), 80)).expect("connected"));
-    stream.set_read_timeout(Some(lab::PATIENCE)).expect("set");
-    let begin = Instant::now();
-    lab.restart(2).await;
-    assert_eq!(lab.host(2).fabric().attached().await.expect("listed"), [TaskId(2).to_string()]);
-    // Without any new state: it goes on with the last one.
-    wait("both directions after the restart", || {
-        greet(&tasks[1], (at(11).into(), 80)).and(greet(&tasks[2], (at(12).into(), 80))).ok()
-    });
-    assert!(begin.elapsed() < Duration::from_secs(5), "healing took {:?}", begin.elapsed());
-    stream.write_all(b"after").expect("written");
-    let mut text = Vec::new();
-    while !text.ends_with(b"after") {
-        let mut buffer = [0; 64];
-        let bytes = stream.read(&mut buffer).expect("the connection lives");
-        assert!(bytes > 0, "the connection was closed");
-        text.extend(&buffer[..bytes]);
-    }
-    lab.apply().await;
-    let status = lab.host(2).fabric().status().await.expect("status");
-    assert_eq!(status.networks.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -246,5 +185,68 @@ mod sniff {
                 Err(_) => return heard,
             }
         }
+    }
+}
+
+mod exclusive {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_service_address_spreads_over_receiving_tasks_and_reaches_its_own_task_too() {
+        let mut lab = Lab::new(3).await;
+        let tasks = three_tasks(&mut lab).await;
+        let count = |from: &std::path::Path, times: u32| {
+            let mut seen = BTreeMap::new();
+            for _ in 0..times {
+                let (name, _) = greet(from, (VIP.into(), 80)).expect("greeted");
+                *seen.entry(name).or_insert(0u32) += 1;
+            }
+            seen
+        };
+        for from in &tasks {
+            // In turn: each as often as any other, itself included.
+            assert_eq!(count(from, 9).into_values().collect::<Vec<_>>(), [3, 3, 3]);
+            assert!(greet_udp(from, (VIP.into(), 80), b"x").is_ok());
+        }
+        lab.state.endpoints.get_mut(&TaskId(2)).expect("task").receives = false;
+        lab.apply().await;
+        assert_eq!(count(&tasks[0], 6).into_keys().collect::<Vec<_>>(), ["t1", "t3"]);
+        // It is still reached by its own address.
+        assert_eq!(greet(&tasks[0], (at(12).into(), 80)).expect("greeted").0, "t2");
+        for id in lab.state.endpoints.clone().keys() {
+            lab.state.endpoints[id].receives = false;
+        }
+        lab.apply().await;
+        let begin = Instant::now();
+        let refused = greet(&tasks[0], (VIP.into(), 80)).expect_err("nobody is there");
+        assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
+        assert!(begin.elapsed() < Duration::from_secs(1), "a client waits instead of being refused");
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_restarted_daemon_takes_over_its_containers_and_heals() {
+        let mut lab = Lab::new(3).await;
+        let tasks = three_tasks(&mut lab).await;
+        let mut stream = inside(&tasks[0], || TcpStream::connect((Ipv4Addr::from(at(12)), 80)).expect("connected"));
+        stream.set_read_timeout(Some(lab::PATIENCE)).expect("set");
+        let begin = Instant::now();
+        lab.restart(2).await;
+        assert_eq!(lab.host(2).fabric().attached().await.expect("listed"), [TaskId(2).to_string()]);
+        // Without any new state: it goes on with the last one.
+        wait("both directions after the restart", || {
+            greet(&tasks[1], (at(11).into(), 80)).and(greet(&tasks[2], (at(12).into(), 80))).ok()
+        });
+        assert!(begin.elapsed() < Duration::from_secs(5), "healing took {:?}", begin.elapsed());
+        stream.write_all(b"after").expect("written");
+        let mut text = Vec::new();
+        while !text.ends_with(b"after") {
+            let mut buffer = [0; 64];
+            let bytes = stream.read(&mut buffer).expect("the connection lives");
+            assert!(bytes > 0, "the connection was closed");
+            text.extend(&buffer[..bytes]);
+        }
+        lab.apply().await;
+        let status = lab.host(2).fabric().status().await.expect("status");
+        assert_eq!(status.networks.len(), 1);
     }
 }

@@ -1,12 +1,10 @@
 //! Users' seccomp profiles, default ulimits and the session keyring, in the first process and in an exec.
 
-mod support;
-
+use crate::support::Host;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use runtime::container::ExecStreams;
 use runtime::spec::ContainerSpec;
 use serde_json::json;
-use support::Host;
 use tokio::io::AsyncReadExt;
 
 /// Runs the spec's shell script as the first process, which then stays, and as an exec. Returns both outputs.

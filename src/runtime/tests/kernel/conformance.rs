@@ -1,15 +1,13 @@
 //! What a process sees and may do inside a container: one table of probes, for the first process and for an exec,
 //! with the values Docker's defaults give, and compared with runc where it is installed.
 
-mod support;
-
 use std::collections::BTreeMap;
 use std::process::Command;
 
+use crate::support::Host;
 use runtime::container::{ExecStreams, Exit};
 use runtime::spec::{ContainerSpec, Mount, MountKind, ProcessSpec, Propagation, Seccomp};
 use serde_json::{Value, json};
-use support::Host;
 use tokio::io::AsyncReadExt;
 
 /// Prints `key=value` lines. Nothing in it can harm the host when the isolation fails.

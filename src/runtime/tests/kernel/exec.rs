@@ -1,10 +1,8 @@
 //! Processes that join a running container, terminals, and attaching.
 
-mod support;
-
+use crate::support::{self, Host, LONG};
 use runtime::container::{AttachOptions, Error, ExecHandle, ExecStreams, Exit, FdStream, Status};
 use runtime::spec::ProcessSpec;
-use support::{Host, LONG};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const ALL: AttachOptions = AttachOptions { stdin: true, stdout: true, stderr: true, keep_input_open: false };

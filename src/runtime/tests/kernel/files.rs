@@ -1,15 +1,13 @@
 //! Files in and out of containers, and what they have changed.
 
-mod support;
-
 use std::collections::BTreeMap;
 use std::io::Read;
 
+use crate::support::Host;
 use futures_util::StreamExt;
 use runtime::Archive;
 use runtime::container::{FilesError, WriteOptions};
 use runtime::spec::{Mount, MountKind, Propagation};
-use support::Host;
 
 /// Path to content, kind and owner of each entry.
 async fn entries(archive: Archive) -> BTreeMap<String, (String, tar::EntryType, u64)> {

@@ -1,11 +1,9 @@
 //! A container's life: create, start, output, exit codes, signals, limits.
 
-mod support;
-
 use std::time::Duration;
 
+use crate::support::{self, Host};
 use runtime::container::{Error, Status};
-use support::Host;
 
 #[tokio::test]
 async fn a_program_runs_and_its_output_and_exit_code_come_back() {

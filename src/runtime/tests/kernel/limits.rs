@@ -1,13 +1,11 @@
 //! Limits, mounts, users and namespaces as a program inside meets them.
 
-mod support;
-
 use std::path::Path;
 use std::process::Command;
 
+use crate::support::{self, Host, cgroup_dirs};
 use runtime::container::Error;
 use runtime::spec::{Mount, MountKind, Network, Propagation};
-use support::{Host, cgroup_dirs};
 
 fn bind(source: &Path, target: &str, read_only: bool, propagation: Propagation) -> Mount {
     let kind = MountKind::Bind { source: source.to_owned(), propagation };

@@ -1,13 +1,11 @@
 //! What a container has of its host: namespaces, processors, devices, mounts that both see.
 
-mod support;
-
 use std::path::Path;
 use std::process::Command;
 
+use crate::support::{self, Host, cgroup_dirs};
 use runtime::container::Status;
 use runtime::spec::{HostNamespaces, JoinedNamespaces, Mount, MountKind, Propagation};
-use support::{Host, cgroup_dirs};
 
 /// `pid:[4026531836]` of this process.
 fn own(kind: &str) -> String {

@@ -1,11 +1,9 @@
 //! Files that are replaced under running containers, with real ones.
 
-mod support;
-
+use crate::support::Host;
 use runtime::renewed::Renewed;
 use runtime::spec::Mount;
 use std::path::Path;
-use support::Host;
 
 /// A start of whoever makes the file.
 fn started(host: &Host, text: &str) -> Renewed {

@@ -1,15 +1,13 @@
 //! Mounts, working directory, stdio, long log lines and the cgroup parent, as Docker sets them up.
 
-mod support;
-
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 
+use crate::support::{self, Host};
 use futures_util::StreamExt;
 use runtime::container::{Containers, LogOptions};
 use runtime::spec::{Mount, MountKind, Propagation};
-use support::Host;
 
 fn bind(source: &Path, target: &str) -> Mount {
     let kind = MountKind::Bind { source: source.to_owned(), propagation: Propagation::Rprivate };

@@ -1,14 +1,12 @@
 //! Containers outlive the daemon; what happened meanwhile is found out.
 
-mod support;
-
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use crate::support::{self, Host, LONG, SHIM, cgroup_dirs};
 use futures_util::StreamExt;
 use runtime::container::{Found, LogOptions, Status};
-use support::{Host, LONG, SHIM, cgroup_dirs};
 
 /// A daemon process that has started the containers.
 fn daemon(host: &Host, containers: &[(&str, &str)]) -> Child {

@@ -1,8 +1,6 @@
 //! TCP in frames of more than 64 KiB, to containers and from them; on kernels that lack it, that all works without.
 
-mod lab;
-
-use lab::*;
+use crate::lab::*;
 use rtnetlink::LinkUnspec;
 use rtnetlink::packet_route::link::LinkAttribute;
 use std::net::TcpStream;

@@ -1,8 +1,6 @@
 //! Offloads, ciphers and packet sizes between two hosts, with the kernel as the judge of every packet.
 
-mod lab;
-
-use lab::{FAR, Lab, connect, echo, greet_udp, inside, run_in};
+use crate::lab::{self, FAR, Lab, connect, echo, greet_udp, inside, run_in};
 use nix::sys::socket::{getsockopt, setsockopt, sockopt};
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};

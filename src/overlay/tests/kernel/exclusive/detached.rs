@@ -1,10 +1,8 @@
 //! The data path as a process that outlives the fabric.
 
-mod lab;
-
+use crate::lab::{self, FAR, Lab, NEAR, PATIENCE, connect, echo, inside, is_shut, port, wait};
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RecordType};
-use lab::{FAR, Lab, NEAR, PATIENCE, connect, echo, inside, is_shut, port, wait};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use overlay::{Fabric, FabricError, data_path};

@@ -1,8 +1,6 @@
 //! What happens to hosts and between them, and a connection that outlives it.
 
-mod lab;
-
-use lab::{FAR, Lab, NEAR, connect, echo, greet, inside, run_in, wait};
+use crate::lab::{self, FAR, Lab, NEAR, connect, echo, greet, inside, run_in, wait};
 use overlay::keys;
 use rand::{Rng, SeedableRng};
 use std::net::{SocketAddr, UdpSocket};

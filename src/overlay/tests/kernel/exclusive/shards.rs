@@ -1,8 +1,6 @@
 //! More than one thread in the data path, and static keys that change under it.
 
-mod lab;
-
-use lab::*;
+use crate::lab::{self, *};
 use nix::sched::{CpuSet, sched_getcpu, sched_setaffinity};
 use nix::unistd::Pid;
 use overlay::keys;

@@ -1,7 +1,7 @@
 //! Hosts made of network namespaces on a bridge, each with a fabric; servers and clients in any
 //! namespace. Everything is removed on drop, also when a test fails.
 
-#![allow(dead_code, reason = "each test binary uses its part")]
+#![allow(dead_code, reason = "the tests and the benchmark each use a part")]
 
 mod talk;
 

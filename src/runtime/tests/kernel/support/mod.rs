@@ -1,5 +1,4 @@
 //! A root file system from busybox, a daemon's view of containers, and the cleaning up.
-#![allow(dead_code)] // each test binary uses its part
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;

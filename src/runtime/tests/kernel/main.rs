@@ -1,0 +1,13 @@
+//! The runtime with real containers. These tests need root.
+
+mod confinement;
+mod conformance;
+mod exec;
+mod files;
+mod lifecycle;
+mod limits;
+mod of_host;
+mod renewed;
+mod rootfs;
+mod support;
+mod survival;
