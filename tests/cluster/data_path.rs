@@ -99,81 +99,86 @@ fn without_a_quorum_a_task_that_dies_leaves_the_traffic_and_names_of_other_hosts
     wait_until("three answer again", SOON, || answering(&cluster) == Some(3));
 }
 
-#[test]
-fn a_connection_between_hosts_goes_on_as_soon_as_a_killed_daemon_is_back() {
-    let cluster = Cluster::up_with("stall", 3, &["--data-path-shards=3"]);
-    cluster.load_app(1);
-    let place = format!("{{placement: {{constraints: ['node.id=={}']}}}}", cluster.node_id(2));
-    let ports = "['7007:7', {published: 7008, target: 7, x-proxy-protocol: true}]";
-    let echo = format!("{{image: 'app:1', command: nc -ll -p 7 -e cat, ports: {ports}, deploy: {place}}}");
-    cluster.deploy(1, "shop", &format!("services: {{echo: {echo}}}"));
-    let mut streams = [7007, 7008].map(|port| {
-        let stream = wait_for("it listens", SOON, || TcpStream::connect((cluster.host(3).address, port)).ok());
-        stream.set_read_timeout(Some(SOON)).expect("set");
-        stream
-    });
-    streams[1].read_exact(&mut [0; 28]).expect("the header of the PROXY protocol comes back");
-    // That of the task, and that by which the client comes.
-    for host in ["2", "3"] {
-        let killed = Instant::now();
-        cluster.kill_with_data_path(host.parse().expect("a number"));
-        streams.iter_mut().for_each(|stream| stream.write_all(b"x").expect("written"));
-        cluster.dev(&["start", host]);
-        let away = killed.elapsed();
-        streams.iter_mut().for_each(|stream| stream.read_exact(&mut [0]).expect("the connection lives"));
-        println!("host {host}: away for {away:?}, answered after {:?}", killed.elapsed());
-        // TCP doubles its pauses. How long a daemon takes to start is the machine's affair.
-        assert!(killed.elapsed() < Duration::from_secs(2).max(3 * away));
-    }
-}
+mod exclusive {
+    use super::*;
 
-#[test]
-fn the_keys_of_the_overlay_change_with_the_certificates_and_no_request_fails() {
-    let cluster = shop("rekey");
-    let keys = || {
-        [1, 2, 3].map(|host| std::fs::read(cluster.host(host).data.join("network/wireguard.key")).expect("it has one"))
-    };
-    let before = keys();
-    cluster.swarm(1, &["ca", "--rotate", "--detach"]);
-    wait_until("all have another", SOON, || {
-        assert_eq!(answering(&cluster), Some(3));
-        keys().iter().all(|key| !before.contains(key))
-    });
-    // Without the sessions of before.
-    cluster.kill_with_data_path(1);
-    cluster.dev(&["start", "1"]);
-    wait_until("all three answer", SOON, || answering(&cluster) == Some(3));
-}
-
-#[test]
-fn a_host_that_gets_another_address_goes_on_there_with_its_tasks() {
-    let cluster = shop("moved");
-    let (before, node) = (cluster.running(1, "shop_web"), cluster.node_id(2));
-    let [a, b, c, _] = cluster.host(2).address.octets();
-    // While its daemon runs, and while it does not.
-    for (last, is_stopped) in [(202, false), (203, true)] {
-        let new = std::net::Ipv4Addr::new(a, b, c, last);
-        if is_stopped {
-            cluster.dev(&["kill", "2"]);
-        }
-        let script = format!("ip -4 addr flush dev eth0 && ip addr add {new}/24 dev eth0");
-        assert!(
-            cluster
-                .within(2, || std::process::Command::new("sh").args(["-c", &script]).status())
-                .expect("sh")
-                .success()
-        );
-        if is_stopped {
-            cluster.dev(&["start", "2"]);
-        }
-        let moved = Instant::now();
-        wait_until("it is known at the new one", SOON, || {
-            let shown = cluster.try_api(2, "GET", &format!("/nodes/{node}"), None).map(|answer| answer.json());
-            shown.is_ok_and(|node| node["Status"]["Addr"] == new.to_string() && node["Status"]["State"] == "ready")
+    #[test]
+    fn a_connection_between_hosts_goes_on_as_soon_as_a_killed_daemon_is_back() {
+        let cluster = Cluster::up_with("stall", 3, &["--data-path-shards=3"]);
+        cluster.load_app(1);
+        let place = format!("{{placement: {{constraints: ['node.id=={}']}}}}", cluster.node_id(2));
+        let ports = "['7007:7', {published: 7008, target: 7, x-proxy-protocol: true}]";
+        let echo = format!("{{image: 'app:1', command: nc -ll -p 7 -e cat, ports: {ports}, deploy: {place}}}");
+        cluster.deploy(1, "shop", &format!("services: {{echo: {echo}}}"));
+        let mut streams = [7007, 7008].map(|port| {
+            let stream = wait_for("it listens", SOON, || TcpStream::connect((cluster.host(3).address, port)).ok());
+            stream.set_read_timeout(Some(SOON)).expect("set");
+            stream
         });
-        wait_until("all three answer", SOON, || answering(&cluster) == Some(3));
-        assert!((0..3).all(|_| get(new, 8080, "/").is_ok()));
-        println!("at {new} after {:?}", moved.elapsed());
+        streams[1].read_exact(&mut [0; 28]).expect("the header of the PROXY protocol comes back");
+        // That of the task, and that by which the client comes.
+        for host in ["2", "3"] {
+            let killed = Instant::now();
+            cluster.kill_with_data_path(host.parse().expect("a number"));
+            streams.iter_mut().for_each(|stream| stream.write_all(b"x").expect("written"));
+            cluster.dev(&["start", host]);
+            let away = killed.elapsed();
+            streams.iter_mut().for_each(|stream| stream.read_exact(&mut [0]).expect("the connection lives"));
+            println!("host {host}: away for {away:?}, answered after {:?}", killed.elapsed());
+            // TCP doubles its pauses. How long a daemon takes to start is the machine's affair.
+            assert!(killed.elapsed() < Duration::from_secs(2).max(3 * away));
+        }
     }
-    assert_eq!(cluster.running(1, "shop_web"), before);
+
+    #[test]
+    fn the_keys_of_the_overlay_change_with_the_certificates_and_no_request_fails() {
+        let cluster = shop("rekey");
+        let keys = || {
+            [1, 2, 3]
+                .map(|host| std::fs::read(cluster.host(host).data.join("network/wireguard.key")).expect("it has one"))
+        };
+        let before = keys();
+        cluster.swarm(1, &["ca", "--rotate", "--detach"]);
+        wait_until("all have another", SOON, || {
+            assert_eq!(answering(&cluster), Some(3));
+            keys().iter().all(|key| !before.contains(key))
+        });
+        // Without the sessions of before.
+        cluster.kill_with_data_path(1);
+        cluster.dev(&["start", "1"]);
+        wait_until("all three answer", SOON, || answering(&cluster) == Some(3));
+    }
+
+    #[test]
+    fn a_host_that_gets_another_address_goes_on_there_with_its_tasks() {
+        let cluster = shop("moved");
+        let (before, node) = (cluster.running(1, "shop_web"), cluster.node_id(2));
+        let [a, b, c, _] = cluster.host(2).address.octets();
+        // While its daemon runs, and while it does not.
+        for (last, is_stopped) in [(202, false), (203, true)] {
+            let new = std::net::Ipv4Addr::new(a, b, c, last);
+            if is_stopped {
+                cluster.dev(&["kill", "2"]);
+            }
+            let script = format!("ip -4 addr flush dev eth0 && ip addr add {new}/24 dev eth0");
+            assert!(
+                cluster
+                    .within(2, || std::process::Command::new("sh").args(["-c", &script]).status())
+                    .expect("sh")
+                    .success()
+            );
+            if is_stopped {
+                cluster.dev(&["start", "2"]);
+            }
+            let moved = Instant::now();
+            wait_until("it is known at the new one", SOON, || {
+                let shown = cluster.try_api(2, "GET", &format!("/nodes/{node}"), None).map(|answer| answer.json());
+                shown.is_ok_and(|node| node["Status"]["Addr"] == new.to_string() && node["Status"]["State"] == "ready")
+            });
+            wait_until("all three answer", SOON, || answering(&cluster) == Some(3));
+            assert!((0..3).all(|_| get(new, 8080, "/").is_ok()));
+            println!("at {new} after {:?}", moved.elapsed());
+        }
+        assert_eq!(cluster.running(1, "shop_web"), before);
+    }
 }

@@ -109,47 +109,6 @@ networks:
     assert!(cluster.verdict() > 0);
 }
 
-#[test]
-fn networks_grow_with_their_tasks_and_one_that_stops_leaves_all_answers_within_a_second() {
-    let cluster = Cluster::apart("growth", 2);
-    let first = cluster.host(1).address.to_string();
-    cluster.swarm(
-        1,
-        &[
-            "init",
-            "--advertise-addr",
-            &first,
-            "--default-addr-pool",
-            "10.20.0.0/16",
-            "--default-addr-pool-mask-length",
-            "29",
-        ],
-    );
-    cluster.swarm(2, &["join", "--token", cluster.swarm(1, &["join-token", "-q", "worker"]).trim(), &first]);
-    cluster.wait_all_ready(1);
-    cluster.load_app(1);
-    let web = "{image: 'app:1', ports: ['8080:8080'], deploy: {replicas: 2, restart_policy: {condition: none}}}";
-    cluster.deploy(1, "shop", &format!("services: {{web: {web}}}"));
-    let old = cluster.wait_running(1, "shop_web", 2, SOON);
-    cluster.swarm(1, &["service", "scale", "--detach", "shop_web=7"]);
-    let all = cluster.wait_running(1, "shop_web", 7, SOON);
-    assert_ne!(old[0].node, old[1].node);
-    let askers = [old[0].pid, old[1].pid];
-    wait_until("both nodes know all tasks", SOON, || askers.map(tasks_found_by) == [7; 2]);
-    assert_eq!(works(&cluster, "ping shop_web.1 shop_web:8080").matches("connect ok").count(), 8);
-    let who = || crate::harness::http::get(cluster.host(2).address, 8080, "/cgi-bin/who").expect("it answers").text();
-    assert_eq!((0..7).map(|_| who()).collect::<std::collections::BTreeSet<_>>().len(), 7);
-    assert!(cluster.swarm(2, &["network", "inspect", "-v", "shop_default"]).contains("SinceHandshake"), "on a worker");
-
-    let victim = all.iter().find(|task| old.iter().all(|old| old.id != task.id)).expect("a new one").pid;
-    assert_eq!(askers.map(tasks_found_by), [7; 2]);
-    nix::sys::signal::kill(nix::unistd::Pid::from_raw(victim as i32), nix::sys::signal::SIGKILL).expect("killed");
-    let killed = Instant::now();
-    wait_until("it is in no answer", SOON, || askers.map(tasks_found_by) == [6; 2]);
-    println!("gone from the answers of both nodes after {:?}", killed.elapsed());
-    assert!(killed.elapsed() < Duration::from_secs(1));
-}
-
 /// The number of addresses of `tasks.web` in the network namespace of a process.
 fn tasks_found_by(pid: u32) -> u8 {
     let socket = crate::harness::within(&format!("../../proc/{pid}/ns/net"), || std::net::UdpSocket::bind("0.0.0.0:0"));
@@ -181,4 +140,53 @@ fn an_ingress_network_with_ipv6_brings_the_address_of_such_a_client_to_a_task_on
         wait_for("it answers", SOON, || cluster.within(2, || std::net::TcpStream::connect("[fd77::1]:7007").ok()));
     let seen = std::io::read_to_string(stream).expect("answered");
     assert!(seen.contains("fd77::2"), "{seen}");
+}
+
+mod exclusive {
+    use super::*;
+
+    #[test]
+    fn networks_grow_with_their_tasks_and_one_that_stops_leaves_all_answers_within_a_second() {
+        let cluster = Cluster::apart("growth", 2);
+        let first = cluster.host(1).address.to_string();
+        cluster.swarm(
+            1,
+            &[
+                "init",
+                "--advertise-addr",
+                &first,
+                "--default-addr-pool",
+                "10.20.0.0/16",
+                "--default-addr-pool-mask-length",
+                "29",
+            ],
+        );
+        cluster.swarm(2, &["join", "--token", cluster.swarm(1, &["join-token", "-q", "worker"]).trim(), &first]);
+        cluster.wait_all_ready(1);
+        cluster.load_app(1);
+        let web = "{image: 'app:1', ports: ['8080:8080'], deploy: {replicas: 2, restart_policy: {condition: none}}}";
+        cluster.deploy(1, "shop", &format!("services: {{web: {web}}}"));
+        let old = cluster.wait_running(1, "shop_web", 2, SOON);
+        cluster.swarm(1, &["service", "scale", "--detach", "shop_web=7"]);
+        let all = cluster.wait_running(1, "shop_web", 7, SOON);
+        assert_ne!(old[0].node, old[1].node);
+        let askers = [old[0].pid, old[1].pid];
+        wait_until("both nodes know all tasks", SOON, || askers.map(tasks_found_by) == [7; 2]);
+        assert_eq!(works(&cluster, "ping shop_web.1 shop_web:8080").matches("connect ok").count(), 8);
+        let who =
+            || crate::harness::http::get(cluster.host(2).address, 8080, "/cgi-bin/who").expect("it answers").text();
+        assert_eq!((0..7).map(|_| who()).collect::<std::collections::BTreeSet<_>>().len(), 7);
+        assert!(
+            cluster.swarm(2, &["network", "inspect", "-v", "shop_default"]).contains("SinceHandshake"),
+            "on a worker"
+        );
+
+        let victim = all.iter().find(|task| old.iter().all(|old| old.id != task.id)).expect("a new one").pid;
+        assert_eq!(askers.map(tasks_found_by), [7; 2]);
+        nix::sys::signal::kill(nix::unistd::Pid::from_raw(victim as i32), nix::sys::signal::SIGKILL).expect("killed");
+        let killed = Instant::now();
+        wait_until("it is in no answer", SOON, || askers.map(tasks_found_by) == [6; 2]);
+        println!("gone from the answers of both nodes after {:?}", killed.elapsed());
+        assert!(killed.elapsed() < Duration::from_secs(1));
+    }
 }

@@ -1,6 +1,6 @@
 //! `userns_mode: auto`: real servers under it, and everything else that a container can do.
 
-use crate::chaos::postgres::Connection;
+use crate::exclusive::chaos::postgres::Connection;
 use crate::harness::images::script;
 use crate::harness::{Cluster, Probe as _, SOON, http, wait_for, wait_until};
 use std::collections::BTreeSet;

@@ -1,0 +1,17 @@
+//! Scenarios that a busy machine would fail or weaken: they assert a latency, that no request fails, or that a
+//! restarted daemon is back before its node is declared down. Each runs alone.
+
+mod canary;
+pub mod chaos;
+mod daemon_away;
+mod daemon_kill;
+mod dashboard;
+mod leader_kill;
+mod lease;
+mod machine;
+mod partition;
+mod ready;
+mod removal;
+mod routes;
+mod schedule;
+mod update;
