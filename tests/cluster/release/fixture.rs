@@ -16,7 +16,7 @@ const ARCHIVE: &str = "data.tar.gz";
 const STATE: &str = "state.json";
 
 fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/cluster/release/testdata").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/cluster/release/testdata/85e9bac").join(name)
 }
 
 /// Waits until no other checkout on this machine uses the cluster's name.
