@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use nix::mount::{MntFlags, umount2};
 
 use super::process::{Belongs, Process, identity};
-use super::state::{Cluster, ClusterName, DATA_ROOT, Lock};
+use super::state::{Cluster, ClusterLock, ClusterName, DATA_ROOT, Lock};
 use super::{DevError, NameArg, egress, fabric, netns};
 use crate::daemon::{cgroup_parent, instance};
 
@@ -30,7 +30,7 @@ const UMOUNT_ROUNDS_MAX: usize = 64;
 /// Removes a cluster. One that is not there is no error when `down` ran for it before.
 pub(super) fn down(args: &NameArg) -> Result<(), DevError> {
     let name = &args.name;
-    let _lock = Lock::take()?;
+    let _own = ClusterLock::take(name)?;
     let record = match Cluster::load(name) {
         Ok(c) => Some(c),
         Err(DevError::BadState { .. } | DevError::NoCluster(_)) => None,
@@ -94,12 +94,14 @@ impl Found {
         let named = named.filter(|folder| folder.exists());
         remove_cgroups(&folders(&cgroups).into_iter().chain(named).collect(), &mut left);
         self.unmount(&mut left);
+        let shared = Lock::take()?;
         fabric::remove_uplink(name)?;
         left.extend(egress::close(name).err().map(|error| swarm_core::error::chain(&error)));
         for namespace in &self.namespaces {
             netns::delete(namespace)?;
         }
         netns::unshare_dir();
+        drop(shared);
         // The record goes last: as long as something is left, `down` finds its way again.
         for dir in [&self.data, &self.run] {
             if left.is_empty()
@@ -130,7 +132,9 @@ impl Found {
             if alive.is_empty() {
                 return cgroups;
             }
-            for p in &alive {
+            // A namespace may have ended during the scan, and its number gone to one of another cluster.
+            let current = Self::look(name, self.data.clone()).belongs;
+            for p in alive.iter().filter(|p| current.has(**p)) {
                 cgroups.extend(p.cgroups());
                 p.kill();
             }

@@ -33,7 +33,7 @@ use std::process::{Command, ExitCode};
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use state::{Cluster, ClusterName, Lock, State};
+use state::{Cluster, ClusterLock, ClusterName, State};
 
 /// More hosts than this on one machine measure the machine, not the cluster.
 const NODES_MAX: u8 = 50;
@@ -268,8 +268,8 @@ pub fn run(args: DevArgs) -> Result<ExitCode, DevError> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn locked(name: &ClusterName) -> Result<(Lock, Cluster), DevError> {
-    let lock = Lock::take()?;
+fn locked(name: &ClusterName) -> Result<(ClusterLock, Cluster), DevError> {
+    let lock = ClusterLock::take(name)?;
     Ok((lock, Cluster::load(name)?))
 }
 

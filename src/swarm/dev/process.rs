@@ -99,7 +99,7 @@ impl Belongs {
             .collect()
     }
 
-    fn has(&self, p: Process) -> bool {
+    pub(super) fn has(&self, p: Process) -> bool {
         let dir = PathBuf::from(format!("/proc/{}", p.pid));
         self.in_network(&dir) || self.is_marked(&dir) || self.is_contained(&dir) || self.is_ours(&dir)
     }

@@ -6,9 +6,11 @@
 use fsutil::Fsync;
 use std::fs;
 use std::net::Ipv4Addr;
+use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use nix::fcntl::{FcntlArg, fcntl};
 use serde::{Deserialize, Serialize};
 
 use super::DevError;
@@ -197,23 +199,48 @@ impl Cluster {
     }
 }
 
-/// Held while clusters of this machine are made, changed or removed: one command at a time. The
-/// kernel drops it with the process.
+/// Guards what the clusters of this machine share: subnets, NAT rules and the directory of network namespaces. Take it
+/// after a [`ClusterLock`]. The kernel drops it with the process.
 #[derive(Debug)]
 pub(super) struct Lock {
-    _file: nix::fcntl::Flock<fs::File>,
+    _file: fs::File,
 }
 
 impl Lock {
-    /// Waits for other commands to end.
+    /// Waits for other commands to release it.
     pub(super) fn take() -> Result<Self, DevError> {
-        let path = Path::new(RUN_ROOT).join("lock");
-        let failed = || format!("{}: cannot lock", path.display());
-        fs::create_dir_all(RUN_ROOT).map_err(DevError::io(failed()))?;
-        let file =
-            fs::File::options().create(true).truncate(false).write(true).open(&path).map_err(DevError::io(failed()))?;
-        nix::fcntl::Flock::lock(file, nix::fcntl::FlockArg::LockExclusive)
-            .map(|_file| Self { _file })
-            .map_err(|(_, e)| DevError::sys(failed())(e))
+        lock_file("lock", fs::File::lock).map(|_file| Self { _file })
     }
+}
+
+/// Held while one cluster is created, changed or removed.
+#[derive(Debug)]
+pub(super) struct ClusterLock {
+    _file: fs::File,
+}
+
+impl ClusterLock {
+    /// Locks one byte of a common file, so that no file per cluster outlives `down`. Names with the same hash merely
+    /// wait for each other.
+    pub(super) fn take(name: &ClusterName) -> Result<Self, DevError> {
+        let byte = libc::flock {
+            l_type: libc::F_WRLCK as libc::c_short,
+            l_whence: libc::SEEK_SET as libc::c_short,
+            l_start: name.hash().into(),
+            l_len: 1,
+            l_pid: 0,
+        };
+        let lock = |file: &fs::File| Ok(fcntl(file.as_raw_fd(), FcntlArg::F_OFD_SETLKW(&byte)).map(drop)?);
+        lock_file("clusters.lock", lock).map(|_file| Self { _file })
+    }
+}
+
+fn lock_file(name: &str, lock: impl FnOnce(&fs::File) -> std::io::Result<()>) -> Result<fs::File, DevError> {
+    let path = Path::new(RUN_ROOT).join(name);
+    let open = || {
+        fs::create_dir_all(RUN_ROOT)?;
+        let file = fs::File::options().create(true).truncate(false).write(true).open(&path)?;
+        lock(&file).map(|()| file)
+    };
+    open().map_err(DevError::io(format!("{}: cannot lock", path.display())))
 }

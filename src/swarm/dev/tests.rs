@@ -369,6 +369,21 @@ fn kernel_two_clusters_live_side_by_side() {
 }
 
 #[test]
+fn kernel_a_busy_cluster_blocks_only_its_own_commands() {
+    let (busy, other) = (Rig::new("t-busy"), Rig::new("t-other"));
+    busy.up(1).expect("up works");
+    std::thread::scope(|scope| {
+        let held = locked(&busy.name).expect("it is up");
+        let waiting = scope.spawn(|| busy.down());
+        other.up(1).expect("up works");
+        other.down().expect("down works");
+        assert!(held.1.host(1).expect("host 1").daemon.is_some_and(Process::is_alive));
+        drop(held);
+        waiting.join().expect("no panic").expect("down works");
+    });
+}
+
+#[test]
 fn kernel_a_subnet_in_use_is_refused_and_nothing_is_made() {
     let (one, two) = (Rig::new("t-net-a"), Rig::new("t-net-b"));
     let used = one.up(1).expect("up works").state.subnet;

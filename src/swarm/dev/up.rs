@@ -9,7 +9,7 @@ use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::state::{Cluster, ClusterName, Host, Lock, State};
+use super::state::{Cluster, ClusterLock, ClusterName, Host, Lock, State};
 use super::{DevError, UpArgs, egress, fabric, host, netns};
 
 /// Each host becomes a voter within a second of joining; on a machine busy compiling it takes longer.
@@ -20,8 +20,9 @@ const MANAGERS_POLL: Duration = Duration::from_millis(50);
 /// Brings a cluster up and returns its record.
 pub(super) fn up(args: &UpArgs) -> Result<Cluster, DevError> {
     let name = &args.name.name;
-    let lock = Lock::take()?;
+    let _own = ClusterLock::take(name)?;
     refuse_existing(name)?;
+    let lock = Lock::take()?;
     if args.egress {
         overlay::preflight::check_rules()?;
     }
