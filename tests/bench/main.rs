@@ -23,7 +23,7 @@ use subject::{Cluster, Subject};
 const USAGE: &str = "usage: swarm-bench BINARY [--rounds N] [--only PHASE]... [--side swarm|docker] [--write FILE]";
 /// Odd, so that the median is a measured value.
 const ROUNDS: usize = 5;
-/// Each phase, and the most rounds it takes part in. Those without goals take Docker minutes.
+/// Each phase, and the most rounds it takes part in. Those with fewer take Docker minutes.
 const PHASES: [(&str, usize); 10] = [
     ("idle", usize::MAX),
     ("pull", usize::MAX),

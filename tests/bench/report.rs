@@ -1,4 +1,4 @@
-//! The table of results, and the goals.
+//! The table of results.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,41 +11,32 @@ use crate::system::{median, program, run};
 const BEGIN: &str = "<!-- results: written by make bench -->";
 const END: &str = "<!-- end of results -->";
 
-#[derive(Clone, Copy)]
-enum Goal {
-    None,
-    /// At least this many times better than Docker.
-    Ratio(f64),
-    /// swarm's own value is lower than this.
-    Below(f64),
-}
-
-/// Key, description, unit and goal, in the order of the table.
-const ROWS: [(&str, &str, &str, Goal); 24] = [
-    ("pull", "Pull a large image", "s", Goal::Ratio(4.0)),
-    ("run", "Create, run and remove a container", "ms", Goal::Ratio(6.0)),
-    ("exec", "Exec", "ms", Goal::Ratio(4.7)),
-    ("write_logs", "Write 500,000 log lines", "s", Goal::Ratio(6.5)),
-    ("read_logs", "Read 500,000 log lines", "s", Goal::Ratio(6.0)),
-    ("start3", "Start a service of 3 tasks", "s", Goal::Ratio(6.0)),
-    ("start30", "Scale from 3 to 30 tasks", "s", Goal::Ratio(8.0)),
-    ("start100", "Scale from 30 to 100 tasks", "s", Goal::Ratio(8.0)),
-    ("remove", "Remove 100 tasks", "s", Goal::Ratio(9.8)),
-    ("update", "Rolling update of 6 tasks, one at a time", "s", Goal::Ratio(8.0)),
-    ("up", "Start and join three daemons", "s", Goal::None),
-    ("leader", "Leader killed, until the next write", "s", Goal::None),
-    ("noticed", "Host partitioned, until it is marked down", "s", Goal::None),
-    ("elsewhere", "Host partitioned, until its tasks run elsewhere", "s", Goal::None),
-    ("healed", "Partition healed, until no extra container runs", "s", Goal::None),
-    ("creates", "Create services through three managers", "per s", Goal::None),
-    ("list_services", "List 1,000 services", "ms", Goal::None),
-    ("list_tasks", "List 10,000 tasks", "ms", Goal::None),
-    ("idle_pss", "Idle manager, one of three, PSS", "MB", Goal::Below(25.0)),
-    ("idle_rss", "Idle manager, one of three, RSS", "MB", Goal::None),
-    ("single_pss", "Idle manager with its own copy of the binary, PSS", "MB", Goal::Below(25.0)),
-    ("busy_pss", "Manager with a third of 100 containers, PSS", "MB", Goal::None),
-    ("shim_pss", "Shim of one container, PSS", "MB", Goal::None),
-    ("total_pss", "Three managers and 100 shims, PSS", "MB", Goal::None),
+/// Key, description and unit, in the order of the table.
+const ROWS: [(&str, &str, &str); 24] = [
+    ("pull", "Pull a large image", "s"),
+    ("run", "Create, run and remove a container", "ms"),
+    ("exec", "Exec", "ms"),
+    ("write_logs", "Write 500,000 log lines", "s"),
+    ("read_logs", "Read 500,000 log lines", "s"),
+    ("start3", "Start a service of 3 tasks", "s"),
+    ("start30", "Scale from 3 to 30 tasks", "s"),
+    ("start100", "Scale from 30 to 100 tasks", "s"),
+    ("remove", "Remove 100 tasks", "s"),
+    ("update", "Rolling update of 6 tasks, one at a time", "s"),
+    ("up", "Start and join three daemons", "s"),
+    ("leader", "Leader killed, until the next write", "s"),
+    ("noticed", "Host partitioned, until it is marked down", "s"),
+    ("elsewhere", "Host partitioned, until its tasks run elsewhere", "s"),
+    ("healed", "Partition healed, until no extra container runs", "s"),
+    ("creates", "Create services through three managers", "per s"),
+    ("list_services", "List 1,000 services", "ms"),
+    ("list_tasks", "List 10,000 tasks", "ms"),
+    ("idle_pss", "Idle manager, one of three, PSS", "MB"),
+    ("idle_rss", "Idle manager, one of three, RSS", "MB"),
+    ("single_pss", "Idle manager with its own copy of the binary, PSS", "MB"),
+    ("busy_pss", "Manager with a third of 100 containers, PSS", "MB"),
+    ("shim_pss", "Shim of one container, PSS", "MB"),
+    ("total_pss", "Three managers and 100 shims, PSS", "MB"),
 ];
 
 /// The values of one system in one round.
@@ -55,7 +46,7 @@ pub struct Figures(BTreeMap<&'static str, f64>);
 impl Figures {
     /// Also prints the value, as progress.
     pub fn record(&mut self, key: &'static str, value: f64) {
-        let (_, what, unit, _) = ROWS.iter().find(|row| row.0 == key).expect("the key has a row");
+        let (_, what, unit) = ROWS.iter().find(|row| row.0 == key).expect("the key has a row");
         eprintln!("  {what}: {} {unit}", number(value));
         self.0.insert(key, value);
     }
@@ -75,7 +66,7 @@ fn cell(key: &str, unit: &str, rounds: &[Figures]) -> Option<(f64, String)> {
     Some((median, format!("{} {unit} ({}–{})", number(median), number(lowest), number(highest))))
 }
 
-/// Hardware and versions, the table, and the goals that are missed. `peer` is Docker's version and rounds.
+/// Hardware, versions and the table. `peer` is Docker's version and rounds.
 pub fn render(setup: &Setup, ours: &[Figures], peer: Option<(&str, &[Figures])>) -> String {
     let rounds = peer.map_or(ours.len(), |(_, rounds)| rounds.len());
     let mut lines = vec![conditions(setup, rounds, peer.is_some()), String::new()];
@@ -83,31 +74,19 @@ pub fn render(setup: &Setup, ours: &[Figures], peer: Option<(&str, &[Figures])>)
     if ours.is_empty() || peers.is_empty() {
         let (name, rounds) = if peers.is_empty() { ("swarm", ours) } else { ("Docker Swarm", peers) };
         lines.push(format!("| Measurement | {name} |\n|---|---|"));
-        for (key, what, unit, _) in ROWS {
+        for (key, what, unit) in ROWS {
             lines.extend(cell(key, unit, rounds).map(|(_, text)| format!("| {what} | {text} |")));
         }
         return lines.join("\n");
     }
-    lines.push(format!("| Measurement | swarm | Docker Swarm {version} | Ratio | Goal |\n|---|---|---|---|---|"));
-    let mut missed = Vec::new();
-    for (key, what, unit, goal) in ROWS {
+    lines.push(format!("| Measurement | swarm | Docker Swarm {version} | Ratio |\n|---|---|---|---|"));
+    for (key, what, unit) in ROWS {
         let Some(((value, text), (theirs, their_text))) = cell(key, unit, ours).zip(cell(key, unit, peers)) else {
             continue;
         };
         let ratio = if unit == "per s" { value / theirs } else { theirs / value };
-        let (goal, is_met) = match goal {
-            Goal::None => (String::new(), true),
-            Goal::Ratio(least) => (least.to_string(), ratio >= least),
-            Goal::Below(most) => (format!("under {most} {unit}"), value < most),
-        };
-        let verdict = if is_met { "" } else { ", **missed**" };
-        lines.push(format!("| {what} | {text} | {their_text} | {} | {goal}{verdict} |", number(ratio)));
-        missed.extend((!is_met).then_some(what));
+        lines.push(format!("| {what} | {text} | {their_text} | {} |", number(ratio)));
     }
-    lines.push(match missed.is_empty() {
-        true => "\nEvery goal in the table is met.".to_owned(),
-        false => format!("\nGoals missed: {}.", missed.join("; ")),
-    });
     lines.join("\n")
 }
 

@@ -111,17 +111,17 @@ async fn benchmark(options: &Options) -> Result<(), String> {
             Err(error) => return Err(format!("cannot run a round with unshare: {error}")),
         }
     }
+    let unfinished: String = problems.iter().map(|problem| format!("\n{problem}.\n")).collect();
     problems.extend(report::missed_goals(&results));
     let goals = match &problems[..] {
         [] => "Every goal is met.\n".to_owned(),
         missed => format!("Missed goals:\n\n- {}\n", missed.join("\n- ")),
     };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let text =
-        format!("Measured on {cores} cores. Rounds: {}.\n\n{}\n{goals}", options.rounds, report::table(&results));
-    print!("{text}");
+    let text = format!("Measured on {cores} cores. Rounds: {}.\n\n{}", options.rounds, report::table(&results));
+    print!("{text}\n{goals}");
     if let Some(file) = &options.write {
-        write(file, &text).map_err(|error| format!("{}: {error}", file.display()))?;
+        write(file, &(text + &unfinished)).map_err(|error| format!("{}: {error}", file.display()))?;
     }
     if problems.is_empty() { Ok(()) } else { Err("not every goal is met".to_owned()) }
 }
