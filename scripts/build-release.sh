@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Builds the last release from git history, once, and prints the path of its binary.
-# usage: scripts/build-release.sh
+# Builds a release from git history, once, and prints the path of its binary.
+# usage: scripts/build-release.sh COMMIT
 set -euo pipefail
-release=85e9bac
+release=${1:?usage: scripts/build-release.sh COMMIT}
 top=$(cd "$(dirname "$0")/.." && pwd)
 cache=$top/target/releases/$release
 
@@ -14,7 +14,7 @@ if [ ! -x "$cache/swarm" ]; then
     echo "build-release: building $release into $cache (first run only, takes a few minutes)" >&2
     mkdir -p "$cache/source"
     git -C "$top" archive "$release" | tar -x -C "$cache/source"
-    (cd "$cache/source" && cargo build --locked --quiet -p swarm --target-dir target)
+    (cd "$cache/source" && CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --locked --quiet -p swarm --target-dir target)
     mv "$cache/source/target/debug/swarm" "$cache/swarm"
     rm -rf "$cache/source"
 fi

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs a scenario of scripts/vm/debian in a virtual machine with Debian 13 and no network device.
-# usage: scripts/vm-debian.sh systemd DIST RELEASE [PART]...   DIST: output of dist.sh; RELEASE: the last release's binary
+# usage: scripts/vm-debian.sh systemd DIST RELEASE [PART]...   DIST: output of dist.sh; RELEASE: the binary of 0.1.0
 #        scripts/vm-debian.sh arm64 BINARY
 # Needs root, to build the root file systems. They are cached in target/vm; delete them to get newer packages.
 # The processor is emulated unless VM_ACCEL=kvm is set.

@@ -1,26 +1,40 @@
-//! Compatibility with the last release: its stored data opens, and a running cluster upgrades host by host.
+//! Compatibility with every release: its stored data opens, and a running cluster upgrades to this build.
 
 mod fixture;
 mod objects;
 mod state;
 mod upgrade;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::harness::{Cluster, assert_success};
 
-/// The released binary, which `scripts/build-release.sh` builds.
-fn binary() -> PathBuf {
-    let named = std::env::var_os("SWARM_RELEASE_BINARY").expect("SWARM_RELEASE_BINARY is set: run `make test-upgrade`");
-    std::fs::canonicalize(&named).unwrap_or_else(|error| panic!("{}: {error}", named.display()))
+#[derive(Clone, Copy)]
+struct Release {
+    /// Also in the Makefile's `RELEASES`.
+    commit: &'static str,
+    feature_level: u32,
 }
 
-/// Runs a command of the released CLI against a host. `line` is split at spaces.
-fn released_cli(cluster: &Cluster, host: u8, line: &str) -> String {
-    let mut command = Command::new(binary());
-    command.arg("-H").arg(cluster.docker_host(host)).args(line.split_whitespace());
-    let output = command.current_dir(cluster.dir.path()).stdin(Stdio::null()).output().expect("the release runs");
-    assert_success(&format!("host {host}: released swarm {line}"), &output);
-    String::from_utf8_lossy(&output.stdout).into_owned()
+const V0_1: Release = Release { commit: "85e9bac", feature_level: 1 };
+const V0_2: Release = Release { commit: "110a421", feature_level: 2 };
+const LATEST: Release = V0_2;
+
+impl Release {
+    fn binary(self) -> PathBuf {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/releases").join(self.commit).join("swarm");
+        let found = std::fs::canonicalize(&path);
+        found
+            .unwrap_or_else(|error| panic!("{}: {error}; run scripts/build-release.sh {}", path.display(), self.commit))
+    }
+
+    /// Runs a command of the released CLI against a host. `line` is split at spaces.
+    fn cli(self, cluster: &Cluster, host: u8, line: &str) -> String {
+        let mut command = Command::new(self.binary());
+        command.arg("-H").arg(cluster.docker_host(host)).args(line.split_whitespace());
+        let output = command.current_dir(cluster.dir.path()).stdin(Stdio::null()).output().expect("the release runs");
+        assert_success(&format!("host {host}: swarm of {}: {line}", self.commit), &output);
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
 }

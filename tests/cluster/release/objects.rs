@@ -1,10 +1,11 @@
 //! One object of every kind, created with the released CLI, and the data that they hold.
 
 use std::os::unix::fs::symlink;
+use std::process::Command;
 
-use super::released_cli;
+use super::Release;
 use crate::harness::images::script;
-use crate::harness::{Cluster, Probe as _, SOON, wait_until};
+use crate::harness::{Cluster, Probe as _, SOON, tool, wait_until};
 
 /// The image holds no program, which keeps the fixture small. Containers run the host's busybox.
 pub const PROGRAMS: &str = "/usr:/usr:ro";
@@ -49,13 +50,31 @@ secrets: {key: {file: ./key}}
 configs: {motd: {file: ./motd}}
 ";
 
+/// A cluster image, a route with a certificate, autoscaling and a schedule.
+const LEVEL_2_STACK: &str = "
+x-common: &common
+  image: site:1
+  volumes: ['/usr:/usr:ro']
+  stop_grace_period: 1s
+services:
+  www:
+    <<: *common
+    command: [busybox, httpd, -f, -p, '8080', -h, /www]
+    x-routes: [{host: site.test, port: 8080, tls: internal}]
+    deploy: {x-autoscale: {min: 1, max: 2, requests_per_second: 1000}}
+  report:
+    <<: *common
+    command: [busybox, 'true']
+    deploy: {mode: replicated-job, x-schedule: {cron: '0 0 29 2 *', timezone: Europe/Berlin}}
+";
+
 /// Fills a cluster, and returns once everything runs. Objects of a single host are on host 1.
-pub fn create(cluster: &Cluster) {
-    let cli = |line: &str| released_cli(cluster, 1, line);
+pub fn create(cluster: &Cluster, release: Release) {
+    let cli = |line: &str| release.cli(cluster, 1, line);
     let write = |name: &str, text: &str| std::fs::write(cluster.dir.path().join(name), text).expect("a writable file");
     build_image(cluster);
     for host in &cluster.hosts {
-        released_cli(cluster, host.index, "image load -i tiny.tar");
+        release.cli(cluster, host.index, "image load -i tiny.tar");
     }
     cli("update --task-history-limit 7");
     cli(&format!("node update --label-add zone=a {}", cluster.node_id(1)));
@@ -81,6 +100,36 @@ pub fn create(cluster: &Cluster) {
     cli("commit changed tiny:committed");
     cli(&format!("{run} -d --name bridged --restart always --network local -p 8090:8080 tiny:1"));
     cli(&format!("{run} -d --name attached --network shop_front tiny:1"));
+    if release.feature_level >= 2 {
+        write("site.yml", LEVEL_2_STACK);
+        cli("image tag tiny:committed site:1");
+        cli("image save -o site.tar site:1");
+        cli("image load --cluster -i site.tar");
+        cli("image-policy set --mode reject blocked.example/*");
+        cli("stack deploy --resolve-image=never -c site.yml site");
+        cluster.wait_running(1, "site_www", 1, SOON);
+        cli("service run site_report");
+        cli("service pause site_report");
+        cli("join-token --single-use --quiet worker");
+        cli("node lock -- true");
+        wait_route(cluster);
+    }
+}
+
+/// How many containers run after [`create`].
+pub fn running_containers(cluster: &Cluster, release: Release) -> usize {
+    6 + cluster.hosts.len() + usize::from(release.feature_level >= 2)
+}
+
+/// Waits until host 1 serves the route with a certificate of the route CA.
+fn wait_route(cluster: &Cluster) {
+    let (ca, resolve) = (cluster.dir.path().join("route-ca.pem"), format!("site.test:443:{}", cluster.host(1).address));
+    wait_until("the route serves the page", SOON, || {
+        std::fs::write(&ca, cluster.try_swarm(1, &["route", "ca"]).stdout).expect("a writable file");
+        let mut curl = Command::new(tool("curl"));
+        curl.args(["--silent", "--noproxy", "*", "--max-time", "10", "--resolve", &resolve, "--cacert"]).arg(&ca);
+        curl.arg("https://site.test/").output().expect("curl runs").stdout == PAGE.as_bytes()
+    });
 }
 
 /// Waits until every service of the stack has converged.
@@ -94,7 +143,7 @@ pub fn wait_running(cluster: &Cluster) {
 }
 
 /// Reads what the API does not show: secrets, volumes, image layers, writable layers and logs.
-pub fn assert_contents(cluster: &Cluster) {
+pub fn assert_contents(cluster: &Cluster, release: Release) {
     let cli = |line: &str| cluster.swarm(1, &line.split_whitespace().collect::<Vec<_>>());
     assert_eq!(cli("service exec shop_web busybox cat /run/secrets/key /motd"), "sesame 2hello");
     assert_eq!(cli("service exec shop_db busybox cat /data/row"), PAGE);
@@ -103,6 +152,10 @@ pub fn assert_contents(cluster: &Cluster) {
     assert_eq!(cli(&format!("run --rm -v {PROGRAMS} tiny:committed busybox cat /copy")), PAGE);
     assert!(cli("logs exited").contains("/notes/note"));
     assert!(cli("diff changed").lines().any(|line| line == "A /copy"));
+    if release.feature_level >= 2 {
+        assert_eq!(cli("audit --action cluster-image.publish --format {{.Object}}"), "site:1\n");
+        wait_route(cluster);
+    }
 }
 
 fn build_image(cluster: &Cluster) {

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
+use super::Release;
 use crate::harness::{Cluster, Probe as _};
 
 /// Paths, and the fields of their objects that do not change by themselves. An empty list means all fields.
@@ -25,14 +26,25 @@ const STORED: &[(&str, &[&str])] = &[
     ("/containers/attached/json", &["Id", "Created", "Image", "Config", "HostConfig"]),
 ];
 
+/// The same for the objects of feature level 2.
+const LEVEL_2_STORED: &[(&str, &[&str])] = &[
+    ("/cluster-images", &["Name", "Digest", "Current", "UploadedAt"]),
+    ("/cluster-volumes/shop_data", &["Name", "NodeID"]),
+    ("/image-policy", &[]),
+    ("/maintenance", &[]),
+    ("/routes/ca", &[]),
+    ("/stacks/site", &[]),
+];
+
 /// The stored state as host 1 shows it, by path.
-pub fn read(cluster: &Cluster) -> Value {
-    STORED.iter().map(|(path, fields)| (*path, select(cluster.api(1, path), fields))).collect()
+pub fn read(cluster: &Cluster, release: Release) -> Value {
+    let added = if release.feature_level >= 2 { LEVEL_2_STORED } else { &[] };
+    STORED.iter().chain(added).map(|(path, fields)| (*path, select(cluster.api(1, path), fields))).collect()
 }
 
 /// Keeps `fields` of an object. A list of objects with ids becomes a map by id, as its order is not defined.
 fn select(value: Value, fields: &[&str]) -> Value {
-    let id = |item: &Value| Some(item.get("ID").or(item.get("Id"))?.as_str()?.to_owned());
+    let id = |item: &Value| Some(item.get("ID").or(item.get("Id")).or(item.get("Digest"))?.as_str()?.to_owned());
     match value {
         Value::Array(items) if items.iter().all(|item| id(item).is_some()) => {
             items.into_iter().filter_map(|item| Some((id(&item)?, select(item, fields)))).collect()
@@ -46,8 +58,8 @@ fn select(value: Value, fields: &[&str]) -> Value {
 
 /// Fails unless host 1 shows every value of `before`. It may show more fields and objects.
 #[track_caller]
-pub fn assert_intact(cluster: &Cluster, before: &Value) {
-    let lost = differences("", before, &read(cluster));
+pub fn assert_intact(cluster: &Cluster, release: Release, before: &Value) {
+    let lost = differences("", before, &read(cluster, release));
     assert!(lost.is_empty(), "stored state has changed:\n{}", lost.join("\n"));
 }
 
@@ -69,8 +81,9 @@ fn differences(path: &str, before: &Value, after: &Value) -> Vec<String> {
 fn is_corrected(path: &str, before: &Value, after: &Value) -> bool {
     let Some((_, field)) = path.split_once("/json.HostConfig.") else { return false };
     match (field, before.as_str()) {
-        ("CgroupnsMode", Some("private")) => {
-            after == "host" && !Path::new("/sys/fs/cgroup/cgroup.controllers").exists()
+        // This default depends on the host, which need not be like the one that wrote a fixture.
+        ("CgroupnsMode", Some("private" | "host")) => {
+            after == if Path::new("/sys/fs/cgroup/cgroup.controllers").exists() { "private" } else { "host" }
         }
         ("NetworkMode", Some("default")) => after == "bridge",
         ("LogConfig.Config.max-file", Some("3")) | ("LogConfig.Config.max-size", Some("10485760")) => after.is_null(),

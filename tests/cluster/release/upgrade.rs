@@ -1,17 +1,23 @@
-//! A three-host cluster of the last release is upgraded to this build, one host at a time, under load.
+//! Three managers with autolock and two workers are upgraded from a release to this build, under load. No request may
+//! fail and no container may restart.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
+use serde_json::{Value, json};
+
 use super::objects::{self, PAGE, PROGRAMS};
-use super::{binary, released_cli, state};
+use super::{Release, V0_1, V0_2, state};
 use crate::harness::background::Background;
 use crate::harness::daemon::start_time;
 use crate::harness::http::get;
-use crate::harness::{Cluster, Probe as _, SOON, SWARM, wait_for, wait_until};
+use crate::harness::{Cluster, Host, Probe as _, SOON, SWARM, assert_success, wait_for, wait_until};
 
+const MANAGERS: [u8; 3] = [1, 2, 3];
+const WORKERS: [u8; 2] = [4, 5];
 const REQUEST_PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Default)]
@@ -22,48 +28,136 @@ struct Requests {
 
 #[test]
 #[ignore = "needs the released binary: `make test-upgrade` runs it"]
-fn hosts_upgrade_one_at_a_time_without_a_failed_request_or_a_restarted_container() {
+fn from_0_1_host_by_host() {
+    host_by_host(V0_1);
+}
+
+#[test]
+#[ignore = "needs the released binary: `make test-upgrade` runs it"]
+fn from_0_2_host_by_host() {
+    host_by_host(V0_2);
+}
+
+#[test]
+#[ignore = "needs the released binary: `make test-upgrade` runs it"]
+fn from_0_2_with_swarm_upgrade() {
+    let scene = Scene::up(V0_2, &V0_2.binary(), &["--allow-upgrade"]);
+    let (cluster, new) = (&scene.cluster, scene.cluster.dir.path().join("new"));
+    // With its symbols, a debug build can exceed the size limit of an upload.
+    assert_success("strip", &Command::new("strip").arg("-o").arg(&new).arg(SWARM).output().expect("strip runs"));
+    let content = std::fs::read(&new).expect("strip wrote it");
+    let is_upgraded =
+        |host: &Host| std::fs::read(daemon_binary(cluster, host.index)).expect("it is installed") == content;
+    assert!(!cluster.hosts.iter().any(is_upgraded));
+    // Nobody supplies the unlock key: each manager hands it to its next process.
+    V0_2.cli(cluster, 1, "upgrade new");
+    assert!(cluster.hosts.iter().all(is_upgraded));
+    scene.assert_undisturbed(1);
+    scene.finish();
+}
+
+fn host_by_host(release: Release) {
     // All daemons are started through one link. Replacing it is what installing a new version does.
     let bin = tempfile::tempdir().expect("a temporary directory");
     let installed = bin.path().join("swarm");
-    std::os::unix::fs::symlink(binary(), &installed).expect("the directory is writable");
-    let cluster = Cluster::make(Cluster::name_of("upgrade"), 3, &["--swarm", &installed.display().to_string()]);
-    objects::create(&cluster);
-    let (stored, processes) = (state::read(&cluster), container_processes(&cluster));
-    assert_eq!(processes.len(), 9, "seven tasks and two standalone containers: {processes:?}");
-    let clients: Vec<_> = cluster.hosts.iter().map(|host| start_client(host.address)).collect();
+    std::os::unix::fs::symlink(release.binary(), &installed).expect("the directory is writable");
+    let scene = Scene::up(release, &installed, &[]);
+    let cluster = &scene.cluster;
+    let key = json!({ "UnlockKey": release.cli(cluster, 1, "unlock-key -q").trim() });
 
     install(&installed);
     // A follower, the leader, the other follower: leaders of either version meet followers of the other.
     let leader = wait_for("a leader", SOON, || cluster.leader(1));
-    let order = [leader % 3 + 1, leader, (leader + 1) % 3 + 1];
+    let follower = leader % 3 + 1;
+    let mut order = [follower, leader, follower % 3 + 1, WORKERS[0], WORKERS[1]];
+    // Only an upgrade from 0.1.0 must start with the managers.
+    if release.feature_level >= 2 {
+        order.rotate_right(1);
+    }
     for (step, host) in order.into_iter().enumerate() {
         println!("upgrading host {host}; host {:?} leads", cluster.leader(1));
-        assert_eq!(daemon_binary(&cluster, host), binary());
+        assert_eq!(daemon_binary(cluster, host), release.binary());
         cluster.stop_daemon(host);
         cluster.dev(&["start", &host.to_string()]);
-        assert_eq!(daemon_binary(&cluster, host), std::fs::canonicalize(SWARM).expect("this build exists"));
-        cluster.hosts.iter().for_each(|host| cluster.wait_all_ready(host.index));
-        every_manager_takes_writes(&cluster, host);
-        new_features_wait_for(&cluster, host, &order[step + 1..]);
-        state::assert_intact(&cluster, &stored);
-        let now = container_processes(&cluster);
-        assert_eq!(now, processes, "containers after the upgrade of host {host}");
+        if MANAGERS.contains(&host) {
+            assert_eq!(cluster.api(host, "/info")["Swarm"]["LocalNodeState"], "locked");
+            let response = cluster.try_api(host, "POST", "/swarm/unlock", Some(&key)).expect("the daemon responds");
+            assert_eq!(response.status, 200, "{}", response.text());
+        }
+        assert_eq!(daemon_binary(cluster, host), std::fs::canonicalize(SWARM).expect("this build exists"));
+        scene.assert_undisturbed(host);
+        if release.feature_level == 1 {
+            new_features_wait_for(cluster, if MANAGERS.contains(&host) { host } else { leader }, &order[step + 1..]);
+        }
+    }
+    scene.finish();
+}
+
+/// A filled cluster of a release, with a client on each host's published port.
+struct Scene {
+    clients: Vec<Background<Requests>>,
+    cluster: Cluster,
+    release: Release,
+    stored: Value,
+    processes: BTreeMap<String, (u32, Option<String>)>,
+}
+
+impl Scene {
+    fn up(release: Release, binary: &Path, daemon: &[&str]) -> Self {
+        let options = [&["--no-join", "--swarm", binary.to_str().expect("a UTF-8 path"), "--"], daemon].concat();
+        let cluster = Cluster::make(Cluster::name_of("upgrade"), 5, &options);
+        let first = cluster.host(1).address;
+        release.cli(&cluster, 1, &format!("init --autolock --advertise-addr {first}"));
+        for Host { index, address, .. } in &cluster.hosts[1..] {
+            let role = if MANAGERS.contains(index) { "manager" } else { "worker" };
+            let token = release.cli(&cluster, 1, &format!("join-token -q {role}"));
+            release.cli(&cluster, *index, &format!("join --advertise-addr {address} --token {token} {first}:2377"));
+        }
+        MANAGERS.into_iter().for_each(|host| cluster.wait_all_ready(host));
+        objects::create(&cluster, release);
+        let (mut stored, processes) = (state::read(&cluster, release), container_processes(&cluster));
+        if daemon.contains(&"--allow-upgrade") {
+            // The upgrade is itself the next maintenance run.
+            stored.as_object_mut().expect("a map").remove("/maintenance");
+        }
+        assert_eq!(processes.len(), objects::running_containers(&cluster, release), "{processes:?}");
+        let clients = cluster.hosts.iter().map(|host| start_client(host.address)).collect();
+        Self { clients, cluster, release, stored, processes }
     }
 
-    for (host, client) in cluster.hosts.iter().zip(clients) {
-        let Requests { succeeded, failed } = client.finish();
-        println!("host {}: {succeeded} requests succeeded, {} failed", host.index, failed.len());
-        assert!(failed.is_empty() && succeeded > 0, "requests to host {}: {failed:?}", host.index);
+    fn assert_undisturbed(&self, upgraded: u8) {
+        MANAGERS.into_iter().for_each(|host| self.cluster.wait_all_ready(host));
+        every_manager_takes_writes(&self.cluster, self.release, upgraded);
+        state::assert_intact(&self.cluster, self.release, &self.stored);
+        assert_eq!(
+            container_processes(&self.cluster),
+            self.processes,
+            "containers after the upgrade of host {upgraded}"
+        );
     }
-    objects::assert_contents(&cluster);
-    the_existing_volume_is_adopted_and_moves(&cluster);
-    // The new daemons control the containers that the release started, and can use the history that it wrote.
-    cluster.swarm(2, &["stack", "rollback", "shop"]);
-    assert_eq!(cluster.swarm(2, &["service", "exec", "shop_web", "busybox", "cat", "/run/secrets/key"]), "sesame 1");
-    cluster.swarm(1, &["rm", "--force", "bridged", "attached"]);
-    cluster.swarm(3, &["stack", "rm", "shop"]);
-    wait_until("all containers exit", SOON, || processes.values().all(|(pid, _)| start_time(*pid).is_none()));
+
+    fn finish(self) {
+        let Self { clients, cluster, release, processes, .. } = self;
+        for (host, client) in cluster.hosts.iter().zip(clients) {
+            let Requests { succeeded, failed } = client.finish();
+            println!("host {}: {succeeded} requests succeeded, {} failed", host.index, failed.len());
+            assert!(failed.is_empty() && succeeded > 0, "requests to host {}: {failed:?}", host.index);
+        }
+        objects::assert_contents(&cluster, release);
+        the_existing_volume_is_adopted_and_moves(&cluster);
+        // The new daemons control the containers that the release started, and can use the history that it wrote.
+        cluster.swarm(2, &["stack", "rollback", "shop"]);
+        assert_eq!(
+            cluster.swarm(2, &["service", "exec", "shop_web", "busybox", "cat", "/run/secrets/key"]),
+            "sesame 1"
+        );
+        cluster.swarm(1, &["rm", "--force", "bridged", "attached"]);
+        cluster.swarm(3, &["stack", "rm", "shop"]);
+        if release.feature_level >= 2 {
+            cluster.swarm(3, &["stack", "rm", "site"]);
+        }
+        wait_until("all containers exit", SOON, || processes.values().all(|(pid, _)| start_time(*pid).is_none()));
+    }
 }
 
 /// While `outdated` hosts remain, a request that needs the new feature level is rejected and names exactly those.
@@ -122,22 +216,23 @@ fn container_processes(cluster: &Cluster) -> BTreeMap<String, (u32, Option<Strin
 }
 
 /// Writes through every manager with both CLIs, reads from every manager, and runs a new task on every host.
-fn every_manager_takes_writes(cluster: &Cluster, round: u8) {
+fn every_manager_takes_writes(cluster: &Cluster, release: Release, round: u8) {
     let file = cluster.dir.path().join("motd").display().to_string();
-    for writer in &cluster.hosts {
-        let [old, new] = ["old", "new"].map(|cli| format!("{cli}-{round}-{}", writer.index));
-        released_cli(cluster, writer.index, &format!("config create {old} {file}"));
-        cluster.swarm(writer.index, &["secret", "create", &new, &file]);
-        for reader in &cluster.hosts {
-            assert_eq!(cluster.api(reader.index, &format!("/configs/{old}"))["Spec"]["Data"], "aGVsbG8=");
-            assert_eq!(cluster.api(reader.index, &format!("/secrets/{new}"))["Spec"]["Name"], new);
+    for writer in MANAGERS {
+        let [old, new] = ["old", "new"].map(|cli| format!("{cli}-{round}-{writer}"));
+        release.cli(cluster, writer, &format!("config create {old} {file}"));
+        cluster.swarm(writer, &["secret", "create", &new, &file]);
+        for reader in MANAGERS {
+            assert_eq!(cluster.api(reader, &format!("/configs/{old}"))["Spec"]["Data"], "aGVsbG8=");
+            assert_eq!(cluster.api(reader, &format!("/secrets/{new}"))["Spec"]["Name"], new);
         }
     }
     let service =
         format!("{{image: 'tiny:1', volumes: ['{PROGRAMS}'], stop_grace_period: 1s, deploy: {{mode: global}}}}");
-    cluster.deploy(round, "mixed", &format!("services: {{probe: {service}}}"));
-    cluster.wait_running(round, "mixed_probe", 3, SOON);
-    cluster.swarm(round, &["stack", "rm", "mixed"]);
+    let manager = (round - 1) % 3 + 1;
+    cluster.deploy(manager, "mixed", &format!("services: {{probe: {service}}}"));
+    cluster.wait_running(manager, "mixed_probe", cluster.hosts.len(), SOON);
+    cluster.swarm(manager, &["stack", "rm", "mixed"]);
     wait_until("its containers are removed", SOON, || {
         cluster
             .hosts
