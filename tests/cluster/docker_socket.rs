@@ -2,16 +2,23 @@
 
 use crate::harness::{Cluster, Probe as _, SOON, tool, wait_for, wait_until};
 
+/// The bind mounts that put the docker CLI into a container, with its libraries if it is linked dynamically.
+fn docker_mounts() -> Vec<String> {
+    let docker = tool("docker");
+    let linked = std::process::Command::new("ldd").arg(&docker).output().expect("ldd runs");
+    let linked = String::from_utf8_lossy(&linked.stdout);
+    let libraries = linked.split_whitespace().filter(|word| word.starts_with('/'));
+    libraries.map(|path| format!("{path}:{path}:ro")).chain([format!("{}:/bin/docker:ro", docker.display())]).collect()
+}
+
 #[test]
 fn a_container_that_mounts_docker_s_socket_talks_to_the_api_also_after_a_restart_of_the_daemon() {
     prereq::require!("docker");
     let cluster = Cluster::up("dockersock", 1);
     cluster.load_app(1);
-    // A static binary, which runs in any container.
-    let docker = tool("docker");
     let stack = format!(
-        "services:\n  watch:\n    image: app:1\n    command: [sleep, '100000']\n    stop_grace_period: 1s\n    volumes:\n      - /var/run/docker.sock:/var/run/docker.sock:ro\n      - {}:/bin/docker:ro\n",
-        docker.display()
+        "services:\n  watch:\n    image: app:1\n    command: [sleep, '100000']\n    stop_grace_period: 1s\n    volumes:\n      - /var/run/docker.sock:/var/run/docker.sock:ro\n      - {}\n",
+        docker_mounts().join("\n      - ")
     );
     cluster.deploy(1, "shop", &stack);
     cluster.wait_running(1, "shop_watch", 1, SOON);
@@ -30,9 +37,10 @@ fn a_container_that_mounts_docker_s_socket_talks_to_the_api_also_after_a_restart
     let source = cluster.docker(1, &["inspect", "--format", "{{range .Mounts}}{{.Source}} {{end}}", &name]);
     assert!(source.contains("/api/") && !source.contains("/var/run/docker.sock"), "{source}");
     // A container of no task has it too, and no folder is made of the name.
-    let run = ["run", "--rm", "-v", "/var/run/docker.sock:/var/run/docker.sock", "-v"];
-    let binary = format!("{}:/bin/docker", docker.display());
-    let listed = cluster.docker(1, &[&run[..], &[&binary, "app:1", "docker", "ps", "-q"]].concat());
+    let run = ["run", "--rm", "-v", "/var/run/docker.sock:/var/run/docker.sock"];
+    let mounts = docker_mounts();
+    let mounts: Vec<&str> = mounts.iter().flat_map(|mount| ["-v", mount]).collect();
+    let listed = cluster.docker(1, &[&run[..], &mounts, &["app:1", "docker", "ps", "-q"]].concat());
     assert_eq!(listed.lines().count(), 2, "{listed}");
     assert!(!std::path::Path::new("/var/run/docker.sock").is_dir());
 }
@@ -43,8 +51,8 @@ fn a_per_node_tool_on_a_manager_sees_only_its_own_node() {
     let cluster = Cluster::up("nodesock", 2);
     cluster.load_app(1);
     let stack = format!(
-        "services:\n  agent:\n    image: app:1\n    command: [sleep, '100000']\n    stop_grace_period: 1s\n    deploy: {{mode: global}}\n    volumes:\n      - /run/swarm/node.sock:/var/run/docker.sock\n      - {}:/bin/docker:ro\n",
-        tool("docker").display()
+        "services:\n  agent:\n    image: app:1\n    command: [sleep, '100000']\n    stop_grace_period: 1s\n    deploy: {{mode: global}}\n    volumes:\n      - /run/swarm/node.sock:/var/run/docker.sock\n      - {}\n",
+        docker_mounts().join("\n      - ")
     );
     cluster.deploy(1, "mon", &stack);
     cluster.wait_running(1, "mon_agent", 2, SOON);

@@ -1,4 +1,4 @@
-// The three managers that tests/cluster/dashboard.rs has started. This program runs in the network namespace of host 1.
+// The three managers that tests/cluster/exclusive/dashboard.rs started. This runs in the network namespace of host 1.
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { createInterface } from "node:readline";

@@ -10,7 +10,9 @@ pub mod capture;
 pub mod daemon;
 pub mod http;
 pub mod images;
+mod isolation;
 pub mod pebble;
+mod poll;
 pub mod probe;
 pub mod terminal;
 pub mod witness;
@@ -21,18 +23,19 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sched::{CloneFlags, setns};
 use serde_json::Value;
 
+use poll::Poll;
 pub use prereq::tool;
 pub use probe::Probe;
 use witness::Witness;
 
 /// The binary under test.
 pub const SWARM: &str = env!("CARGO_BIN_EXE_swarm");
-/// How often a condition is asked for.
+/// The shortest pause between two checks of a condition.
 const POLL: Duration = Duration::from_millis(20);
 /// What a test allows for anything that has no limit of its own in the scenario.
 pub const SOON: Duration = Duration::from_secs(40);
@@ -90,6 +93,7 @@ impl Cluster {
     /// Brings up hosts with any options of `swarm dev up`.
     pub fn make(name: String, nodes: u8, options: &[&str]) -> Self {
         assert!(nix::unistd::geteuid().is_root(), "these tests make network namespaces: run them as root");
+        isolation::assert_isolated();
         let dir = tempfile::tempdir().expect("a temporary folder");
         let mut cluster = Self { name, hosts: Vec::new(), dir, witnesses: Vec::new() };
         let nodes_word = nodes.to_string();
@@ -286,13 +290,12 @@ pub fn within<T: Send>(namespace: &str, f: impl FnOnce() -> T + Send) -> T {
 
 /// Waits until `f` gives a value, at most `limit`; fails with what it was waiting for.
 pub fn wait_for<T>(what: &str, limit: Duration, mut f: impl FnMut() -> Option<T>) -> T {
-    let start = Instant::now();
+    let mut poll = Poll::start(limit);
     loop {
         if let Some(value) = f() {
             return value;
         }
-        assert!(start.elapsed() < limit, "not within {limit:?}: {what}");
-        std::thread::sleep(POLL);
+        assert!(poll.pause(), "not within {limit:?}: {what}");
     }
 }
 

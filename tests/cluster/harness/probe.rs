@@ -129,13 +129,13 @@ pub trait Probe {
 
     /// Waits until exactly `count` tasks run; a failure shows what every task waits for.
     fn wait_running(&self, host: u8, service: &str, count: usize, limit: Duration) -> Vec<Task> {
-        let start = std::time::Instant::now();
+        let mut poll = super::Poll::start(limit);
         loop {
             let running = self.running(host, service);
             if running.len() == count {
                 return running;
             }
-            if start.elapsed() > limit {
+            if !poll.pause() {
                 let all: Vec<String> = self
                     .tasks(host, service)
                     .unwrap_or_default()
@@ -144,7 +144,6 @@ pub trait Probe {
                     .collect();
                 panic!("{service}: {} of {count} tasks run after {limit:?}:\n{}", running.len(), all.join("\n"));
             }
-            std::thread::sleep(super::POLL);
         }
     }
 
