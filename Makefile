@@ -4,7 +4,9 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 
-CARGO ?= cargo
+# scripts/setup.sh puts cargo-nextest and other tools there.
+export PATH := $(PATH):$(CURDIR)/target/tools
+export CARGO ?= cargo
 SWARM := target/release/swarm
 DEMO_SWARM := target/demo/swarm
 NAME ?= demo
@@ -36,19 +38,18 @@ ROUNDS :=
 # The numbers of nodes in `make bench-scale`.
 SIZES :=
 # What reads text from outside, each with a fuzz target; and the seconds that each of them gets.
-FUZZ_TARGETS ?= compose template filters bodies volume backup
+FUZZ_TARGETS ?= $(shell sed -n '/^\[\[bin]]/,$$s/^name = "\(.*\)"/\1/p' fuzz/Cargo.toml)
 FUZZ_SECONDS ?= 60
 
 # The seed of `make chaos` (a random one unless given), and for how many seconds it injects faults.
 SEED ?= $$RANDOM$$RANDOM
 DURATION ?= 600
 
-# Tests append to a file here when they skip themselves (tests/prereq).
-SKIPS := $(CURDIR)/target/skipped
-# $(call nextest,NAME,ARGS): runs tests, recording the skipped ones in $(SKIPS)/NAME.
-nextest = mkdir -p $(SKIPS); : > $(SKIPS)/$(1); SWARM_SKIP_LOG=$(SKIPS)/$(1) $(CARGO) nextest run --locked --workspace $(2)
-# $(call skipped,NAME...): lists the tests that those runs skipped. A nested make leaves that to its caller.
-skipped = $(if $(filter 0,$(MAKELEVEL)),@sort -u $(1:%=$(SKIPS)/%) | awk '{ print } END { print NR " skipped for a missing prerequisite" }')
+# The commits of the releases, oldest first, as in tests/cluster/release/mod.rs.
+RELEASES := 85e9bac 110a421
+# $(call ignored,PROFILE): runs the ignored tests that a profile of .config/nextest.toml selects.
+# scripts/check-test-plan.sh looks for these options in the commands of `make test-release`.
+ignored = $(CARGO) nextest run --locked --workspace --run-ignored only --profile $(1)
 
 .PHONY: install uninstall dist check-dist publish lint-scripts test-vm-kernel test-vm-systemd test-vm-arm64
 .PHONY: help demo demo-down test test-unit test-sim test-cluster test-upgrade release-fixture chaos test-vm soak fuzz check tidy deny bench bench-network build clean
@@ -65,8 +66,17 @@ build: ui ## build the release binary, target/release/swarm
 	scripts/setup.sh build
 	$(CARGO) build --release --locked -p swarm
 
-install: $(if $(BINARY),,build) ## install the binary, systemd units, man pages and completions under PREFIX (/usr/local)
-	scripts/dist.sh tree $(or $(BINARY),$(SWARM)) target/install
+.PHONY: build-optimized docs
+build-optimized: ui ## build target/optimized/swarm: like the release binary, but with symbols and without LTO
+	scripts/setup.sh build
+	$(CARGO) build --profile optimized --locked -p swarm
+
+docs: ## build the manual as a searchable site in target/book, and check its links
+	scripts/setup.sh docs
+	scripts/docs.sh
+
+install: $(if $(BINARY),,build-optimized) ## install the binary, systemd units, man pages and completions under PREFIX (/usr/local)
+	scripts/dist.sh tree $(or $(BINARY),target/optimized/swarm) target/install
 	$(AS_ROOT) env DESTDIR=$(DESTDIR) scripts/install.sh --prefix $(PREFIX) target/install/tree
 
 uninstall: ## stop all containers and undo `make install`; keeps /var/lib/swarm
@@ -95,19 +105,36 @@ demo: ## start a three-host cluster on this machine and deploy a demo stack
 demo-down: ## remove the demo cluster
 	$(AS_ROOT) scripts/demo.sh down $(DEMO_SWARM) $(NAME)
 
-test: ## install prerequisites, build and run all tests (as root)
-	scripts/setup.sh test
-	$(MAKE) test-unit
-	$(MAKE) test-sim
-	$(MAKE) test-cluster
-	$(call skipped,unit cluster)
+.PHONY: test-all test-release test-tools test-ui test-doc test-timers test-optimized
+test: ## run the crates' own tests, a few simulator seeds and one three-node deployment (as root)
+	scripts/test.sh quick
 
-test-unit: ui ## run each crate's and the dashboard's tests, without the cluster tests
+test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator tests
+	scripts/test.sh all $(if $(filter check,$(MAKECMDGOALS)),$(LINTS))
+
+test-release: ## run `make check test-all` and every long target; takes hours
+	$(MAKE) --keep-going check test-all test-upgrade test-long test-log-drivers test-timers test-optimized \
+	  test-docker test-buildx test-wan chaos fuzz test-vm test-vm-arm64
+
+test-unit: test-ui test-doc ## run each crate's and the dashboard's tests, without the cluster tests
+	scripts/test.sh profile default
+
+test-tools:
+	scripts/setup.sh test
+
+test-ui: ui
 	npm --prefix src/ui run --silent test
-	$(CARGO) build --locked --workspace --bins --tests
-	$(call nextest,unit)
+
+test-doc:
 	$(CARGO) test --locked --workspace --doc --quiet
-	$(call skipped,unit)
+
+test-timers: ## test the overlay across WireGuard's rekeying and session expiry, which takes five minutes
+	scripts/setup.sh test
+	$(call ignored,soak)
+
+test-optimized: ## run the tests that need an optimised build: API latency, and gossip among 1,000 members
+	scripts/setup.sh test-quick
+	$(CARGO) nextest run --locked --cargo-profile optimized -p api -p swarm-core --lib --run-ignored only --profile optimized
 
 test-sim: ## run 500 simulated clusters with faults, and the mutation checks
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..500
@@ -116,57 +143,58 @@ test-sim: ## run 500 simulated clusters with faults, and the mutation checks
 soak: ## fuzz, test the overlay's timers, then simulate until stopped or a failure; SEEDS=n limits the runs
 	@if scripts/setup.sh fuzz; then $(MAKE) fuzz; \
 	else echo "soak: NOTHING WAS FUZZED: cargo-fuzz cannot be had here, see above" >&2; fi
-	scripts/setup.sh test
-	$(CARGO) nextest run --locked --workspace --profile soak --run-ignored only
+	$(MAKE) test-timers
 	$(CARGO) run --locked --quiet -p sim --profile sim -- $(if $(SEEDS),--seeds 1000..$$((1000 + $(SEEDS))),--soak 1000)
 
 # cargo-fuzz asks for a nightly compiler; the pinned one does it when it is told so. What is found is kept in
 # target/fuzz/found, and what leads to new places in target/fuzz/corpus. No sanitizer: the crates that are fuzzed
 # forbid unsafe code.
+fuzz: export CARGO_PROFILE_RELEASE_LTO := off
+fuzz: export CARGO_PROFILE_RELEASE_STRIP := none
+fuzz: export CARGO_PROFILE_RELEASE_DEBUG := 1
+fuzz: export CARGO_PROFILE_RELEASE_OPT_LEVEL := 3
 fuzz: ## the fuzz targets, a minute each; FUZZ_SECONDS=n, FUZZ_TARGETS="compose bodies"
 	scripts/setup.sh fuzz
 	@for target in $(FUZZ_TARGETS); do \
 	  mkdir -p target/fuzz/corpus/$$target target/fuzz/found; \
-	  RUSTC_BOOTSTRAP=1 $(CARGO) fuzz run --sanitizer none --fuzz-dir fuzz --target-dir target/fuzz $$target target/fuzz/corpus/$$target fuzz/seeds/$$target \
+	  RUSTC_BOOTSTRAP=1 $(CARGO) fuzz run --features libfuzzer --debug-assertions --sanitizer none --fuzz-dir fuzz --target-dir target/fuzz \
+	    $$target target/fuzz/corpus/$$target fuzz/seeds/$$target \
 	    -- -max_total_time=$(FUZZ_SECONDS) -artifact_prefix=target/fuzz/found/$$target- -print_final_stats=1 -verbosity=0; \
 	done
 
 test-cluster: ui ## test the real binary on three hosts in network namespaces
-	$(call nextest,cluster,--profile cluster)
-	$(call skipped,cluster)
-
-# $(call with_release,TEST): runs an ignored cluster test that needs the binary of the last release.
-with_release = release=$${SWARM_RELEASE_BINARY:-$$(scripts/build-release.sh)}; SWARM_RELEASE_BINARY=$$(realpath "$$release") \
-  $(CARGO) nextest run --locked --workspace --profile cluster --run-ignored only --no-capture $(1)
+	scripts/test.sh profile cluster
 
 .PHONY: test-docker lint-python
-test-docker: ## compare with Docker 28 what containers see and the API returns; ONLY="dns. run.hosts" selects probes (not in `make test`)
+test-docker: ## compare with Docker 28 what containers see and the API returns; ONLY="dns. run.hosts" selects probes
 	scripts/setup.sh test-docker
 	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
 	$(AS_ROOT) python3 -B tests/docker/run.py $(or $(BINARY),target/debug/swarm) $(ONLY)
 
 .PHONY: test-long
-test-long: ## the long cluster tests: maintenance and upgrades under load, machines, outages (not in `make test`)
+test-long: ## the long cluster tests: maintenance and upgrades under load, machines, outages
 	scripts/setup.sh test
-	CI=true $(CARGO) nextest run --locked --workspace --profile cluster --run-ignored only ::long::
+	CI=true $(call ignored,long)
 
 .PHONY: test-log-drivers
-test-log-drivers: ## ship 100,000 lines to rsyslog and journald, which are stopped for 30 s in between (not in `make test`)
+test-log-drivers: ## ship 100,000 lines to rsyslog and journald, which are stopped for 30 s in between
 	scripts/setup.sh test
-	CI=true $(CARGO) nextest run --locked --workspace --profile cluster --run-ignored only --no-capture log_drivers::
+	CI=true $(call ignored,log-drivers) --no-capture
 
 .PHONY: test-buildx
-test-buildx: ## build stacks with buildx on Docker 28; with SWARM_BUILDKIT_ARCHIVE, also in a container on our daemon (not in `make test`)
+test-buildx: ## build stacks with buildx on Docker 28; with SWARM_BUILDKIT_ARCHIVE, also in a container on our daemon
 	scripts/setup.sh test test-docker
-	$(CARGO) nextest run --locked --workspace --profile cluster --run-ignored only --no-capture build::buildx
+	$(call ignored,buildx) --no-capture
 
-test-upgrade: ## upgrade three hosts from the last release, one at a time and under load (not in `make test`)
-	scripts/setup.sh test
-	$(call with_release,release::upgrade::)
+test-upgrade: ## upgrade a cluster from each release under load, host by host and with `swarm upgrade`
+	scripts/setup.sh test-quick test-upgrade
+	for commit in $(RELEASES); do scripts/build-release.sh $$commit; done
+	$(call ignored,upgrade) --no-capture
 
-release-fixture: ## rewrite the data directory of the last release that `make test` opens
-	scripts/setup.sh test
-	$(call with_release,release::fixture::write_the_fixture)
+release-fixture: ## write the data directory of the last release, which `make test-all` opens
+	scripts/setup.sh test-quick test-upgrade
+	scripts/build-release.sh $(lastword $(RELEASES))
+	$(call ignored,cluster) --no-capture release::fixture::write_the_fixture
 
 # CI=true: without PostgreSQL this fails instead of being skipped.
 chaos: ## PostgreSQL on five hosts under random faults; SEED=n, DURATION=seconds
@@ -174,7 +202,7 @@ chaos: ## PostgreSQL on five hosts under random faults; SEED=n, DURATION=seconds
 	CI=true SWARM_CHAOS_SEED=$(SEED) SWARM_CHAOS_SECONDS=$(DURATION) \
 	  $(CARGO) nextest run --locked --workspace --profile chaos --no-capture
 
-test-vm: test-vm-kernel test-vm-systemd ## run the next two targets (not in `make test`)
+test-vm: test-vm-kernel test-vm-systemd ## run the next two targets
 
 test-vm-kernel: ## run the runtime, overlay and single-node tests in a cgroup v2 VM
 	scripts/setup.sh vm
@@ -184,34 +212,40 @@ test-vm-systemd: ## install, upgrade, reboot and purge the .deb in a Debian VM; 
 	scripts/setup.sh vm-systemd dist
 	mkdir -p target/vm
 	$(call with_binary,x86_64,demo) scripts/dist.sh packages "$$binary" target/vm-dist
-	release=$${SWARM_RELEASE_BINARY:-$$(scripts/build-release.sh)}; \
+	release=$${SWARM_RELEASE_BINARY:-$$(scripts/build-release.sh $(firstword $(RELEASES)))}; \
 	  $(AS_ROOT) env VM_ACCEL=$(VM_ACCEL) scripts/vm-debian.sh systemd target/vm-dist "$$release" $(ONLY)
 
-test-vm-arm64: ## cross-build for arm64 and run a node in an emulated VM (not in `make test`)
+test-vm-arm64: ## cross-build for arm64 and run a node in an emulated VM
 	scripts/setup.sh vm-arm64 $(call cross,aarch64)
 	mkdir -p target/vm
 	$(call with_binary,aarch64,demo) $(AS_ROOT) scripts/vm-debian.sh arm64 "$$binary"
 
-check: ## formatting, lints, fuzz target build, licences, advisories, docs, tidy and 50 simulated clusters
-	scripts/setup.sh check
-	$(CARGO) fmt --all --check
-	$(MAKE) lint-scripts lint-python lint-ui
-	$(CARGO) clippy --locked --workspace --all-targets --quiet -- -D warnings
-	$(CARGO) check --locked --quiet --manifest-path fuzz/Cargo.toml --target-dir target
-	$(MAKE) deny
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --quiet
-# `make check test` leaves these to `test`, which includes both.
-ifeq ($(filter test,$(MAKECMDGOALS)),)
-	$(MAKE) tidy
+# The checks that compile nothing.
+LINTS := lint-format lint-scripts lint-python lint-ui deny docs
+.PHONY: lint-format lint-rust
+check: ## formatting, lints, licences, advisories, the manual, rustdoc, tidy and 50 simulated clusters
+ifeq ($(filter test-all,$(MAKECMDGOALS)),)
+	$(MAKE) $(LINTS) lint-rust tidy
 	$(CARGO) run --locked --quiet -p sim --profile sim -- --seeds 0..50
+else
+	@echo "check: runs as part of test-all"
 endif
+
+lint-format:
+	$(CARGO) fmt --all --check
+
+lint-rust: ## run clippy, also on the fuzz targets, and rustdoc
+	scripts/setup.sh build
+	$(CARGO) clippy --locked --workspace --features fuzz/targets --all-targets --keep-going --quiet -- -D warnings
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --keep-going --quiet
 
 lint-ui: ui ## run tsc, eslint and prettier on the dashboard and its browser test
 	npm --prefix src/ui run --silent check
 
-lint-scripts: ## run shellcheck on the packaging scripts and actionlint on the workflow
+lint-scripts: ## run shellcheck on the scripts and actionlint on the workflow
 	scripts/setup.sh lint-scripts
 	shellcheck -x src/cli/commands/machine/host.sh tests/cluster/harness/bare-host.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,vm-debian}.sh scripts/vm/debian/*.sh
+	shellcheck -x --check-sourced .ci/run scripts/{test,isolate,low-priority,check-test-plan,build-release,docs}.sh
 	@if [ -x target/tools/actionlint ]; then target/tools/actionlint .github/workflows/*.yml; \
 	else echo "lint-scripts: workflow NOT checked: install actionlint or micromamba" >&2; fi
 
@@ -231,19 +265,19 @@ tidy: ## check source tree rules: imports, file sizes, unsafe, terminology
 
 # The advisory database comes from a git host, not from a package registry: where it cannot be had,
 # that is said, and the other checks count.
-deny: export PATH := $(CURDIR)/target/tools:$(PATH)
 deny:
+	scripts/setup.sh check
 	$(CARGO) deny --log-level error check bans licenses sources
 	@if timeout 60 $(CARGO) deny --log-level error fetch db >/dev/null 2>&1; then \
 	  $(CARGO) deny --log-level error check advisories; \
 	else echo "deny: advisories NOT checked: the advisory database cannot be fetched from here" >&2; fi
 
-bench: $(if $(BINARY),,build) ## compare with Docker Swarm 28; WRITE=1 updates docs/benchmarks.md, ONLY="pull logs" selects phases, SIDE=swarm skips Docker
+bench: $(if $(BINARY),,build) ## compare with Docker Swarm 28; WRITE=1 updates docs/internals/benchmarks.md, ONLY="pull logs" selects phases, SIDE=swarm skips Docker
 	scripts/setup.sh bench
-	$(CARGO) run --locked --release -p bench -- $(or $(BINARY),$(SWARM)) $(ONLY:%=--only %) $(SIDE:%=--side %) $(ROUNDS:%=--rounds %) $(if $(WRITE),--write docs/benchmarks.md)
+	$(CARGO) run --locked --release -p bench -- $(or $(BINARY),$(SWARM)) $(ONLY:%=--only %) $(SIDE:%=--side %) $(ROUNDS:%=--rounds %) $(if $(WRITE),--write docs/internals/benchmarks.md)
 
 .PHONY: test-wan
-test-wan: ## four hosts for ten minutes at 250 ms round trip with 2% loss: no node may be declared down (not in `make test`)
+test-wan: ## four hosts for ten minutes at 250 ms round trip with 2% loss: no node may be declared down
 	scripts/setup.sh wan
 	$(CARGO) build --locked --workspace --bin swarm
 	$(AS_ROOT) scripts/test-wan.sh target/debug/swarm
@@ -269,10 +303,10 @@ bench-dashboard: $(if $(BINARY),,build) ## measure the dashboard in Chromium wit
 
 # The lightweight nodes are built without LTO, which would take longer than the benchmark.
 .PHONY: bench-scale
-bench-scale: $(if $(BINARY),,build) ## measure three managers with 10, 100 and 1,000 lightweight nodes; SIZES="10 300", ROUNDS=n, WRITE=1 updates docs/benchmarks.md
+bench-scale: $(if $(BINARY),,build) ## measure three managers with 10, 100 and 1,000 lightweight nodes; SIZES="10 300", ROUNDS=n, WRITE=1 updates docs/internals/benchmarks.md
 	scripts/setup.sh bench-scale
 	CARGO_PROFILE_BENCH_LTO=off CARGO_PROFILE_BENCH_CODEGEN_UNITS=16 $(CARGO) bench --locked -p node --bench scale -- \
-	  $(abspath $(or $(BINARY),$(SWARM))) $(SIZES:%=--nodes %) $(ROUNDS:%=--rounds %) $(if $(WRITE),--write $(CURDIR)/docs/benchmarks.md)
+	  $(abspath $(or $(BINARY),$(SWARM))) $(SIZES:%=--nodes %) $(ROUNDS:%=--rounds %) $(if $(WRITE),--write $(CURDIR)/docs/internals/benchmarks.md)
 
 clean: ## remove build output
 	$(if $(wildcard target/vm/debian-*),$(AS_ROOT) rm -rf --one-file-system target/vm/debian-*)

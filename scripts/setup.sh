@@ -14,6 +14,11 @@ as_root() {
     fi
 }
 
+# Once per run.
+apt_update() {
+    [ -n "${updated-}" ] || { as_root apt-get -qq update >&2 && updated=yes; }
+}
+
 apt_install() {
     as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends -o Dpkg::Use-Pty=0 install "$@" >/dev/null
 }
@@ -29,7 +34,7 @@ packages() {
     [ ${#missing[@]} = 0 ] && return
     command -v apt-get >/dev/null || die "apt-get not found; install these Debian packages by hand: ${missing[*]}"
     say "installing ${missing[*]}"
-    as_root apt-get -qq update >&2
+    apt_update
     apt_install "${missing[@]}"
 }
 
@@ -40,13 +45,21 @@ cargo_tool() {
     cargo install --quiet --locked "$2"
 }
 
+# rust_tool NAME VERSION: from conda-forge, or else built from source into target/tools.
+rust_tool() {
+    take_conda "$1" "$1=$2" && return
+    say "building $1 (first run only, takes a few minutes; with micromamba installed it is downloaded instead)"
+    cargo install --quiet --locked --debug --root "$top/target/tools" "$1@$2"
+    ln -sf "bin/$1" "$top/target/tools/$1"
+}
+
 # take_out COMMAND PACKAGE...: one program out of the first of these packages that there is, into
 # target/tools. For programs that tests use, whose packages would start a service if they were installed.
 take_out() {
     local tools=$top/target/tools command=$1 work package; shift
     command -v "$command" >/dev/null || [ -x "$tools/$command" ] || {
         say "fetching $command (not its service) into target/tools"
-        as_root apt-get -qq update >&2
+        apt_update
         work=$(mktemp -d); mkdir -p "$tools"
         for package in "$@"; do
             (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download "$package" 2>/dev/null) || continue
@@ -95,7 +108,7 @@ take_postgres() {
         [ ! -x "$server" ] || { ln -sf "$server" "$tools/postgres"; return; }
     done
     say "fetching PostgreSQL (not its service) into target/tools"
-    as_root apt-get -qq update >&2 || return
+    apt_update || return
     package=$(apt-cache depends postgresql | awk '/Depends: postgresql-[0-9]/ { print $2; exit }')
     # LLVM is for just-in-time compilation, which the tests do not use.
     apt_install $(apt-cache depends "$package" | awk '$1 == "Depends:" && $2 ~ /^lib/ && $2 !~ /llvm/ { print $2 }') || return
@@ -115,7 +128,7 @@ take_collectors() {
     ln -sf /lib/systemd/systemd-journald "$tools/systemd-journald"
     "$tools/rsyslogd" -v >/dev/null 2>&1 && return
     say "fetching rsyslog (not its service) into target/tools"
-    as_root apt-get -qq update >&2 || return
+    apt_update || return
     mapfile -t libraries < <(apt-cache depends rsyslog | awk '$1 == "Depends:" && $2 ~ /^lib/ { print $2 }')
     apt_install --no-upgrade "${libraries[@]}" || return
     work=$(mktemp -d)
@@ -132,7 +145,7 @@ take_sshd() {
     packages ssh=openssh-client /lib/systemd/systemd=systemd setpriv=util-linux strip=binutils useradd=passwd
     [ -x "$tools/bare-host/usr/sbin/sshd" ] && return
     say "fetching sshd and sudo (not their services) into target/tools"
-    as_root apt-get -qq update >&2 || return
+    apt_update || return
     work=$(mktemp -d); mkdir -p "$tools"
     (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download openssh-server libwrap0 sudo) \
         && find "$work" -name '*.deb' -exec dpkg-deb -x {} "$tools/bare-host" ';' \
@@ -147,7 +160,7 @@ take_bench_image() {
     local into=$top/target/tools/bench-image work layer number=0 wanted=() package
     [ -d "$into" ] && return
     say "building the benchmark's large image in target/tools/bench-image"
-    as_root apt-get -qq update >&2
+    apt_update
     work=$(mktemp -d); mkdir -p "$work"/{archives/partial,seen,layers} "${into%/*}"
     for layer in "bash coreutils apt util-linux" "curl ca-certificates git" "python3 python3-flask gunicorn python3-psycopg2"; do
         number=$((number + 1))
@@ -168,7 +181,7 @@ take_bench_image() {
 # its `apt` to the options that make apt use them.
 use_debian_testing() {
     local keyring=/usr/share/keyrings/debian-archive-keyring.gpg site suite
-    as_root apt-get -qq update >&2
+    apt_update
     site=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sed -n 1p)
     [ -n "$site" ] || return
     work=$(mktemp -d); mkdir -p "$work"/{lists,cache/archives}/partial
@@ -261,6 +274,7 @@ take_npm() {
 }
 
 top=$(cd "$(dirname "$0")/.." && pwd)
+nextest=0.9.132
 command -v cargo >/dev/null || die "no cargo in PATH; install Rust first: https://rustup.rs"
 [ $# -gt 0 ] || die "usage: scripts/setup.sh PART..."
 # A C linker for Rust; nft, which the daemon drives; ip and iptables, with which tests make hosts and
@@ -291,7 +305,10 @@ for part in "$@"; do
             for package in 2.6 3.0; do
                 take_conda "cosign-$package" "cosign=$package" cosign || say "cannot get cosign without micromamba: its test will be skipped"
             done
-            cargo_tool nextest cargo-nextest ;;
+            rust_tool cargo-nextest $nextest ;;
+        test-quick) packages cc=gcc nft=nftables ip=iproute2 busybox=busybox-static; rust_tool cargo-nextest $nextest ;;
+        test-upgrade) packages curl=curl strip=binutils ;;
+        docs) packages cc=gcc; rust_tool mdbook 0.5.2; rust_tool lychee 0.23.0 ;;
         test-docker) packages cc=gcc nft=nftables ip=iproute2 iptables=iptables busybox=busybox-static python3=python3 ps=procps
             take_docker_28 || die "cannot get Docker 28 from Debian testing or unstable; put its dockerd, containerd, runc and docker into PATH" ;;
         lint-python) packages python3=python3 pip3=python3-pip; take_python python-lint ruff==0.17.8 mypy==2.5.0 ;;
@@ -331,6 +348,6 @@ for part in "$@"; do
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build ui test test-docker check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-arm64 cross dist check-dist publish lint-scripts lint-python wan" ;;
+        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-arm64 cross dist check-dist publish lint-scripts lint-python wan" ;;
     esac
 done

@@ -19,10 +19,26 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        targets: [check test-all, test-upgrade test-long]
+    env:
+      CARGO_INCREMENTAL: 0
+      CARGO_PROFILE_DEV_DEBUG: 0
     steps:
       - uses: actions/checkout@v4
-      # A hosted runner lacks the data sets of docs/testing.md. With CI empty, their tests are listed as skipped.
-      - run: make check test CI=
+        with:
+          # The upgrade tests build the releases from history.
+          fetch-depth: 0
+      # scripts/setup.sh gets nextest, cosign, Traefik and the linters with it.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - name: Free disk space
+        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
+      # A hosted runner lacks the data sets of docs/internals/testing.md. With CI empty, their tests are listed as skipped.
+      - run: make ${{ matrix.targets }} CI=
 
   vm:
     if: github.event_name == 'push'
@@ -39,7 +55,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The upgrade test builds the last release from history.
+          # The upgrade test builds a release from history.
           fetch-depth: 0
       - run: make ${{ matrix.target }}
 
