@@ -1,13 +1,11 @@
 //! Execs leave no files in the run directory, which is a tmpfs with a fixed number of inodes on real hosts.
 
-mod support;
-
+use crate::support::{Host, LONG};
 use futures_util::future::join_all;
 use runtime::spec::ProcessSpec;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use support::{Host, LONG};
 
 fn files(directory: &Path) -> BTreeSet<PathBuf> {
     let paths = std::fs::read_dir(directory).expect("a directory").map(|entry| entry.expect("an entry").path());

@@ -3,6 +3,7 @@
 mod confinement;
 mod conformance;
 mod exec;
+mod exec_files;
 mod files;
 mod lifecycle;
 mod limits;
