@@ -1,6 +1,6 @@
 """Measures what metrics and the usage history cost.
 
-Run it with `make bench-metrics`; docs/benchmarks.md has the method.
+Run it with `make bench-metrics`; docs/internals/benchmarks.md has the method.
 """
 
 import json

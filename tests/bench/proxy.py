@@ -1,6 +1,6 @@
 """Measures the HTTP proxy beside Caddy and Traefik.
 
-Run it with `make bench-proxy`; docs/benchmarks.md has the method.
+Run it with `make bench-proxy`; docs/internals/benchmarks.md has the method.
 """
 
 import json

@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::Setup;
 use crate::system::{median, program, run};
 
-/// The lines of docs/benchmarks.md between which the report is replaced.
+/// The lines of docs/internals/benchmarks.md between which the report is replaced.
 const BEGIN: &str = "<!-- results: written by make bench -->";
 const END: &str = "<!-- end of results -->";
 

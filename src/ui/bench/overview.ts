@@ -1,4 +1,4 @@
-// Measures the dashboard with 1,000 services and 10,000 tasks. docs/benchmarks.md describes the method.
+// Measures the dashboard with 1,000 services and 10,000 tasks. docs/internals/benchmarks.md describes the method.
 import { execFileSync, spawn } from "node:child_process";
 import { request } from "node:http";
 import { createInterface } from "node:readline";
