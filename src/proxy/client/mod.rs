@@ -1,8 +1,8 @@
 //! Client connections: handshake, choice of protocol, timeouts and closing.
 
-mod encrypted;
 mod framing;
 mod socket;
+mod transport;
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
@@ -24,12 +24,12 @@ use socket2::SockRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
+use tokio_rustls::TlsAcceptor;
 
 use crate::forward::respond;
 use crate::limits::{HEAD_BYTES, STREAMS};
 use crate::record::{Record, log_unparsed};
 use crate::worker::{LocalExecutor, Worker, tune};
-use encrypted::Encrypted;
 use socket::Socket;
 
 /// How often a connection checks its timeouts.
@@ -40,6 +40,8 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 const LINGER: Duration = Duration::from_secs(2);
 /// What hyper may buffer in each direction of an HTTP/1 connection, and of a response over HTTP/2.
 const BUFFER_BYTES: usize = 64 * 1024;
+/// Encrypted output that may wait for a slow client.
+const TLS_BUFFER_BYTES: usize = 32 * 1024;
 const STREAM_WINDOW: u32 = 512 * 1024;
 const CONNECTION_WINDOW: u32 = 4 * STREAM_WINDOW;
 /// How many requests an HTTP/2 client may cancel at once, and per tick, before it is disconnected ("rapid reset").
@@ -95,8 +97,11 @@ async fn open(
     tune(&stream)?;
     SockRef::from(&stream).set_tcp_user_timeout(Some(SEND_TIMEOUT))?;
     let (socket, is_http2, server_name) = if tls {
-        let (stream, server_name) = Encrypted::accept(stream, worker.tls.clone()).await?;
-        let is_http2 = stream.is_http2();
+        let acceptor = TlsAcceptor::from(worker.tls.clone());
+        let stream = acceptor.accept_with(stream, |session| session.set_buffer_limit(Some(TLS_BUFFER_BYTES))).await?;
+        let (_, session) = stream.get_ref();
+        let is_http2 = session.alpn_protocol() == Some(b"h2");
+        let server_name = session.server_name().map(crate::tls::normal_name);
         (Socket::new(Box::new(stream), !is_http2), is_http2, server_name)
     } else {
         let mut start = [0; 3];

@@ -6,32 +6,14 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
-use futures_util::FutureExt;
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::encrypted::Encrypted;
 use super::framing::{Scanner, Violation};
+use super::transport::Transport;
 
 /// Replaces the rest of a request head with a violation. No HTTP/1 parser accepts it, wherever in a head it starts,
 /// so hyper answers the requests before it, then sends 400 and closes the connection.
 const POISON: &[u8] = b"\0\r\n\r\n";
-
-pub(super) trait Transport: AsyncRead + AsyncWrite + Unpin {
-    fn tcp(&self) -> &TcpStream;
-}
-
-impl Transport for TcpStream {
-    fn tcp(&self) -> &TcpStream {
-        self
-    }
-}
-
-impl Transport for Encrypted {
-    fn tcp(&self) -> &TcpStream {
-        &self.tcp
-    }
-}
 
 #[derive(Clone)]
 pub(super) struct Socket(Rc<RefCell<Inner>>);
@@ -66,8 +48,7 @@ impl Socket {
 
     /// Whether the client has closed its sending side.
     pub fn has_hung_up(&self) -> bool {
-        let ready = self.inner().transport.tcp().ready(Interest::READABLE).now_or_never();
-        ready.is_some_and(|ready| ready.is_ok_and(|ready| ready.is_read_closed()))
+        self.inner().transport.has_hung_up()
     }
 
     pub fn violation(&self) -> Option<&'static str> {
@@ -96,7 +77,7 @@ impl AsyncRead for Socket {
             violation
         } else {
             let start = buf.filled().len();
-            ready!(Pin::new(&mut *inner.transport).poll_read(cx, buf))?;
+            ready!(inner.transport.poll_input(cx, buf))?;
             let input = &buf.filled()[start..];
             let Some(Err(violation)) = inner.scanner.as_mut().map(|scanner| scanner.scan(input)) else {
                 return Poll::Ready(Ok(()));

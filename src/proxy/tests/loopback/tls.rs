@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use proxy::Limits;
 use proxy::protocol::{Certificate, Route};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -161,4 +162,70 @@ async fn bytes_that_are_not_tls_end_the_connection_with_an_alert() {
     let mut stream = connect(&proxy, "a.test", &certificate, "http/1.1").await.unwrap();
     stream.get_mut().0.write_all(&[&[23, 3, 3, 0, 32][..], &[0; 32]].concat()).await.unwrap();
     assert!(soon(stream.read(&mut [0])).await.unwrap_err().to_string().contains("BadRecordMac"));
+}
+
+/// Sends `request` over TLS. Returns the client and the backend's connection, from which the head has been read.
+async fn forwarded(request: &str) -> (Proxy, Peer<TlsStream<TcpStream>>, Peer) {
+    let backend = Backend::new().await;
+    let mut proxy = Proxy::start(limits(), vec![Route { tls: true, ..route(&[backend.address]) }]).await;
+    let certificate = certificate(&["a.test"]);
+    proxy.set_certificates(vec![certificate.clone()]).await;
+    let mut client = Peer::new(connect(&proxy, "a.test", &certificate, "http/1.1").await.unwrap());
+    client.send(request).await;
+    let mut server = backend.accept().await;
+    server.head().await;
+    (proxy, client, server)
+}
+
+#[tokio::test]
+async fn a_tunnel_can_be_half_closed_without_close_notify() {
+    let upgrade = "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n";
+    let (_proxy, mut client, mut server) = forwarded(&format!("GET / HTTP/1.1\r\nHost: a.test\r\n{upgrade}")).await;
+    server.send(&format!("HTTP/1.1 101 Switching Protocols\r\n{upgrade}")).await;
+    assert_eq!(client.head().await.status(), 101);
+    client.0.get_mut().get_mut().0.shutdown().await.unwrap();
+    assert_eq!(server.rest().await, "");
+    server.send("bye").await;
+    drop(server);
+    assert_eq!(client.rest().await, "bye");
+}
+
+#[tokio::test]
+async fn nothing_follows_a_fatal_alert() {
+    let (_proxy, mut client, mut server) = forwarded(&POST[..POST.len() - 1]).await;
+    let (tcp, _) = client.0.get_mut().get_mut();
+    tcp.write_all(&[&[23, 3, 3, 0, 32][..], &[0; 32]].concat()).await.unwrap();
+    let mut records = Vec::new();
+    soon(tcp.read_to_end(&mut records)).await.unwrap();
+    let (mut rest, mut lengths) = (&records[..], Vec::new());
+    while let [_, _, _, high, low, tail @ ..] = rest {
+        let length = usize::from(u16::from_be_bytes([*high, *low]));
+        lengths.push(length);
+        rest = &tail[length..];
+    }
+    // An encrypted alert has two bytes, a content type and a 16-byte tag. Session tickets come before it.
+    assert_eq!(lengths.into_iter().skip_while(|length| *length != 19).collect::<Vec<_>>(), [19]);
+    assert_eq!(server.rest().await, "h");
+}
+
+#[tokio::test]
+async fn a_tls_client_that_leaves_cancels_its_request() {
+    let (proxy, client, mut server) = forwarded(GET).await;
+    drop(client);
+    assert_eq!(server.rest().await, "");
+    proxy.logged(499).await;
+}
+
+#[tokio::test]
+async fn a_handshake_is_limited_in_time_and_size() {
+    let reply = async |limits, hello| {
+        let proxy = Proxy::start(limits, Vec::new()).await;
+        let mut client = Peer::new(TcpStream::connect(proxy.https).await.unwrap());
+        client.send(hello).await;
+        client.rest().await
+    };
+    // Each record starts a ClientHello: one of 256 bytes, and one of 128 KiB.
+    assert_eq!(reply(Limits { handshake: SHORT, ..limits() }, "\x16\x03\x01\0\x04\x01\0\x01\0").await, "");
+    let rejected = reply(limits(), "\x16\x03\x01\0\x04\x01\x02\0\0").await;
+    assert!(rejected.is_empty() || rejected.starts_with('\x15'), "{rejected:?}");
 }

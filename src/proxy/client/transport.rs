@@ -1,0 +1,47 @@
+//! The byte stream of a client connection: TCP, or TLS over TCP.
+
+use std::io::{self, ErrorKind};
+use std::net::Shutdown;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use futures_util::FutureExt;
+use socket2::SockRef;
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::server::TlsStream;
+
+pub(crate) trait Transport: AsyncRead + AsyncWrite + Unpin {
+    /// Whether the client has closed its sending side, even if input is still unread.
+    fn has_hung_up(&self) -> bool;
+
+    /// Reads input for the HTTP layer.
+    fn poll_input(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(self).poll_read(cx, buf)
+    }
+}
+
+impl Transport for TcpStream {
+    fn has_hung_up(&self) -> bool {
+        let ready = self.ready(Interest::READABLE).now_or_never();
+        ready.is_some_and(|ready| ready.is_ok_and(|ready| ready.is_read_closed()))
+    }
+}
+
+impl Transport for TlsStream<TcpStream> {
+    fn has_hung_up(&self) -> bool {
+        self.get_ref().0.has_hung_up()
+    }
+
+    fn poll_input(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(ready!(Pin::new(&mut *self).poll_read(cx, buf)).or_else(|error| {
+            // Many clients omit close_notify, and HTTP's own framing shows whether a request is complete.
+            if error.kind() == ErrorKind::UnexpectedEof {
+                return Ok(());
+            }
+            // Nothing may follow a fatal alert, but rustls would still encrypt a response.
+            let _ = SockRef::from(self.get_ref().0).shutdown(Shutdown::Write);
+            Err(error)
+        }))
+    }
+}
