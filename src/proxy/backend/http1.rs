@@ -44,19 +44,16 @@ pub(crate) struct Exchange {
     stream: Option<TcpStream>,
     pool: Rc<Pool>,
     task: Arc<Task>,
-    is_head: bool,
     /// The connection has been used before, and nothing of this response has arrived.
     may_be_stale: bool,
-    reusable: bool,
+    write_failed: bool,
 
     upload: Upload,
     chunked_upload: bool,
     output: Vec<u8>,
     written: usize,
 
-    input: Bytes,
-    informational: u8,
-    framing: Framing,
+    response: Parser,
 }
 
 impl Exchange {
@@ -66,16 +63,13 @@ impl Exchange {
             stream: Some(stream),
             pool,
             task,
-            is_head: head.method == Method::HEAD,
             may_be_stale: reused,
-            reusable: true,
+            write_failed: false,
             upload,
             chunked_upload: length.is_none(),
             output: encode_head(head, length),
             written: 0,
-            input: Bytes::new(),
-            informational: 0,
-            framing: Framing::UntilClose,
+            response: Parser::new(head.method == Method::HEAD),
         }
     }
 
@@ -101,7 +95,7 @@ impl Exchange {
                 Poll::Ready(Ok(length @ 1..)) => self.written += length,
                 // The backend may have responded without reading the whole request.
                 Poll::Ready(_) => {
-                    (self.written, self.upload, self.reusable) = (self.output.len(), Upload::default(), false)
+                    (self.written, self.upload, self.write_failed) = (self.output.len(), Upload::default(), true)
                 }
             }
             if self.written == self.output.len() {
@@ -116,14 +110,14 @@ impl Exchange {
         let mut buffer = [MaybeUninit::uninit(); READ_BYTES];
         let mut buffer = ReadBuf::uninit(&mut buffer);
         ready!(Pin::new(stream).poll_read(cx, &mut buffer)).map_err(|_| Rejection::Closed)?;
-        self.input = [&self.input, buffer.filled()].concat().into();
+        self.response.push(buffer.filled());
         Poll::Ready(Ok(!buffer.filled().is_empty()))
     }
 
     pub fn poll_head(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<()>, Failure>> {
         self.send(cx).map_err(Failure::Final)?;
         loop {
-            if let Some(response) = self.parse_head().map_err(Failure::Final)? {
+            if let Some(response) = self.response.parse_head().map_err(Failure::Final)? {
                 self.release_if_done();
                 return Poll::Ready(Ok(response));
             }
@@ -135,55 +129,18 @@ impl Exchange {
         }
     }
 
-    fn parse_head(&mut self) -> Result<Option<Response<()>>, Rejection> {
-        while !self.input.is_empty() {
-            let mut fields = [MaybeUninit::uninit(); HEADER_FIELDS];
-            let mut parsed = httparse::Response::new(&mut []);
-            let input = &self.input[..self.input.len().min(HEAD_BYTES)];
-            let length = match httparse::ParserConfig::default().parse_response_with_uninit_headers(
-                &mut parsed,
-                input,
-                &mut fields,
-            ) {
-                Ok(httparse::Status::Complete(length)) => length,
-                Ok(httparse::Status::Partial) if input.len() < HEAD_BYTES => break,
-                _ => return Err(Rejection::InvalidResponse),
-            };
-            let status = parsed.code.and_then(|code| StatusCode::from_u16(code).ok());
-            let (status, mut headers) =
-                status.zip(header_map(parsed.headers, &self.input)).ok_or(Rejection::InvalidResponse)?;
-            self.reusable &= parsed.version == Some(1) && !has_element(&headers, header::CONNECTION, b"close");
-            self.input.advance(length);
-            if status == StatusCode::SWITCHING_PROTOCOLS {
-                self.reusable = false;
-            } else if status.is_informational() {
-                self.informational += 1;
-                if self.informational > INFORMATIONAL {
-                    return Err(Rejection::InvalidResponse);
-                }
-                continue;
-            } else {
-                self.framing = framing(status, &mut headers, self.is_head).ok_or(Rejection::InvalidResponse)?;
-            }
-            let mut response = Response::new(());
-            (*response.status_mut(), *response.headers_mut()) = (status, headers);
-            return Ok(Some(response));
-        }
-        Ok(None)
-    }
-
     /// How much of the response body is still to come, if that is known.
     pub fn remaining(&self) -> Option<u64> {
-        if let Framing::Length(length) = self.framing { Some(length) } else { None }
+        self.response.remaining()
     }
 
     pub fn poll_body(&mut self, cx: &mut Context<'_>) -> Next<Rejection> {
         self.send(cx)?;
         while self.remaining() != Some(0) {
-            if self.input.is_empty() && !ready!(self.poll_read(cx))? {
-                return Poll::Ready((!matches!(self.framing, Framing::UntilClose)).then_some(Err(Rejection::Closed)));
+            if self.response.unread().is_empty() && !ready!(self.poll_read(cx))? {
+                return Poll::Ready((!self.response.ends_at_close()).then_some(Err(Rejection::Closed)));
             }
-            let frame = self.decode()?;
+            let frame = self.response.decode()?;
             self.release_if_done();
             if frame.is_some() {
                 return Poll::Ready(frame.map(Ok));
@@ -192,35 +149,12 @@ impl Exchange {
         Poll::Ready(None)
     }
 
-    /// Consumes some of the input, which is not empty.
-    fn decode(&mut self) -> Result<Option<Frame<Bytes>>, Rejection> {
-        let data = match &mut self.framing {
-            Framing::UntilClose => std::mem::take(&mut self.input),
-            Framing::Length(left) => {
-                let length = (*left).min(self.input.len() as u64);
-                *left -= length;
-                self.input.split_to(length as usize)
-            }
-            Framing::Chunked(decoder) => {
-                let data = decoder.advance(&self.input).map_err(|_| Rejection::InvalidResponse)?;
-                let data = self.input.split_to(data.end).slice(data);
-                if decoder.is_done() {
-                    let trailers = parse_trailers(decoder.trailers()).ok_or(Rejection::InvalidResponse)?;
-                    self.framing = Framing::Length(0);
-                    return Ok((!trailers.is_empty()).then(|| Frame::trailers(trailers)));
-                }
-                data
-            }
-        };
-        Ok((!data.is_empty()).then(|| Frame::data(data)))
-    }
-
     /// After the response, returns the connection to the pool if both sides are at a message boundary.
     fn release_if_done(&mut self) {
         if self.remaining() == Some(0)
             && let Some(stream) = self.stream.take()
-            && self.reusable
-            && self.input.is_empty()
+            && self.response.allows_reuse()
+            && !self.write_failed
             && self.output.is_empty()
             && self.upload.is_end_stream()
         {
@@ -230,7 +164,7 @@ impl Exchange {
 
     /// After a 101 response: the connection, and what has been read from it already.
     pub fn into_upgraded(self) -> Option<(TcpStream, Bytes)> {
-        self.stream.filter(|_| self.output.is_empty()).map(|stream| (stream, self.input))
+        self.stream.filter(|_| self.output.is_empty()).map(|stream| (stream, self.response.unread().clone()))
     }
 }
 
@@ -275,6 +209,105 @@ fn encode_chunk(output: &mut Vec<u8>, data: &[u8], is_last: bool) {
     }
     if is_last {
         output.extend_from_slice(b"0\r\n\r\n");
+    }
+}
+
+/// Parses one response from input that arrives in pieces of any size.
+pub(crate) struct Parser {
+    is_head: bool,
+    reusable: bool,
+    input: Bytes,
+    informational: u8,
+    framing: Framing,
+}
+
+impl Parser {
+    /// `is_head` says whether the request's method was HEAD.
+    pub fn new(is_head: bool) -> Self {
+        Self { is_head, reusable: true, input: Bytes::new(), informational: 0, framing: Framing::UntilClose }
+    }
+
+    pub fn push(&mut self, bytes: &[u8]) {
+        self.input = [&self.input, bytes].concat().into();
+    }
+
+    pub fn unread(&self) -> &Bytes {
+        &self.input
+    }
+
+    /// How much of the body is still to come, if that is known.
+    pub fn remaining(&self) -> Option<u64> {
+        if let Framing::Length(length) = self.framing { Some(length) } else { None }
+    }
+
+    pub fn ends_at_close(&self) -> bool {
+        matches!(self.framing, Framing::UntilClose)
+    }
+
+    /// After the body: whether the backend keeps the connection open and has sent nothing more.
+    pub fn allows_reuse(&self) -> bool {
+        self.reusable && self.input.is_empty()
+    }
+
+    /// Returns the head of the final response, or `None` if that needs more input.
+    pub fn parse_head(&mut self) -> Result<Option<Response<()>>, Rejection> {
+        while !self.input.is_empty() {
+            let mut fields = [MaybeUninit::uninit(); HEADER_FIELDS];
+            let mut parsed = httparse::Response::new(&mut []);
+            let input = &self.input[..self.input.len().min(HEAD_BYTES)];
+            let length = match httparse::ParserConfig::default().parse_response_with_uninit_headers(
+                &mut parsed,
+                input,
+                &mut fields,
+            ) {
+                Ok(httparse::Status::Complete(length)) => length,
+                Ok(httparse::Status::Partial) if input.len() < HEAD_BYTES => break,
+                _ => return Err(Rejection::InvalidResponse),
+            };
+            let status = parsed.code.and_then(|code| StatusCode::from_u16(code).ok());
+            let (status, mut headers) =
+                status.zip(header_map(parsed.headers, &self.input)).ok_or(Rejection::InvalidResponse)?;
+            self.reusable &= parsed.version == Some(1) && !has_element(&headers, header::CONNECTION, b"close");
+            self.input.advance(length);
+            if status == StatusCode::SWITCHING_PROTOCOLS {
+                self.reusable = false;
+            } else if status.is_informational() {
+                self.informational += 1;
+                if self.informational > INFORMATIONAL {
+                    return Err(Rejection::InvalidResponse);
+                }
+                continue;
+            } else {
+                self.framing = framing(status, &mut headers, self.is_head).ok_or(Rejection::InvalidResponse)?;
+            }
+            let mut response = Response::new(());
+            (*response.status_mut(), *response.headers_mut()) = (status, headers);
+            return Ok(Some(response));
+        }
+        Ok(None)
+    }
+
+    /// Consumes some of the input, which is not empty.
+    pub fn decode(&mut self) -> Result<Option<Frame<Bytes>>, Rejection> {
+        let data = match &mut self.framing {
+            Framing::UntilClose => std::mem::take(&mut self.input),
+            Framing::Length(left) => {
+                let length = (*left).min(self.input.len() as u64);
+                *left -= length;
+                self.input.split_to(length as usize)
+            }
+            Framing::Chunked(decoder) => {
+                let data = decoder.advance(&self.input).map_err(|_| Rejection::InvalidResponse)?;
+                let data = self.input.split_to(data.end).slice(data);
+                if decoder.is_done() {
+                    let trailers = parse_trailers(decoder.trailers()).ok_or(Rejection::InvalidResponse)?;
+                    self.framing = Framing::Length(0);
+                    return Ok((!trailers.is_empty()).then(|| Frame::trailers(trailers)));
+                }
+                data
+            }
+        };
+        Ok((!data.is_empty()).then(|| Frame::data(data)))
     }
 }
 
