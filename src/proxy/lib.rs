@@ -14,6 +14,8 @@ mod chunked;
 mod client;
 mod control;
 mod forward;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
 mod headers;
 mod limits;
 mod memory;

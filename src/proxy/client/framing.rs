@@ -7,7 +7,7 @@
 use crate::chunked::{Decoder, InvalidAt};
 
 /// How much of a line is examined. Valid framing headers are shorter.
-const LINE_START: usize = 64;
+pub(crate) const LINE_START: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Violation {

@@ -1,8 +1,8 @@
 //! Client connections: handshake, choice of protocol, timeouts and closing.
 
-mod framing;
-mod socket;
-mod transport;
+pub(crate) mod framing;
+pub(crate) mod socket;
+pub(crate) mod transport;
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
@@ -154,6 +154,13 @@ impl Ticker {
     }
 }
 
+pub(crate) fn http1_server() -> http1::Builder {
+    let mut builder = http1::Builder::new();
+    // Without `half_close`, hyper allocates a second read buffer during each request to watch for the end of input.
+    builder.half_close(true).title_case_headers(true).max_header_size(HEAD_BYTES).max_buf_size(BUFFER_BYTES);
+    builder
+}
+
 enum End {
     Done(hyper::Result<()>),
     Idle,
@@ -165,13 +172,7 @@ enum End {
 async fn serve_http1(client: &Rc<Client>, socket: &Socket) -> bool {
     let state = &client.worker.state;
     let service = service_fn(|request| Box::pin(respond(client.clone(), request).map(Ok::<_, Infallible>)));
-    // Without `half_close`, hyper allocates a second read buffer during each request to watch for the end of input.
-    let mut connection = http1::Builder::new()
-        .half_close(true)
-        .title_case_headers(true)
-        .max_header_size(HEAD_BYTES)
-        .max_buf_size(BUFFER_BYTES)
-        .serve_connection(TokioIo::new(socket.clone()), service);
+    let mut connection = http1_server().serve_connection(TokioIo::new(socket.clone()), service);
     let mut ticker = Ticker::new();
     let mut head_since = None;
     let end = poll_fn(|cx| {

@@ -16,7 +16,7 @@ use super::transport::Transport;
 const POISON: &[u8] = b"\0\r\n\r\n";
 
 #[derive(Clone)]
-pub(super) struct Socket(Rc<RefCell<Inner>>);
+pub(crate) struct Socket(Rc<RefCell<Inner>>);
 
 struct Inner {
     transport: Box<dyn Transport>,
