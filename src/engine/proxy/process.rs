@@ -13,18 +13,16 @@
 
 use super::control::Control;
 use super::sandbox::{COMMAND, USER};
-use nix::fcntl::{FcntlArg, fcntl};
+use helper::{descriptors, lock, socket, stderr};
 use nix::sys::signal::{Signal, kill};
-use nix::sys::socket::{ControlMessage, ControlMessageOwned, MsgFlags, recvmsg, sendmsg};
 use nix::unistd::Pid;
-use std::fs::{self, DirBuilder, File};
-use std::io::{self, IoSlice, IoSliceMut, Read};
+use std::fs::{self, DirBuilder};
+use std::io;
 use std::net::TcpListener;
-use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Duration;
 use tokio::sync::broadcast;
 use tokio::time::{sleep, timeout};
@@ -37,12 +35,11 @@ pub(super) const LOCK: &str = "lock";
 const EXECUTABLE: &str = "/proc/self/exe";
 
 /// The two Unix sockets, and two ports in two address families.
-const DESCRIPTORS_MAX: usize = 6;
+pub(super) const DESCRIPTORS_MAX: usize = 6;
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long open requests may take when the node leaves or the host shuts down.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
-const STDERR_BYTES_MAX: u64 = 400;
 
 /// Where the proxy's files are.
 #[derive(Clone, Debug)]
@@ -67,11 +64,14 @@ impl ProxyDirs {
         }
     }
 
-    /// What the last process wrote before it exited, on one line.
+    /// The control and the handover socket of a new process.
+    fn bind_sockets(&self) -> io::Result<[UnixListener; 2]> {
+        Ok([socket::bind(&self.run, CONTROL)?, socket::bind(&self.run, HANDOVER)?])
+    }
+
+    /// The end of what the last process wrote before it exited, on one line.
     pub(super) fn last_error(&self) -> String {
-        let mut text = Vec::new();
-        let _ = File::open(self.run.join(STDERR)).and_then(|file| file.take(STDERR_BYTES_MAX).read_to_end(&mut text));
-        String::from_utf8_lossy(&text).replace(char::is_control, " ").trim().to_owned()
+        stderr::tail(&self.run.join(STDERR))
     }
 }
 
@@ -82,7 +82,7 @@ pub(super) fn identity(netns: &Path) -> io::Result<String> {
 }
 
 fn connect(dirs: &ProxyDirs) -> io::Result<tokio::net::UnixStream> {
-    let stream = UnixStream::connect(dirs.run.join(CONTROL))?;
+    let stream = socket::connect(&dirs.run, CONTROL)?;
     stream.set_nonblocking(true)?;
     tokio::net::UnixStream::from_std(stream)
 }
@@ -99,17 +99,15 @@ pub(super) fn spawn(
     std::os::unix::fs::chown(&dirs.root, Some(USER), Some(USER))?;
     dirs.unlink_sockets();
     fs::write(dirs.run.join(IDENTITY), identity(netns)?)?;
-    let sockets = [UnixListener::bind(dirs.run.join(CONTROL))?, UnixListener::bind(dirs.run.join(HANDOVER))?];
+    let sockets = dirs.bind_sockets()?;
     let control = connect(dirs)?;
     let (ours, theirs) = UnixStream::pair()?;
-    send_descriptors(&ours, &sockets.iter().map(AsRawFd::as_raw_fd).chain(listeners).collect::<Vec<_>>())?;
+    let passed: Vec<_> = sockets.iter().map(AsRawFd::as_raw_fd).chain(listeners).collect();
+    descriptors::send_bare(ours.as_raw_fd(), &passed)?;
 
-    let mut command = tokio::process::Command::new(EXECUTABLE);
-    command.arg0("swarm").arg(COMMAND).args([&dirs.run, &dirs.root, netns]);
-    // Its own process group keeps a terminal's signals to the daemon away from it.
-    command.env_clear().current_dir("/").process_group(0);
-    command.stdin(OwnedFd::from(theirs)).stdout(Stdio::null()).stderr(File::create(dirs.run.join(STDERR))?);
-    let mut child = command.spawn()?;
+    let stderr = stderr::create(&dirs.run.join(STDERR))?.into();
+    let mut child =
+        helper::process::spawn(Path::new(EXECUTABLE), COMMAND, &[&dirs.run, &dirs.root, netns], theirs, stderr)?;
     tokio::spawn(async move {
         if let Some(status) = child.wait().await.ok().filter(|status| !status.success()) {
             tracing::warn!(%status, "the HTTP proxy exited");
@@ -127,9 +125,10 @@ pub(super) struct Adopted {
 
 /// `None` if no proxy runs. An error means that one runs and does not respond.
 pub(super) async fn adopt(dirs: &ProxyDirs) -> io::Result<Option<Adopted>> {
-    let Ok(handover) = UnixStream::connect(dirs.run.join(HANDOVER)) else { return Ok(None) };
+    let Ok(handover) = socket::connect(&dirs.run, HANDOVER) else { return Ok(None) };
     handover.set_read_timeout(Some(HANDOVER_TIMEOUT))?;
-    let listeners = tokio::task::spawn_blocking(move || receive_descriptors(handover)).await??;
+    let receive = move || descriptors::receive_bare(handover.as_raw_fd(), DESCRIPTORS_MAX);
+    let listeners = tokio::task::spawn_blocking(receive).await??;
     Ok(Some(Adopted {
         control: connect(dirs)?,
         listeners: listeners.into_iter().map(TcpListener::from).collect(),
@@ -164,31 +163,37 @@ pub(super) async fn kill_all(dirs: &ProxyDirs) {
     dirs.unlink_sockets();
 }
 
-/// A POSIX lock of this kind on a whole file.
-pub(super) fn whole_file(kind: libc::c_int) -> libc::flock {
-    libc::flock { l_type: kind as _, l_whence: libc::SEEK_SET as _, l_start: 0, l_len: 0, l_pid: 0 }
-}
-
 fn any_process(dirs: &ProxyDirs) -> Option<Pid> {
-    let (file, mut lock) = (File::open(dirs.run.join(LOCK)).ok()?, whole_file(libc::F_WRLCK));
-    fcntl(file.as_raw_fd(), FcntlArg::F_GETLK(&mut lock)).ok()?;
-    // Other values would make kill(2) signal a whole group.
-    (lock.l_pid > 0).then(|| Pid::from_raw(lock.l_pid))
+    lock::holder(&dirs.run.join(LOCK))
 }
 
-pub(super) fn send_descriptors(socket: &UnixStream, descriptors: &[RawFd]) -> io::Result<()> {
-    let rights = [ControlMessage::ScmRights(descriptors)];
-    sendmsg::<()>(socket.as_raw_fd(), &[IoSlice::new(&[0])], &rights, MsgFlags::MSG_NOSIGNAL, None)?;
-    Ok(())
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-pub(super) fn receive_descriptors(socket: impl AsFd) -> io::Result<Vec<OwnedFd>> {
-    let (mut byte, mut space) = ([0], nix::cmsg_space!([RawFd; DESCRIPTORS_MAX]));
-    let mut data = [IoSliceMut::new(&mut byte)];
-    let message = recvmsg::<()>(socket.as_fd().as_raw_fd(), &mut data, Some(&mut space), MsgFlags::MSG_CMSG_CLOEXEC)?;
-    let Some(ControlMessageOwned::ScmRights(descriptors)) = message.cmsgs()?.next() else {
-        return Err(io::ErrorKind::UnexpectedEof.into());
-    };
-    // SAFETY: the kernel has just created these descriptors, and nothing else knows their numbers.
-    Ok(descriptors.into_iter().map(|descriptor| unsafe { OwnedFd::from_raw_fd(descriptor) }).collect())
+    fn dirs(base: &Path) -> ProxyDirs {
+        let dirs = ProxyDirs::new(base, base);
+        fs::create_dir_all(&dirs.run).unwrap();
+        dirs
+    }
+
+    #[tokio::test]
+    async fn a_proxy_is_adopted_from_a_run_directory_with_a_long_path() {
+        let base = tempfile::tempdir().unwrap();
+        let dirs = dirs(&base.path().join("d".repeat(200)));
+        let [_control, handover] = dirs.bind_sockets().unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        std::thread::spawn(move || descriptors::send_bare(handover.accept()?.0.as_raw_fd(), &[listener.as_raw_fd()]));
+        let adopted = adopt(&dirs).await.unwrap().expect("the proxy is found");
+        assert_eq!(adopted.listeners[0].local_addr().unwrap(), address);
+    }
+
+    #[test]
+    fn earlier_output_does_not_hide_the_last_error() {
+        let base = tempfile::tempdir().unwrap();
+        let dirs = dirs(base.path());
+        fs::write(dirs.run.join(STDERR), "earlier\n".repeat(100) + "cannot serve\n").unwrap();
+        assert!(dirs.last_error().ends_with("earlier cannot serve"));
+    }
 }

@@ -1,8 +1,8 @@
 //! The entry point of the proxy process. It starts as root and gives that up before it reads from any client.
 
 use super::listeners::HTTP_PORT;
-use super::process::{LOCK, receive_descriptors, send_descriptors, whole_file};
-use nix::fcntl::{FcntlArg, fcntl};
+use super::process::{DESCRIPTORS_MAX, LOCK};
+use helper::{descriptors, lock};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::prctl;
 use nix::sys::resource::{Resource, setrlimit};
@@ -43,10 +43,11 @@ fn failed<E: Into<io::Error>>(what: &'static str) -> impl FnOnce(E) -> String {
 
 fn run(run_dir: &Path, root: &Path, netns: &Path) -> Result<(), String> {
     let _ = prctl::set_name(c"swarm-proxy");
-    let mut sockets = receive_descriptors(io::stdin()).map_err(failed("receive the sockets"))?.into_iter();
+    let sockets = descriptors::receive_bare(libc::STDIN_FILENO, DESCRIPTORS_MAX);
+    let mut sockets = sockets.map_err(failed("receive the sockets"))?.into_iter();
     let (control, handover) = sockets.next().zip(sockets.next()).ok_or("the control sockets are missing")?;
     let listeners: Vec<TcpListener> = sockets.map(TcpListener::from).collect();
-    let _lock = lock(&run_dir.join(LOCK)).map_err(failed("lock the run directory"))?;
+    let _lock = lock::shared(&run_dir.join(LOCK)).map_err(failed("lock the run directory"))?;
     super::warnings::send_to(run_dir);
 
     // Clients decide how much memory this process uses, so it must not inherit the daemon's protection: the kernel
@@ -68,13 +69,6 @@ fn run(run_dir: &Path, root: &Path, netns: &Path) -> Result<(), String> {
     proxy::run(options).map_err(failed("serve"))
 }
 
-fn lock(path: &Path) -> io::Result<File> {
-    File::options().append(true).create(true).open(path)?;
-    let file = File::open(path)?;
-    fcntl(file.as_raw_fd(), FcntlArg::F_SETLK(&whole_file(libc::F_RDLCK)))?;
-    Ok(file)
-}
-
 fn drop_privileges() -> nix::Result<()> {
     // Fails past the kernel's last capability.
     // SAFETY: this prctl takes only integers.
@@ -94,7 +88,7 @@ fn serve_handover(socket: UnixListener, listeners: &[TcpListener]) -> io::Result
     let serve = move || {
         let descriptors: Vec<RawFd> = copies.iter().map(AsRawFd::as_raw_fd).collect();
         for daemon in socket.incoming() {
-            if daemon.and_then(|daemon| send_descriptors(&daemon, &descriptors)).is_err() {
+            if daemon.and_then(|daemon| descriptors::send_bare(daemon.as_raw_fd(), &descriptors)).is_err() {
                 std::thread::sleep(ACCEPT_PAUSE);
             }
         }

@@ -1,16 +1,15 @@
 //! Frames with file descriptors on a Unix stream socket: a 32-bit big-endian length, then the payload.
 
-use nix::errno::Errno;
-use nix::sys::socket::{ControlMessage, ControlMessageOwned, MsgFlags, recvmsg, sendmsg};
-use std::io::{self, IoSlice, IoSliceMut, Read};
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
+use helper::descriptors;
+use std::io::{self, Read};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 /// An end that makes no progress for this long is taken to hang.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// The largest frame holds all DNS names of the node's networks, about 300 bytes for each task.
-const FRAME_BYTES_MAX: usize = 256 << 20;
+pub(super) const FRAME_BYTES_MAX: usize = 256 << 20;
 /// The queues of one TUN device.
 const DESCRIPTORS_MAX: usize = 2 * crate::SHARDS_MAX as usize;
 
@@ -27,30 +26,18 @@ impl Channel {
     pub fn send(&self, payload: &[u8], descriptors: &[OwnedFd]) -> io::Result<()> {
         let frame = [&check_length(payload.len())?.to_be_bytes(), payload].concat();
         let descriptors: Vec<RawFd> = descriptors.iter().map(AsRawFd::as_raw_fd).collect();
-        let rights = [ControlMessage::ScmRights(&descriptors)];
         let mut sent = 0;
         while sent < frame.len() {
-            let (data, rights) = ([IoSlice::new(&frame[sent..])], if sent == 0 { &rights[..] } else { &[] });
-            sent += retry(|| sendmsg::<()>(self.0.as_raw_fd(), &data, rights, MsgFlags::MSG_NOSIGNAL, None))?;
+            let attached = if sent == 0 { &descriptors[..] } else { &[] };
+            sent += retry(|| descriptors::send(self.0.as_raw_fd(), &frame[sent..], attached))?;
         }
         Ok(())
     }
 
     /// `UnexpectedEof` if the other end has closed.
     pub fn receive(&self) -> io::Result<(Vec<u8>, Vec<OwnedFd>)> {
-        let (mut length, mut space) = ([0; 4], nix::cmsg_space!([RawFd; DESCRIPTORS_MAX]));
-        let (read, rights) = retry(|| {
-            let mut data = [IoSliceMut::new(&mut length)];
-            let message = recvmsg::<()>(self.0.as_raw_fd(), &mut data, Some(&mut space), MsgFlags::MSG_CMSG_CLOEXEC)?;
-            Ok((message.bytes, message.cmsgs()?.next()))
-        })?;
-        let descriptors = match rights {
-            Some(ControlMessageOwned::ScmRights(new)) => {
-                // SAFETY: the kernel has just created these descriptors, and nothing else knows their numbers.
-                new.iter().map(|fd| unsafe { OwnedFd::from_raw_fd(*fd) }).collect()
-            }
-            Some(_) | None => Vec::new(),
-        };
+        let mut length = [0; 4];
+        let (read, descriptors) = retry(|| descriptors::receive(self.0.as_raw_fd(), &mut length, DESCRIPTORS_MAX))?;
         (&self.0).read_exact(&mut length[read..])?;
         let mut payload = vec![0; check_length(u32::from_be_bytes(length) as usize)? as usize];
         (&self.0).read_exact(&mut payload)?;
@@ -72,12 +59,12 @@ fn check_length(bytes: usize) -> io::Result<u32> {
 }
 
 /// A socket with a timeout fails with `EINTR` after the process was stopped and continued.
-fn retry<T>(mut call: impl FnMut() -> nix::Result<T>) -> io::Result<T> {
+fn retry<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     loop {
         match call() {
-            Err(Errno::EINTR) => {}
-            Err(Errno::EAGAIN) => return Err(io::ErrorKind::TimedOut.into()),
-            result => return Ok(result?),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Err(io::ErrorKind::TimedOut.into()),
+            result => return result,
         }
     }
 }

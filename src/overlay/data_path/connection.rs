@@ -13,11 +13,9 @@ use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::Stdio;
 use std::thread::JoinHandle;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
-use tokio::process::Command;
 use tokio::time::Instant;
 
 /// Dropping it ends a thread, and leaves a process running.
@@ -62,14 +60,7 @@ impl Connection {
     /// The directory's current process is ended only once the new one is ready to take over.
     pub fn start_process(program: &Path, directory: &Directory) -> io::Result<Self> {
         let (ours, theirs) = UnixStream::pair()?;
-        let mut command = Command::new(program);
-        // Its own process group keeps a terminal's signals to the daemon away from it.
-        command.arg0("swarm").arg(COMMAND).arg(&directory.0).env_clear().current_dir("/").process_group(0);
-        command.stdin(OwnedFd::from(theirs)).stdout(Stdio::null()).stderr(directory.create()?);
-        // The runtime reaps it.
-        let mut child = command.spawn()?;
-        // It has a copy of the other end, which would hide an early exit.
-        drop(command);
+        let mut child = helper::process::spawn(program, COMMAND, &[&directory.0], theirs, directory.create()?.into())?;
         let channel = Channel::new(ours)?;
         channel.receive().inspect_err(|_| drop(child.start_kill()))?;
         directory.end_process();

@@ -4,17 +4,16 @@
 //! byte (`SCM_RIGHTS`, unix(7)). It ends when the fabric and the last connection have. No later daemon ever talks to it, so
 //! an upgrade has nothing to agree on. It must never look into what it copies.
 
+use helper::descriptors;
 use nix::sys::resource::{Resource, getrlimit};
-use nix::sys::socket::{ControlMessage, ControlMessageOwned, MsgFlags, recvmsg, sendmsg};
-use std::io::{self, IoSlice, IoSliceMut};
+use std::io;
 use std::net::TcpStream;
-use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd};
 use std::path::PathBuf;
 use std::process::{ExitCode, Stdio};
 use std::sync::Arc;
 use tokio::io::Interest;
 use tokio::net::UnixStream;
-use tokio::process::Command;
 use tokio::sync::{Mutex, Semaphore};
 
 /// The one argument with which a program is to run [`main`].
@@ -54,11 +53,7 @@ impl Holder {
 
     fn start(&self) -> io::Result<UnixStream> {
         let (ours, theirs) = UnixStream::pair()?;
-        let mut command = Command::new(&self.program);
-        // A group of its own: what a terminal sends to the daemon is not meant for it.
-        command.arg0("swarm").arg(COMMAND).env_clear().current_dir("/").process_group(0);
-        let input = OwnedFd::from(theirs.into_std()?);
-        let mut child = command.stdin(input).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        let mut child = helper::process::spawn(&self.program, COMMAND, &[], theirs.into_std()?, Stdio::null())?;
         tokio::spawn(async move {
             if let Some(status) = child.wait().await.ok().filter(|status| !status.success()) {
                 tracing::warn!(%status, "the relay process exited; its connections were closed");
@@ -70,11 +65,7 @@ impl Holder {
 
 async fn send(way: &UnixStream, ends: &[TcpStream; 2]) -> io::Result<()> {
     let ends = ends.each_ref().map(AsRawFd::as_raw_fd);
-    let once = || {
-        let rights = [ControlMessage::ScmRights(&ends)];
-        Ok(sendmsg::<()>(way.as_raw_fd(), &[IoSlice::new(&[0])], &rights, MsgFlags::MSG_NOSIGNAL, None)?)
-    };
-    way.async_io(Interest::WRITABLE, once).await.map(drop)
+    way.async_io(Interest::WRITABLE, || descriptors::send_bare(way.as_raw_fd(), &ends)).await
 }
 
 /// The whole of the holder's process. Fails when standard input is no socket.
@@ -112,14 +103,7 @@ async fn serve() -> io::Result<()> {
 
 /// `UnexpectedEof` when the daemon is gone, after all that it has sent.
 fn receive(way: &UnixStream) -> io::Result<[TcpStream; 2]> {
-    let (mut byte, mut space) = ([0], nix::cmsg_space!([RawFd; 2]));
-    let mut data = [IoSliceMut::new(&mut byte)];
-    let message = recvmsg::<()>(way.as_raw_fd(), &mut data, Some(&mut space), MsgFlags::MSG_CMSG_CLOEXEC)?;
-    let Some(ControlMessageOwned::ScmRights(ends)) = message.cmsgs()?.next() else {
-        return Err(io::ErrorKind::UnexpectedEof.into());
-    };
-    // SAFETY: the kernel has made these descriptors for us alone.
-    let ends: Vec<_> = ends.into_iter().map(|end| unsafe { TcpStream::from_raw_fd(end) }).collect();
+    let ends: Vec<_> = descriptors::receive_bare(way.as_raw_fd(), 2)?.into_iter().map(TcpStream::from).collect();
     ends.try_into().map_err(|_| io::ErrorKind::InvalidData.into())
 }
 

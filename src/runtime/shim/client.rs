@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use serde::Serialize;
 
-use super::create::{receive, send};
+use super::descriptors::{receive, send};
 use super::protocol::{FRAME_BYTES_MAX, encode};
 
 /// Bytes waiting for a reader before the container's output is held back: Docker's pipe has 64 KiB.

@@ -6,6 +6,7 @@
 
 mod client;
 mod create;
+mod descriptors;
 mod executor;
 pub(crate) mod exit_file;
 mod init;
@@ -35,7 +36,7 @@ mod within;
 pub use log::Output;
 pub use protocol::Exit;
 
-pub(crate) use create::{receive, send};
+pub(crate) use descriptors::{receive, send};
 pub(crate) use setup::start_time;
 
 use std::ffi::OsString;

@@ -4,7 +4,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::time::{Duration, Instant};
 
 use super::client::retry;
-use super::create::receive;
+use super::descriptors::receive;
 use super::executor::{RUNTIME_FAILED, Report};
 use super::poll::{poll, poll_fd};
 

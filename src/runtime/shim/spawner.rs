@@ -12,7 +12,7 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 
 use serde::{Deserialize, Serialize};
 
-use super::create::receive;
+use super::descriptors::receive;
 use super::protocol::decode;
 
 /// The argument that makes a spawner, in place of a container's.
