@@ -3,7 +3,9 @@
 //! Only the handover crosses releases. It is JSON: a [`Hello`], then one frame for each [`Resource`] with its descriptors.
 //! A daemon sends requests only to a process of its own executable, so those may change freely.
 
+use super::channel::FRAME_BYTES_MAX;
 use crate::resolver::ResolverOptions;
+use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 use ipnet::IpNet;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -120,18 +122,27 @@ impl Request {
     }
 }
 
+/// Without a limit, bincode allocates whatever length a string announces.
+const ENCODING: Configuration<LittleEndian, Varint, Limit<FRAME_BYTES_MAX>> = bincode::config::standard().with_limit();
+
 pub(super) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
-    bincode::serde::encode_to_vec(value, bincode::config::standard()).map_err(io::Error::other)
+    bincode::serde::encode_to_vec(value, ENCODING).map_err(io::Error::other)
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    let (value, _) = bincode::serde::decode_from_slice(bytes, bincode::config::standard()).map_err(io::Error::other)?;
+    let (value, _) = bincode::serde::decode_from_slice(bytes, ENCODING).map_err(io::Error::other)?;
     Ok(value)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_oversized_string_is_rejected_before_it_is_allocated() {
+        let length = encode(&(1_u64 << 60)).expect("encoded");
+        assert!(decode::<String>(&length).expect_err("too long").to_string().contains("LimitExceeded"));
+    }
 
     #[test]
     fn the_handover_keeps_its_format() {
