@@ -44,6 +44,7 @@ enum Act {
     SetClocks { to: WallTime, apart_ms: i64 },
     DelayDecision(u64),
     Return,
+    Custom(Box<dyn Fn(&mut World) -> bool>),
 }
 
 /// One thing that happens, in words for the log.
@@ -105,6 +106,11 @@ pub fn set_node(
 /// Goes on once the newest state is so.
 pub fn until(words: impl Into<String>, holds: impl Fn(&View) -> bool + 'static) -> Step {
     Step { words: format!("until {}", words.into()), act: Act::Until(Box::new(holds)) }
+}
+
+/// Calls `act` until it returns true.
+pub fn act(words: impl Into<String>, act: impl Fn(&mut World) -> bool + 'static) -> Step {
+    Step { words: words.into(), act: Act::Custom(Box::new(act)) }
 }
 
 /// Whatever happens meanwhile.
@@ -232,6 +238,7 @@ impl World {
                 false
             }
             Act::Until(holds) => holds(self.check.newest()),
+            Act::Custom(act) => act(self),
             Act::Pass(time) => waited >= *time,
             Act::Lose(which) => match which(self.check.newest()).and_then(|node| self.nodes.get(&node).copied()) {
                 Some(host) => {

@@ -173,6 +173,9 @@ impl World {
         }
         self.note(&format!("h{host} session {} with h{from}", session.0));
         self.tell_cluster(host, number, &view);
+        if self.term(host, number).is_some_and(|term| term.sessions.dispatch.is_behind_for(node, &view)) {
+            self.dispatch(host, number, Input::Committed(view));
+        }
         let addr = address(from);
         let source = SocketAddr::new(addr, 2377);
         self.dispatch(host, number, Input::Opened { session, node, source, addr, description });

@@ -1,7 +1,7 @@
 //! The shape of a run, drawn from its seed: how many of what, how bad the network, how often something breaks.
 
 use crate::mutate::Mutation;
-use crate::scenarios::Scenario;
+use crate::scenarios::{Scenario, secrets};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::time::Duration;
@@ -189,7 +189,7 @@ impl Settings {
             late_permille: 0,
             skew_ms: 0,
             lag_us: MS,
-            pacing: Pacing::default(),
+            pacing: if *scenario == secrets::RECONNECT_DURING_PAUSE { secrets::SLOW_PACING } else { Pacing::default() },
             scenario: Some(scenario),
             asks: Asks {
                 old_node: false,

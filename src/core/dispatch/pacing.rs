@@ -4,8 +4,9 @@
 //! cluster gets larger messages instead of more than the leader can deliver. Heartbeats and leases never wait.
 
 use super::{Dispatch, Effects, Input, Message, SessionId};
+use crate::model::Task;
 use crate::store::View;
-use crate::{Mono, WallTime};
+use crate::{Mono, NodeId, WallTime};
 use std::time::Duration;
 
 /// How long commits wait after an update.
@@ -66,16 +67,27 @@ impl Dispatch {
         &self.view
     }
 
+    /// Whether `newer` must be delivered before `node` opens a session. A node that has just joined must not be taken for
+    /// one that was removed, and none may be sent a secret or config that it no longer needs.
+    pub fn is_behind_for(&self, node: NodeId, newer: &View) -> bool {
+        let needs_contents =
+            |task: &Task| !task.status.state.is_terminal() && task.spec.container.contents().next().is_some();
+        let has_ended = |task: &Task| newer.task(task.id).is_none_or(|task| task.status.state.is_terminal());
+        self.view.node(node).is_some() != newer.node(node).is_some()
+            || self.view.tasks_of_node(node).any(|task| needs_contents(task) && has_ended(task))
+    }
+
     /// Delivers the waiting commit if the pause is over, or if `input` must not be decided on an older state.
     pub(super) fn release_before(&mut self, now: Mono, wall: WallTime, input: &Input, out: &mut Effects) {
         if let Some(pause) = self.pacer.next_pause.take() {
             self.pacer.paused_until = self.pacer.paused_until.max(now + pause);
         }
-        // A node that has just joined must not be taken for one that was removed.
-        let is_new_node = matches!(input, Input::Opened { node, .. } if self.view.node(*node).is_none());
+        let newest = self.pacer.view.as_ref();
+        let needs_newest =
+            matches!((input, newest), (Input::Opened { node, .. }, Some(view)) if self.is_behind_for(*node, view));
         // A node learns what was decided about its tasks before it gets a lease for them.
         let grants_leases = matches!(input, Input::Confirmed { leads: true });
-        if is_new_node || grants_leases || matches!(input, Input::Tick) && now >= self.pacer.paused_until {
+        if needs_newest || grants_leases || matches!(input, Input::Tick) && now >= self.pacer.paused_until {
             self.release(now, wall, out);
         }
     }

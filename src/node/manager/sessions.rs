@@ -300,8 +300,7 @@ impl Shell {
         self.sessions.insert(session, Open { node: offer.node, outbox, instruction: None, told: None });
         let (node, addr, description) = (offer.node, offer.addr, offer.description);
         self.tell_cluster(&view, session..);
-        // A node that has just joined must not be taken for one that was removed.
-        if self.dispatch.delivered().node(node).is_none() {
+        if self.dispatch.is_behind_for(node, &view) {
             self.input(Input::Committed(view.clone()));
         }
         self.input(Input::Opened { session, node, source, addr, description });

@@ -6,6 +6,7 @@ pub(crate) mod maintenance;
 mod managers;
 mod moves;
 pub(crate) mod schedules;
+pub(crate) mod secrets;
 mod updates;
 
 use crate::script::Step;
@@ -50,6 +51,7 @@ pub const ALL: &[Scenario] = &[
     schedules::CLOCK_JUMPS,
     schedules::DAYLIGHT_SAVING,
     maintenance::LEADER_LOST,
+    secrets::RECONNECT_DURING_PAUSE,
 ];
 
 #[cfg(test)]
