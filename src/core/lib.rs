@@ -49,6 +49,7 @@ pub mod time;
 pub mod trust;
 pub mod units;
 pub mod volume;
+pub mod volume_move;
 pub mod worker;
 
 pub use ids::{

@@ -293,6 +293,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("trust", &["feature", "spec", "store"]),
     ("units", &[]),
     ("volume", &["spec", "store", "template"]),
+    ("volume_move", &["control", "distribution", "scheduler", "spec", "store", "volume"]),
     ("worker", &["spec"]),
 ];
 

@@ -3,33 +3,10 @@
 use super::{Answer, Archive, Upload};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use swarm_core::image::collect::{Disk, Policy, Stored};
+use swarm_core::image::collect::Stored;
 use swarm_core::model::PlatformImage;
 
-/// What a node is to hold.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Holdings {
-    /// Empty if the node is in none.
-    pub cluster: String,
-    /// Log index of the state that this was read from.
-    pub index: u64,
-    /// Image IDs.
-    pub held: BTreeSet<String>,
-    /// Images that were just removed from the cluster. Other holds end only some time after they were last listed.
-    pub released: BTreeSet<String>,
-    /// Whether the report is to have all images.
-    pub inventory: bool,
-}
-
-/// A node's response to [`Holdings`].
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct ImageReport {
-    /// What it should hold and does not have.
-    pub missing: Vec<String>,
-    pub disk: Disk,
-    pub policy: Policy,
-    pub images: Vec<Stored>,
-}
+pub use swarm_core::image::protocol::{Garbage, Holdings, ImageReport};
 
 /// What a node accepts as a cluster image.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -39,14 +16,6 @@ pub struct ImageIntake {
     pub id: Option<String>,
     /// The diff IDs that may be left out; `None`: any that the node has.
     pub reusable: Option<BTreeSet<String>>,
-}
-
-/// Images to remove, in this order.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Garbage {
-    pub images: Vec<Stored>,
-    /// Stops at the node's low threshold.
-    pub for_space: bool,
 }
 
 /// What was removed of [`Garbage`].

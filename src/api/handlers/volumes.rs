@@ -4,7 +4,6 @@ pub mod archive;
 pub mod cluster;
 pub mod mover;
 pub mod peer;
-mod plan;
 mod reserve;
 
 use crate::backend::{Failure, SwarmState, VolumeRecord};

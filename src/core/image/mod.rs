@@ -6,6 +6,7 @@
 pub mod collect;
 pub mod copies;
 mod pin;
+pub mod protocol;
 mod write;
 
 pub use crate::store::images::{Named, pinned, resolve};

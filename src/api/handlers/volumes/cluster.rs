@@ -1,7 +1,6 @@
 //! `/cluster-volumes`, beyond the Engine API: which node holds each named volume, and moving and releasing them.
 
 use super::peer::volumes_of;
-use super::plan;
 use crate::backend::{Failure, Inventory};
 use crate::handlers::services::decide_and_submit;
 use crate::server::error::ApiError;
@@ -16,6 +15,7 @@ use std::time::Duration;
 use swarm_core::control::volume as control;
 use swarm_core::model::{MovePhase, NodeState, Volume};
 use swarm_core::store::View;
+use swarm_core::volume_move::plan;
 use swarm_core::{NodeId, VolumeId, feature, volume};
 
 /// For an inventory with sizes, for which the node walks its volumes.

@@ -7,7 +7,6 @@
 //! writes carry version preconditions, and [`Mover::cut_over`] explains why it cannot install a copy.
 
 use super::peer::volumes_of;
-use super::plan::{self, Move, Patience};
 use super::reserve;
 use crate::Ports;
 use crate::backend::{Arrival, Failure, Pass, VolumeData};
@@ -17,6 +16,7 @@ use std::time::Duration;
 use swarm_core::control::{Refusal, volume as control};
 use swarm_core::model::{MovePhase, NodeState};
 use swarm_core::store::{Txn, View};
+use swarm_core::volume_move::plan::{self, Move, Patience};
 use swarm_core::{NodeId, WallTime, feature, volume};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;

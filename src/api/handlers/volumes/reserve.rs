@@ -2,7 +2,6 @@
 //! removes from the store the stale copies that no longer exist.
 
 use super::peer::volumes_of;
-use super::plan;
 use crate::Ports;
 use crate::backend::{Expected, Failure};
 use futures_util::{StreamExt as _, stream};
@@ -12,6 +11,7 @@ use swarm_core::NodeId;
 use swarm_core::control::volume::forget_stale;
 use swarm_core::model::NodeState;
 use swarm_core::store::View;
+use swarm_core::volume_move::plan;
 use tokio::time::{Instant, sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

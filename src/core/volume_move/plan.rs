@@ -1,15 +1,15 @@
 //! The decisions of a move, as pure functions: what moves together, where to, when to stop the tasks, when to give up.
 
-use crate::backend::{Arrival, Expected, Inventory, NeededImage, Pass, VolumeCopy};
+use super::{Arrival, Expected, Inventory, NeededImage, Pass, VolumeCopy};
+use crate::control::Refusal;
+use crate::distribution::Need;
+use crate::model::{MovePhase, NodeState, PullPolicy, Task, Volume};
+use crate::scheduler::{self, NodeTable};
+use crate::store::{Change, Object, ObjectRef, Txn, View};
+use crate::{NodeId, WallTime, spec, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::control::Refusal;
-use swarm_core::distribution::Need;
-use swarm_core::model::{MovePhase, NodeState, PullPolicy, Task, Volume};
-use swarm_core::scheduler::{self, NodeTable};
-use swarm_core::store::{Change, Object, ObjectRef, Txn, View};
-use swarm_core::{NodeId, WallTime, spec, volume};
 
 /// A live pass of at most this [`cost`] is followed by the cutover: it takes about a second at 100 Mbit/s.
 const CONVERGED_COST: u64 = 16 << 20;

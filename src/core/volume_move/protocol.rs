@@ -1,0 +1,74 @@
+//! The messages about volumes that the leader and a node exchange.
+
+use crate::Sensitive;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A node's copy of a volume. This and the following types are also sent between nodes, as JSON.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct VolumeCopy {
+    /// A directory on the node's disk, as opposed to a file system mounted with driver options.
+    pub plain: bool,
+    /// Zero unless sizes were requested.
+    pub size_bytes: u64,
+    /// A container that has not exited mounts it.
+    pub in_use: bool,
+    /// The names of such containers that belong to no task.
+    pub standalone_users: Vec<String>,
+}
+
+/// The named volumes of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Inventory {
+    pub copies: BTreeMap<String, VolumeCopy>,
+    /// Bytes received of each volume that is being moved to the node.
+    pub staged: BTreeMap<String, u64>,
+    pub free_bytes: u64,
+}
+
+/// What the store expects of a node's volumes. Workers have no store, so the leader tells them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Expected {
+    /// Must not be pruned.
+    pub reserved: BTreeSet<String>,
+    /// Being moved to the node. Staged copies of all others are deleted.
+    pub incoming: BTreeSet<String>,
+}
+
+/// The image of a task that will follow its volume to a node.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct NeededImage {
+    pub name: String,
+    /// It may be pulled if it is missing.
+    pub pull: bool,
+    /// As in `X-Registry-Auth`.
+    pub auth: Option<Sensitive<String>>,
+    /// As in [`crate::distribution::Need`].
+    #[serde(default)]
+    pub stack: String,
+    #[serde(default)]
+    pub restricted: bool,
+}
+
+/// A move, as its target needs to know it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Arrival {
+    /// Differs between any two moves.
+    pub move_id: String,
+    /// The store lists the target's volume of this name as a stale copy.
+    pub replace: bool,
+}
+
+/// The result of a pass.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Pass {
+    pub data_bytes: u64,
+    /// Entries that were created, modified or deleted.
+    pub changes: u64,
+    /// For the install request; empty unless this was a last pass.
+    pub ticket: String,
+}
