@@ -7,9 +7,11 @@
 
 pub mod audit;
 pub mod backend;
+pub mod executors;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 mod handlers;
+mod held_images;
 mod proxy;
 mod server;
 
@@ -17,10 +19,9 @@ pub use api_types::{browser, detach, json};
 pub use axum::serve::Listener;
 /// The former name of [`backend`].
 pub use backend as ports;
-pub use handlers::cluster_images::keeper::run as run_image_keeper;
+pub use executors::unfenced::{run_image_keeper, run_upgrade_sweeper, run_volume_mover};
 pub use handlers::metrics::listener::serve as serve_metrics;
-pub use handlers::upgrade::staging::sweep as run_upgrade_sweeper;
-pub use handlers::volumes::mover::run as run_volume_mover;
+pub use held_images::release_images_after_leaving;
 pub use server::auth::Caller;
 pub use server::error::ApiError;
 pub use server::version::ApiVersion;

@@ -5,14 +5,15 @@
 //! cluster's level once all nodes do, and from then on older binaries cannot join. The level never falls.
 //!
 //! Level 1 is the first release. Level 2 adds volume records, revivable tasks, image pulls ahead of an update, the
-//! settings `ReplaceAfter` and `RestartGrace`, and services' seccomp and AppArmor profiles.
+//! settings `ReplaceAfter` and `RestartGrace`, and services' seccomp and AppArmor profiles. Level 3 adds a version to
+//! the lists of reserved volumes.
 
 use crate::model::{Node, NodeDescription};
 use crate::spec::Refusal;
 use crate::store::{Change, View};
 
 /// The highest level this binary supports.
-pub const LEVEL: u32 = 2;
+pub const LEVEL: u32 = 3;
 
 /// The engine label in which a node advertises its level. A new field would not do: older managers would drop it, and
 /// their stores would then differ from the others'.
@@ -60,7 +61,7 @@ pub fn require(view: &View, what: &str) -> Result<(), Refusal> {
     if active(view) || view.cluster().is_none() {
         return Ok(());
     }
-    let mut names: Vec<String> = outdated(view).map(Node::display_name).collect();
+    let mut names: Vec<String> = outdated(view).filter(|node| supported_by(node) < 2).map(Node::display_name).collect();
     names.sort();
     let remedy = match names.len() {
         0 => "all nodes are upgraded and the feature level is about to be raised: try again".to_owned(),
@@ -82,10 +83,11 @@ pub fn admit(view: &View, supported: u32) -> Result<(), Refusal> {
     )))
 }
 
-/// The change that raises the cluster to [`LEVEL`], once every node supports it.
+/// The change that raises the cluster to the highest level that every node supports.
 pub fn raise(view: &View) -> Option<Change> {
-    let is_due = view.cluster().is_some() && level(view) < LEVEL && view.nodes().next().is_some();
-    (is_due && outdated(view).next().is_none()).then_some(Change::FeatureLevel { level: LEVEL })
+    view.cluster().filter(|_| level(view) < LEVEL)?;
+    let common = view.nodes().map(|node| supported_by(node)).min()?.min(LEVEL);
+    (common > level(view)).then_some(Change::FeatureLevel { level: common })
 }
 
 #[cfg(test)]

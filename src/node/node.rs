@@ -6,7 +6,7 @@ use crate::carry::Carrier;
 use crate::certificates::Received;
 use crate::clock::Clock;
 use crate::disk::{DataDir, DirLock, DiskError};
-use crate::manager::{Issuer, StoreFeed, Writer};
+use crate::manager::{Controllers, Issuer, StoreFeed, Writer};
 use crate::member::{self, Duplicate, Member, MemberError};
 use crate::trust::UnlockKey;
 use std::net::{IpAddr, SocketAddr};
@@ -44,6 +44,26 @@ impl NodeOptions {
             wireguard_port: data_path_port,
             ..self.description.clone()
         }
+    }
+}
+
+/// The options, with what the node keeps from one membership to the next.
+pub(crate) struct NodeContext {
+    options: NodeOptions,
+    pub controllers: Controllers,
+}
+
+impl std::ops::Deref for NodeContext {
+    type Target = NodeOptions;
+
+    fn deref(&self) -> &NodeOptions {
+        &self.options
+    }
+}
+
+impl Drop for NodeContext {
+    fn drop(&mut self) {
+        self.controllers.clear();
     }
 }
 
@@ -178,6 +198,7 @@ pub struct Node {
     requests: mpsc::Sender<Request>,
     status: watch::Receiver<NodeStatus>,
     certificates: Received,
+    controllers: Controllers,
 }
 
 impl Node {
@@ -190,11 +211,13 @@ impl Node {
         let (requests, asked) = mpsc::channel(REQUESTS);
         let (status, status_seen) = watch::channel(NodeStatus::default());
         let certificates = options.certificates.clone();
+        let controllers = Controllers::new();
+        let options = NodeContext { options, controllers: controllers.clone() };
         let mut owner = Owner { options, dir, member: None, damage: None, duplicate: None, status };
         owner.resume().await?;
         owner.publish();
-        let done = tokio::spawn(owner.run(asked, stop, lock));
-        Ok((Self { requests, status: status_seen, certificates }, NodeDone(done)))
+        let done = controllers.tasks.spawn_essential("node", &stop, owner.run(asked, stop.clone(), lock));
+        Ok((Self { requests, status: status_seen, certificates, controllers }, NodeDone(done)))
     }
 
     /// This node's place now.
@@ -210,6 +233,16 @@ impl Node {
     /// The certificates and challenges that this node's proxy is to serve.
     pub fn certificates(&self) -> Received {
         self.certificates.clone()
+    }
+
+    /// The duties of this node as a leader.
+    pub fn controllers(&self) -> &Controllers {
+        &self.controllers
+    }
+
+    /// The supervisor whose failing tasks this node reports as a condition.
+    pub fn tasks(&self) -> &controller::Tasks {
+        &self.controllers.tasks
     }
 
     /// Makes a new cluster with this node as its manager.
@@ -262,7 +295,7 @@ impl NodeDone {
 }
 
 struct Owner {
-    options: NodeOptions,
+    options: NodeContext,
     dir: DataDir,
     member: Option<Member>,
     /// Why the membership on disk cannot be used. The files stay untouched until a forced leave.

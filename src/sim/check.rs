@@ -80,6 +80,7 @@ pub struct Checks {
     said: BTreeMap<TaskId, (HostId, BTreeSet<TaskState>)>,
     pub on_nodes: OnNodes,
     pub volumes: Volumes,
+    pub disks: crate::controllers::volumes::Disks,
     pub attempts: Attempts,
     pub started: crate::runs::Started,
     /// When each node was last demoted.
@@ -166,6 +167,8 @@ impl Checks {
             self.changed(entry, before, events);
             self.contents_written(events);
             self.maintenance_applied(before, after);
+            self.certificates_written(events);
+            self.disks.applied(before, after);
             self.volumes.applied(events, entry.source == Source::User);
             self.violations.extend(audit(after));
         }
@@ -264,7 +267,7 @@ impl Checks {
             Source::Statuses => new.desired == old.desired && (state == was || self.was_said(new) || lease_passed),
             // A user pauses and unpauses, and changes nothing else.
             Source::User => Task { paused: new.paused, meta: new.meta, ..old.clone() } == *new,
-            Source::Maintenance | Source::Members | Source::Scaling | Source::Barrier | Source::Certificate => false,
+            Source::Controller | Source::Members | Source::Scaling | Source::Barrier | Source::Certificate => false,
         };
         if !right {
             let detail = format!("task {}: {} to {}", new.id, was.as_str(), state.as_str());

@@ -2,6 +2,7 @@
 
 use crate::check::CONVERGES;
 use crate::contents::is_fillable;
+use crate::controllers::{certificates, images, volumes};
 use crate::engine::Fate;
 use crate::manager::state_hash;
 use crate::net::HostId;
@@ -139,6 +140,8 @@ impl World {
         self.nodes_settled(&view, &mut found);
         self.rotation_settled(&view, &mut found);
         found.extend(swarm_core::maintenance::active(&view).map(|run| format!("maintenance goes on: {:?}", run.step)));
+        found.extend(volumes::unsettled(&view).chain(images::unsettled(&view)));
+        found.extend(certificates::unsettled(&view, self.wall(leader)));
         self.election_settled(&view, &mut found);
         for service in view.services() {
             self.service_settled(&view, service, &mut found);

@@ -42,6 +42,7 @@ impl World {
             let ready = matches!(outcome, ReadOutcome::Ready { .. });
             match self.manager(host).and_then(|manager| manager.reads.remove(&id)) {
                 Some(ReadFor::Wish(read)) => self.read_answered(host, read, ready),
+                Some(ReadFor::Controller(id)) => self.controller_read(host, id, ready),
                 Some(ReadFor::Confirm { term }) => self.sessions_confirmed(host, term, ready),
                 None => {}
             }

@@ -1,7 +1,8 @@
 //! A leadership: the loops that only a leader runs (`node::manager::leader`, `orchestrate`), begun and ended as one.
 
 use crate::agent::micros;
-use crate::manager::{ManagerWake, Waiter, Written};
+use crate::controllers::{Leader, Watcher, rewritten};
+use crate::manager::{ManagerWake, Waiter};
 use crate::mutate::Mutation;
 use crate::net::HostId;
 use crate::scaling::Scaling;
@@ -13,7 +14,7 @@ use rand::rngs::StdRng;
 use std::sync::Arc;
 use swarm_core::leader::{Action, Clock, Driver, Ledger, Membership, Scope, Step, WriteOutcome, step};
 use swarm_core::model::{LABEL_PLACEMENT, Mount, MountSource, PLACEMENT_ANY, ServiceSpec, UpdateConfig};
-use swarm_core::store::{Change, Object, Store, Txn, View};
+use swarm_core::store::{Change, Object, Txn, View};
 use swarm_core::{TaskId, WallTime};
 
 /// After its clock was set, the ledger looks at the times it waits for again, and at a part of the rest at a time.
@@ -35,7 +36,6 @@ pub enum TermWake {
         token: u64,
     },
     Members,
-    Maintenance,
     /// The autoscaler is to look.
     Scale,
 }
@@ -52,6 +52,7 @@ pub struct Term {
     pub sessions: Sessions,
     pub members: Membership,
     pub scaling: Scaling,
+    pub controllers: Vec<Watcher>,
 }
 
 impl World {
@@ -83,6 +84,7 @@ impl World {
             sessions: Sessions::new(now, view, self.settings.pacing),
             members: Membership::default(),
             scaling: Scaling::default(),
+            controllers: Vec::new(),
         };
         if let Some(manager) = self.manager(host) {
             manager.term = Some(term);
@@ -90,7 +92,7 @@ impl World {
         self.orchestrate_after(host, number, 10);
         self.sessions_begin(host, number);
         self.scaling_begins(host, number);
-        self.poll_maintenance_later(host, number);
+        self.start_controllers(Leader { host, term: number });
         self.wake_manager(host, 20, ManagerWake::Term { term: number, wake: TermWake::Members });
     }
 
@@ -120,6 +122,7 @@ impl World {
             TermWake::Views => {
                 term.told = false;
                 let idle = term.is_idle;
+                term.controllers.clone().iter().for_each(|store_changed| store_changed(self));
                 self.sessions_committed(host, number);
                 if idle {
                     self.orchestrate(host, number);
@@ -132,7 +135,6 @@ impl World {
             }
             TermWake::Dispatch { token } => self.sessions_tick(host, number, token),
             TermWake::Scale => self.scale(host, number),
-            TermWake::Maintenance => self.poll_maintenance(host, number),
             TermWake::Members => self.look_at_members(host, number),
         }
     }
@@ -205,16 +207,7 @@ impl World {
         decided
     }
 
-    pub fn decision_written(&mut self, host: HostId, number: u64, written: &Written) {
-        let outcome = match written {
-            Written::Done(_, Ok(())) => WriteOutcome::Applied,
-            Written::Done(_, Err(_)) => WriteOutcome::Conflict,
-            Written::NotDone | Written::Uncertain => WriteOutcome::Failed,
-        };
-        self.resume_driver(host, number, outcome);
-    }
-
-    fn resume_driver(&mut self, host: HostId, number: u64, outcome: WriteOutcome) {
+    pub fn resume_driver(&mut self, host: HostId, number: u64, outcome: WriteOutcome) {
         let Some(term) = self.term(host, number) else { return };
         term.driver.written(outcome);
         self.orchestrate_after(host, number, WRITE_GAP_US);
@@ -235,15 +228,12 @@ fn distorted(view: &View, mutation: Mutation) -> Option<View> {
         Mutation::IgnoreVolumes => &|spec| spec.task.container.mounts.iter_mut().for_each(opt_out),
         _others => return None,
     };
-    let objects = Store::from_view(view.clone()).objects().into_iter().map(|object| match object {
-        Object::Service(service) => {
-            let mut service = (*service).clone();
-            distort(Arc::make_mut(&mut service.spec));
-            Object::Service(Arc::new(service))
+    Some(rewritten(view, |mut object| {
+        if let Object::Service(service) = &mut object {
+            distort(Arc::make_mut(&mut Arc::make_mut(service).spec));
         }
-        other => other,
-    });
-    Some(Store::restore(view.index(), objects).view())
+        Some(object)
+    }))
 }
 
 fn opt_out(mount: &mut Mount) {

@@ -13,6 +13,7 @@ mod check;
 mod check_nodes;
 pub mod command;
 mod contents;
+mod controllers;
 mod converge;
 mod disk;
 mod effects;

@@ -1,13 +1,13 @@
-//! Maintenance runs: the leader's loop (`node::manager::maintenance`), the nodes' commands, and an operator.
+//! Maintenance runs: the executors of their controllers, the nodes' commands, and an operator.
 //!
 //! An instruction reaches a node, and its report the leader, when the leader polls while that node's session is open.
 
-use crate::agent::micros;
 use crate::check::Checks;
-use crate::leader::TermWake;
-use crate::manager::{ManagerWake, Waiter};
+use crate::controllers::{Executor, Leader, Progress, ResponseOf, send};
+use crate::manager::ManagerWake;
 use crate::net::HostId;
 use crate::settings::SECOND;
+use crate::submit::{For, LEADER_WAIT_US};
 use crate::table::Source;
 use crate::world::{Event, World};
 use rand::Rng;
@@ -15,15 +15,18 @@ use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use swarm_core::consensus::Input;
 use swarm_core::control::{Refusal, maintenance as control};
-use swarm_core::maintenance::{Decision, Manager, Observed, POLL_INTERVAL, Report, active, decide, instruction};
+use swarm_core::controller::CallError;
+use swarm_core::maintenance::cleanup::{Discard, UpgradeCleanup};
+use swarm_core::maintenance::coordinator::{Coordinator, Observation, Request};
+use swarm_core::maintenance::{Manager, Report, active, instruction};
 use swarm_core::model::*;
 use swarm_core::store::{Txn, View};
 use swarm_core::{NodeId, WallTime};
 
 pub const ONE_AT_A_TIME: &str = "one node is in maintenance at a time";
 pub const DRAINED_FIRST: &str = "no task runs on a node whose maintenance command starts";
+pub const BINARY_KEPT: &str = "the binary of an unfinished upgrade is not discarded";
 pub const RESTORED: &str = "a maintained node gets its availability back";
 
 /// A run's nodes at most, so that it ends within the time that a cluster has to converge.
@@ -53,8 +56,14 @@ pub fn wish(rng: &mut StdRng, view: &View, now: WallTime) -> Result<Txn, Refusal
     match (active(view), rng.random_range(0..10)) {
         (None, _) => {
             let nodes = view.nodes().map(|node| node.id).choose_multiple(rng, NODES_MAX);
-            let spec = MaintenanceSpec { force: rng.random_bool(0.8), ..spec(30) };
-            control::start(view, rng.random(), spec, &nodes, now).map(|(txn, _)| txn)
+            let (id, mut spec) = (rng.random::<u64>(), MaintenanceSpec { force: rng.random_bool(0.8), ..spec(30) });
+            if rng.random_bool(0.25) {
+                // Each run has its own binary, whose checksum is the run's ID.
+                let (sha256, version, ready_timeout) = (id.to_string(), String::new(), spec.timeout);
+                let target = UpgradeTarget { sha256, size: 1, version, source: nodes[0], ready_timeout };
+                spec.action = MaintenanceAction::Upgrade(target);
+            }
+            control::start(view, id, spec, &nodes, now).map(|(txn, _)| txn)
         }
         (Some(_), 0) => control::cancel(view, false, now),
         (Some(_), 1..3) => control::skip(view, false, now),
@@ -62,36 +71,63 @@ pub fn wish(rng: &mut StdRng, view: &View, now: WallTime) -> Result<Txn, Refusal
     }
 }
 
-impl World {
-    pub fn poll_maintenance_later(&mut self, host: HostId, term: u64) {
-        if self.settings.asks.maintenance {
-            self.wake_manager(host, micros(POLL_INTERVAL), ManagerWake::Term { term, wake: TermWake::Maintenance });
-        }
+#[derive(Default)]
+pub struct Runs;
+
+impl Executor for Runs {
+    type Controller = Coordinator;
+
+    fn execute(&mut self, world: &mut World, leader: Leader, request: Request) -> Progress<Option<Observation>> {
+        Progress::Done(match request {
+            Request::Observe => world.observe(leader),
+            Request::TransferLeadership => {
+                world.note(&format!("h{} hands over before its maintenance", leader.host));
+                world.wake_manager(leader.host, 0, ManagerWake::Transfer);
+                None
+            }
+        })
     }
 
-    pub fn poll_maintenance(&mut self, host: HostId, term: u64) {
-        let (wall, leader) = (self.leader_wall(host), self.hosts[host].node);
-        let Some(manager) = self.manager(host) else { return };
+    fn lost(_: CallError) -> Option<Observation> {
+        None
+    }
+}
+
+#[derive(Default)]
+pub struct Binaries;
+
+impl Executor for Binaries {
+    type Controller = UpgradeCleanup;
+
+    fn execute(&mut self, _: &mut World, _: Leader, request: Discard) -> Progress<ResponseOf<Self>> {
+        send("a binary to discard", request.node, move |world, host| {
+            if active(world.check.newest()).is_some_and(|run| run.id.to_string() == request.sha256) {
+                world.check.fail(BINARY_KEPT, format!("on h{host}"));
+            }
+            Ok(())
+        })
+    }
+
+    fn lost(error: CallError) -> ResponseOf<Self> {
+        Err(error)
+    }
+}
+
+impl World {
+    fn observe(&mut self, Leader { host, term }: Leader) -> Option<Observation> {
+        let manager = self.manager(host)?;
         let view = manager.store.view();
-        let Some(run) = active(&view) else { return self.poll_maintenance_later(host, term) };
-        let managers: Vec<_> = manager.consensus.status().members.iter().map(Manager::from).collect();
+        let managers = manager.consensus.status().members.iter().map(Manager::from).collect();
+        let run = active(&view)?;
         let report = run.step.as_ref().and_then(|step| self.instruct(host, term, &view, step.node));
-        let mut decision = decide(&view, Observed { leader, managers: &managers, report: report.as_ref() }, wall);
         // Once users are gone, nobody else would end it.
-        if self.calm && run.state == MaintenanceState::Paused {
-            decision = control::cancel(&view, false, wall).map_or(decision, Decision::Write);
+        if self.calm
+            && run.state == MaintenanceState::Paused
+            && let Ok(txn) = control::cancel(&view, false, self.wall(host))
+        {
+            self.submit(host, txn, Source::User, For::Nobody, LEADER_WAIT_US);
         }
-        match decision {
-            Decision::Write(txn) => {
-                return self.propose_in_term(host, term, txn, Source::Maintenance, Waiter::Maintenance { term });
-            }
-            Decision::TransferLeadership => {
-                self.note(&format!("h{host} hands over before its maintenance"));
-                self.input(host, Input::TransferLeader { to: None });
-            }
-            Decision::Wait => {}
-        }
-        self.poll_maintenance_later(host, term);
+        Some(Observation { leader: self.hosts[host].node, managers, report })
     }
 
     fn instruct(&mut self, leader: HostId, term: u64, view: &View, node: NodeId) -> Option<Report> {

@@ -4,6 +4,7 @@ use crate::leader::{Term, TermWake};
 use crate::log::Fnv;
 use crate::net::HostId;
 use crate::settings::{MS, SECOND, Trouble};
+use crate::submit::READ_US;
 use crate::table::Entry;
 use crate::world::World;
 use bytes::Bytes;
@@ -14,7 +15,7 @@ use swarm_core::consensus::limits::TICK_MS;
 use swarm_core::consensus::{
     Change, Config, Consensus, ConsensusError, Effects, Input, Proposal, RequestId, Role, SnapshotRequest,
 };
-use swarm_core::leader::Clock;
+use swarm_core::leader::{Clock, WriteOutcome};
 use swarm_core::store::{Conflict, Event as StoreEvent, Object, Store};
 
 /// As the daemon's: how long a proposer waits.
@@ -26,6 +27,7 @@ const OUTCOMES_KEPT: u64 = 4096;
 #[derive(Clone, Copy, Debug)]
 pub enum ReadFor {
     Wish(u64),
+    Controller(u64),
     Confirm { term: u64 },
 }
 
@@ -57,6 +59,7 @@ pub enum ManagerWake {
         patience_us: u64,
         waiter: ChangeFor,
     },
+    ControllerRead(u64),
     Transfer,
     Lost {
         raft_id: u64,
@@ -84,9 +87,7 @@ pub enum Waiter {
     Correct {
         term: u64,
     },
-    Maintenance {
-        term: u64,
-    },
+    Controller(u64),
     Scaling {
         term: u64,
     },
@@ -120,6 +121,16 @@ pub enum Written {
     Done(u64, Result<(), Conflict>),
     NotDone,
     Uncertain,
+}
+
+impl Written {
+    fn outcome(&self) -> WriteOutcome {
+        match self {
+            Self::Done(_, Ok(())) => WriteOutcome::Applied,
+            Self::Done(_, Err(_)) => WriteOutcome::Conflict,
+            Self::NotDone | Self::Uncertain => WriteOutcome::Failed,
+        }
+    }
 }
 
 /// The manager part of a daemon.
@@ -274,18 +285,9 @@ impl World {
                 self.disk_begin(host);
             }
             ManagerWake::Propose { entry, fence, waiter } => self.propose(host, *entry, fence, waiter),
-            ManagerWake::Read { read, patience_us } => {
-                let deadline = self.mono(host) + std::time::Duration::from_micros(patience_us);
-                let Some(id) = self.request(host) else { return };
-                self.manager(host).map(|manager| manager.reads.insert(id, ReadFor::Wish(read)));
-                self.input(host, Input::ReadIndex { id, deadline });
-            }
-            ManagerWake::Confirm { term } => {
-                let deadline = self.mono(host) + std::time::Duration::from_micros(crate::submit::READ_US);
-                let Some(id) = self.request(host) else { return };
-                self.manager(host).map(|manager| manager.reads.insert(id, ReadFor::Confirm { term }));
-                self.input(host, Input::ReadIndex { id, deadline });
-            }
+            ManagerWake::Read { read, patience_us } => self.read_index(host, ReadFor::Wish(read), patience_us),
+            ManagerWake::Confirm { term } => self.read_index(host, ReadFor::Confirm { term }, READ_US),
+            ManagerWake::ControllerRead(id) => self.read_index(host, ReadFor::Controller(id), READ_US),
             ManagerWake::Change { change, patience_us, waiter } => {
                 let deadline = self.mono(host) + std::time::Duration::from_micros(patience_us);
                 let Some(id) = self.request(host) else { return };
@@ -307,6 +309,13 @@ impl World {
             }
             ManagerWake::Term { term, wake } => self.term_wakes(host, term, wake),
         }
+    }
+
+    fn read_index(&mut self, host: HostId, reader: ReadFor, timeout_us: u64) {
+        let deadline = self.mono(host) + std::time::Duration::from_micros(timeout_us);
+        let Some(id) = self.request(host) else { return };
+        self.manager(host).map(|manager| manager.reads.insert(id, reader));
+        self.input(host, Input::ReadIndex { id, deadline });
     }
 
     fn request(&mut self, host: HostId) -> Option<RequestId> {
@@ -433,10 +442,10 @@ impl World {
     /// What the proposer of a write does with its outcome.
     pub fn written(&mut self, host: HostId, waiter: Waiter, written: Written) {
         match waiter {
-            Waiter::Decision { term } => self.decision_written(host, term, &written),
+            Waiter::Decision { term } => self.resume_driver(host, term, written.outcome()),
             Waiter::Statuses { term } => self.statuses_written(host, term, &written),
             Waiter::Scaling { term } => self.scaling_written(host, term),
-            Waiter::Maintenance { term } => self.poll_maintenance_later(host, term),
+            Waiter::Controller(id) => self.controller_written(host, id, written.outcome()),
             Waiter::Correct { term } => self.poll_members_later(host, term),
             Waiter::Call(call) => self.written_for_other(host, call, &written),
             Waiter::Submission(submission) => self.submission_written(submission, &written),

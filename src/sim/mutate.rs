@@ -4,6 +4,7 @@
 //! nothing of it is in the product.
 
 use crate::check;
+use crate::controllers::{certificates, images, volumes};
 use std::fmt;
 
 /// One thing broken.
@@ -41,10 +42,20 @@ pub enum Mutation {
     ElectAnyone,
     /// The leader demotes a lost manager before it has a replacement.
     DemoteFirst,
+    /// The mover installs a copy without reading the store after its last passes.
+    SkipReadAfterTickets,
+    /// The mover does not reserve the volume on the target.
+    SkipReservation,
+    /// Lists of reserved volumes have no version.
+    DropListVersion,
+    /// Image collection does not see which nodes hold cluster images.
+    IgnoreHolders,
+    /// A new leader does not see the certificate orders of its predecessor.
+    ForgetOrder,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 21] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -61,6 +72,11 @@ impl Mutation {
         Self::DropLateRuns,
         Self::ElectAnyone,
         Self::DemoteFirst,
+        Self::SkipReadAfterTickets,
+        Self::SkipReservation,
+        Self::DropListVersion,
+        Self::IgnoreHolders,
+        Self::ForgetOrder,
     ];
 
     pub fn name(self) -> &'static str {
@@ -81,6 +97,11 @@ impl Mutation {
             Self::DropLateRuns => "drop-late-runs",
             Self::ElectAnyone => "elect-anyone",
             Self::DemoteFirst => "demote-first",
+            Self::SkipReadAfterTickets => "skip-read-after-tickets",
+            Self::SkipReservation => "skip-reservation",
+            Self::DropListVersion => "drop-list-version",
+            Self::IgnoreHolders => "ignore-holders",
+            Self::ForgetOrder => "forget-order",
         }
     }
 
@@ -103,6 +124,11 @@ impl Mutation {
             Self::DropLateRuns => &[check::RUNS_KEPT],
             Self::ElectAnyone => &[crate::elected::ELIGIBLE],
             Self::DemoteFirst => &[crate::elected::REPLACED_FIRST],
+            Self::SkipReadAfterTickets => &[volumes::NEWER_KEPT],
+            Self::SkipReservation => &[volumes::LIVE_KEPT],
+            Self::DropListVersion => &[volumes::LIVE_KEPT],
+            Self::IgnoreHolders => &[images::LAST_COPY_KEPT],
+            Self::ForgetOrder => &[certificates::ORDER_CONTINUED],
         }
     }
 

@@ -1,7 +1,7 @@
 //! The shape of a run, drawn from its seed: how many of what, how bad the network, how often something breaks.
 
 use crate::mutate::Mutation;
-use crate::scenarios::{Scenario, secrets};
+use crate::scenarios::{Scenario, controllers, secrets};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::time::Duration;
@@ -94,6 +94,10 @@ pub struct Asks {
     pub elected: bool,
     /// Maintenance runs, whose commands restart daemons and reboot hosts.
     pub maintenance: bool,
+    /// Cluster images, on full disks.
+    pub images: bool,
+    /// Routes with ACME certificates.
+    pub certificates: bool,
 }
 
 /// Of a host's clock at most, in millionths: half of what leases allow one clock to go ahead of another.
@@ -123,6 +127,8 @@ impl Asks {
             pause: some(),
             elected: some() && some(),
             maintenance: some(),
+            images: some(),
+            certificates: some(),
         };
         // Without records a volume does not outlive its service.
         let old_node = asks.old_node && !asks.volumes;
@@ -195,6 +201,9 @@ impl Settings {
                 old_node: false,
                 elected: false,
                 maintenance: *scenario == crate::scenarios::maintenance::LEADER_LOST,
+                volumes: true,
+                images: true,
+                certificates: true,
                 ..Asks::draw(1)
             },
             ..Self::draw(1)
@@ -206,7 +215,13 @@ impl Settings {
         let mut drawn = Self { mutation, ..Self::draw(seed) };
         drawn.asks.elected &= mutation.is_none();
         drawn.asks.maintenance &= mutation.is_none();
+        let scripted = |scenario: &'static Scenario| Self { seed, mutation, ..Self::scripted(scenario) };
         match mutation {
+            Some(Mutation::SkipReadAfterTickets) => scripted(&controllers::LATE_PASS),
+            Some(Mutation::SkipReservation) => scripted(&controllers::LATE_LIST),
+            Some(Mutation::DropListVersion) => scripted(&controllers::LATE_LIST),
+            Some(Mutation::IgnoreHolders) => scripted(&controllers::LOST_HOLDER),
+            Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),
             Some(Mutation::ElectAnyone | Mutation::DemoteFirst) => drawn.elected(true),
             Some(Mutation::VoteTwice) => Self { trouble: Trouble::Elections, ..drawn },
             Some(Mutation::SkipFence) => Self {
@@ -225,9 +240,7 @@ impl Settings {
                 faults_us: 120 * SECOND,
                 ..drawn
             },
-            Some(Mutation::ForgetRuns | Mutation::DropLateRuns) => {
-                Self { seed, mutation, ..Self::scripted(&crate::scenarios::schedules::FAILOVER) }
-            }
+            Some(Mutation::ForgetRuns | Mutation::DropLateRuns) => scripted(&crate::scenarios::schedules::FAILOVER),
             Some(Mutation::IgnoreVolumes) => {
                 Self { asks: Asks { volumes: true, old_node: false, ..drawn.asks }, ..drawn }
             }

@@ -19,8 +19,8 @@ pub enum Source {
     Members,
     /// The leader's autoscaler.
     Scaling,
-    /// The leader's maintenance run.
-    Maintenance,
+    /// One of the leader's controllers.
+    Controller,
     /// What a leader begins with.
     Barrier,
     /// A node got a certificate for its role.

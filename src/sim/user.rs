@@ -52,8 +52,10 @@ pub enum Action {
     ChangeConfig,
     /// Move a volume, cancel its move or release it.
     Volume,
-    /// The work of the leader's volume mover.
-    AdvanceMove,
+    /// Not asked of a manager.
+    PruneVolumes,
+    Image,
+    Route,
     Pause,
     Unpause,
     /// Not asked of a manager: those who use a service come and go.
@@ -89,11 +91,13 @@ fn actions(asks: Asks) -> Vec<(Action, u32)> {
     let contents = [(Action::ChangeSecret, 8), (Action::ChangeConfig, 8)];
     let more = contents.into_iter().filter(|_| asks.contents);
     let more = more.chain([(Action::Load, 10)].into_iter().filter(|_| asks.autoscale));
-    let more = more.chain([(Action::Volume, 14), (Action::AdvanceMove, 30)].into_iter().filter(|_| asks.volumes));
+    let more = more.chain([(Action::Volume, 30), (Action::PruneVolumes, 14)].into_iter().filter(|_| asks.volumes));
     let more = more.chain([(Action::RotateCa, 6)].into_iter().filter(|_| asks.ca_rotation));
     let more = more.chain([(Action::Maintenance, 10)].into_iter().filter(|_| asks.maintenance));
     let more = more.chain([(Action::Election, 6)].into_iter().filter(|_| asks.elected));
     let more = more.chain([(Action::Pause, 8), (Action::Unpause, 8)].into_iter().filter(|_| asks.pause));
+    let more = more.chain([(Action::Image, 16)].into_iter().filter(|_| asks.images));
+    let more = more.chain([(Action::Route, 12)].into_iter().filter(|_| asks.certificates));
     ACTIONS.into_iter().chain(more).collect()
 }
 
@@ -139,6 +143,7 @@ impl World {
         let action = chosen.map_or(Action::Create, |(action, _)| *action);
         match action {
             Action::Load => self.load_changes(),
+            Action::PruneVolumes => self.prune_volumes(),
             asked => self.ask_for(asked, 1),
         }
     }
@@ -240,9 +245,10 @@ impl World {
                 let service = services().filter(|service| service.paused.is_some() != paused).choose(rng)?;
                 Some(control::pause_service(view, service.id, paused, now))
             }
-            Action::Load => None,
+            Action::Load | Action::PruneVolumes => None,
             Action::Volume => self.word_volume(host, view),
-            Action::AdvanceMove => self.advance_move(host, view),
+            Action::Image => self.change_image(host, view),
+            Action::Route => crate::controllers::certificates::change_route(rng, view, now),
             Action::Remove => Some(control::remove_service(view, services().choose(rng)?.id, now)),
             Action::Availability | Action::Label | Action::Promote | Action::Demote => {
                 self.word_node(host, view, action)

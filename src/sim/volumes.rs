@@ -108,6 +108,11 @@ impl Volumes {
         }
     }
 
+    /// Sets the write that a host has, and returns the one that it had.
+    pub fn replace(&mut self, name: &str, host: HostId, write: u64) -> u64 {
+        self.data.get_mut(name).and_then(|data| data.on_disk.insert(host, write)).unwrap_or(0)
+    }
+
     fn release(&mut self, name: &str) {
         self.given_up.extend(self.data.remove(name).into_iter().flat_map(|data| data.assigned));
     }
@@ -141,14 +146,15 @@ impl Checks {
         self.volumes.data.insert(name, data);
     }
 
-    /// Copies a volume. A container that still runs on the source writes again, which outdates the copy.
-    fn copy_volume(&mut self, name: &str, from: HostId, to: HostId) {
-        let Some(mut data) = self.volumes.data.remove(name) else { return };
-        data.on_disk.insert(to, data.on_disk.get(&from).copied().unwrap_or(0));
+    /// The write that a copy from this host gets. A container that still runs there writes again, which outdates it.
+    pub fn read_volume(&mut self, name: &str, from: HostId) -> u64 {
+        let Some(mut data) = self.volumes.data.remove(name) else { return 0 };
+        let found = data.on_disk.get(&from).copied().unwrap_or(0);
         if data.started.iter().any(|(task, (host, ..))| *host == from && self.runs(*task)) {
             data.write(from);
         }
         self.volumes.data.insert(name.to_owned(), data);
+        found
     }
 }
 
@@ -161,26 +167,6 @@ impl World {
             0 => control::volume::release(view, name, now),
             1 => control::volume::cancel_move(view, name, "cancelled", now),
             _ => control::volume::start_move(view, name, view.nodes().choose(rng)?.id, now),
-        })
-    }
-
-    /// The next step of a move: a copy pass, then the transaction that follows it.
-    pub fn advance_move(&mut self, host: HostId, view: &View) -> Option<Result<Txn, Refusal>> {
-        let now = self.wall(host);
-        let volume = view.volumes().filter(|volume| volume.moving.is_some()).choose(&mut self.rng)?;
-        let moving = volume.moving.as_ref()?;
-        let (from, to) = (*self.nodes.get(&volume.node)?, *self.nodes.get(&moving.to)?);
-        // The mover gives up when either node has been removed.
-        view.node(volume.node).and(view.node(moving.to))?;
-        // The nodes reject a pass of a move that is over.
-        let is_current = self.check.newest().volume(volume.id) == Some(volume);
-        if !is_current || self.hosts[from].daemon.is_none() || self.hosts[to].daemon.is_none() {
-            return None;
-        }
-        self.check.copy_volume(&volume.name, from, to);
-        Some(match moving.phase {
-            MovePhase::Copy => control::volume::begin_cutover(view, &volume.name, now),
-            MovePhase::Cutover => control::volume::finish_move(view, &volume.name, now),
         })
     }
 }

@@ -6,6 +6,8 @@
 use crate::agent::Seen;
 use crate::call::{Call, Packet};
 use crate::check::Checks;
+use crate::controllers::images::Images;
+use crate::controllers::{Deferred, Pending};
 use crate::engine::EngineEvent;
 use crate::faults::Fault;
 use crate::host::Host;
@@ -85,6 +87,7 @@ pub enum Wake {
 pub enum Event {
     Process { host: HostId, life: u64, wake: Wake },
     Manager { host: HostId, epoch: u64, wake: ManagerWake },
+    Deferred { host: HostId, work: Deferred },
     Packet { to: HostId, packet: Packet },
     StreamData { stream: u64, to: Side },
     StreamCheck { stream: u64 },
@@ -143,6 +146,8 @@ pub struct World {
     pub submissions: BTreeMap<u64, Submission>,
     pub tables: Tables,
     pub users: Users,
+    pub pending: Pending,
+    pub images: Images,
     pub journals: crate::maintenance::Journals,
     /// The load of services that follow it.
     pub demands: BTreeMap<ServiceId, Demand>,
@@ -175,6 +180,8 @@ impl World {
             submissions: BTreeMap::new(),
             tables: Tables::default(),
             users: Users::default(),
+            pending: Pending::default(),
+            images: Images::new(),
             journals: BTreeMap::new(),
             demands: BTreeMap::new(),
             script: None,
@@ -223,6 +230,7 @@ impl World {
         match due.event {
             Event::Process { host, life, wake } => self.process(host, life, wake),
             Event::Manager { host, epoch, wake } => self.manager_wakes(host, epoch, wake),
+            Event::Deferred { work, .. } => work.0(self),
             Event::Packet { to, packet } => self.arrive(to, packet),
             Event::StreamData { stream, to } => self.stream_arrives(stream, to),
             Event::StreamCheck { stream } => self.stream_check(stream),
@@ -244,7 +252,7 @@ impl World {
     fn held(&self, event: &Event) -> Option<u64> {
         let (host, after) = match event {
             Event::Process { host, .. } | Event::Manager { host, .. } => (*host, MS),
-            Event::Packet { to, .. } => (*to, 0),
+            Event::Packet { to, .. } | Event::Deferred { host: to, .. } => (*to, 0),
             Event::StreamData { stream, to } => (self.streams.get(stream)?.end(*to).host, 0),
             Event::StreamCheck { .. }
             | Event::CallTimeout { .. }

@@ -16,7 +16,7 @@ const FILE_LINES_MAX: usize = 1000;
 const FILE_LINES_TARGET: usize = 500;
 
 /// The crates of the workspace, by the name of their folder in `src/`.
-const CRATES: [&str; 17] = [
+const CRATES: [&str; 19] = [
     "api-types",
     "backup",
     "pki",
@@ -59,7 +59,7 @@ struct Imports {
 }
 
 /// The import table of the design.
-const IMPORTS: [Imports; 17] = [
+const IMPORTS: [Imports; 19] = [
     Imports {
         name: "core",
         ours: &[],
@@ -91,6 +91,8 @@ const IMPORTS: [Imports; 17] = [
             "regex",
         ]),
     },
+    Imports { name: "controller", ours: &["core"], never: &[], only: Some(&["tokio", "tokio-util", "tracing"]) },
+    Imports { name: "helper", ours: &[], never: &[], only: Some(&["libc", "nix", "tokio"]) },
     Imports { name: "fsutil", ours: &[], never: &[], only: Some(&[]) },
     Imports { name: "compose", ours: &["core"], never: &[], only: Some(&["base64", "thiserror", "saphyr-parser"]) },
     Imports {
@@ -101,32 +103,32 @@ const IMPORTS: [Imports; 17] = [
     },
     Imports {
         name: "overlay",
-        ours: &["core", "fsutil"],
+        ours: &["core", "fsutil", "helper"],
         never: &["bollard", "bollard-stubs", "axum", "quinn", "redb"],
         only: None,
     },
     Imports { name: "proxy", ours: &[], never: &["axum", "quinn", "redb"], only: None },
     Imports {
         name: "runtime",
-        ours: &["core", "fsutil"],
+        ours: &["core", "fsutil", "helper"],
         never: &["bollard", "bollard-stubs", "axum", "quinn", "redb"],
         only: None,
     },
     Imports {
         name: "node",
-        ours: &["core", "fsutil", "wire", "backup", "pki", "systemctl"],
+        ours: &["core", "controller", "fsutil", "wire", "backup", "pki", "systemctl"],
         never: &["axum", "bollard", "bollard-stubs", "clap"],
         only: None,
     },
     Imports {
         name: "api",
-        ours: &["core", "compose", "fsutil", "api-types"],
+        ours: &["core", "compose", "controller", "fsutil", "api-types"],
         never: &["bollard", "bollard-stubs", "quinn", "raft", "redb", "prost", "rtnetlink", "libcontainer", "clap"],
         only: None,
     },
     Imports {
         name: "engine",
-        ours: &["core", "wire", "overlay", "proxy", "runtime", "node", "api"],
+        ours: &["core", "helper", "wire", "overlay", "proxy", "runtime", "node", "api"],
         never: &["axum", "clap", "raft", "redb", "quinn", "libcontainer"],
         only: None,
     },
@@ -208,7 +210,8 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("audit", &["maintenance", "plan", "scheduler", "store", "volume"]),
     ("audit_log", &["feature", "spec", "store"]),
     ("autoscale", &["store"]),
-    ("certificate", &["spec", "store"]),
+    ("backoff", &[]),
+    ("certificate", &["controller", "spec", "store"]),
     ("consensus", &[]),
     ("constraint", &[]),
     (
@@ -228,6 +231,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "volume",
         ],
     ),
+    ("controller", &["store"]),
     ("dependency", &["store"]),
     ("dispatch", &["fabric", "feature", "lease", "store"]),
     ("distribution", &["access", "dispatch", "feature", "image", "store"]),
@@ -239,7 +243,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
         "health",
         &["certificate", "dependency", "dispatch", "maintenance", "managers", "plan", "schedule", "store", "trust"],
     ),
-    ("image", &["access", "feature", "spec", "store"]),
+    ("image", &["access", "controller", "feature", "spec", "store"]),
     ("image_policy", &["distribution", "spec", "store"]),
     (
         "leader",
@@ -247,6 +251,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "allocator",
             "audit_log",
             "consensus",
+            "controller",
             "dependency",
             "feature",
             "managers",
@@ -259,7 +264,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("lease", &[]),
     ("logging", &["template", "units"]),
-    ("maintenance", &["consensus", "scheduler", "store", "volume"]),
+    ("maintenance", &["consensus", "controller", "scheduler", "store", "volume"]),
     ("managers", &["consensus", "dispatch", "maintenance", "spec", "store", "units"]),
     ("membership", &[]),
     (
@@ -293,7 +298,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("trust", &["feature", "spec", "store"]),
     ("units", &[]),
     ("volume", &["spec", "store", "template"]),
-    ("volume_move", &["control", "distribution", "scheduler", "spec", "store", "volume"]),
+    ("volume_move", &["control", "controller", "distribution", "feature", "scheduler", "spec", "store", "volume"]),
     ("worker", &["spec"]),
 ];
 

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use swarm_core::Mono;
 use swarm_core::audit_log::{Class, FOLD_INTERVAL, Limiter, Outcome, Record, User, UserKind};
+use swarm_core::backoff::Backoff;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -182,7 +183,7 @@ impl Recorder {
 
     async fn deliver(self) {
         let cluster = &self.ports().cluster;
-        let mut delay = RETRY_DELAY_MIN;
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
         loop {
             let status = cluster.status();
             let batch = status.cluster.map(|cluster| {
@@ -197,17 +198,16 @@ impl Recorder {
             let began = Instant::now();
             if let Err(error) = cluster.deliver_audit(batch.clone()).await {
                 self.shared.is_fast.send_replace(false);
-                if delay == RETRY_DELAY_MIN {
+                if !backoff.has_failed() {
                     tracing::info!(%error, "audit records stay on this node until the leader takes them");
                 }
                 let file = self.state().spool.file();
                 // A failure leaves them in the page cache, which is no worse than before.
                 let _ = tokio::task::spawn_blocking(move || file.map(|file| file.sync_data())).await;
-                sleep(delay).await;
-                delay = RETRY_DELAY_MAX.min(delay * 2);
+                sleep(backoff.next_delay()).await;
                 continue;
             }
-            delay = RETRY_DELAY_MIN;
+            backoff.reset();
             self.state().spool.delivered(&batch);
             self.shared.is_fast.send_replace(began.elapsed() < COMMIT_WAIT);
             let count = self.state().spool.backlog.take_dropped();

@@ -1,5 +1,7 @@
 //! The swarm this node is (or is not) part of.
 
+pub use controller::TaskStatus as BackgroundTask;
+
 use super::{
     Answer, Dialled, JoinTokens, LogOptions, LogRecords, LogSelector, MemberCounters, RestoreReport, RestoreRequest,
     SwarmStatus,
@@ -163,6 +165,11 @@ pub trait Cluster: Send + Sync + 'static {
 
     /// This node's certificate, gossip and Raft state. `None` outside a swarm.
     fn member_counters(&self) -> BoxFuture<'_, Option<MemberCounters>>;
+
+    /// The daemon's supervised tasks, by name. None by default, for a program that has no supervisor.
+    fn background_tasks(&self) -> Vec<(&'static str, BackgroundTask)> {
+        Vec::new()
+    }
 
     /// Checks this host and its ports to other nodes, and returns the report as JSON. Works outside a swarm too.
     fn doctor(&self, request: DoctorRequest) -> Answer<'_, serde_json::Value>;

@@ -2,7 +2,7 @@
 //!
 //! Two ports: [`Cluster`], the swarm this node is (or is not) part of, and [`Local`], what this one
 //! host keeps: [`Host`], [`Images`], [`Volumes`], [`Networks`], [`Containers`]. Both are object-safe, so that a
-//! server is not generic. No method has a default body, so a forgotten one fails to compile.
+//! server is not generic. Only methods that were added after a release have a default body.
 
 mod backup;
 mod binaries;

@@ -2,9 +2,7 @@
 
 pub mod archive;
 pub mod cluster;
-pub mod mover;
 pub mod peer;
-mod reserve;
 
 use crate::backend::{Failure, SwarmState, VolumeRecord};
 use crate::json::{Fields, rfc3339_ns, strings};

@@ -1,13 +1,16 @@
 //! Helpers for requests that a manager sends to several nodes and whose JSON responses it merges.
 
+use crate::backend::Failure;
 use crate::proxy::{self, Elsewhere};
 use crate::server::error::ApiError;
 use crate::server::request::Call;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
+use futures_util::future::join_all;
 use serde_json::Value;
 use std::time::Duration;
 use swarm_core::model::NodeState;
+use tokio::sync::Semaphore;
 
 /// For all nodes together: a list is waited for by a person, or asked for again by a dashboard.
 pub const DEADLINE: Duration = Duration::from_secs(2);
@@ -17,6 +20,25 @@ const ANSWER_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Label that tells the node of a task's container (as Docker's), and beside it ours with the node's name.
 pub const NODE_ID_LABEL: &str = "com.docker.swarm.node.id";
 pub const NODE_NAME_LABEL: &str = "com.docker.swarm.node.name";
+
+/// Requests of one fan-out that are in flight together.
+const CONCURRENT_NODES: usize = 64;
+
+/// Sends a request for each item, a bounded number at a time. The results are in the order of the items.
+pub async fn each<T, F: Future>(items: Vec<T>, request: impl Fn(T) -> F) -> Vec<F::Output> {
+    let (permits, request) = (&Semaphore::new(CONCURRENT_NODES), &request);
+    let send = |item: T| async move {
+        let _permit = permits.acquire().await;
+        request(item).await
+    };
+    join_all(items.into_iter().map(send)).await
+}
+
+/// Fails as unavailable if the request takes longer than `limit`.
+pub async fn within<T>(limit: Duration, request: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let late = |_| Failure::Unavailable(format!("no response within {} s", limit.as_secs()));
+    tokio::time::timeout(limit, request).await.map_err(late)?
+}
 
 /// What a node answers at a path.
 pub async fn read(call: &Call, there: &Elsewhere, path: &str) -> Result<Value, ApiError> {

@@ -5,6 +5,7 @@
 //! one stopped. In particular an order and its key are committed before the CA is asked to validate or issue, and the
 //! order is given up only when the CA has ended it. That is why a change of leader cannot cause a second certificate.
 
+pub mod issuer;
 mod plan;
 mod record;
 mod source;

@@ -14,6 +14,7 @@ const DISK_PRESSURE: &str = "DiskPressure";
 const CLOCK_SKEW: &str = "ClockSkew";
 const NETWORK_RULES: &str = "NetworkRules";
 const HTTP_PROXY: &str = "HttpProxy";
+const BACKGROUND_TASK: &str = "BackgroundTask";
 
 /// A file system is under pressure below a tenth of its size, but not while it has this much left.
 const DISK_BYTES_ENOUGH: u64 = 5 << 30;
@@ -74,6 +75,8 @@ pub struct Reading {
     pub network_fault: Option<String>,
     /// Why the node does not serve HTTP routes.
     pub proxy_fault: Option<String>,
+    /// The daemon's background tasks that have failed recently.
+    pub failing_tasks: Vec<&'static str>,
 }
 
 /// Turns readings into the conditions to report.
@@ -113,6 +116,11 @@ impl Conditions {
         }
         found.extend(reading.network_fault.clone().map(|message| (NETWORK_RULES.to_owned(), message)));
         found.extend(reading.proxy_fault.clone().map(|message| (HTTP_PROXY.to_owned(), message)));
+        if !reading.failing_tasks.is_empty() {
+            let names = reading.failing_tasks.join(", ");
+            let message = format!("restarted after an internal error: {names} (see the daemon's log there)");
+            found.insert(BACKGROUND_TASK.to_owned(), message);
+        }
         found
     }
 }

@@ -7,6 +7,9 @@ pub mod collect;
 pub mod copies;
 mod pin;
 pub mod protocol;
+pub mod repair;
+pub mod replication;
+pub mod survey;
 mod write;
 
 pub use crate::store::images::{Named, pinned, resolve};

@@ -3,6 +3,8 @@
 //! The daemon and the simulator both run it. They call [`Driver::next`], carry out the [`Action`], report the outcome
 //! of each write to [`Driver::written`], and repeat until the term ends.
 
+pub use crate::controller::WriteOutcome;
+
 use super::{Ledger, Step, TXN_CHANGES_MAX, draft};
 use crate::model::TaskOrigin;
 use crate::store::{Change, Object, Txn};
@@ -31,27 +33,6 @@ pub enum Action {
     Backoff(Duration),
     /// Wait until the store changes, at most this long.
     Idle(Duration),
-}
-
-/// How a proposed transaction ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WriteOutcome {
-    Applied,
-    /// The store rejected it. Nothing changed.
-    Conflict,
-    /// It exceeds the size of a Raft log entry. Nothing changed.
-    TooLarge {
-        bytes: usize,
-        limit: usize,
-    },
-    /// It needs `needed` bytes, and the store uses `used` of its quota `limit`. Nothing changed.
-    StoreFull {
-        needed: u64,
-        used: u64,
-        limit: u64,
-    },
-    /// It was dropped or timed out, and may still be applied.
-    Failed,
 }
 
 /// Drives one leader's reconciliation for one term.

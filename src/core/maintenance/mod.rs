@@ -8,6 +8,8 @@
 //! - A step ends by a result or by an operator's decision, never by a timeout. A timeout only pauses the run.
 //! - A node records a step's ID before it acts, and never acts twice on one ID.
 
+pub mod cleanup;
+pub mod coordinator;
 mod decide;
 mod edit;
 mod forecast;

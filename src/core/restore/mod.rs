@@ -15,9 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// The restored log starts this far after the backup's index. Object versions are log indexes, so none that a client
-/// or a node saw in the lost cluster is used again.
-pub const INDEX_GAP: u64 = 1_000_000_000;
+pub use crate::store::INDEX_GAP;
 
 /// A node that outlived the managers, as it describes itself.
 #[derive(Clone, Debug)]

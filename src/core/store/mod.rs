@@ -23,6 +23,10 @@ use crate::Stamp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// A restored log starts this far after the backup's index. Object versions are log indexes, so none that a client
+/// or a node saw in the lost cluster is used again.
+pub const INDEX_GAP: u64 = 1_000_000_000;
+
 /// What became of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {

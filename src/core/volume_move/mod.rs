@@ -1,6 +1,12 @@
 //! Moves volumes between nodes, and protects them from pruning.
 
+mod guards;
+pub mod mover;
 pub mod plan;
 mod protocol;
+pub mod reserver;
+#[cfg(test)]
+mod tests;
 
-pub use protocol::{Arrival, Expected, Inventory, NeededImage, Pass, VolumeCopy};
+pub use guards::{Reservations, TicketError, TicketSlot};
+pub use protocol::{Arrival, Expected, Inventory, ListVersion, NeededImage, Pass, VolumeCopy};

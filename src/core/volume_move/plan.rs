@@ -18,9 +18,9 @@ const CHANGE_COST: u64 = 16 << 10;
 const LIVE_PASSES_MAX: usize = 10;
 
 /// How long a move keeps retrying while that keeps no task from running.
-const COPY_PATIENCE: Duration = Duration::from_secs(600);
+const COPY_RETRY_TIME: Duration = Duration::from_secs(600);
 /// How long it keeps retrying while the tasks are stopped and could run on the source again.
-const CUTOVER_PATIENCE: Duration = Duration::from_secs(30);
+const CUTOVER_RETRY_TIME: Duration = Duration::from_secs(30);
 /// An attempt that ran for longer was copying for the rest of the time, not failing.
 const FAILURE_DURATION_MAX: Duration = Duration::from_secs(15);
 
@@ -200,12 +200,12 @@ pub fn has_converged(costs: &[u64]) -> bool {
 
 /// The time that a move has lost to failed attempts.
 #[derive(Debug, Default)]
-pub struct Patience {
+pub struct RetryBudget {
     harmless: Duration,
     downtime: Duration,
 }
 
-impl Patience {
+impl RetryBudget {
     /// Counts an attempt that failed after `took`, and says whether to give the move up.
     pub fn is_exhausted(&mut self, view: &View, plan: &Move, took: Duration) -> bool {
         // While the source is down, cancelling would not let the tasks run either.
@@ -215,7 +215,7 @@ impl Patience {
 
     fn count(&mut self, is_downtime: bool, took: Duration) -> bool {
         *(if is_downtime { &mut self.downtime } else { &mut self.harmless }) += took.min(FAILURE_DURATION_MAX);
-        self.downtime >= CUTOVER_PATIENCE || self.harmless >= COPY_PATIENCE
+        self.downtime >= CUTOVER_RETRY_TIME || self.harmless >= COPY_RETRY_TIME
     }
 }
 
@@ -234,8 +234,8 @@ mod tests {
     #[test]
     fn a_move_gives_up_soon_only_while_it_keeps_tasks_from_running() {
         let attempts = |is_downtime, seconds| {
-            let mut patience = Patience::default();
-            (1..).find(|_| patience.count(is_downtime, Duration::from_secs(seconds)))
+            let mut budget = RetryBudget::default();
+            (1..).find(|_| budget.count(is_downtime, Duration::from_secs(seconds)))
         };
         assert_eq!((attempts(true, 1), attempts(false, 1)), (Some(30), Some(600)));
         assert_eq!(attempts(false, 7200), Some(40), "hours of copying are not hours of failing");

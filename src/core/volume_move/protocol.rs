@@ -1,6 +1,7 @@
 //! The messages about volumes that the leader and a node exchange.
 
-use crate::Sensitive;
+use crate::store::View;
+use crate::{ClusterId, Sensitive, feature};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,6 +37,25 @@ pub struct Expected {
     pub reserved: BTreeSet<String>,
     /// Being moved to the node. Staged copies of all others are deleted.
     pub incoming: BTreeSet<String>,
+    /// From feature level 3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<ListVersion>,
+}
+
+/// The state of the store that an [`Expected`] was read from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListVersion {
+    pub cluster: ClusterId,
+    pub index: u64,
+}
+
+impl Expected {
+    /// Sets the version.
+    #[must_use]
+    pub fn read_from(self, view: &View) -> Self {
+        let cluster = view.cluster().filter(|_| feature::level(view) >= 3);
+        Self { version: cluster.map(|cluster| ListVersion { cluster: cluster.id, index: view.index() }), ..self }
+    }
 }
 
 /// The image of a task that will follow its volume to a node.

@@ -100,11 +100,7 @@ impl VolumeData for BoundVolumeData {
     }
 
     fn expect(&self, expected: Expected) -> Answer<'_, ()> {
-        self.run(move |transfers| {
-            // Discarding comes first: it may free the space that the list needs.
-            transfers.discard_staged_except(&expected.incoming);
-            transfers.reserve(expected.reserved)
-        })
+        self.run(move |transfers| transfers.apply_list(expected))
     }
 
     fn fetch_image(&self, image: NeededImage) -> Answer<'_, ()> {

@@ -4,6 +4,7 @@ use node::tracker::{NoTracker, TrackerClient};
 use node::transport::IMAGE_TRACKER;
 use runtime::image::ImageStore;
 use std::time::Duration;
+use swarm_core::backoff::Backoff;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use wire::pb::images::{self as pb, from_tracker::Message as Reply, to_tracker::Message as Request};
@@ -33,13 +34,13 @@ async fn report(images: &ImageStore) -> Request {
 
 /// Never returns. `reported` gets each value of [`ImageStore::changes`] that the leader has confirmed.
 pub(super) async fn run(client: &TrackerClient, images: &ImageStore, reported: &watch::Sender<u64>) {
-    let (mut changes, mut backoff) = (images.changes(), PAUSE);
+    let (mut changes, mut backoff) = (images.changes(), Backoff::new(PAUSE * 2, UNSUPPORTED_PAUSE_MAX));
     loop {
         let mut version = *changes.borrow_and_update();
         let mut book = client.managers.watch();
         match client.open(report(images).await).await {
             Ok((mut stream, first)) => {
-                backoff = PAUSE;
+                backoff.reset();
                 let mut reply = Some(first);
                 while let Some(Reply::Reported(_)) = reply {
                     reported.send_replace(version);
@@ -59,9 +60,8 @@ pub(super) async fn run(client: &TrackerClient, images: &ImageStore, reported: &
                 }
             }
             Err(NoTracker::Unsupported) => {
-                backoff = (backoff * 2).min(UNSUPPORTED_PAUSE_MAX);
                 // News of the managers ends the pause early.
-                let _ = timeout(backoff, book.changed()).await;
+                let _ = timeout(backoff.next_delay(), book.changed()).await;
             }
             Err(NoTracker::Unreachable) => {}
         }

@@ -10,6 +10,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use swarm_core::backoff::Backoff;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
@@ -68,8 +69,8 @@ pub(super) struct Shipper {
     closing: CancellationToken,
     sink: Sink,
     window: Window,
-    /// The last delay, while attempts fail.
-    backoff: Option<Duration>,
+    /// Set while attempts fail.
+    backoff: Option<Backoff>,
     /// The failure that was last logged.
     cause: String,
 }
@@ -201,7 +202,7 @@ impl Shipper {
         self.sink.disconnect();
         self.window.sent = 0;
         let (first, longest) = collector.backoff;
-        let delay = *self.backoff.insert(self.backoff.map_or(first, |last| (last * 2).min(longest)));
+        let delay = self.backoff.get_or_insert(Backoff::new(first, longest)).next_delay();
         // Containers that lost their collector together do not return together.
         delay.mul_f64(rand::random_range(0.5..=1.0))
     }

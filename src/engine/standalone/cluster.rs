@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::TaskId;
+use swarm_core::backoff::Backoff;
 use swarm_core::fabric::FabricNetwork;
 use swarm_core::model::{NetworkWish, TaskAttachment};
 use swarm_core::standalone::networks::known_as;
@@ -20,8 +21,7 @@ use wire::pb::control::{self, reply::Reply, request::Request};
 use wire::{Wire, WireError};
 
 /// Between two tries to reach a leader: at first, and at most.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// What is asked of the managers for these containers; clones are the same.
 #[derive(Clone)]
@@ -114,7 +114,7 @@ impl Places {
     /// Has a container on networks found by the name it was given just now, and answers who gave it. While no leader can
     /// be asked, it is tried again.
     pub async fn tell_name(self, record: Record, client: Answer<()>) {
-        let (mut client, mut pause) = (Some(client), PAUSE_MIN);
+        let (mut client, mut backoff) = (Some(client), BACKOFF);
         loop {
             let told = self.take(&record).await;
             // It has its name, whatever the leader says. The client may have gone.
@@ -138,8 +138,7 @@ impl Places {
                     return;
                 }
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 
@@ -149,11 +148,10 @@ impl Places {
         // What an earlier daemon had.
         used.mark_changed();
         while used.changed().await.is_ok() {
-            let mut pause = PAUSE_MIN;
+            let mut backoff = BACKOFF;
             while let Err(error) = self.tell().await {
                 tracing::debug!(%error, "failed to report container network attachments to the leader; retrying");
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(PAUSE_MAX);
+                tokio::time::sleep(backoff.next_delay()).await;
             }
         }
     }

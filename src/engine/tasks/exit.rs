@@ -9,29 +9,15 @@ use runtime::Containers;
 use runtime::container::{Error, Status};
 use runtime::shim::Exit;
 use std::time::Duration;
+use swarm_core::backoff::Backoff;
 use swarm_core::model::Task;
 use swarm_core::worker::has_run;
 use tokio::time::sleep;
 
 /// Between two tries of what must succeed: at first, and at most.
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(10);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 /// Looks at a container whose shim gives no answer, before it is taken for running.
 const LOOKS_MAX: u32 = 3;
-
-/// Doubles from one try to the next.
-struct Pauses(Duration);
-
-impl Pauses {
-    fn new() -> Self {
-        Self(PAUSE_MIN)
-    }
-
-    async fn pause(&mut self) {
-        sleep(self.0).await;
-        self.0 = (self.0 * 2).min(PAUSE_MAX);
-    }
-}
 
 /// Lets the program run. On an error it does not.
 pub(super) async fn start(containers: &Containers, id: &str) -> Result<(), Error> {
@@ -47,7 +33,7 @@ pub(super) async fn start(containers: &Containers, id: &str) -> Result<(), Error
 
 /// Waits for the end. A container whose shim is gone is killed first; any other failure says nothing of it.
 pub(super) async fn end_of(containers: &Containers, id: &str) -> Exit {
-    let mut pauses = Pauses::new();
+    let mut backoff = BACKOFF;
     loop {
         let error = match containers.wait(id).await {
             Ok(exit) => return exit,
@@ -61,13 +47,13 @@ pub(super) async fn end_of(containers: &Containers, id: &str) -> Exit {
             return put_down(containers, id).await;
         }
         tracing::warn!(container = id, error = %chain(&error), "failed to wait for the container; retrying");
-        pauses.pause().await;
+        sleep(backoff.next_delay()).await;
     }
 }
 
 /// Kills what cannot be followed. Returns when nothing of it runs.
 pub(super) async fn put_down(containers: &Containers, id: &str) -> Exit {
-    let mut pauses = Pauses::new();
+    let mut backoff = BACKOFF;
     loop {
         match containers.put_down(id).await {
             Ok(exit) => return exit,
@@ -75,14 +61,14 @@ pub(super) async fn put_down(containers: &Containers, id: &str) -> Exit {
                 tracing::error!(container = id, error = %chain(&error), "failed to kill the container; retrying");
             }
         }
-        pauses.pause().await;
+        sleep(backoff.next_delay()).await;
     }
 }
 
 /// What there is of a task that an earlier daemon had.
 pub(super) async fn find(containers: &Containers, task: &Task) -> Found {
     let id = container_id(task.id);
-    let mut pauses = Pauses::new();
+    let mut backoff = BACKOFF;
     for _ in 0..LOOKS_MAX {
         match containers.status(&id).await {
             Ok(Status::Running { pid, .. } | Status::Paused { pid, .. }) => {
@@ -97,7 +83,7 @@ pub(super) async fn find(containers: &Containers, task: &Task) -> Found {
             }
             Err(error) => {
                 tracing::warn!(container = %id, error = %chain(&error), "failed to get the container's status");
-                pauses.pause().await;
+                sleep(backoff.next_delay()).await;
             }
         }
     }

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use swarm_core::autoscale::{Loads, Sampling};
+use swarm_core::backoff::Backoff;
 use swarm_core::dispatch::Assignments;
 use swarm_core::model::{GossipKey, NodeDescription, NodeRole, TaskStatus};
 use swarm_core::{Mono, NodeId, TaskId};
@@ -124,7 +125,7 @@ pub async fn run(
     mut outgoing: Outgoing,
     inbox: mpsc::Sender<FromSession>,
 ) {
-    let mut retry = RETRY_MIN;
+    let mut retry = Backoff::new(RETRY_MIN, RETRY_MAX);
     let mut book = managers.watch();
     // At-most-one tasks stop if their lease is not renewed, so a node that may have one reconnects without jitter.
     let mut had_lease = None;
@@ -196,11 +197,10 @@ enum Next {
     Later,
 }
 
-async fn pause(next: Next, retry: &mut Duration, book: &mut ManagersWatch) {
-    let whole = *retry;
-    *retry = (*retry * 2).min(RETRY_MAX);
+async fn pause(next: Next, retry: &mut Backoff, book: &mut ManagersWatch) {
+    let whole = retry.next_delay();
     match next {
-        Next::Now => *retry = RETRY_MIN,
+        Next::Now => retry.reset(),
         Next::Soon => {
             // The attempt itself may have changed the book: without a least pause, it would follow itself.
             sleep(RETRY_MIN).await;

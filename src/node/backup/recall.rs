@@ -13,10 +13,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use swarm_core::NodeId;
+use swarm_core::backoff::Backoff;
 
 /// Between rounds of calls: at first, and at most.
-const PAUSE_MIN: Duration = Duration::from_millis(500);
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5));
 
 type Pending = Vec<(NodeId, SocketAddr)>;
 
@@ -47,7 +47,7 @@ pub async fn run(path: PathBuf, endpoint: Endpoint, addresses: Addresses, feed: 
         );
         Vec::new()
     });
-    let mut pause = PAUSE_MIN;
+    let mut backoff = BACKOFF;
     while !pending.is_empty() {
         let (view, before) = (feed.view(), pending.len());
         pending.retain(|(node, _)| view.node(*node).is_some());
@@ -62,8 +62,7 @@ pub async fn run(path: PathBuf, endpoint: Endpoint, addresses: Addresses, feed: 
                 "cannot save the list of nodes to contact after the restore"
             );
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }
 

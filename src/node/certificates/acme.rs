@@ -8,6 +8,7 @@ use instant_acme::{
 };
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use std::time::Duration;
+use swarm_core::backoff::Backoff;
 use swarm_core::certificate::{Fault, FaultKind, Outcome};
 use swarm_core::model::{AcmeAccount, AcmeOrder, AcmeSettings, Challenge};
 use swarm_core::{Sensitive, WallTime};
@@ -16,7 +17,7 @@ use tokio::time::{Instant, sleep};
 /// An order that takes longer is continued after a back-off.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(120);
 /// Between polls of an order, unless the CA asks for more: it doubles from the first value to the second.
-const POLL_INTERVAL: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(4));
+const POLL_INTERVAL: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(4));
 /// Bytes of a URL or token that is stored.
 const TEXT_MAX: usize = 2048;
 /// Characters of the CA's explanation in an error, so that the remedy after it is not cut off.
@@ -134,7 +135,7 @@ impl<'a> Client<'a> {
             other => other,
         })?;
         let (mut confirmation, mut remark) = (Some(confirmation), String::new());
-        let (deadline, mut interval) = (Instant::now() + ORDER_TIMEOUT, POLL_INTERVAL.0);
+        let (deadline, mut interval) = (Instant::now() + ORDER_TIMEOUT, POLL_INTERVAL);
         loop {
             let status = order.state().status;
             let step = match status {
@@ -157,13 +158,12 @@ impl<'a> Client<'a> {
                 step => step.err(),
             };
             let retry_after = self.http.last().retry_after;
-            let wait = retry_after.unwrap_or_default().max(interval);
+            let wait = retry_after.unwrap_or_default().max(interval.next_delay());
             if wait > deadline.saturating_duration_since(Instant::now()) {
                 let message = "the CA has not completed the order yet; it will be continued";
                 return Err(Fault { retry_after, ..Fault::new(FaultKind::Outage, message) });
             }
             sleep(wait).await;
-            interval = (interval * 2).min(POLL_INTERVAL.1);
             // A step also fails if the previous leader's request for it has just arrived. Then the order has moved on.
             let has_moved = order.refresh().await.map_err(fault)?.status != status;
             if let Some(failed) = failed.filter(|_| !has_moved) {

@@ -42,6 +42,7 @@ impl Steps {
 }
 
 /// Carries out this node's steps.
+#[derive(Clone)]
 pub struct Runner {
     pub steps: Steps,
     /// Holds the journal and the command's output.

@@ -2,7 +2,7 @@
 
 use super::addresses::Addresses;
 use super::autoscale;
-use super::certificates;
+use super::controllers::{self, Controllers};
 use super::members;
 use super::orchestrate;
 use super::sessions::{self, SessionOffer};
@@ -26,6 +26,7 @@ pub struct LeaderParts {
     pub addresses: Addresses,
     pub clock: TermClock,
     pub certificates: Distribution,
+    pub controllers: Controllers,
     /// The newest report of the node that has a maintenance instruction.
     pub maintenance_report: watch::Sender<Option<swarm_core::maintenance::Report>>,
     /// The loops that have their own threads. They use the runtime's timers, so they must end before it does.
@@ -33,7 +34,7 @@ pub struct LeaderParts {
 }
 
 /// The tasks of one term. Dropping it stops all of them; when one ends by itself, the others are
-/// stopped too and `ended` resolves.
+/// stopped too and `ended` resolves. Controllers are the exception: each restarts alone.
 pub struct LeaderTerm {
     sessions: mpsc::Sender<Box<SessionOffer>>,
     stop: CancellationToken,
@@ -48,19 +49,19 @@ impl LeaderTerm {
         let (loads, told) = mpsc::channel(LOADS);
         let (sampling, sampling_seen) = watch::channel(Arc::default());
         let load = sessions::LoadParts { loads, sampling: sampling_seen };
-        let tasks: [(&str, tokio::task::JoinHandle<()>); 6] = [
+        let tasks: [(&str, tokio::task::JoinHandle<()>); 5] = [
             ("orchestration", spawn_on_thread(&parts.threads, &stop, orchestrate::run(term, parts.clone()))),
             ("dispatch", spawn_on_thread(&parts.threads, &stop, sessions::run(term, parts.clone(), offered, load))),
             ("autoscale", spawn(&stop, autoscale::run(term, parts.clone(), told, sampling))),
-            ("certificates", spawn(&stop, certificates::run(term, parts.clone()))),
-            ("maintenance", spawn(&stop, super::maintenance::run(term, parts.clone()))),
-            ("members", spawn(&stop, members::run(term, parts))),
+            ("controllers", spawn(&stop, controllers::start_all(term, parts.clone(), stop.clone()))),
+            ("members", spawn(&stop, members::run(term, parts.clone()))),
         ];
         for (name, task) in tasks {
-            let stop = stop.clone();
+            let (stop, supervisor) = (stop.clone(), parts.controllers.tasks.clone());
             tokio::spawn(async move {
                 if let Err(error) = task.await {
                     tracing::error!(name, term, %error, "a leader loop failed; stopping the leader loops of this term");
+                    supervisor.record_restart(name);
                 }
                 stop.cancel();
             });

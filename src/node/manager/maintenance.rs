@@ -1,35 +1,26 @@
-//! Drives the active maintenance run by [`decide`], against the real Raft group.
+//! The executor of the maintenance controller, on the real Raft group.
 
 use super::leader::LeaderParts;
-use swarm_core::maintenance::{Decision, Manager, Observed, POLL_INTERVAL, active, decide};
-use swarm_core::store::Txn;
-use tokio::time::sleep;
+use swarm_core::maintenance::Manager;
+use swarm_core::maintenance::coordinator::{Observation, Request};
 
-/// Runs until the term ends.
-pub async fn run(term: u64, parts: LeaderParts) {
-    let (writer, mut views) = (&parts.writer, parts.writer.feed.views.clone());
-    let leader = writer.raft.log().identity().node;
-    while views.wait_for(|view| active(view).is_some()).await.is_ok() {
-        let Some(status) = writer.raft.log().status().await else {
-            sleep(POLL_INTERVAL).await;
-            continue;
-        };
-        let managers: Vec<Manager> = status.consensus.members.iter().map(Manager::from).collect();
-        let report = parts.maintenance_report.borrow().clone();
-        let observed = Observed { leader, managers: &managers, report: report.as_ref() };
-        match decide(&writer.feed.view(), observed, parts.clock.wall()) {
-            Decision::Wait => {}
-            Decision::Write(txn) => match writer.propose(&Txn { term: Some(term), ..txn }).await {
-                Ok(_) => continue,
-                Err(error) => tracing::debug!(%error, "failed to commit the progress of a maintenance run"),
-            },
-            Decision::TransferLeadership => {
-                tracing::info!(term, "transferring leadership before this node's maintenance");
-                if let Err(error) = writer.raft.log().transfer_leader(None).await {
-                    tracing::warn!(%error, "failed to transfer leadership");
-                }
-            }
+pub async fn execute(parts: LeaderParts, request: Request) -> Option<Observation> {
+    let raft = parts.writer.raft.log();
+    match request {
+        Request::Observe => {
+            let managers = raft.status().await?.consensus.members.iter().map(Manager::from).collect();
+            Some(Observation {
+                leader: raft.identity().node,
+                managers,
+                report: parts.maintenance_report.borrow().clone(),
+            })
         }
-        sleep(POLL_INTERVAL).await;
+        Request::TransferLeadership => {
+            tracing::info!("transferring leadership before this node's maintenance");
+            if let Err(error) = raft.transfer_leader(None).await {
+                tracing::warn!(%error, "failed to transfer leadership");
+            }
+            None
+        }
     }
 }

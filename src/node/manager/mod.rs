@@ -8,6 +8,7 @@ mod alone;
 mod autoscale;
 mod certificates;
 mod control;
+mod controllers;
 mod join;
 mod leader;
 mod machine;
@@ -28,6 +29,7 @@ mod write;
 
 pub use addresses::Addresses;
 pub use alone::stand_alone;
+pub use controllers::Controllers;
 pub use join::{IssuedClient, Issuer, new_node};
 pub use machine::{News, StoreFeed, StoreMachine};
 pub use measure::ca_certificate;
@@ -108,6 +110,10 @@ type CurrentTerm = Arc<Mutex<Option<LeaderTerm>>>;
 impl Manager {
     /// Takes part in the group with the log at `log_path`.
     pub async fn start(parts: ManagerParts<'_>) -> Result<Self, RaftError> {
+        Self::start_with(parts, Controllers::new()).await
+    }
+
+    pub(crate) async fn start_with(parts: ManagerParts<'_>, controllers: Controllers) -> Result<Self, RaftError> {
         let raft_io = crate::reserved::RAFT_IO.thread().map_err(RaftError::Threads)?;
         let (machine, feed) = StoreMachine::new(parts.clock.clone());
         let (outgoing, to_send) = mpsc::channel(OUTGOING);
@@ -160,6 +166,7 @@ impl Manager {
             addresses: parts.addresses,
             clock,
             certificates: Distribution::default(),
+            controllers,
             maintenance_report: watch::Sender::default(),
             threads: threads.clone(),
         };

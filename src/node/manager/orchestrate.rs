@@ -31,17 +31,17 @@ pub async fn run(term: u64, parts: LeaderParts) {
     }
 }
 
-async fn write(writer: &Writer, txn: &Txn) -> WriteOutcome {
+pub(super) async fn write(writer: &Writer, txn: &Txn) -> WriteOutcome {
     match writer.propose(txn).await {
         Ok(_) => WriteOutcome::Applied,
         Err(WriteError::Refused(conflict)) => {
-            tracing::debug!(%conflict, "orchestrator transaction conflicts with a newer write");
+            tracing::debug!(%conflict, "a leader's transaction conflicts with a newer write");
             WriteOutcome::Conflict
         }
         Err(WriteError::TooLarge { bytes, limit }) => WriteOutcome::TooLarge { bytes, limit },
         Err(WriteError::Full(StoreFull { needed, used, limit, .. })) => WriteOutcome::StoreFull { needed, used, limit },
         Err(error @ (WriteError::NoLeader | WriteError::Uncertain | WriteError::Overloaded)) => {
-            tracing::info!(%error, term = txn.term, "failed to commit an orchestrator transaction");
+            tracing::info!(%error, term = txn.term, "failed to commit a leader's transaction");
             WriteOutcome::Failed
         }
     }

@@ -3,7 +3,7 @@
 use super::{Member, MemberError};
 use crate::disk::DataDir;
 use crate::manager::stand_alone;
-use crate::node::NodeOptions;
+use crate::node::NodeContext;
 use crate::raft::RaftError;
 use swarm_core::model::{Availability, NodeRole};
 
@@ -12,7 +12,7 @@ impl Member {
     /// leader again. After an error it is as before.
     pub async fn stand_alone(
         &mut self,
-        options: &NodeOptions,
+        options: &NodeContext,
         dir: &DataDir,
         availability: Option<Availability>,
     ) -> Result<(), MemberError> {

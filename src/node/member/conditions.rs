@@ -2,6 +2,7 @@
 
 use crate::agent::engine::Fabric;
 use crate::agent::{Introduction, SessionControl};
+use controller::Tasks;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,20 +14,32 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// Dead ports are urgent: the network is checked this often, and a change brings the next two polls forward.
 const NETWORK_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs until it is dropped. `data_dir` is any directory on the data directory's file system.
-pub(super) async fn run(
-    data_dir: PathBuf,
-    fabric: Arc<dyn Fabric>,
-    session: SessionControl,
-    introduction: watch::Sender<Introduction>,
-) {
+#[derive(Clone)]
+pub(super) struct Monitor {
+    /// Any directory on the data directory's file system.
+    pub data_dir: PathBuf,
+    pub fabric: Arc<dyn Fabric>,
+    pub session: SessionControl,
+    pub tasks: Tasks,
+    pub introduction: watch::Sender<Introduction>,
+}
+
+/// Runs until it is dropped.
+pub(super) async fn run(Monitor { data_dir, fabric, session, tasks, introduction }: Monitor) {
     let mut tracker = Conditions::default();
-    let mut previous_faults = (None, None);
+    let mut previous_faults = (None, None, Vec::new());
     loop {
         let (bytes, inodes) = capacity(&data_dir).unwrap_or_default();
-        let current_faults = faults(&*fabric).await;
-        let (network_fault, proxy_fault) = current_faults.clone();
-        let reading = Reading { bytes, inodes, clock_offset_ms: session.clock_offset_ms(), network_fault, proxy_fault };
+        let current_faults = faults(&*fabric, &tasks).await;
+        let (network_fault, proxy_fault, failing_tasks) = current_faults.clone();
+        let reading = Reading {
+            bytes,
+            inodes,
+            clock_offset_ms: session.clock_offset_ms(),
+            network_fault,
+            proxy_fault,
+            failing_tasks,
+        };
         let found = tracker.update(&reading);
         introduction.send_if_modified(|told| {
             let changed = conditions::set(&mut told.description, found);
@@ -40,7 +53,7 @@ pub(super) async fn run(
         let network_changed = async {
             loop {
                 tokio::time::sleep(NETWORK_POLL_INTERVAL).await;
-                if current_faults != previous_faults || current_faults != faults(&*fabric).await {
+                if current_faults != previous_faults || current_faults != faults(&*fabric, &tasks).await {
                     return;
                 }
             }
@@ -50,8 +63,8 @@ pub(super) async fn run(
     }
 }
 
-async fn faults(fabric: &dyn Fabric) -> (Option<String>, Option<String>) {
-    (fabric.fault().await, fabric.proxy_fault())
+async fn faults(fabric: &dyn Fabric, tasks: &Tasks) -> (Option<String>, Option<String>, Vec<&'static str>) {
+    (fabric.fault().await, fabric.proxy_fault(), tasks.failing())
 }
 
 /// Bytes and inodes.

@@ -6,7 +6,7 @@ use super::{Member, MemberError, Start};
 use crate::disk::{DataDir, ManagerKeys, MemberState, random_key};
 use crate::manager::{StoreMachine, new_node, seal_ca, seal_unlock_key};
 use crate::managers::Managers;
-use crate::node::{InitRequest, JoinRequest, NodeOptions};
+use crate::node::{InitRequest, JoinRequest, NodeContext};
 use crate::storage::{DataKey, Identity};
 use crate::transport::{Endpoint, TransportError};
 use crate::trust::{ClusterCa, NodeIdentity, NodeKey, SealingKey, SigningRequest, UnlockKey, random_bytes};
@@ -37,7 +37,7 @@ const INGRESS: &str = "ingress";
 
 impl Member {
     /// Makes a cluster of this node.
-    pub async fn init(options: &NodeOptions, dir: &DataDir, request: InitRequest) -> Result<Self, MemberError> {
+    pub async fn init(options: &NodeContext, dir: &DataDir, request: InitRequest) -> Result<Self, MemberError> {
         // The port is tried before anything is written.
         let endpoint = bind(request.listen, None).await?;
         let key = NodeKey::generate()?;
@@ -110,7 +110,7 @@ impl Member {
 
     /// Starts the only manager of a cluster whose files were just written, and waits for its own session.
     pub(super) async fn start_first_manager(
-        options: &NodeOptions,
+        options: &NodeContext,
         dir: &DataDir,
         vault: Vault,
         state: MemberState,
@@ -134,7 +134,7 @@ impl Member {
     }
 
     /// Joins the cluster of the token through one of the managers named.
-    pub async fn join(options: &NodeOptions, dir: &DataDir, request: JoinRequest) -> Result<Self, MemberError> {
+    pub async fn join(options: &NodeContext, dir: &DataDir, request: JoinRequest) -> Result<Self, MemberError> {
         let token: JoinToken = request.token.expose().trim().parse()?;
         let endpoint = bind(request.listen, None).await?;
         let key = NodeKey::generate()?;
@@ -188,7 +188,7 @@ impl Member {
 
     /// Takes the place that a manager gave. After an error nothing runs but the endpoint.
     async fn enter(
-        options: &NodeOptions,
+        options: &NodeContext,
         dir: &DataDir,
         identity: NodeIdentity,
         state: MemberState,
@@ -212,7 +212,7 @@ impl Member {
 
     /// Waits for the first session, and becomes a manager if that is the role: managers join one after the other,
     /// so this one may have to wait for another.
-    async fn settle_in(&mut self, options: &NodeOptions, dir: &DataDir) -> Result<(), MemberError> {
+    async fn settle_in(&mut self, options: &NodeContext, dir: &DataDir) -> Result<(), MemberError> {
         let deadline = Instant::now() + SETTLE;
         self.settle().await?;
         loop {

@@ -25,7 +25,7 @@ use crate::disk::{DataDir, DiskError, ManagerKeys, MemberState};
 use crate::gossip_view::GossipView;
 use crate::manager::{Addresses, Manager, ManagerEnd, ManagerParts};
 use crate::managers::Managers;
-use crate::node::{MemberStatus, NodeOptions};
+use crate::node::{MemberStatus, NodeContext};
 use crate::ports::PortChecker;
 use crate::raft::RaftError;
 use crate::storage::{DataKey, StorageError};
@@ -39,6 +39,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::NodeId;
+use swarm_core::backoff::Backoff;
 use swarm_core::membership::Absence;
 use swarm_core::model::NodeRole;
 use swarm_core::trust::{KnownManagers, renewal_time};
@@ -177,7 +178,7 @@ pub struct Member {
     jitter: u8,
     /// When what could not be followed is tried again, and the pause before the time after that.
     retry_at: Option<Instant>,
-    retry_pause: Duration,
+    retry_pause: Backoff,
     unlisted_since: Option<Instant>,
     /// Version of the cluster's settings that this manager went by last.
     settings_seen: u64,
@@ -197,7 +198,7 @@ pub struct Member {
 
 impl Member {
     /// Takes up the place recorded on disk.
-    pub async fn resume(options: &NodeOptions, dir: &DataDir, state: MemberState) -> Result<Self, MemberError> {
+    pub async fn resume(options: &NodeContext, dir: &DataDir, state: MemberState) -> Result<Self, MemberError> {
         let vault = Vault::load(dir)?;
         if vault.is_locked() {
             tracing::warn!("this manager is locked; its containers keep running. Run \"swarm unlock\" to unlock it");
@@ -260,7 +261,7 @@ impl Member {
         let mut manager_failed = String::new();
         if let Some(keys) = keys {
             managers.moved(node, control);
-            match start_manager(dir, keys, node, &endpoint, &addresses, &options.clock).await {
+            match start_manager(dir, keys, node, &endpoint, &addresses, options).await {
                 Ok(started) => *manager = Some(started),
                 // Its containers go on, and it can still leave.
                 Err(error) if resumes => {
@@ -287,8 +288,14 @@ impl Member {
             clock: options.clock.clone(),
         };
         let agent = Agent::start(parts, stop.clone()).await?;
-        let monitor = conditions::run(dir.agent(), options.fabric.clone(), session.clone(), introduce.clone());
-        tokio::spawn(stop.clone().run_until_cancelled_owned(monitor));
+        let monitor = conditions::Monitor {
+            data_dir: dir.agent(),
+            fabric: options.fabric.clone(),
+            session: session.clone(),
+            tasks: options.controllers.tasks.clone(),
+            introduction: introduce.clone(),
+        };
+        options.controllers.tasks.spawn("node-conditions", &stop, move || conditions::run(monitor.clone()));
         let retry_at = (keys.is_some() && manager.is_none()).then(|| Instant::now() + RETRY);
         let manager = manager.take();
         let cluster = agent.cluster();
@@ -316,7 +323,7 @@ impl Member {
             cluster,
             jitter: rand::rng().random(),
             retry_at,
-            retry_pause: RETRY,
+            retry_pause: Backoff::new(RETRY, RETRY_MAX),
             unlisted_since: None,
             settings_seen: 0,
             manager_failed,
@@ -415,7 +422,7 @@ impl Member {
     }
 
     /// Follows an event. On an error it is tried again later.
-    pub async fn handle(&mut self, options: &NodeOptions, dir: &DataDir, event: Event) -> Result<(), MemberError> {
+    pub async fn handle(&mut self, options: &NodeContext, dir: &DataDir, event: Event) -> Result<(), MemberError> {
         match event {
             Event::Cluster(info) => {
                 self.managers.replace(info.managers);
@@ -423,7 +430,7 @@ impl Member {
                 if self.manager.is_none() {
                     self.follow_removals();
                 }
-                self.retry_pause = RETRY;
+                self.retry_pause.reset();
             }
             Event::Gossip => {
                 self.gossip_view.send_modify(|view| self.gossip.update(view));
@@ -452,10 +459,13 @@ impl Member {
             Event::Settings | Event::Again => {}
         }
         let followed = self.follow(options, dir).await;
-        (self.retry_at, self.retry_pause) = match &followed {
-            Ok(()) => (None, RETRY),
-            Err(MemberError::Lingering) => (Some(Instant::now() + RETRY), RETRY),
-            Err(_) => (Some(Instant::now() + self.retry_pause), (self.retry_pause * 2).min(RETRY_MAX)),
+        if matches!(followed, Ok(()) | Err(MemberError::Lingering)) {
+            self.retry_pause.reset();
+        }
+        self.retry_at = match &followed {
+            Ok(()) => None,
+            Err(MemberError::Lingering) => Some(Instant::now() + RETRY),
+            Err(_) => Some(Instant::now() + self.retry_pause.next_delay()),
         };
         followed
     }
@@ -469,7 +479,7 @@ impl Member {
     }
 
     /// Brings this member to what the cluster wants of it; what is done already costs nothing.
-    async fn follow(&mut self, options: &NodeOptions, dir: &DataDir) -> Result<(), MemberError> {
+    async fn follow(&mut self, options: &NodeContext, dir: &DataDir) -> Result<(), MemberError> {
         self.follow_lock(dir)?;
         self.follow_role(options, dir).await?;
         let keys = self.cluster.borrow().as_ref().map(|info| info.gossip_keys.clone());
@@ -490,7 +500,7 @@ impl Member {
     }
 
     /// Brings certificate and manager to the role the leader wants.
-    async fn follow_role(&mut self, options: &NodeOptions, dir: &DataDir) -> Result<(), MemberError> {
+    async fn follow_role(&mut self, options: &NodeContext, dir: &DataDir) -> Result<(), MemberError> {
         // A manager that cannot start still has the store and its keys on disk.
         let has_store = self.manager.is_some() || self.vault.manager_keys(dir).is_some();
         let is_leaving = self.wanted_role == NodeRole::Worker && has_store;
@@ -545,10 +555,10 @@ impl Member {
     }
 
     /// Takes its place in the group again, or asks to be let in, with an empty log and a fresh id.
-    async fn become_manager(&mut self, options: &NodeOptions, dir: &DataDir) -> Result<(), MemberError> {
+    async fn become_manager(&mut self, options: &NodeContext, dir: &DataDir) -> Result<(), MemberError> {
         if let Some(keys) = self.vault.manager_keys(dir) {
             let (endpoint, addresses) = (&self.endpoint, &self.addresses);
-            self.manager = Some(start_manager(dir, keys, self.node(), endpoint, addresses, &options.clock).await?);
+            self.manager = Some(start_manager(dir, keys, self.node(), endpoint, addresses, options).await?);
             self.follow_removals();
             return Ok(());
         }
@@ -577,7 +587,7 @@ impl Member {
             false => Some(UnlockKey::from_bytes(Wire::from_wire(joined.unlock_key)?)),
         };
         self.vault.opened()?.keep(dir, keys.clone(), lock)?;
-        let manager = start_manager(dir, &keys, self.node(), &self.endpoint, &self.addresses, &options.clock).await?;
+        let manager = start_manager(dir, &keys, self.node(), &self.endpoint, &self.addresses, options).await?;
         self.manager = Some(manager);
         self.follow_removals();
         self.managers.moved(self.node(), *self.addresses.own.1.borrow());
@@ -611,7 +621,7 @@ async fn start_manager(
     node: NodeId,
     endpoint: &Endpoint,
     addresses: &Addresses,
-    clock: &Clock,
+    options: &NodeContext,
 ) -> Result<Manager, MemberError> {
     let parts = ManagerParts {
         node,
@@ -621,14 +631,14 @@ async fn start_manager(
         sealing_key: keys.sealing.clone(),
         endpoint: endpoint.clone(),
         addresses: addresses.clone(),
-        clock: clock.clone(),
+        clock: options.clock.clone(),
     };
-    Ok(Manager::start(parts).await?)
+    Ok(Manager::start_with(parts, options.controllers.clone()).await?)
 }
 
 /// What starting needs. `resumes`: it was a member before, and its containers may run.
 struct Start<'a> {
-    options: &'a NodeOptions,
+    options: &'a NodeContext,
     dir: &'a DataDir,
     vault: Vault,
     state: MemberState,
@@ -656,7 +666,7 @@ async fn manager_ended(ended: &mut Option<watch::Receiver<Option<ManagerEnd>>>) 
 
 /// How long a manager that failed after having run for `ran` is left alone, when it was for `last` the time before.
 fn pause_after(last: Duration, ran: Duration) -> Duration {
-    if ran > MANAGER_RETRY_MAX { RETRY } else { (last * 2).clamp(RETRY, MANAGER_RETRY_MAX) }
+    if ran > MANAGER_RETRY_MAX { RETRY } else { Backoff::new(last, MANAGER_RETRY_MAX).delay(1) }
 }
 
 #[cfg(test)]

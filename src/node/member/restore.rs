@@ -9,7 +9,7 @@ use crate::backup::{self, Backup, RestoreError, RestoreReport, recall, rejoin};
 use crate::disk::{DataDir, DiskError, ManagerKeys, MemberState, random_key};
 use crate::gossip::GOSSIP_PORT;
 use crate::manager::{Issuer, StoreMachine, new_node};
-use crate::node::{NodeOptions, RestoreRequest};
+use crate::node::{NodeContext, RestoreRequest};
 use crate::raft::StateMachine as _;
 use crate::storage::{DataKey, Identity, RaftStorage};
 use crate::transport::Endpoint;
@@ -26,7 +26,7 @@ impl Member {
     /// Restores the cluster. Until the surviving nodes have been surveyed and the result accepted, nothing is written
     /// here and nothing changes on them.
     pub async fn restore(
-        options: &NodeOptions,
+        options: &NodeContext,
         dir: &DataDir,
         request: RestoreRequest,
     ) -> Result<(Self, RestoreReport), MemberError> {
@@ -45,7 +45,7 @@ impl Member {
         endpoint: &Endpoint,
         identity: NodeIdentity,
         cluster: &Cluster,
-        options: &NodeOptions,
+        options: &NodeContext,
         dir: &DataDir,
         request: RestoreRequest,
     ) -> Result<(Self, RestoreReport), MemberError> {

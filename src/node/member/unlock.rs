@@ -2,7 +2,7 @@
 
 use super::{Member, MemberError};
 use crate::disk::DataDir;
-use crate::node::NodeOptions;
+use crate::node::NodeContext;
 use crate::trust::{TrustError, UnlockKey};
 use swarm_core::store::View;
 use tokio::sync::watch;
@@ -21,7 +21,7 @@ pub(super) async fn settings_after(seen: u64, views: &mut Option<watch::Receiver
 
 impl Member {
     /// Opens this manager, and takes its place in the group. What does not start then is tried again, as after any start.
-    pub async fn unlock(&mut self, options: &NodeOptions, dir: &DataDir, key: UnlockKey) -> Result<(), MemberError> {
+    pub async fn unlock(&mut self, options: &NodeContext, dir: &DataDir, key: UnlockKey) -> Result<(), MemberError> {
         self.vault.unlock(dir, key)?;
         let identity = self.vault.opened()?.identity.clone();
         self.endpoint.set_identity(identity)?;

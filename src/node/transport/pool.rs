@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+use swarm_core::backoff::Backoff;
 
 use tokio::time::{Instant, timeout_at};
 
@@ -20,8 +21,6 @@ use super::probe;
 /// returning manager must be found again within a second.
 const BACKOFF_FIRST: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_millis(1000);
-/// Doublings from the first to the longest pause; more change nothing.
-const BACKOFF_DOUBLINGS_MAX: u32 = 5;
 /// A connection without streams is closed after this; dialling again costs two round trips.
 const UNUSED_MAX: Duration = Duration::from_secs(60);
 /// How often unused connections are looked for.
@@ -177,13 +176,8 @@ impl Slot {
 
     fn fail(&mut self, error: TransportError, identity: u64) {
         let count = self.failure.as_ref().map_or(0, |failure| failure.count);
-        let pause = BACKOFF_FIRST * 2u32.pow(count.min(BACKOFF_DOUBLINGS_MAX));
-        self.failure = Some(Failure {
-            error,
-            identity,
-            count: count.saturating_add(1),
-            until: Instant::now() + pause.min(BACKOFF_MAX),
-        });
+        let pause = Backoff::new(BACKOFF_FIRST, BACKOFF_MAX).delay(count);
+        self.failure = Some(Failure { error, identity, count: count.saturating_add(1), until: Instant::now() + pause });
     }
 
     fn has_streams(&self) -> bool {

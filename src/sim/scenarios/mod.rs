@@ -2,6 +2,7 @@
 //! mended. A story says what a user would have seen.
 
 mod canaries;
+pub(crate) mod controllers;
 pub(crate) mod maintenance;
 mod managers;
 mod moves;
@@ -52,6 +53,10 @@ pub const ALL: &[Scenario] = &[
     schedules::DAYLIGHT_SAVING,
     maintenance::LEADER_LOST,
     secrets::RECONNECT_DURING_PAUSE,
+    controllers::LATE_PASS,
+    controllers::LATE_LIST,
+    controllers::LOST_HOLDER,
+    controllers::OPEN_ORDER,
 ];
 
 #[cfg(test)]

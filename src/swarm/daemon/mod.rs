@@ -2,6 +2,7 @@
 
 mod args;
 pub mod backend;
+mod background;
 mod changes;
 mod config;
 #[cfg(target_env = "gnu")]
@@ -204,7 +205,8 @@ async fn serve(
         certificates: node::certificates::Received::default(),
     };
     let (node, done) = Node::start(options, dir, stop.clone()).await.map_err(|error| node::error::chain(&error))?;
-    tokio::spawn(stop.clone().run_until_cancelled_owned(engine.distribution.clone().run(node.watch())));
+    let background = background::Background { node: &node, stop: &stop };
+    background.spawn("image-distribution", (engine.distribution.clone(), node.watch()), |(it, node)| it.run(node));
     upgrade::unlock(&node, handover.unlock_key).await;
     let info = host::info(&args, &description, labels);
     let standalone = StandaloneOptions {
@@ -245,24 +247,29 @@ async fn serve(
     tracing::info!(at = args.hosts.join(", "), version = crate::VERSION, "API is listening");
     if let Some(listener) = metrics {
         tracing::info!(at = args.metrics_addr, "serving metrics without authentication");
-        tokio::spawn(stop.clone().run_until_cancelled_owned(api::serve_metrics(listener, ports.clone())));
+        background.serve_metrics(listener, ports.clone());
     }
-    tokio::spawn(stop.clone().run_until_cancelled_owned(changes::run(ports.cluster.clone())));
-    tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_image_keeper(ports.clone())));
-    tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_volume_mover(ports.clone())));
-    tokio::spawn(stop.clone().run_until_cancelled_owned(api::run_upgrade_sweeper(ports.clone())));
-    tokio::spawn(stop.clone().run_until_cancelled_owned(installation.clone().expire_staged()));
+    background.register_controllers(&ports);
+    background.spawn("change-log", ports.cluster.clone(), changes::run);
+    background.spawn("image-holds", ports.clone(), api::release_images_after_leaving);
+    background.spawn("staged-binaries", installation, upgrade::Installation::expire_staged);
     let doors = listener::Identified::new(doors);
-    let api =
-        tokio::spawn(api::serve_with_page(doors, connections(carried), ports, crate::DASHBOARD, audit, stop.clone()));
-    tokio::spawn(reloader.run(engine.images.clone()));
+    let api = api::serve_with_page(doors, connections(carried), ports, crate::DASHBOARD, audit, stop.clone());
+    let api = node.tasks().spawn_essential("api", &stop, api);
+    let reload = (Arc::new(tokio::sync::Mutex::new(reloader)), engine.images.clone());
+    background.spawn("reload", reload, |(reloader, images)| async move { reloader.lock().await.run(images).await });
     // Before systemd learns that the daemon is ready, and may stop it.
     let mut end = std::pin::pin!(wait_for_end()?);
     notifier.ready();
-    tokio::spawn(stop.clone().run_until_cancelled_owned(maintenance.run()));
+    background.spawn("maintenance-steps", maintenance, node::maintenance::Runner::run);
+    let mut failed = None;
     let restart = tokio::select! {
         () = &mut end => None,
         Some(restart) = restarts.recv() => Some(restart),
+        task = node.tasks().fatal() => {
+            failed = Some(task);
+            None
+        }
     };
     let host_stops = restart.is_none() && {
         notifier.stopping();
@@ -283,6 +290,9 @@ async fn serve(
     }
     engine.shipping.close().await;
     drop(run_lock);
+    if let Some(task) = failed {
+        return Err(format!("stopped after an internal error in the task \"{task}\" (see the log); start it again"));
+    }
     Ok(match restart {
         Some(restart) => restart.unless(end).await,
         None => None,

@@ -22,7 +22,7 @@ impl Reloader {
         Ok(Self { flags, started, log, hangups })
     }
 
-    pub(super) async fn run(mut self, images: ImageStore) {
+    pub(super) async fn run(&mut self, images: ImageStore) {
         while self.hangups.recv().await.is_some() {
             if let Err(error) = self.reload(&images) {
                 tracing::error!(error, "failed to reload the configuration; the previous settings stay in effect");

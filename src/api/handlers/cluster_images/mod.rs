@@ -1,7 +1,5 @@
 //! `/cluster-images`: images that the cluster keeps itself, so that services can run them without a registry.
 
-mod copies;
-pub mod keeper;
 pub mod peer;
 pub mod remove;
 mod survey;

@@ -41,7 +41,7 @@ pub(super) async fn delete_copies(ports: &Ports, images: BTreeSet<String>) {
     if released.is_empty() {
         return;
     }
-    let inventories = survey::inventories(&mut survey::survey(ports, &view, &released, true).await);
+    let inventories = survey::inventories(&mut survey::survey(ports, &view, &released).await);
     let Ok(view) = ports.cluster.read().await else { return };
     // A copy with a tag is also an image of its node.
     let is_leftover =
@@ -77,9 +77,9 @@ pub async fn prune(call: Call) -> Outcome {
     }
     let (versions, released) = (&references(&before) - &references(&trial.view()), &ids(&before) - &ids(&trial.view()));
     let (view, mut reports) = match dry_run {
-        true => (trial.view(), survey::survey(&call.ports, &before, &BTreeSet::new(), true).await),
+        true => (trial.view(), survey::survey(&call.ports, &before, &BTreeSet::new()).await),
         false => {
-            let reports = survey::survey(&call.ports, &call.view().await?, &released, true).await;
+            let reports = survey::survey(&call.ports, &call.view().await?, &released).await;
             (call.view().await?, reports)
         }
     };

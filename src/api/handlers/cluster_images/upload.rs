@@ -1,7 +1,8 @@
 //! Brings content into the cluster as a new version of a name. The name moves only when the version is published.
 
-use super::{copies, remove, write_version};
+use super::{remove, write_version};
 use crate::backend::{Failure, ImageData, ImageIntake, ImportRequest, Upload};
+use crate::executors::{images, unfenced};
 use crate::handlers::images::upload as body;
 use crate::handlers::services::decide_and_submit;
 use crate::server::error::ApiError;
@@ -12,6 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::image::copies::{COPIES, is_ready};
+use swarm_core::image::replication::Replication;
 use swarm_core::model::{ImageVersion, PlatformImage};
 use swarm_core::store::View;
 use swarm_core::{ImageNameId, NodeId, access, image};
@@ -88,8 +90,11 @@ pub async fn missing(mut call: Call) -> Outcome {
         let Some((name, image)) = elsewhere.pop() else { break };
         let sources: Vec<NodeId> =
             image.holders.iter().copied().filter(|holder| *holder != node && is_ready(&view, *holder)).collect();
-        if copies::copy(&call.unscoped, name, image, &sources, node).await.is_ok() {
-            missing.retain(|layer| !image.layers.contains(layer));
+        for source in sources {
+            if images::copy(&call.unscoped, name, image, source, node).await.is_ok() {
+                missing.retain(|layer| !image.layers.contains(layer));
+                break;
+            }
         }
     }
     ok(json!({ "Missing": missing }))
@@ -161,7 +166,8 @@ async fn finish(call: &Call, admitted: Admitted, mut platforms: Vec<PlatformImag
     let (name, mut warnings) = (&upload.name, BTreeSet::new());
     for id in &ids {
         let unmoved = |error| ApiError::unavailable(format!("{error}; the name {name} is unchanged"));
-        if copies::ensure(&call.unscoped, name, id).await.map_err(unmoved)? < COPIES && admitted.view.counts()[0] > 1 {
+        let replication = unfenced::run(Replication::new(name, id), &call.unscoped, images::replicate).await;
+        if replication.into_result().map_err(unmoved)? < COPIES && admitted.view.counts()[0] > 1 {
             warnings.insert(format!("{name} has one copy until another node is ready"));
         }
     }

@@ -17,6 +17,7 @@ pub struct Reading {
     counters: NodeCounters,
     status: SwarmStatus,
     member: Option<MemberCounters>,
+    tasks: Vec<(&'static str, BackgroundTask)>,
     /// For the names of other managers.
     view: View,
 }
@@ -27,7 +28,7 @@ impl Reading {
         let (info, sample, counters, member) =
             tokio::join!(local.info(), local.sample(), local.node_counters(), cluster.member_counters());
         let (status, view) = (cluster.status(), cluster.known().unwrap_or_default());
-        Ok(Self { info: info?, sample: sample?, counters, status, member, view })
+        Ok(Self { info: info?, sample: sample?, counters, status, member, tasks: cluster.background_tasks(), view })
     }
 
     pub fn add_to(mut self, series: &mut Series, visible: &Visible) {
@@ -54,6 +55,14 @@ impl Reading {
         }
         self.counters.logs.iter().for_each(|counters| logs(&mut of, counters));
         self.membership(&mut of);
+        for (name, task) in &self.tasks {
+            let mut of = of.with(&[("name", name)]);
+            of.add("swarm_background_task_restarts_total", "Restarts after an internal error.", task.restarts);
+            if let Some(at) = task.last_success {
+                let help = "When a controller last completed work on this node, as the leader.";
+                of.add("swarm_background_task_last_success_timestamp_seconds", help, at);
+            }
+        }
         raft.into_iter().for_each(|raft| self.raft(&mut of, raft));
         self.counters.overlay.iter().filter(|_| self.member.is_some()).for_each(|counters| overlay(&mut of, counters));
     }

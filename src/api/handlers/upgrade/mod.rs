@@ -4,22 +4,23 @@
 //! the client nor on the manager that received the upload.
 
 pub mod peer;
-pub mod staging;
+mod staging;
 
 use crate::Ports;
 use crate::backend::{BinaryOffer, BinaryVerdict, Failure};
 use crate::handlers::images::upload;
 use crate::handlers::services::decide_and_submit;
+use crate::proxy::fan_out;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
-use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
 use staging::Staging;
 use std::ops::RangeInclusive;
 use std::time::Duration;
-use swarm_core::model::{MaintenanceAction, MaintenanceRun, MaintenanceSpec, NodeState, UpgradeTarget};
+use swarm_core::maintenance::cleanup::run_for;
+use swarm_core::model::{MaintenanceAction, MaintenanceSpec, NodeState, UpgradeTarget};
 use swarm_core::store::View;
-use swarm_core::{NodeId, control, feature, maintenance};
+use swarm_core::{NodeId, control, feature};
 
 /// Below the default restart grace of 60 s, so that a node whose new binary hangs keeps its tasks.
 const READY_TIMEOUT_DEFAULT: u64 = 45;
@@ -27,7 +28,6 @@ const READY_TIMEOUTS: RangeInclusive<u64> = 5..=3600;
 /// What a step may take beyond its trial: self-checks and restarts.
 const STEP_ALLOWANCE: Duration = Duration::from_secs(120);
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(60);
-const VERDICTS_AT_ONCE: usize = 32;
 /// Declining nodes named in one error.
 const NAMED_MAX: usize = 10;
 const VERSION_BYTES_MAX: usize = 128;
@@ -38,28 +38,12 @@ struct Surveyed {
     verdict: BinaryVerdict,
 }
 
-fn target_of(run: &MaintenanceRun) -> Option<&UpgradeTarget> {
-    match &run.spec.action {
-        MaintenanceAction::Upgrade(target) => Some(target),
-        MaintenanceAction::Command | MaintenanceAction::Lock(_) => None,
-    }
-}
-
-/// The unfinished run that installs this binary.
-fn run_for<'a>(view: &'a View, sha256: &str) -> Option<&'a MaintenanceRun> {
-    maintenance::active(view).filter(|run| target_of(run).is_some_and(|target| target.sha256 == sha256))
-}
-
 async fn verdict(ports: &Ports, view: &View, node: NodeId, offer: &BinaryOffer) -> BinaryVerdict {
     if view.node(node).is_none_or(|node| node.status.state != NodeState::Ready) {
         return BinaryVerdict::Declines("it is not ready: bring it back, or remove it from the cluster".to_owned());
     }
     let ask = async { peer::binaries_of(ports, node)?.consider(offer).await };
-    match tokio::time::timeout(VERDICT_TIMEOUT, ask).await {
-        Ok(Ok(verdict)) => verdict,
-        Ok(Err(failure)) => BinaryVerdict::Declines(failure.to_string()),
-        Err(_) => BinaryVerdict::Declines(format!("it did not respond within {} s", VERDICT_TIMEOUT.as_secs())),
-    }
+    fan_out::within(VERDICT_TIMEOUT, ask).await.unwrap_or_else(|failure| BinaryVerdict::Declines(failure.to_string()))
 }
 
 /// Asks the nodes of the parameter `node`, or else all, what they would do. Sorted by name.
@@ -73,7 +57,7 @@ async fn survey(call: &Call, view: &View, offer: &BinaryOffer) -> Result<Vec<Sur
     let ports = &call.ports;
     let ask =
         |id| async move { Surveyed { id, name: view.node_name(id), verdict: verdict(ports, view, id, offer).await } };
-    let mut nodes: Vec<_> = stream::iter(ids).map(ask).buffer_unordered(VERDICTS_AT_ONCE).collect().await;
+    let mut nodes = fan_out::each(ids, ask).await;
     nodes.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
     Ok(nodes)
 }

@@ -1,19 +1,17 @@
 //! Copies a binary to the nodes of an upgrade, and removes the copies that no run is going to install.
 
 use super::peer::binaries_of;
-use super::{run_for, target_of};
 use crate::Ports;
-use crate::backend::{BinaryOffer, Failure, SelfCheck, Upload};
+use crate::backend::{BinaryOffer, SelfCheck, Upload};
+use crate::executors::discard_binary;
+use crate::proxy::fan_out;
 use crate::server::error::ApiError;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use std::time::Duration;
+use swarm_core::NodeId;
+use swarm_core::maintenance::cleanup::{Discard, run_for};
 use swarm_core::store::View;
-use swarm_core::{NodeId, maintenance};
 
 const COPIES_AT_ONCE: usize = 4;
-const DISCARDS_AT_ONCE: usize = 32;
-const DISCARD_TIMEOUT: Duration = Duration::from_secs(10);
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A binary on its way to some nodes. When this is dropped, as when the client goes away, they discard it.
 pub struct Staging<'a> {
@@ -68,29 +66,8 @@ async fn discard(ports: Ports, sha256: String, nodes: Vec<NodeId>) {
     if !ports.cluster.read().await.is_ok_and(|view| run_for(&view, &sha256).is_none()) {
         return;
     }
-    let (ports, sha256) = (&ports, &sha256);
-    let on = |node| async move {
-        let request = async { binaries_of(ports, node)?.discard(sha256).await };
-        let late = |_| Err(Failure::Unavailable("timed out".to_owned()));
-        if let Err(error) = tokio::time::timeout(DISCARD_TIMEOUT, request).await.unwrap_or_else(late) {
-            tracing::debug!(%node, %error, "failed to discard a staged binary");
-        }
-    };
-    stream::iter(nodes).for_each_concurrent(DISCARDS_AT_ONCE, on).await;
-}
-
-/// Runs on every node until it is dropped. When an upgrade has ended, the leader has its binary discarded.
-pub async fn sweep(ports: Ports) {
-    let mut swept = None;
-    loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(view) = ports.cluster.known().filter(|view| maintenance::active(view).is_none()) else { continue };
-        let Some(run) = view.maintenance().map(|stored| &stored.run) else { continue };
-        // Followers note it too: as a later leader they would discard a new upload of the same binary.
-        let (Some(target), true) = (target_of(run), swept.replace(run.id) != Some(run.id)) else { continue };
-        let status = ports.cluster.status();
-        if status.leader == status.node {
-            discard(ports.clone(), target.sha256.clone(), view.nodes().map(|node| node.id).collect()).await;
-        }
+    let results = fan_out::each(nodes, |node| discard_binary(ports.clone(), Discard { node, sha256: sha256.clone() }));
+    for error in results.await.into_iter().filter_map(Result::err) {
+        tracing::debug!(node = %error.node, %error, "failed to discard a staged binary");
     }
 }

@@ -3,12 +3,12 @@
 use super::peer::volumes_of;
 use crate::backend::{Failure, Inventory};
 use crate::handlers::services::decide_and_submit;
+use crate::proxy::fan_out;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, empty, ok};
 use axum::http::StatusCode;
-use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,14 +21,12 @@ use swarm_core::{NodeId, VolumeId, feature, volume};
 /// For an inventory with sizes, for which the node walks its volumes.
 const SIZES_TIMEOUT: Duration = Duration::from_secs(60);
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
-const CONCURRENT_NODES: usize = 64;
 /// Nodes that are asked for room when the request names none.
 const CANDIDATES_MAX: usize = 8;
 
 async fn inventory(call: &Call, node: NodeId, only: Option<&str>, sizes: bool) -> Result<Inventory, Failure> {
     let limit = if sizes { SIZES_TIMEOUT } else { PROGRESS_TIMEOUT };
-    let response = tokio::time::timeout(limit, async { volumes_of(&call.ports, node)?.inventory(only, sizes).await });
-    response.await.unwrap_or_else(|_| Err(Failure::Unavailable(format!("no response within {} s", limit.as_secs()))))
+    fan_out::within(limit, volumes_of(&call.ports, node)?.inventory(only, sizes)).await
 }
 
 pub fn write(view: &View, volume: &Volume) -> Value {
@@ -76,7 +74,7 @@ pub async fn list(call: Call) -> Outcome {
 
 async fn inventories(call: &Call, view: &View, warnings: &mut Vec<String>) -> BTreeMap<NodeId, Inventory> {
     let nodes: Vec<_> = view.nodes().map(|node| (node.id, node.status.state)).collect();
-    let requests = stream::iter(nodes).map(|(node, state)| async move {
+    let requests = fan_out::each(nodes, |(node, state)| async move {
         match state {
             NodeState::Down => (node, Err(Failure::Unavailable("it is down".to_owned()))),
             NodeState::Ready | NodeState::Unknown | NodeState::Disconnected => {
@@ -85,7 +83,7 @@ async fn inventories(call: &Call, view: &View, warnings: &mut Vec<String>) -> BT
         }
     });
     let mut found = BTreeMap::new();
-    for (node, response) in requests.buffered(CONCURRENT_NODES).collect::<Vec<_>>().await {
+    for (node, response) in requests.await {
         match response {
             Ok(inventory) => drop(found.insert(node, inventory)),
             Err(why) => warnings.push(format!("the volumes of node {} are not listed: {why}", view.node_name(node))),

@@ -21,9 +21,22 @@ fn the_level_rises_with_the_last_node_and_until_then_requests_name_the_nodes_to_
     world.upgrade(1);
     world.upgrade(3);
     world.lead();
-    assert_eq!(feature::level(&world.view()), 2);
+    assert_eq!(feature::level(&world.view()), feature::LEVEL);
     create(&world).unwrap();
     assert!(feature::admit(&world.view(), 0).unwrap_err().to_string().contains("upgrade swarm on this host"));
+}
+
+#[test]
+fn a_cluster_of_three_releases_has_the_level_of_its_oldest_node() {
+    let mut world = World::new(3);
+    world.upgrade(1);
+    world.edit_node(2, |node| {
+        node.description.as_mut().unwrap().engine_labels.insert(feature::LABEL.into(), "2".into());
+    });
+    assert!(feature::require(&world.view(), "it").unwrap_err().to_string().ends_with("these nodes: host3"));
+    world.upgrade(3);
+    world.lead();
+    assert_eq!((feature::level(&world.view()), feature::raise(&world.view())), (2, None));
 }
 
 #[test]

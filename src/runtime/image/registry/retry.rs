@@ -3,6 +3,7 @@
 use crate::image::error::{ImageError, Result};
 use rand::Rng;
 use std::time::Duration;
+use swarm_core::backoff::Backoff;
 
 /// How often and how patiently.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,7 +101,9 @@ impl<'a> Attempts<'a> {
     }
 
     fn wait(&self, asked: Option<Duration>) -> Duration {
-        let doubled = self.policy.first_wait.saturating_mul(1 << (self.without_progress - 1).min(16));
+        // The limit applies after the jitter, which takes off up to half.
+        let backoff = Backoff::new(self.policy.first_wait, self.policy.wait_max.saturating_mul(2));
+        let doubled = backoff.delay(self.without_progress - 1);
         let random = rand::rng().random_range(0.5..=1.0);
         doubled.mul_f64(random).max(asked.unwrap_or_default()).min(self.policy.wait_max)
     }

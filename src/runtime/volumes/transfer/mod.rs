@@ -34,15 +34,20 @@ use error::{Result, at};
 use fsutil::Fsync;
 use index::Index;
 use nix::unistd::syncfs;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufReader, Read};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use swarm_core::volume_move::{Expected, Reservations, TicketError, TicketSlot};
 
 /// The names of the volumes that pruning must keep, as JSON.
 const RESERVED: &str = "reserved.json";
+/// The version of that list, from feature level 3.
+const VERSION: &str = "reserved-version.json";
 
 /// Whether a container that has not exited mounts this directory. It may block, and answers true when in doubt.
 pub type InUse = Box<dyn Fn(&Path) -> bool + Send + Sync>;
@@ -52,7 +57,7 @@ pub struct Transfers {
     volumes: Volumes,
     in_use: InUse,
     incoming: Mutex<BTreeMap<String, Arc<Incoming>>>,
-    reserved: Mutex<BTreeSet<String>>,
+    reserved: Mutex<Reservations>,
 }
 
 /// A volume that is being moved here.
@@ -67,12 +72,11 @@ struct Incoming {
 struct Stage {
     /// `None` when the content of the staging directory is unknown.
     index: Option<Index>,
-    ready: Option<Ready>,
+    ready: TicketSlot<Ready>,
 }
 
 /// A complete, exact copy that waits to be installed.
 struct Ready {
-    ticket: u128,
     volume: Volume,
     watch: Watch,
 }
@@ -91,8 +95,8 @@ impl Transfers {
     /// Deletes what interrupted imports left behind. Writes nothing, so it works on a full disk.
     pub fn new(volumes: Volumes, in_use: InUse) -> Self {
         staging::delete_in_background(entries(&volumes.scratch_dir()));
-        let reserved = std::fs::read(volumes.transfer_dir().join(RESERVED)).ok();
-        let reserved = reserved.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default();
+        let dir = volumes.transfer_dir();
+        let reserved = Reservations { names: read_json(&dir.join(RESERVED)), version: read_json(&dir.join(VERSION)) };
         Self { volumes, in_use, incoming: Mutex::default(), reserved: Mutex::new(reserved) }
     }
 
@@ -106,7 +110,7 @@ impl Transfers {
             return self.volumes.sync_dir().map(|()| None);
         }
         self.check_replaceable(name, replace)?;
-        stage.ready = None;
+        stage.ready.begin_pass();
         let mut index = match stage.index.take() {
             Some(index) => index,
             None => {
@@ -165,12 +169,11 @@ impl Transfers {
         let mut applied = receive::apply(stream, &header, &root, base, &incoming.received_bytes)?;
         applied.index.id = rand::random();
         stage.index = Some(applied.index);
-        stage.ready = header.last.then(|| Ready {
-            ticket: rand::random(),
-            volume: Volume { labels: header.labels, created_at: header.created_at, ..self.new_volume(name) },
-            watch: self.volumes.watches.watch(name),
-        });
-        let ticket = stage.ready.as_ref().map(|ready| ready.ticket);
+        let ticket = header.last.then(rand::random::<u128>);
+        if let Some(ticket) = ticket {
+            let volume = Volume { labels: header.labels, created_at: header.created_at, ..self.new_volume(name) };
+            stage.ready.issue(ticket, Ready { volume, watch: self.volumes.watches.watch(name) });
+        }
         Ok(Received { data_bytes: applied.data_bytes, changes: applied.changes, ticket })
     }
 
@@ -179,7 +182,10 @@ impl Transfers {
         check(name)?;
         let incoming = self.incoming(name);
         let mut stage = lock(&incoming.stage);
-        let ready = stage.ready.take_if(|ready| ready.ticket == ticket).ok_or(TransferError::Superseded)?;
+        let ready = stage.ready.redeem(ticket, |ready| ready.watch.was_used()).map_err(|error| match error {
+            TicketError::Superseded => TransferError::Superseded,
+            TicketError::VolumeUsed => TransferError::InUse { name: name.to_owned() },
+        })?;
         stage.index = None;
         let staging = self.volumes.incoming_dir().join(name);
         self.volumes.swap_in(&staging, &ready.volume, move_id, &ready.watch, || self.check_replaceable(name, replace))
@@ -204,21 +210,32 @@ impl Transfers {
 
     /// Whether the cluster needs the volume on this host even while no container uses it.
     pub fn is_reserved(&self, name: &str) -> bool {
-        lock(&self.reserved).contains(name)
+        lock(&self.reserved).names.contains(name)
     }
 
     /// Replaces the list of reserved volumes. If it cannot be stored, it still applies until the daemon exits.
     pub fn reserve(&self, names: BTreeSet<String>) -> Result<()> {
-        let mut reserved = lock(&self.reserved);
-        *reserved = names;
-        let dir = self.volumes.transfer_dir();
-        let (path, temporary) = (dir.join(RESERVED), dir.join("reserved.tmp"));
-        let json = serde_json::to_vec(&*reserved).map_err(io::Error::from).map_err(failed("write", &path))?;
-        if std::fs::read(&path).map_or(reserved.is_empty(), |stored| stored == json) {
-            return Ok(());
+        self.update_reserved(Expected { reserved: names, ..Expected::default() })
+    }
+
+    /// Applies the leader's list: discards the staged copies that are not wanted, and reserves volumes. A list that is
+    /// older than an earlier one discards and releases nothing.
+    pub fn apply_list(&self, list: Expected) -> Result<()> {
+        let is_outdated = lock(&self.reserved).is_outdated(&list);
+        if !is_outdated {
+            // Discarding comes first: it may free the space that the list needs.
+            self.discard_staged_except(&list.incoming);
         }
-        let write = |()| fsutil::replace(&path, &temporary, &json, fsutil::DEFAULT_MODE, Fsync::File);
-        Ok(std::fs::create_dir_all(&dir).and_then(write).map_err(failed("write", &path))?)
+        self.update_reserved(list)
+    }
+
+    fn update_reserved(&self, list: Expected) -> Result<()> {
+        let mut reserved = lock(&self.reserved);
+        reserved.update(list);
+        let dir = self.volumes.transfer_dir();
+        write_json(&dir, RESERVED, &reserved.names)?;
+        // With nothing reserved, a late list has nothing to release.
+        if reserved.names.is_empty() { Ok(()) } else { write_json(&dir, VERSION, &reserved.version) }
     }
 
     /// Free bytes on the file system that holds the volumes.
@@ -320,6 +337,22 @@ fn stream(write: impl FnOnce(&mut Pieces) -> Result<()> + Send + 'static) -> Res
     let fill = move || pieces.fill(|out| write(out).map_err(|error| io::Error::other(error.one_line())));
     std::thread::Builder::new().name("volume-send".to_owned()).spawn(fill).map_err(TransferError::Interrupted)?;
     Ok(stream)
+}
+
+/// The default if the file is missing or damaged.
+fn read_json<T: DeserializeOwned + Default>(path: &Path) -> T {
+    std::fs::read(path).ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
+}
+
+/// Writes nothing if the file has this value already.
+fn write_json<T: Serialize + DeserializeOwned + Default + PartialEq>(dir: &Path, name: &str, value: &T) -> Result<()> {
+    let (path, temporary) = (dir.join(name), dir.join("reserved.tmp"));
+    if read_json::<T>(&path) == *value {
+        return Ok(());
+    }
+    let json = serde_json::to_vec(value).map_err(io::Error::from).map_err(failed("write", &path))?;
+    let write = |()| fsutil::replace(&path, &temporary, &json, fsutil::DEFAULT_MODE, Fsync::File);
+    Ok(std::fs::create_dir_all(dir).and_then(write).map_err(failed("write", &path))?)
 }
 
 fn mounts(volume: &Volume) -> Result<Vec<PathBuf>> {

@@ -342,6 +342,10 @@ impl Cluster for BoundCluster {
         })
     }
 
+    fn background_tasks(&self) -> Vec<(&'static str, api::backend::BackgroundTask)> {
+        self.node.tasks().statuses().into_iter().collect()
+    }
+
     fn member_counters(&self) -> BoxFuture<'_, Option<MemberCounters>> {
         Box::pin(async move { Some(metrics::member_counters(&self.member().ok()?).await) })
     }

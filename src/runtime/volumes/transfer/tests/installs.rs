@@ -114,3 +114,20 @@ fn reserved_volumes_are_remembered_across_a_restart() {
     host.transfers.reserve(BTreeSet::new()).unwrap();
     assert!(!host.restart().transfers.is_reserved("v"));
 }
+
+#[test]
+fn a_late_list_releases_and_discards_nothing_even_after_a_restart() {
+    use swarm_core::volume_move::{Expected, ListVersion};
+    let empty = |index| {
+        let version = Some(ListVersion { cluster: swarm_core::ClusterId(u128::MAX), index });
+        Expected { version, ..Expected::default() }
+    };
+    let host = Host::new();
+    host.transfers.apply_list(Expected { reserved: ["v".to_owned()].into(), ..empty(5) }).unwrap();
+    assert!(host.transfers.begin_pass("v", "move", false).unwrap().is_some());
+    let host = host.restart();
+    for (index, is_kept) in [(4, true), (6, false)] {
+        host.transfers.apply_list(empty(index)).unwrap();
+        assert_eq!((host.transfers.is_reserved("v"), host.transfers.staged().contains_key("v")), (is_kept, is_kept));
+    }
+}

@@ -1,0 +1,56 @@
+//! The executors of image repair and collection. Uploads and prunes send the same requests.
+
+use super::{REQUEST_TIMEOUT, on};
+use crate::Ports;
+use crate::backend::{Collected, Failure, Garbage, Holdings, ImageIntake, ImageReport};
+use crate::handlers::cluster_images::peer::images_of;
+use crate::proxy::fan_out::within;
+use std::time::Duration;
+use swarm_core::NodeId;
+use swarm_core::controller::CallError;
+use swarm_core::image::{replication, survey};
+use swarm_core::model::PlatformImage;
+
+const COPY_TIMEOUT: Duration = Duration::from_secs(3600);
+const COLLECT_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The executor of [`Repair`](swarm_core::image::repair::Repair) and [`Replication`](replication::Replication).
+pub async fn replicate(ports: Ports, request: replication::Request) -> Result<(), CallError> {
+    match request {
+        replication::Request::Hold { node, id } => {
+            on(node, within(REQUEST_TIMEOUT, async { images_of(&ports, node)?.hold(&id, None).await })).await.map(drop)
+        }
+        replication::Request::Copy { from, to, name, image } => on(to, copy(&ports, &name, &image, from, to)).await,
+    }
+}
+
+/// The executor of [`Survey`](survey::Survey).
+pub async fn survey(ports: Ports, request: survey::Request) -> Result<Option<ImageReport>, CallError> {
+    match request {
+        survey::Request::Sync(node, holdings) => on(node, sync(&ports, node, holdings)).await.map(Some),
+        survey::Request::Collect(node, garbage) => on(node, collect(&ports, node, garbage)).await.map(|_| None),
+    }
+}
+
+/// Sends `to` the layers that it lacks, through this manager. The receiver checks every digest.
+pub(crate) async fn copy(
+    ports: &Ports,
+    name: &str,
+    image: &PlatformImage,
+    from: NodeId,
+    to: NodeId,
+) -> Result<(), Failure> {
+    let (source, target) = (images_of(ports, from)?, images_of(ports, to)?);
+    let present = within(REQUEST_TIMEOUT, target.reusable(image.layers.clone())).await?;
+    let intake = ImageIntake { name: name.to_owned(), id: Some(image.id.clone()), reusable: None };
+    let transfer = async { target.receive(intake, source.export(&image.id, present).await?).await };
+    within(COPY_TIMEOUT, transfer).await.map(drop)
+}
+
+pub(crate) async fn sync(ports: &Ports, node: NodeId, holdings: Holdings) -> Result<ImageReport, Failure> {
+    within(REQUEST_TIMEOUT, images_of(ports, node)?.sync(holdings)).await
+}
+
+pub(crate) async fn collect(ports: &Ports, node: NodeId, garbage: Garbage) -> Result<Collected, Failure> {
+    within(COLLECT_TIMEOUT, images_of(ports, node)?.collect(garbage)).await
+}

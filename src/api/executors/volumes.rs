@@ -1,0 +1,51 @@
+//! The executors of volume moves and reservations.
+
+use super::on;
+use crate::Ports;
+use crate::backend::Inventory;
+use crate::handlers::volumes::peer::volumes_of;
+use crate::proxy::fan_out::within;
+use std::time::{Duration, Instant};
+use swarm_core::NodeId;
+use swarm_core::controller::CallError;
+use swarm_core::volume_move::mover::{Request, Response};
+use swarm_core::volume_move::reserver::SendList;
+
+const LIST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The executor of [`Mover`](swarm_core::volume_move::mover::Mover).
+pub async fn transfer(ports: Ports, request: Request) -> Result<Response, CallError> {
+    let volumes = |node: NodeId| on(node, std::future::ready(volumes_of(&ports, node)));
+    match request {
+        Request::Expect { node, expected } => on(node, volumes(node).await?.expect(expected)).await?,
+        Request::FetchImage { node, image } => on(node, volumes(node).await?.fetch_image(image)).await?,
+        Request::Install { node, name, arrival, ticket } => {
+            on(node, volumes(node).await?.install(&name, &arrival, &ticket)).await?;
+        }
+        Request::Inspect { node, name } => {
+            let inventory = on(node, volumes(node).await?.inventory(Some(&name), false)).await?;
+            return Ok(Response::Inspected { name, inventory });
+        }
+        Request::Pass { from, to, name, arrival, last } => {
+            let (source, target, began) = (volumes(from).await?, volumes(to).await?, Instant::now());
+            let Some(index) = on(to, target.begin_pass(&name, &arrival)).await? else { return Ok(Response::Done) };
+            let stream = on(from, source.send(&name, index, last)).await?;
+            let pass = on(to, target.receive(&name, stream)).await?;
+            let (bytes, changes, took) = (pass.data_bytes, pass.changes, began.elapsed());
+            tracing::info!(volume = name, last, bytes, changes, ?took, "copied a pass of a volume move");
+            return Ok(Response::Copied { name, pass });
+        }
+    }
+    Ok(Response::Done)
+}
+
+/// The executor of [`Reserver`](swarm_core::volume_move::reserver::Reserver).
+pub async fn send_list(ports: Ports, request: SendList) -> Result<Option<Inventory>, CallError> {
+    let SendList { node, expected, inventory } = request;
+    let send = async {
+        let volumes = volumes_of(&ports, node)?;
+        volumes.expect(expected).await?;
+        Ok(if inventory { Some(volumes.inventory(None, false).await?) } else { None })
+    };
+    on(node, within(LIST_TIMEOUT, send)).await
+}

@@ -1,0 +1,59 @@
+//! Runs a controller against a store in virtual time. Reads, writes and calls complete at once.
+
+use super::{Controller, Driver, Effect, Input, Now, WriteOutcome};
+use crate::model::{Cluster, ClusterCa, ClusterSpec, Meta, Node, NodeRole, NodeSpec, NodeState, NodeStatus};
+use crate::store::{Object, Store, Txn};
+use crate::{ClusterId, NodeId, feature};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub struct Harness<C: Controller> {
+    pub driver: Driver<C>,
+    pub store: Store,
+    pub now: Now,
+}
+
+impl<C: Controller> Harness<C> {
+    /// A cluster of the ready nodes 1 to 3, with these objects.
+    pub fn new(controller: C, objects: impl IntoIterator<Item = Object>) -> Self {
+        let cluster = Cluster::new(ClusterId(1), ClusterSpec::default(), ClusterCa::default());
+        let cluster = Object::Cluster(Arc::new(Cluster { feature_level: feature::LEVEL, ..cluster }));
+        let nodes = (1..=3).map(|id| Node {
+            id: NodeId(id),
+            meta: Meta::default(),
+            spec: NodeSpec::default(),
+            description: Some(Default::default()),
+            status: NodeStatus { state: NodeState::Ready, ..NodeStatus::default() },
+            raft: None,
+            certificate_role: NodeRole::Worker,
+        });
+        let store = Store::restore(1, nodes.map(Object::from).chain([cluster]).chain(objects));
+        Self { driver: Driver::new(controller, Some(1)), store, now: Now::default() }
+    }
+
+    pub fn commit(&mut self, txn: &Txn) -> WriteOutcome {
+        self.driver.store_changed();
+        let result = self.store.apply(self.store.view().index() + 1, 1, txn);
+        result.map_or(WriteOutcome::Conflict, |_| WriteOutcome::Applied)
+    }
+
+    pub fn run(&mut self, seconds: u64, mut execute: impl FnMut(C::Request) -> C::Response) {
+        let end = self.now.mono + Duration::from_secs(seconds);
+        while let Some(at) = self.driver.wake_at().filter(|at| *at <= end) {
+            self.now.mono = self.now.mono.max(at);
+            let mut inputs = VecDeque::from([Input::Wake]);
+            while let Some(input) = inputs.pop_front() {
+                for effect in self.driver.input(self.now, &self.store.view(), input) {
+                    inputs.push_back(match effect {
+                        Effect::Read(op) => Input::Read(op, Some(self.store.view())),
+                        Effect::Write(op, txn) => Input::Written(op, self.commit(&txn)),
+                        Effect::Call(op, request) => Input::Response(op, execute(request)),
+                        Effect::Cancel(_) | Effect::Succeeded => continue,
+                    });
+                }
+            }
+        }
+        self.now.mono = end;
+    }
+}

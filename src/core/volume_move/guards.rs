@@ -1,0 +1,69 @@
+//! The rules by which a node protects its volumes from late requests. The runtime and the simulator share them.
+
+use super::{Expected, ListVersion};
+use std::collections::BTreeSet;
+
+/// Holds the complete staged copy `T` of one volume between its last pass and its installation.
+///
+/// A ticket is valid for one install, and only until the next pass begins or a container is given the volume that the
+/// copy would replace.
+#[derive(Debug)]
+pub struct TicketSlot<T>(Option<(u128, T)>);
+
+/// Why a copy may not be installed. The volume is unchanged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TicketError {
+    /// The ticket is not the current one.
+    Superseded,
+    /// A container was given the volume after the ticket was issued.
+    VolumeUsed,
+}
+
+impl<T> Default for TicketSlot<T> {
+    fn default() -> Self {
+        Self(None)
+    }
+}
+
+impl<T> TicketSlot<T> {
+    pub fn begin_pass(&mut self) {
+        self.0 = None;
+    }
+
+    /// `ticket` must differ from all earlier ones.
+    pub fn issue(&mut self, ticket: u128, copy: T) {
+        self.0 = Some((ticket, copy));
+    }
+
+    /// Takes the copy out. An outdated ticket leaves the current one valid.
+    pub fn redeem(&mut self, ticket: u128, was_used: impl FnOnce(&T) -> bool) -> Result<T, TicketError> {
+        let (_, copy) = self.0.take_if(|(current, _)| *current == ticket).ok_or(TicketError::Superseded)?;
+        if was_used(&copy) { Err(TicketError::VolumeUsed) } else { Ok(copy) }
+    }
+}
+
+/// The volumes that a node must not prune.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Reservations {
+    pub names: BTreeSet<String>,
+    /// Of the newest list.
+    pub version: Option<ListVersion>,
+}
+
+impl Reservations {
+    /// Whether a newer list has arrived before this one. Nothing may be deleted because of an outdated list.
+    pub fn is_outdated(&self, list: &Expected) -> bool {
+        self.version
+            .zip(list.version)
+            .is_some_and(|(known, new)| known.cluster == new.cluster && new.index < known.index)
+    }
+
+    /// An outdated list still adds reservations, because a forced recovery can set the Raft log's index back.
+    pub fn update(&mut self, list: Expected) {
+        if self.is_outdated(&list) {
+            self.names.extend(list.reserved);
+        } else {
+            *self = Self { names: list.reserved, version: list.version };
+        }
+    }
+}

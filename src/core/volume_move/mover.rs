@@ -1,0 +1,371 @@
+//! The controller that carries out every move that the store lists.
+//!
+//! All that must survive a crash is in the store (the phase) or on the target's disk (the staged copy). Every attempt
+//! starts by reading the store, so a new leader simply makes the next one.
+//!
+//! Late requests are harmless. A pass writes to a staging directory only. An install needs the
+//! [ticket](super::TicketSlot) of a last pass, and the store is read *after* the tickets were issued. If it still lists
+//! the move, the target's copy was not live at that moment, and whatever could make it live later expires the tickets.
+
+use super::plan::{self, Move, RetryBudget};
+use super::{Arrival, Expected, Inventory, NeededImage, Pass};
+use crate::control::{Refusal, volume as control};
+use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
+use crate::model::{Availability, MovePhase, NodeState};
+use crate::store::{Txn, View};
+use crate::{Mono, NodeId, volume};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+/// While tasks are stopping, when every wait adds to their downtime.
+const CUTOVER_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug)]
+pub enum Request {
+    Expect {
+        node: NodeId,
+        expected: Expected,
+    },
+    FetchImage {
+        node: NodeId,
+        image: NeededImage,
+    },
+    Inspect {
+        node: NodeId,
+        name: String,
+    },
+    /// Bring the target's staged copy up to date. A `last` pass fails if a container uses the source during it.
+    Pass {
+        from: NodeId,
+        to: NodeId,
+        name: String,
+        arrival: Arrival,
+        last: bool,
+    },
+    Install {
+        node: NodeId,
+        name: String,
+        arrival: Arrival,
+        ticket: String,
+    },
+}
+
+#[derive(Debug)]
+pub enum Response {
+    /// Also to a pass, if this move has already installed the volume.
+    Done,
+    Inspected {
+        name: String,
+        inventory: Inventory,
+    },
+    Copied {
+        name: String,
+        pass: Pass,
+    },
+}
+
+#[derive(Debug, Default)]
+pub struct Mover {
+    jobs: BTreeMap<Move, Job>,
+}
+
+impl Controller for Mover {
+    const NAME: &'static str = "volume-moves";
+    const INTERVAL: Duration = Duration::from_millis(500);
+    /// A move has one call at a time, and a cutover must not queue behind the long passes of other moves.
+    const CALLS_MAX: usize = 1024;
+    type Request = Request;
+    type Response = Result<Response, CallError>;
+
+    fn input(&mut self, now: Now, view: &View, input: Input<Self::Response>, effects: &mut Effects<Request>) {
+        if let Some(op) = input.op() {
+            if let Some(job) = self.jobs.values_mut().find(|job| job.state.op() == Some(op)) {
+                job.input(now, view, input, effects);
+            }
+        } else {
+            let moves = plan::moves(view);
+            // A job that is writing may have ended its move itself.
+            let is_over = |key: &Move, job: &mut Job| !moves.contains(key) && !matches!(job.state, State::Writing(_));
+            self.jobs.extract_if(.., is_over).filter_map(|(_, job)| job.state.op()).for_each(|op| effects.cancel(op));
+            for key in moves {
+                self.jobs.entry(key).or_insert_with_key(|key| Job::new(key.clone(), now.mono));
+            }
+            self.jobs.values_mut().for_each(|job| job.input(now, view, Input::Wake, effects));
+        }
+        self.jobs.retain(|_, job| job.state != State::Ended);
+    }
+}
+
+/// The progress of one move.
+#[derive(Debug)]
+struct Job {
+    plan: Move,
+    state: State,
+    attempt: Attempt,
+    budget: RetryBudget,
+    /// Once this is set, each attempt only tries to cancel the move.
+    cancellation: Option<Cancellation>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    /// The next step is due at this time.
+    Ready(Mono),
+    Waiting(OpId),
+    Writing(OpId),
+    Ended,
+}
+
+impl State {
+    fn op(self) -> Option<OpId> {
+        match self {
+            Self::Waiting(op) | Self::Writing(op) => Some(op),
+            Self::Ready(_) | Self::Ended => None,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Attempt {
+    began: Mono,
+    steps: VecDeque<Step>,
+    /// From the last [`Step::Read`].
+    view: View,
+    /// Of each round of live passes.
+    costs: Vec<u64>,
+    source_in_use: bool,
+    /// By volume.
+    tickets: BTreeMap<String, String>,
+}
+
+impl Attempt {
+    fn new(began: Mono) -> Self {
+        Self { began, steps: [Step::Read, Step::Begin].into(), ..Self::default() }
+    }
+}
+
+/// The first two are operations. The others are an attempt's stages in order, each of which queues what follows it.
+#[derive(Debug)]
+enum Step {
+    /// Get a linearizable view in which the move is still under way.
+    Read,
+    Call(Request),
+    Begin,
+    /// Copy while the tasks run, until another pass would not shorten the last one.
+    CopyLive,
+    StopTasks,
+    AwaitStop,
+    CopyLast,
+    Install,
+    Finish,
+}
+
+#[derive(Debug)]
+struct Cancellation {
+    reason: String,
+    /// The target has a volume of this name that must not be replaced.
+    is_occupied: bool,
+}
+
+/// Why an attempt ended early.
+enum Interruption {
+    /// Somebody else has finished or cancelled the move.
+    Over,
+    Retry(String),
+    GiveUp(Cancellation),
+}
+
+fn give_up(reason: String) -> Interruption {
+    Interruption::GiveUp(Cancellation { reason, is_occupied: false })
+}
+
+impl Job {
+    fn new(plan: Move, now: Mono) -> Self {
+        let (state, attempt) = (State::Ready(now), Attempt::new(now));
+        Self { plan, state, attempt, budget: RetryBudget::default(), cancellation: None }
+    }
+
+    fn input(
+        &mut self,
+        now: Now,
+        replica: &View,
+        input: Input<Result<Response, CallError>>,
+        effects: &mut Effects<Request>,
+    ) {
+        if input.op().is_some() {
+            let next = self.accept(input).map(|()| State::Ready(now.mono));
+            self.state = next.unwrap_or_else(|why| self.restart(why, now.mono, replica));
+        }
+        while matches!(self.state, State::Ready(at) if effects.is_due(at, now)) {
+            self.state = self.step(now, replica, effects).unwrap_or_else(|why| self.restart(why, now.mono, replica));
+        }
+    }
+
+    /// Takes the result of an operation.
+    fn accept(&mut self, input: Input<Result<Response, CallError>>) -> Result<(), Interruption> {
+        let attempt = &mut self.attempt;
+        match input {
+            Input::Wake | Input::Written(_, WriteOutcome::Applied) | Input::Response(_, Ok(Response::Done)) => {}
+            Input::Read(_, None) => return Err(Interruption::Retry("the managers have no quorum".to_owned())),
+            Input::Read(_, Some(view)) => {
+                self.plan.phase(&view).ok_or(Interruption::Over)?;
+                attempt.view = view;
+            }
+            Input::Written(..) => return Err(Interruption::Retry("its progress could not be committed".to_owned())),
+            Input::Response(_, Ok(Response::Inspected { name, inventory })) => {
+                let source = attempt.view.node_name(self.plan.from);
+                attempt.source_in_use |= plan::check_source(&name, &source, &inventory).map_err(give_up)?.in_use;
+            }
+            Input::Response(_, Ok(Response::Copied { name, pass })) => {
+                if let Some(cost) = attempt.costs.last_mut() {
+                    *cost = cost.saturating_add(plan::cost(&pass));
+                }
+                attempt.tickets.insert(name, pass.ticket);
+            }
+            Input::Response(_, Err(error)) => {
+                let reason = format!("{}: {error}", attempt.view.node_name(error.node));
+                let is_occupied = error.kind == CallErrorKind::Conflict && error.node == self.plan.to;
+                return Err(match error.kind {
+                    CallErrorKind::Unavailable => Interruption::Retry(reason),
+                    _ => Interruption::GiveUp(Cancellation { reason, is_occupied }),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn step(&mut self, now: Now, replica: &View, effects: &mut Effects<Request>) -> Result<State, Interruption> {
+        let Attempt { steps, view, costs, source_in_use, tickets, .. } = &mut self.attempt;
+        let (plan, view) = (&self.plan, &*view);
+        let &Move { from, to, ref names, .. } = plan;
+        // The source also knows the containers that the store does not.
+        let inspections = names.iter().map(|name| Step::Call(Request::Inspect { node: from, name: name.clone() }));
+        let passes = |last: bool| {
+            names.iter().map(move |name| {
+                Step::Call(Request::Pass { from, to, name: name.clone(), arrival: plan.arrival(view, name), last })
+            })
+        };
+        let Some(step) = steps.pop_front() else {
+            if self.cancellation.is_none() {
+                tracing::info!(volumes = names.join(", "), %to, "moved volumes");
+                effects.succeeded();
+            }
+            return Ok(State::Ended);
+        };
+        match step {
+            Step::Read => return Ok(State::Waiting(effects.read())),
+            Step::Call(request) => return Ok(State::Waiting(effects.call(request))),
+            Step::Begin => {
+                if let Some(Cancellation { reason, is_occupied }) = &self.cancellation {
+                    return commit(plan, effects, |name| {
+                        let txn = control::cancel_move(view, name, reason, now.leader)?;
+                        Ok(if *is_occupied { plan::without_stale(txn, to) } else { txn })
+                    });
+                }
+                check_nodes(plan, view)?;
+                // From its installation on, the copy must be safe from a prune on the target.
+                let expected = plan::expected(view).remove(&to).unwrap_or_default().read_from(view);
+                steps.push_back(Step::Call(Request::Expect { node: to, expected }));
+                if plan.phase(view) == Some(MovePhase::Copy) {
+                    let images = plan::images(view, names).into_iter();
+                    steps.extend(images.map(|image| Step::Call(Request::FetchImage { node: to, image })));
+                    steps.push_back(Step::CopyLive);
+                } else {
+                    steps.push_back(Step::AwaitStop);
+                }
+            }
+            // Nothing is stopped for a move that is already known to fail.
+            Step::CopyLive if plan::has_converged(costs) => {
+                steps.extend(inspections.chain([Step::Read, Step::StopTasks]));
+            }
+            Step::CopyLive => {
+                costs.push(0);
+                steps.extend(passes(false).chain([Step::CopyLive]));
+            }
+            // The write of an earlier attempt timed out and was applied after all.
+            Step::StopTasks if plan.phase(view) == Some(MovePhase::Cutover) => steps.push_back(Step::AwaitStop),
+            Step::StopTasks => {
+                check_nodes(plan, view)?;
+                plan::check_target(view, names, to).map_err(give_up)?;
+                steps.push_back(Step::AwaitStop);
+                return commit(plan, effects, |name| control::begin_cutover(view, name, now.leader));
+            }
+            Step::AwaitStop => {
+                check_nodes(plan, replica)?;
+                *source_in_use = plan.phase(replica).ok_or(Interruption::Over)? != MovePhase::Cutover
+                    || !names.iter().all(|name| volume::is_idle(replica, name));
+                if !*source_in_use {
+                    steps.extend(inspections);
+                }
+                steps.push_back(Step::CopyLast);
+            }
+            Step::CopyLast if *source_in_use => {
+                steps.push_back(Step::AwaitStop);
+                return Ok(State::Ready(now.mono + CUTOVER_POLL_INTERVAL));
+            }
+            Step::CopyLast => {
+                tickets.clear();
+                steps.extend(passes(true).chain([Step::Read, Step::Install]));
+            }
+            Step::Install => {
+                // A target that is only restarting is retried; one that was drained would leave the tasks waiting.
+                if view.node(to).is_some_and(|node| node.spec.availability != Availability::Active) {
+                    return Err(give_up(format!("{} no longer takes tasks", view.node_name(to))));
+                }
+                for (name, ticket) in std::mem::take(tickets) {
+                    let arrival = plan.arrival(view, &name);
+                    steps.push_back(Step::Call(Request::Install { node: to, name, arrival, ticket }));
+                }
+                steps.extend([Step::Read, Step::Finish]);
+            }
+            Step::Finish => return commit(plan, effects, |name| control::finish_move(view, name, now.leader)),
+        }
+        Ok(State::Ready(now.mono))
+    }
+
+    /// Prepares the next attempt, if there is to be one.
+    fn restart(&mut self, why: Interruption, now: Mono, replica: &View) -> State {
+        let volumes = self.plan.names.join(", ");
+        let lost = now.since(self.attempt.began) + RETRY_DELAY;
+        let at = match why {
+            Interruption::Over => return State::Ended,
+            _ if self.cancellation.is_some() => now + RETRY_DELAY,
+            Interruption::Retry(reason) => {
+                if self.budget.is_exhausted(replica, &self.plan, lost) {
+                    return self.restart(give_up(reason), now, replica);
+                }
+                tracing::info!(volumes, reason, "a volume move was interrupted; retrying");
+                now + RETRY_DELAY
+            }
+            Interruption::GiveUp(cancellation) => {
+                tracing::warn!(volumes, reason = cancellation.reason, "cancelling a volume move");
+                self.cancellation = Some(cancellation);
+                now
+            }
+        };
+        self.attempt = Attempt::new(at);
+        State::Ready(at)
+    }
+}
+
+/// Makes one change to all volumes of the move, in one transaction.
+fn commit(
+    plan: &Move,
+    effects: &mut Effects<Request>,
+    change: impl Fn(&str) -> Result<Txn, Refusal>,
+) -> Result<State, Interruption> {
+    let txn = plan::for_each(&plan.names, change).map_err(|refusal| give_up(refusal.to_string()))?;
+    Ok(State::Writing(effects.write(txn)))
+}
+
+fn check_nodes(plan: &Move, view: &View) -> Result<(), Interruption> {
+    for id in [plan.from, plan.to] {
+        let node = view.node(id).ok_or_else(|| give_up(format!("node {id} was removed")))?;
+        if node.status.state != NodeState::Ready {
+            let obstacle = volume::obstacle(view, id).unwrap_or_default();
+            return Err(Interruption::Retry(format!("{} {obstacle}", view.node_name(id))));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,136 @@
+use super::mover::{Mover, Request, Response};
+use super::reserver::Reserver;
+use super::*;
+use crate::controller::testing::Harness;
+use crate::controller::{CallError, CallErrorKind, Controller};
+use crate::model::{MovePhase, Volume, VolumeMove};
+use crate::store::View;
+use crate::{ClusterId, NodeId, WallTime};
+
+const SOURCE: NodeId = NodeId(1);
+const TARGET: NodeId = NodeId(2);
+
+fn moving<C: Controller + Default>(phase: MovePhase) -> Harness<C> {
+    let moving = Some(VolumeMove { to: TARGET, phase, started: WallTime(1) });
+    Harness::new(C::default(), [Volume { moving, ..Volume::new("data", SOURCE) }.into()])
+}
+
+fn record<C: Controller>(harness: &Harness<C>) -> Volume {
+    (**harness.store.view().volume_by_name("data").unwrap()).clone()
+}
+
+fn respond(request: Request) -> Result<Response, CallError> {
+    Ok(match request {
+        Request::Inspect { name, .. } => {
+            let copies = [(name.clone(), VolumeCopy { plain: true, ..VolumeCopy::default() })].into();
+            Response::Inspected { name, inventory: Inventory { copies, ..Inventory::default() } }
+        }
+        Request::Pass { name, last, .. } => {
+            Response::Copied { name, pass: Pass { ticket: if last { "7" } else { "" }.into(), ..Pass::default() } }
+        }
+        _ => Response::Done,
+    })
+}
+
+fn failing_install(kind: CallErrorKind) -> impl Fn(Request) -> Result<Response, CallError> {
+    move |request| match request {
+        Request::Install { node, .. } => Err(CallError { node, kind, message: "the cause".into() }),
+        other => respond(other),
+    }
+}
+
+#[test]
+fn a_move_reserves_copies_and_installs_with_the_ticket_of_the_last_pass() {
+    let (mut harness, mut seen) = (moving::<Mover>(MovePhase::Copy), Vec::new());
+    harness.run(5, |request| {
+        seen.push(match &request {
+            Request::Expect { node: TARGET, expected } if expected.reserved.contains("data") => "reserve",
+            Request::Inspect { node: SOURCE, .. } => "inspect",
+            Request::Pass { last: false, .. } => "live pass",
+            Request::Pass { last: true, .. } => "last pass",
+            Request::Install { node: TARGET, ticket, .. } if ticket == "7" => "install",
+            other => panic!("{other:?}"),
+        });
+        respond(request)
+    });
+    assert_eq!(seen, ["reserve", "live pass", "inspect", "inspect", "last pass", "install"]);
+    let Volume { node, stale, moving, .. } = record(&harness);
+    assert_eq!((node, stale, moving), (TARGET, vec![SOURCE], None));
+    assert_eq!(harness.driver.wake_at(), None, "an idle mover does not poll");
+}
+
+#[test]
+fn a_cutover_that_keeps_failing_is_cancelled_after_30_seconds() {
+    let mut harness = moving::<Mover>(MovePhase::Cutover);
+    harness.run(28, failing_install(CallErrorKind::Unavailable));
+    assert!(record(&harness).moving.is_some());
+    harness.run(2, failing_install(CallErrorKind::Unavailable));
+    let Volume { node, stale, moving, error, .. } = record(&harness);
+    assert_eq!((node, stale, moving), (SOURCE, vec![TARGET], None));
+    assert!(error.ends_with(": the cause"), "{error}");
+}
+
+#[test]
+fn an_unrelated_volume_on_the_target_is_not_recorded_as_replaceable() {
+    let mut harness = moving::<Mover>(MovePhase::Cutover);
+    harness.run(0, failing_install(CallErrorKind::Conflict));
+    let Volume { node, stale, moving, .. } = record(&harness);
+    assert_eq!((node, stale, moving), (SOURCE, vec![], None));
+}
+
+#[test]
+fn lists_are_retried_after_a_failure_and_refreshed_only_where_there_are_volumes() {
+    let (mut harness, mut lists) = (moving::<Reserver>(MovePhase::Copy), [0; 3]);
+    harness.run(61, |request| {
+        lists[request.node.0 as usize - 1] += 1;
+        match request.node {
+            TARGET => Err(CallError { node: TARGET, kind: CallErrorKind::Unavailable, message: String::new() }),
+            _ => Ok(None),
+        }
+    });
+    assert_eq!(lists, [2, 13, 1]);
+}
+
+#[test]
+fn a_stale_copy_is_forgotten_once_it_is_gone() {
+    let volume = Volume { stale: vec![TARGET, NodeId(3)], ..Volume::new("data", SOURCE) };
+    let mut harness = Harness::new(Reserver::default(), [volume.into()]);
+    harness.run(1, |request| {
+        let copies = (request.node == TARGET).then(|| ("data".into(), VolumeCopy::default())).into_iter().collect();
+        Ok(request.inventory.then(|| Inventory { copies, ..Inventory::default() }))
+    });
+    assert_eq!(record(&harness).stale, [TARGET]);
+}
+
+#[test]
+fn a_late_list_releases_nothing() {
+    let mut reservations = Reservations::default();
+    for (cluster, index, name, reserved) in [(1, 5, "a", "a"), (1, 4, "b", "ab"), (1, 5, "a", "a"), (2, 1, "c", "c")] {
+        let version = Some(ListVersion { cluster: ClusterId(cluster), index });
+        reservations.update(Expected { reserved: [name.into()].into(), version, ..Expected::default() });
+        assert_eq!(reservations.names.iter().cloned().collect::<String>(), reserved);
+    }
+}
+
+#[test]
+fn a_list_has_a_version_from_feature_level_3() {
+    let mut harness = moving::<Mover>(MovePhase::Copy);
+    let json = |view: &View| serde_json::to_value(Expected::default().read_from(view)).unwrap();
+    assert_eq!(json(&harness.store.view())["version"]["index"], 1);
+    let mut cluster = harness.store.view().cluster().unwrap().clone();
+    std::sync::Arc::make_mut(&mut cluster).feature_level = 2;
+    harness.store = crate::store::Store::restore(1, [crate::store::Object::Cluster(cluster)]);
+    assert_eq!(json(&harness.store.view()), serde_json::json!({ "reserved": [], "incoming": [] }));
+}
+
+#[test]
+fn a_ticket_is_valid_once_and_until_the_next_pass_or_use() {
+    let mut slot = TicketSlot::default();
+    slot.issue(1, ());
+    slot.begin_pass();
+    assert_eq!(slot.redeem(1, |()| false), Err(TicketError::Superseded));
+    slot.issue(2, ());
+    assert_eq!([1, 2, 2].map(|ticket| slot.redeem(ticket, |()| false).is_ok()), [false, true, false]);
+    slot.issue(3, ());
+    assert_eq!(slot.redeem(3, |()| true), Err(TicketError::VolumeUsed));
+}

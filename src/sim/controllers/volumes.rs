@@ -1,0 +1,270 @@
+//! The nodes' side of volume moves and reservations (`runtime::volumes::transfer`), and users who prune volumes.
+
+use super::{Executor, Leader, Progress, ResponseOf, send};
+use crate::mutate::Mutation;
+use crate::net::HostId;
+use crate::world::World;
+use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::controller::{CallError, CallErrorKind};
+use swarm_core::model::{NodeState, Task};
+use swarm_core::store::View;
+use swarm_core::volume_move::mover::{Mover, Request, Response};
+use swarm_core::volume_move::reserver::{Reserver, SendList};
+use swarm_core::volume_move::{
+    Arrival, Expected, Inventory, Pass, Reservations, TicketError, TicketSlot, VolumeCopy, plan,
+};
+use swarm_core::{NodeId, TaskId};
+
+pub const NEWER_KEPT: &str = "an install never replaces newer data";
+pub const LIVE_KEPT: &str = "a volume's live copy is never pruned";
+
+/// Kinds of messages that scripts hold.
+pub const LAST_PASS: &str = "a last pass";
+pub const LIST: &str = "a list of volumes";
+
+/// The volumes of all hosts. Their content is in [`crate::volumes`].
+#[derive(Debug, Default)]
+pub struct Disks {
+    hosts: BTreeMap<HostId, Disk>,
+    /// Volumes that were released, or had no service, at some time. Pruning may rightly remove them.
+    abandoned: BTreeSet<String>,
+}
+
+#[derive(Debug, Default)]
+struct Disk {
+    directories: BTreeMap<String, Directory>,
+    reservations: Reservations,
+}
+
+/// What a host has under one name.
+#[derive(Debug, Default)]
+struct Directory {
+    exists: bool,
+    /// The ID of a move.
+    installed_by: Option<String>,
+    was_reserved: bool,
+    /// Each container that was ever given the volume.
+    users: Vec<TaskId>,
+    /// The pass that may write to the staged copy.
+    pass: Option<u64>,
+    ready: TicketSlot<Staged>,
+}
+
+#[derive(Debug)]
+struct Staged {
+    write: u64,
+    /// The length of [`Directory::users`] when the ticket was issued.
+    users: usize,
+}
+
+impl Disks {
+    fn directory(&mut self, host: HostId, name: &str) -> &mut Directory {
+        self.hosts.entry(host).or_default().directories.entry(name.to_owned()).or_default()
+    }
+
+    pub fn container_started(&mut self, host: HostId, task: &Task) {
+        for volume in swarm_core::spec::local_volumes(task) {
+            let directory = self.directory(host, &volume.name);
+            directory.exists = true;
+            directory.users.push(task.id);
+        }
+    }
+
+    /// Follows a committed entry.
+    pub fn applied(&mut self, before: &View, after: &View) {
+        let volumes = before.volumes().chain(after.volumes());
+        let abandoned =
+            volumes.filter(|it| after.volume(it.id).is_none() || after.service_by_name(&it.owner).is_none());
+        self.abandoned.extend(abandoned.map(|volume| volume.name.clone()));
+    }
+}
+
+#[derive(Default)]
+pub struct Moves {
+    skips_next_read: bool,
+}
+
+impl Executor for Moves {
+    type Controller = Mover;
+
+    fn execute(&mut self, world: &mut World, _: Leader, request: Request) -> Progress<ResponseOf<Self>> {
+        let mutation = world.settings.mutation;
+        match request {
+            Request::Expect { .. } if mutation == Some(Mutation::SkipReservation) => Progress::Done(Ok(Response::Done)),
+            Request::Expect { node, expected } => send("a reservation", node, |world, host| {
+                world.apply_list(host, expected);
+                Ok(Response::Done)
+            }),
+            Request::FetchImage { node, .. } => send("an image to fetch", node, |_, _| Ok(Response::Done)),
+            Request::Inspect { node, name } => send("an inspection", node, |world, host| {
+                Ok(Response::Inspected { name, inventory: world.inventory(host) })
+            }),
+            Request::Pass { from, to, name, arrival, last } => {
+                self.skips_next_read = last && mutation == Some(Mutation::SkipReadAfterTickets);
+                let pass = PassInFlight { id: world.number(), from, to, name, last };
+                let kind = if last { LAST_PASS } else { "a live pass" };
+                Progress::Send(kind, to, Box::new(move |world, host| pass.begin(world, host, &arrival)))
+            }
+            Request::Install { node, name, arrival, ticket } => send("an install", node, move |world, host| {
+                world
+                    .install(host, &name, arrival, &ticket)
+                    .map_or_else(|kind| failure(node, kind), |()| Ok(Response::Done))
+            }),
+        }
+    }
+
+    fn lost(error: CallError) -> ResponseOf<Self> {
+        Err(error)
+    }
+
+    fn skips_read(&mut self) -> bool {
+        std::mem::take(&mut self.skips_next_read)
+    }
+}
+
+fn failure(node: NodeId, kind: CallErrorKind) -> ResponseOf<Moves> {
+    Err(CallError { node, kind, message: format!("{kind:?}") })
+}
+
+/// A pass goes to the target, to the source, and to the target again. Anything may happen in between.
+struct PassInFlight {
+    id: u64,
+    from: NodeId,
+    to: NodeId,
+    name: String,
+    last: bool,
+}
+
+impl PassInFlight {
+    fn begin(self, world: &mut World, target: HostId, arrival: &Arrival) -> Progress<ResponseOf<Moves>> {
+        let is_replaceable = world.is_replaceable(target, &self.name, arrival);
+        let directory = world.check.disks.directory(target, &self.name);
+        if directory.installed_by.as_ref() == Some(&arrival.move_id) {
+            return Progress::Done(Ok(Response::Done));
+        }
+        if !is_replaceable {
+            return Progress::Done(failure(self.to, CallErrorKind::Conflict));
+        }
+        directory.ready.begin_pass();
+        directory.pass = Some(self.id);
+        Progress::Send("an index", self.from, Box::new(|world, source| self.read(world, source)))
+    }
+
+    fn read(self, world: &mut World, source: HostId) -> Progress<ResponseOf<Moves>> {
+        match world.inventory(source).copies.get(&self.name) {
+            None => Progress::Done(failure(self.from, CallErrorKind::NotFound)),
+            Some(copy) if copy.in_use && self.last => Progress::Done(failure(self.from, CallErrorKind::Conflict)),
+            Some(_) => {
+                let write = world.check.read_volume(&self.name, source);
+                send("volume data", self.to, move |world, target| self.receive(world, target, write))
+            }
+        }
+    }
+
+    fn receive(self, world: &mut World, target: HostId, write: u64) -> ResponseOf<Moves> {
+        // Large enough that some moves need several live passes.
+        let mut pass = Pass { data_bytes: world.draw(0, 24 << 20), ..Pass::default() };
+        let directory = world.check.disks.directory(target, &self.name);
+        if directory.pass.take_if(|current| *current == self.id).is_none() {
+            return failure(self.to, CallErrorKind::Unavailable);
+        }
+        if self.last {
+            directory.ready.issue(self.id.into(), Staged { write, users: directory.users.len() });
+            pass.ticket = self.id.to_string();
+        }
+        Ok(Response::Copied { name: self.name, pass })
+    }
+}
+
+#[derive(Default)]
+pub struct Lists;
+
+impl Executor for Lists {
+    type Controller = Reserver;
+
+    fn execute(&mut self, world: &mut World, _: Leader, mut list: SendList) -> Progress<ResponseOf<Self>> {
+        list.expected.version.take_if(|_| world.settings.mutation == Some(Mutation::DropListVersion));
+        send(LIST, list.node, move |world, host| {
+            world.apply_list(host, list.expected);
+            Ok(list.inventory.then(|| world.inventory(host)))
+        })
+    }
+
+    fn lost(error: CallError) -> ResponseOf<Self> {
+        Err(error)
+    }
+}
+
+impl World {
+    fn inventory(&self, host: HostId) -> Inventory {
+        let directories = self.check.disks.hosts.get(&host).into_iter().flat_map(|disk| &disk.directories);
+        let copies = directories.filter(|(_, directory)| directory.exists).map(|(name, directory)| {
+            let in_use = directory.users.iter().any(|task| self.check.runs(*task));
+            (name.clone(), VolumeCopy { plain: true, in_use, ..VolumeCopy::default() })
+        });
+        Inventory { copies: copies.collect(), ..Inventory::default() }
+    }
+
+    fn is_replaceable(&self, host: HostId, name: &str, arrival: &Arrival) -> bool {
+        self.inventory(host).copies.get(name).is_none_or(|copy| arrival.replace && !copy.in_use)
+    }
+
+    fn apply_list(&mut self, host: HostId, list: Expected) {
+        let disk = self.check.disks.hosts.entry(host).or_default();
+        for (name, directory) in &mut disk.directories {
+            directory.was_reserved |= list.reserved.contains(name);
+            if !disk.reservations.is_outdated(&list) && !list.incoming.contains(name) {
+                (directory.pass, directory.ready) = Default::default();
+            }
+        }
+        disk.reservations.update(list);
+    }
+
+    fn install(&mut self, host: HostId, name: &str, arrival: Arrival, ticket: &str) -> Result<(), CallErrorKind> {
+        let is_replaceable = self.is_replaceable(host, name, &arrival);
+        let directory = self.check.disks.directory(host, name);
+        let was_used = |staged: &Staged| staged.users != directory.users.len();
+        let write = match directory.ready.redeem(ticket.parse().unwrap_or_default(), was_used) {
+            Ok(staged) if is_replaceable => staged.write,
+            Ok(_) | Err(TicketError::VolumeUsed) => return Err(CallErrorKind::Conflict),
+            Err(TicketError::Superseded) => return Err(CallErrorKind::Unavailable),
+        };
+        (directory.exists, directory.installed_by) = (true, Some(arrival.move_id));
+        let replaced = self.check.volumes.replace(name, host, write);
+        if replaced > write {
+            self.check.fail(NEWER_KEPT, format!("write {write} of {name} replaces write {replaced} on h{host}"));
+        }
+        Ok(())
+    }
+
+    /// A user removes the stopped containers and the unused volumes of every host.
+    pub fn prune_volumes(&mut self) {
+        let view = self.check.newest().clone();
+        for (node, host) in self.nodes.clone() {
+            for (name, _) in self.inventory(host).copies.into_iter().filter(|(_, copy)| !copy.in_use) {
+                let disks = &mut self.check.disks;
+                let is_kept = disks.hosts[&host].reservations.names.contains(&name) || disks.abandoned.contains(&name);
+                let Some(record) = view.volume_by_name(&name).filter(|_| !is_kept) else { continue };
+                let directory = disks.directory(host, &name);
+                let has_arrived = plan::moves(&view).iter().any(|plan| {
+                    plan.names.contains(&name) && directory.installed_by == Some(plan.arrival(&view, &name).move_id)
+                });
+                if record.node != node && !has_arrived {
+                    (directory.exists, directory.installed_by) = (false, None);
+                    self.check.volumes.replace(&name, host, 0);
+                    self.note(&format!("h{host} prunes {name}"));
+                // A new volume is protected only by its container until the first list arrives.
+                } else if directory.was_reserved || directory.installed_by.is_some() {
+                    self.check.fail(LIVE_KEPT, format!("{name} on h{host}"));
+                }
+            }
+        }
+    }
+}
+
+/// The moves that should have ended. One that has lost a node is retried for longer than a run lasts.
+pub fn unsettled(view: &View) -> impl Iterator<Item = String> {
+    let is_down = |id: NodeId| view.node(id).is_some_and(|node| node.status.state == NodeState::Down);
+    let moves = plan::moves(view).into_iter().filter(move |plan| !is_down(plan.from) && !is_down(plan.to));
+    moves.map(|plan| format!("{:?} are still being moved", plan.names))
+}

@@ -1,0 +1,47 @@
+//! Starts the daemon's supervised tasks, and registers the leader duties whose executors are in `api`.
+
+use api::Ports;
+use api::executors::{discard_binary, images, volumes};
+use node::node::Node;
+use std::os::fd::AsFd as _;
+use std::sync::Arc;
+use swarm_core::image::{repair::Repair, survey::Survey};
+use swarm_core::maintenance::cleanup::UpgradeCleanup;
+use swarm_core::volume_move::{mover::Mover, reserver::Reserver};
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+pub(super) struct Background<'a> {
+    pub node: &'a Node,
+    pub stop: &'a CancellationToken,
+}
+
+impl Background<'_> {
+    /// Runs `task` until the daemon stops, with a new clone of `context` after each failure.
+    pub fn spawn<X, F>(&self, name: &'static str, context: X, task: fn(X) -> F)
+    where
+        X: Clone + Send + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.node.tasks().spawn(name, self.stop, move || task(context.clone()));
+    }
+
+    pub fn register_controllers(&self, ports: &Ports) {
+        let controllers = self.node.controllers();
+        controllers.register(Mover::default, ports.clone(), volumes::transfer);
+        controllers.register(Reserver::default, ports.clone(), volumes::send_list);
+        controllers.register(Repair::default, ports.clone(), images::replicate);
+        controllers.register(Survey::default, ports.clone(), images::survey);
+        controllers.register(UpgradeCleanup::default, ports.clone(), discard_binary);
+    }
+
+    /// Each run gets a duplicate of the socket, so the port stays bound across a restart.
+    pub fn serve_metrics(&self, listener: TcpListener, ports: Ports) {
+        self.spawn("metrics", (Arc::new(listener), ports), |(listener, ports)| async move {
+            match listener.as_fd().try_clone_to_owned().and_then(|socket| TcpListener::from_std(socket.into())) {
+                Ok(listener) => api::serve_metrics(listener, ports).await,
+                Err(error) => tracing::error!(%error, "cannot duplicate the socket of metrics-addr"),
+            }
+        });
+    }
+}
