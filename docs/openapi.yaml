@@ -42,7 +42,7 @@ paths:
   /swarm/status:
     get:
       operationId: SwarmStatus
-      summary: Reports [cluster health](status.md). Works without quorum.
+      summary: Reports [cluster health](monitoring.md#status). Works without quorum.
       x-access: cluster read
       responses:
         "200": {description: The cluster's health, schema: {$ref: "#/definitions/Status"}}
@@ -110,7 +110,7 @@ paths:
   /audit:
     get:
       operationId: AuditList
-      summary: Lists or follows the [audit log](audit.md).
+      summary: Lists or follows the [audit log](monitoring.md#audit-log).
       description: |
         Returns the newest `limit` matching records, or with `after` the oldest, in the order of their IDs. A filter that
         is given several times matches any of its values. With `follow`, the response is one `AuditRecord` per line.
@@ -143,7 +143,7 @@ paths:
   /swarm/doctor:
     post:
       operationId: SwarmDoctor
-      summary: "[Checks this host](doctor.md#api) and its ports to other nodes."
+      summary: "[Checks this host](internals/packaging.md#the-doctor-route) and its ports to other nodes."
       x-access: full
       parameters:
         - {name: quick, in: query, type: boolean, description: Only the checks that init and join run}
@@ -155,7 +155,7 @@ paths:
   /maintenance:
     get:
       operationId: MaintenanceInspect
-      summary: Returns the current or last [maintenance run](maintenance.md), upgrade or lock.
+      summary: Returns the current or last [maintenance run](nodes.md#patch-and-reboot-hosts), upgrade or lock.
       x-access: cluster read
       parameters:
         - {name: id, in: query, type: string, description: The ID of the last run or of the one before it}
@@ -248,7 +248,7 @@ paths:
   /swarm/rebalance:
     get:
       operationId: RebalancePlan
-      summary: Lists the task moves that a [rebalance](scheduling.md#rebalancing) would make.
+      summary: Lists the task moves that a [rebalance](services.md#rebalancing) would make.
       x-access: cluster read
       responses:
         "200": {description: The moves, schema: {type: array, items: {$ref: "#/definitions/TaskMove"}}}
@@ -263,7 +263,7 @@ paths:
   /swarm/upgrade/plan:
     post:
       operationId: SwarmUpgradePlan
-      summary: Asks each node whether it would [upgrade](upgrades.md#swarm-upgrade) to a binary. Changes nothing.
+      summary: Asks each node whether it would [upgrade](backup-and-upgrade.md#swarm-upgrade) to a binary. Changes nothing.
       x-access: full
       parameters:
         - {name: sha256, in: query, required: true, type: string, description: Of the binary}
@@ -314,7 +314,7 @@ paths:
   /swarm/backup:
     post:
       operationId: SwarmBackup
-      summary: Returns an unencrypted [backup](backup.md) of the cluster state; the client encrypts it.
+      summary: Returns an unencrypted [backup](backup-and-upgrade.md#back-up) of the cluster state; the client encrypts it.
       x-access: full
       produces: [application/octet-stream]
       responses:
@@ -340,7 +340,7 @@ paths:
   /tokens:
     get:
       operationId: TokenList
-      summary: Lists [access tokens](remote-access.md).
+      summary: Lists [access tokens](ci.md).
       x-access: full
       responses:
         "200": {description: The tokens, schema: {type: array, items: {$ref: "#/definitions/Token"}}}
@@ -367,7 +367,7 @@ paths:
   /image-policy:
     get:
       operationId: ImagePolicyInspect
-      summary: Returns the [image policy](image-policy.md). A node that is not a manager returns its own copy.
+      summary: Returns the [image policy](security.md#image-policy). A node that is not a manager returns its own copy.
       x-access: full
       responses:
         "200": {description: The policy, schema: {$ref: "#/definitions/ImagePolicy"}}
@@ -404,7 +404,7 @@ paths:
   /image-policy/hook:
     post:
       operationId: ImagePolicySetHook
-      summary: Sets or replaces the [admission hook](image-policy.md#admission-hook).
+      summary: Sets or replaces the [admission hook](security.md#admission-hook).
       x-access: full
       parameters:
         - name: body
@@ -515,7 +515,7 @@ paths:
   /services/{id}/history:
     get:
       operationId: ServiceHistory
-      summary: Lists the versions that a service can [roll back to](updates.md#rolling-back).
+      summary: Lists the versions that a service can [roll back to](deploy.md#rolling-back).
       x-access: stack read
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -524,7 +524,7 @@ paths:
   /services/{id}/promote:
     post:
       operationId: ServicePromote
-      summary: Continues an update that is waiting at its [canaries](updates.md#canaries).
+      summary: Continues an update that is waiting at its [canaries](deploy.md#canaries).
       x-access: stack write
       parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
       responses:
@@ -551,7 +551,7 @@ paths:
   /services/{id}/run:
     post:
       operationId: ServiceRun
-      summary: "[Runs a job](jobs.md#running-a-job-now) now."
+      summary: "[Runs a job](services.md#running-a-job-now) now."
       x-access: stack write
       parameters: [{$ref: "#/parameters/id"}, {$ref: "#/parameters/dryRun"}]
       responses:
@@ -562,7 +562,7 @@ paths:
   /rehearsal:
     post:
       operationId: DryRun
-      summary: "[Dry run](updates.md#dry-runs) of changes to several services, networks, secrets and configs."
+      summary: "[Dry run](deploy.md#dry-runs) of changes to several services, networks, secrets and configs."
       x-access: stack write
       parameters:
         - name: body
@@ -579,7 +579,7 @@ paths:
   /stacks/{id}:
     get:
       operationId: StackInspect
-      summary: Returns a [stack](stacks.md) and its revisions.
+      summary: Returns a [stack](deploy.md) and its revisions.
       x-access: stack read
       parameters:
         - {$ref: "#/parameters/id"}
@@ -645,7 +645,7 @@ paths:
   /stacks/{id}/plan:
     post:
       operationId: StackFilePlan
-      summary: Returns the errors, warnings and dry run of a [pasted stack file](stacks.md#pasted-stack-files).
+      summary: Returns the errors, warnings and dry run of a [pasted stack file](internals/api-server.md#pasted-stack-files).
       x-access: stack write
       parameters:
         - {$ref: "#/parameters/id"}
@@ -674,7 +674,7 @@ paths:
   /stacks/{id}/remove:
     post:
       operationId: StackRemove
-      summary: "[Removes](stacks.md#removing-a-stack) a stack's services, secrets, configs and networks. Status 409 names those that stay."
+      summary: "[Removes](deploy.md#removing-a-stack) a stack's services, secrets, configs and networks. Status 409 names those that stay."
       x-access: stack write
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -697,7 +697,7 @@ paths:
   /routes:
     get:
       operationId: RouteList
-      summary: Lists the [HTTP routes](routes.md#listing-routes) with their backends, certificates and errors.
+      summary: Lists the [HTTP routes](https.md#listing-routes) with their backends, certificates and errors.
       x-access: stack read
       parameters:
         - {name: filters, in: query, type: string, description: "Docker's JSON filters, with the keys host, service, stack and tls"}
@@ -730,7 +730,7 @@ paths:
         default: {$ref: "#/responses/error"}
     post:
       operationId: SessionCreate
-      summary: Exchanges the bearer token for a [dashboard session](dashboard.md#sessions).
+      summary: Exchanges the bearer token for a [dashboard session](internals/api-server.md#sessions).
       x-access: stack read
       responses:
         "200":
@@ -747,7 +747,7 @@ paths:
   /exec/{id}/ws:
     get:
       operationId: ExecWebSocket
-      summary: Starts an exec with its streams over a [WebSocket](dashboard.md#exec-over-a-websocket).
+      summary: Starts an exec with its streams over a [WebSocket](internals/api-server.md#exec-over-a-websocket).
       x-access: stack write
       parameters:
         - {$ref: "#/parameters/id"}
@@ -759,7 +759,7 @@ paths:
   /routes/ca:
     get:
       operationId: RouteCA
-      summary: Returns the root certificate of the [CA for private names](certificates.md#private-names).
+      summary: Returns the root certificate of the [CA for private names](https.md#private-names).
       x-access: stack read
       responses:
         "200":
@@ -769,7 +769,7 @@ paths:
   /routes/{id}/renew:
     post:
       operationId: RouteRenew
-      summary: "[Requests the certificate](certificates.md#errors-and-retries) of a host name now."
+      summary: "[Requests the certificate](https.md#errors-and-retries) of a host name now."
       x-access: cluster write
       parameters:
         - {$ref: "#/parameters/id"}
@@ -780,7 +780,7 @@ paths:
   /networks/ping:
     post:
       operationId: NetworkPing
-      summary: "[Tests connectivity](networks.md#diagnosing-connections) between two services or tasks."
+      summary: "[Tests connectivity](debug.md#diagnosing-connections) between two services or tasks."
       x-access: cluster write
       parameters:
         - {name: from, in: query, required: true, type: string}
@@ -801,7 +801,7 @@ paths:
   /networks/{id}/denied:
     get:
       operationId: NetworkDenied
-      summary: Lists the connections that [policies](networks.md#policies) have denied.
+      summary: Lists the connections that [policies](networking.md#policies) have denied.
       x-access: cluster read
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -823,7 +823,7 @@ paths:
   /nodes/{id}/usage:
     get:
       operationId: NodeUsageHistory
-      summary: Returns the [last hour of usage](monitoring.md#history) of a node.
+      summary: Returns the [last hour of usage](internals/logs.md#usage-history) of a node.
       x-access: cluster read
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -832,7 +832,7 @@ paths:
   /services/{id}/usage:
     get:
       operationId: ServiceUsageHistory
-      summary: Returns the [last hour of usage](monitoring.md#history) of a service, summed over its tasks.
+      summary: Returns the [last hour of usage](internals/logs.md#usage-history) of a service, summed over its tasks.
       x-access: stack read
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -841,7 +841,7 @@ paths:
   /tasks/{id}/usage:
     get:
       operationId: TaskUsageHistory
-      summary: Returns the [last hour of usage](monitoring.md#history) of a task.
+      summary: Returns the [last hour of usage](internals/logs.md#usage-history) of a task.
       x-access: stack read
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -850,7 +850,7 @@ paths:
   /containers/{id}/usage:
     get:
       operationId: ContainerUsageHistory
-      summary: Returns the [last hour of usage](monitoring.md#history) of a container.
+      summary: Returns the [last hour of usage](internals/logs.md#usage-history) of a container.
       x-access: stack read
       parameters: [{$ref: "#/parameters/id"}]
       responses:
@@ -986,7 +986,7 @@ paths:
   /cluster-volumes:
     get:
       operationId: ClusterVolumeList
-      summary: Lists [which node holds each volume](moving-volumes.md#api). `?copies=1` queries every node.
+      summary: Lists [which node holds each volume](data.md#moving-a-volume). `?copies=1` queries every node.
       x-access: cluster read
       parameters:
         - {name: copies, in: query, type: boolean}

@@ -1,4 +1,5 @@
-//! `make bench`: measures three hosts on this machine beside Docker Swarm 28. docs/internals/benchmarks.md has the method.
+//! `make bench`: measures three hosts on this machine beside Docker Swarm 28. docs/internals/benchmarks.md has the
+//! method.
 //!
 //! The two systems take turns, on fresh clusters. Nothing is estimated: a measurement that fails ends the program.
 

@@ -1,4 +1,5 @@
-//! Checks that user-visible text uses standard terms, not the source-only names that `docs/glossary.md` lists.
+//! Checks that user-visible text uses standard terms, not the source-only names that `docs/internals/glossary.md`
+//! lists.
 
 use tidy::Source;
 
@@ -74,7 +75,9 @@ fn visible_texts(source: &Source) -> Vec<String> {
     let path = source.path.as_str();
     // The audit's invariants are printed only by tests and the simulator.
     let internal = ["src/sim/", "src/core/audit", "_tests/", "/benches/"].into_iter().any(|part| path.contains(part));
-    if path == "README.md" || (path.starts_with("docs/") && path.ends_with(".md") && path != "docs/glossary.md") {
+    if path == "README.md"
+        || (path.starts_with("docs/") && path.ends_with(".md") && path != "docs/internals/glossary.md")
+    {
         source.text.lines().map(str::to_owned).collect()
     } else if path.starts_with("src/") && source.is_rust() && !source.is_test() && !internal {
         // The route table has the route's name without its slash.
@@ -94,7 +97,7 @@ fn user_visible_text_has_no_old_term() {
             }
         }
     }
-    assert_none("use the standard term (docs/glossary.md)", &found);
+    assert_none("use the standard term (docs/internals/glossary.md)", &found);
 }
 
 #[test]
@@ -108,5 +111,5 @@ fn a_planted_term_is_found_only_in_visible_text() {
     assert!(found("src/sim/planted.rs", code).is_empty());
     let page = "Strangers may not `POST /rehearsal`.\nRun a rehearsal.";
     assert_eq!(found("docs/planted.md", page), ["stranger", "rehearsal"]);
-    assert!(found("docs/glossary.md", page).is_empty());
+    assert!(found("docs/internals/glossary.md", page).is_empty());
 }

@@ -84,7 +84,7 @@ fn page() -> String {
 <!-- Generated from src/api/server/routes.rs: REGENERATE=1 cargo test -p api reference -->
 
 The daemon serves the Docker Engine API, versions {oldest} to {newest}. A path without a version prefix such as
-`/v{newest}` uses the newest; a version outside the range gets 400. See [Remote access](remote-access.md) for how to
+`/v{newest}` uses the newest; a version outside the range gets 400. See [the guide](ci.md) for how to
 connect.
 
 {ACCESS}
@@ -106,7 +106,7 @@ swarm's own version is the component `swarm` in `/version`, `Swarm.Version` in `
 
 ## Docker's routes
 A manager forwards a request for a task's container, or for an exec in it, to the node that runs it. It merges the
-results of all nodes for {}. The [node socket](containers.md#per-node-tools) does neither.
+results of all nodes for {}. The [node socket](daemon.md#per-node-tools) does neither.
 There are no plugins: the list is empty, and a named plugin is not found.
 
 | Resource | Access | Routes |

@@ -7,7 +7,7 @@ const HEAD: &str = "\
 # Compose file reference
 <!-- Generated from src/compose/schema.rs: REGENERATE=1 cargo test -p compose reference -->
 
-Every key that `swarm stack deploy` and `swarm stack config` know. See [Deploying stacks](stacks.md) for merging,
+Every key that `swarm stack deploy` and `swarm stack config` know. See [the guide](deploy.md#compose-files) for merging,
 variables and examples. An unknown key is an error, unless its name starts with `x-`. Those are ignored, with a
 warning if they resemble one of the extensions below or are at the wrong level.
 ";
@@ -23,39 +23,42 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "deploy.x-autoscale",
         "[Scales](services.md#autoscaling) the replicas by CPU, memory or request rate, down to zero.",
     ),
-    ("deploy.x-schedule", "Runs a job on a [schedule](jobs.md#schedules): a cron expression, or a mapping."),
+    ("deploy.x-schedule", "Runs a job on a [schedule](services.md#schedules): a cron expression, or a mapping."),
     ("deploy.x-at-most-one", "`true` or a lease duration: [never runs two copies](services.md#at-most-one-task)."),
     (
         "deploy.x-priority",
-        "An integer: tasks may [preempt](scheduling.md#priority-and-preemption) those of a lower priority.",
+        "An integer: tasks may [preempt](services.md#priority-and-preemption) those of a lower priority.",
     ),
     (
         "deploy.x-balance",
-        "[Load balancing](networks.md#load-balancing): `round-robin` (default), `source-hash` or `least-connections`.",
+        "[Balancing](networking.md#load-balancing): `round-robin` (default), `source-hash` or `least-connections`.",
     ),
     (
         "deploy.x-placement",
-        "`pinned` (default) or `any`: whether [volumes bind a task](volumes.md#which-volumes-bind-a-task) to a node.",
+        "`pinned` (default) or `any`: whether [volumes bind a task](data.md#which-volumes-bind-a-task) to a node.",
     ),
     (
         "deploy.x-replace-after",
         "A duration or `never`: the delay before replacing a task whose [node is \
-         down](volumes.md#when-a-node-is-down).",
+         down](data.md#when-a-node-is-down).",
     ),
     ("deploy.restart_policy.x-backoff-max", "Doubles the [restart delay](services.md#restarts) up to this duration."),
     (
         "deploy.update_config.x-canary",
-        "Updates this many [canary tasks](updates.md#canaries), then waits for promotion.",
+        "Updates this many [canary tasks](deploy.md#canaries), then waits for promotion.",
     ),
     ("deploy.update_config.x-canary-promote-after", "Promotes the canaries once they have been up for this duration."),
     (
         "deploy.update_config.x-canary-weight",
-        "The percentage of [routed requests](routes.md#canaries) that the canaries get.",
+        "The percentage of [routed requests](deploy.md#canaries) that the canaries get.",
     ),
-    ("x-routes", "[HTTP routes](routes.md): the host names and paths at which every node serves the service."),
-    ("ports[].x-proxy-protocol", "`true`: sends the client's address in a [PROXY header](networks.md#proxy-protocol)."),
-    ("x-policy", "[Network policy](networks.md#policies): which connections the service accepts."),
-    ("<network>.x-policy", "[Network policy](networks.md#policies) for every service on the network."),
+    ("x-routes", "[HTTP routes](https.md): the host names and paths at which every node serves the service."),
+    (
+        "ports[].x-proxy-protocol",
+        "`true`: sends the client's address in a [PROXY header](networking.md#proxy-protocol).",
+    ),
+    ("x-policy", "[Network policy](networking.md#policies): which connections the service accepts."),
+    ("<network>.x-policy", "[Network policy](networking.md#policies) for every service on the network."),
     ("<volume>.x-placement", "Like `deploy.x-placement`, for one volume."),
 ];
 
@@ -65,15 +68,15 @@ const RESTRICTED: &[(&str, &str)] = &[
     ("network_mode", "Only `bridge`, `default`, `host`, `none` and `service:NAME`."),
     ("ipc", "Not `service:NAME` or `container:NAME`."),
     ("pid", "Not `service:NAME` or `container:NAME`."),
-    ("pull_policy", "Not `daily`, `weekly` or `every_*`. `build` [builds](building.md) at every deploy."),
+    ("pull_policy", "Not `daily`, `weekly` or `every_*`. `build` [builds](images.md#building) at every deploy."),
     ("build.additional_contexts", "Not `service:NAME`."),
     ("security_opt", "[Seccomp and AppArmor profiles](security.md#container-isolation), but no SELinux labels."),
-    ("logging.driver", "One of the [log drivers](logging.md)."),
+    ("logging.driver", "One of the [log drivers](daemon.md#log-drivers)."),
     ("volumes[].type", "Only `volume`, `bind` and `tmpfs`."),
     ("depends_on.<name>.restart", "`true` is ignored with a warning."),
     (
         "networks.<name>.driver_opts",
-        "[Three options](networks.md#interface-settings) have an effect; others yield a warning.",
+        "[Three options](networking.md#interface-settings) have an effect; others yield a warning.",
     ),
     ("gpus[].options", "Rejected unless empty."),
     ("deploy.resources.reservations.devices[].options", "Rejected unless empty."),

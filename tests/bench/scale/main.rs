@@ -1,4 +1,5 @@
-//! `make bench-scale`: three real managers and up to 1,000 lightweight nodes. See docs/internals/benchmarks.md for the method.
+//! `make bench-scale`: three real managers and up to 1,000 lightweight nodes. See docs/internals/benchmarks.md for the
+//! method.
 //!
 //! Each round runs in new network, mount and PID namespaces, so no packet leaves it and no process outlives it.
 

@@ -1,6 +1,6 @@
 //! How long the leader's decisions take in clusters of up to 100,000 nodes and a million tasks.
 //!
-//! `make bench` runs it; docs/internals/benchmarks.md has the figures and the targets. Times are divan's, with the work
+//! `make bench` runs it; docs/internals/benchmarks.md has the figures. Times are divan's, with the work
 //! on an in-memory store whose set-up does not count.
 
 mod busy;

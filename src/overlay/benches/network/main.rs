@@ -1,6 +1,7 @@
 //! The overlay between containers of two hosts, beside other WireGuards in user space between the same two hosts.
 //!
-//! Every figure is the median of several runs, in each of which all take their turn. docs/internals/benchmarks.md says how each is taken.
+//! Every figure is the median of several runs, in each of which all take their turn. docs/internals/benchmarks.md says
+//! how each is taken.
 //! usage: cargo bench -p overlay --bench network -- [RUNS] [awake] [tcp] [udp] [flood] [dns] [updates] [mesh]
 
 mod cores;

@@ -1,4 +1,5 @@
-//! Data sealed with AES-256-GCM, under keys that travel inside the WireGuard session. docs/data-path.md has the threats.
+//! Data sealed with AES-256-GCM, under keys that travel inside the WireGuard session. docs/internals/data-path.md has
+//! the threats.
 //!
 //! Each direction has its own key, drawn by its sender. Two things must hold:
 //! - No nonce twice: a key and its counter are made together, by the only one who seals with it, and never stored.

@@ -1,4 +1,4 @@
-//! boringtun's session with one peer, and the guards around it (docs/data-path.md, "Timers").
+//! boringtun's session with one peer, and the guards around it (docs/internals/data-path.md, "Timers").
 
 use super::{Refusal, Seal, kind, word};
 use boringtun::noise::errors::WireGuardError;
