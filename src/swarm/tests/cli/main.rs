@@ -80,9 +80,10 @@ fn transcripts() -> Vec<PathBuf> {
 
 #[test]
 fn every_list_and_inspection_prints_what_its_transcript_says() {
-    let daemon = Daemon::start();
     let mut wrong = Vec::new();
     for path in transcripts() {
+        // The ages that are printed count from the daemon's start.
+        let daemon = Daemon::start();
         let kept = std::fs::read_to_string(&path).expect("a transcript");
         let mut found = Transcript::parse(&kept);
         for step in found.steps.iter_mut() {
