@@ -17,6 +17,8 @@ const FILE_LINES_TARGET: usize = 500;
 
 /// The crates of the workspace, by the name of their folder in `src/`.
 const CRATES: [&str; 19] = [
+    "controller",
+    "helper",
     "api-types",
     "backup",
     "pki",
