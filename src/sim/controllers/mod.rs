@@ -43,7 +43,7 @@ pub trait Executor: Default + 'static {
         view
     }
 
-    /// For mutations: whether to repeat the result of the previous read instead of reading.
+    /// For mutations: whether a read that follows a response only repeats the result of the previous one.
     fn skips_read(&mut self) -> bool {
         false
     }
@@ -125,10 +125,11 @@ impl<E: Executor> Instance<E> {
             *view = view.take().map(distort);
             state.last_read.clone_from(view);
         }
+        let is_response = matches!(input, Input::Response(..));
         for effect in state.driver.input(now, &state.replica, input) {
             let (this, id) = (Rc::clone(self), world.number());
             match effect {
-                Effect::Read(op) if state.executor.skips_read() => {
+                Effect::Read(op) if state.executor.skips_read() && is_response => {
                     this.deliver(world, 0, Input::Read(op, state.last_read.clone()));
                 }
                 Effect::Read(op) => {
