@@ -13,6 +13,7 @@ use libcontainer::container::ContainerStatus;
 use libcontainer::container::builder::ContainerBuilder;
 use libcontainer::syscall::syscall::SyscallType;
 
+use super::descriptors::{receive, send};
 use super::executor::{Plan, RUNTIME_FAILED, Report, report, reset_signals};
 use super::notes::Notes;
 use super::within::{self, Held};
@@ -199,32 +200,4 @@ fn send_pid(fd: RawFd, pid: i32, master: Option<RawFd>) {
     if send(fd, &bytes, master.as_slice()).is_err() {
         report(fd, &Report::Failed { code: RUNTIME_FAILED, message: "cannot pass the terminal to the shim".into() });
     }
-}
-
-/// Descriptors that come with one message at most.
-pub(crate) const FDS_MAX: usize = 4;
-
-/// Sends bytes with descriptors (unix(7), SCM_RIGHTS). Returns how many bytes went out.
-pub(crate) fn send(fd: RawFd, bytes: &[u8], fds: &[RawFd]) -> io::Result<usize> {
-    use nix::sys::socket::{ControlMessage, MsgFlags, sendmsg};
-    let slices = [io::IoSlice::new(bytes)];
-    let rights = [ControlMessage::ScmRights(fds)];
-    let control = if fds.is_empty() { &[][..] } else { &rights[..] };
-    Ok(sendmsg::<()>(fd, &slices, control, MsgFlags::MSG_NOSIGNAL, None)?)
-}
-
-/// Receives bytes and the descriptors that came with them, close-on-exec. Zero bytes is the end.
-pub(crate) fn receive(fd: RawFd, buffer: &mut [u8]) -> io::Result<(usize, Vec<OwnedFd>)> {
-    use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg};
-    let mut space = nix::cmsg_space!([RawFd; FDS_MAX]);
-    let mut slices = [io::IoSliceMut::new(buffer)];
-    let message = recvmsg::<()>(fd, &mut slices, Some(&mut space), MsgFlags::MSG_CMSG_CLOEXEC)?;
-    let mut fds = Vec::new();
-    for control in message.cmsgs()? {
-        if let ControlMessageOwned::ScmRights(received) = control {
-            // SAFETY: the kernel made these descriptors for us with this message; nobody else owns them.
-            fds.extend(received.into_iter().map(|fd| unsafe { OwnedFd::from_raw_fd(fd) }));
-        }
-    }
-    Ok((message.bytes, fds))
 }
