@@ -14,6 +14,7 @@ const DISK_PRESSURE: &str = "DiskPressure";
 const CLOCK_SKEW: &str = "ClockSkew";
 const NETWORK_RULES: &str = "NetworkRules";
 const HTTP_PROXY: &str = "HttpProxy";
+const LOG_LOSS: &str = "LogLoss";
 const BACKGROUND_TASK: &str = "BackgroundTask";
 
 /// A file system is under pressure below a tenth of its size, but not while it has this much left.
@@ -75,6 +76,8 @@ pub struct Reading {
     pub network_fault: Option<String>,
     /// Why the node does not serve HTTP routes.
     pub proxy_fault: Option<String>,
+    /// Why containers' log lines may be lost.
+    pub log_fault: Option<String>,
     /// The daemon's background tasks that have failed recently.
     pub failing_tasks: Vec<&'static str>,
 }
@@ -116,6 +119,7 @@ impl Conditions {
         }
         found.extend(reading.network_fault.clone().map(|message| (NETWORK_RULES.to_owned(), message)));
         found.extend(reading.proxy_fault.clone().map(|message| (HTTP_PROXY.to_owned(), message)));
+        found.extend(reading.log_fault.clone().map(|message| (LOG_LOSS.to_owned(), message)));
         if !reading.failing_tasks.is_empty() {
             let names = reading.failing_tasks.join(", ");
             let message = format!("restarted after an internal error: {names} (see the daemon's log there)");
@@ -155,6 +159,7 @@ mod tests {
             (disk(9, 10), &[DISK_PRESSURE]),
             (Reading { inodes: Capacity { free: 4, total: 100 }, ..Reading::default() }, &[DISK_PRESSURE]),
             (Reading { proxy_fault: Some("port 80 is in use".to_owned()), ..Reading::default() }, &[HTTP_PROXY]),
+            (Reading { log_fault: Some("rate limit".to_owned()), ..Reading::default() }, &[LOG_LOSS]),
             (clock(4_000), &[]),
             (clock(6_000), &[CLOCK_SKEW]),
             (clock(i64::MIN), &[CLOCK_SKEW]),

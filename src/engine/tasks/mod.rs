@@ -170,6 +170,10 @@ fn exited(exit: Exit) -> Exited {
 }
 
 impl Engine for LocalEngine {
+    fn log_fault(&self) -> Option<String> {
+        crate::shipping::JournalLimit::detected().map(|limit| format!("{limit}: {}", limit.remedy()))
+    }
+
     fn fetch(&self, task: Arc<Task>, progress: Progress) -> BoxFuture<'static, Result<(), EngineError>> {
         let engine = self.clone();
         Box::pin(async move {

@@ -138,6 +138,11 @@ pub trait Engine: Send + Sync + 'static {
     /// Starts what was prepared.
     fn start(&self, task: TaskId) -> BoxFuture<'static, Result<Started, NotStarted>>;
 
+    /// Why containers' log lines may be lost on this node without being counted, and the remedy.
+    fn log_fault(&self) -> Option<String> {
+        None
+    }
+
     /// Runs the task's `post_start` commands. What is dropped is ended.
     fn post_start(&self, task: TaskId) -> BoxFuture<'static, Result<(), EngineError>> {
         let _ = task;

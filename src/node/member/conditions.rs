@@ -1,6 +1,6 @@
 //! Polls the host for node conditions and puts them into the node's description.
 
-use crate::agent::engine::Fabric;
+use crate::agent::engine::{Engine, Fabric};
 use crate::agent::{Introduction, SessionControl};
 use controller::Tasks;
 use std::path::{Path, PathBuf};
@@ -18,6 +18,7 @@ const NETWORK_POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct Monitor {
     /// Any directory on the data directory's file system.
     pub data_dir: PathBuf,
+    pub engine: Arc<dyn Engine>,
     pub fabric: Arc<dyn Fabric>,
     pub session: SessionControl,
     pub tasks: Tasks,
@@ -25,7 +26,7 @@ pub(super) struct Monitor {
 }
 
 /// Runs until it is dropped.
-pub(super) async fn run(Monitor { data_dir, fabric, session, tasks, introduction }: Monitor) {
+pub(super) async fn run(Monitor { data_dir, engine, fabric, session, tasks, introduction }: Monitor) {
     let mut tracker = Conditions::default();
     let mut previous_faults = (None, None, Vec::new());
     loop {
@@ -38,6 +39,7 @@ pub(super) async fn run(Monitor { data_dir, fabric, session, tasks, introduction
             clock_offset_ms: session.clock_offset_ms(),
             network_fault,
             proxy_fault,
+            log_fault: engine.log_fault(),
             failing_tasks,
         };
         let found = tracker.update(&reading);

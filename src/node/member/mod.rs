@@ -290,6 +290,7 @@ impl Member {
         let agent = Agent::start(parts, stop.clone()).await?;
         let monitor = conditions::Monitor {
             data_dir: dir.agent(),
+            engine: options.engine.clone(),
             fabric: options.fabric.clone(),
             session: session.clone(),
             tasks: options.controllers.tasks.clone(),
