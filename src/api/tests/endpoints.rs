@@ -659,15 +659,19 @@ async fn a_task_is_up_to_date_until_an_update_would_replace_it() {
     let id = world.create("/services/create", service("web")).await;
     let task = world.cluster.run_task(id.parse().unwrap(), 1);
     world.log_in(r#"{"username":"ci","password":"new"}"#);
-    for (field, value, expected) in
-        [("ForceUpdate", json!(0), 1), ("RestartPolicy", json!({ "MaxAttempts": 7 }), 1), ("ForceUpdate", json!(1), 0)]
-    {
+    for (field, value, is_new_version, expected) in [
+        ("ForceUpdate", json!(0), false, 1),
+        ("RestartPolicy", json!({ "MaxAttempts": 7 }), true, 1),
+        ("ForceUpdate", json!(1), true, 0),
+    ] {
         let mut spec = service("web");
         spec["TaskTemplate"][field] = value;
         let path = format!("/services/web/update?version={}", world.version("/services/web").await);
         assert_eq!(world.post(&path, spec).await.status, StatusCode::OK);
         let view = world.cluster.view();
-        assert_ne!(view.task(task).unwrap().spec_version, view.service(id.parse().unwrap()).unwrap().spec_version);
+        let service = view.service(id.parse().unwrap()).unwrap();
+        assert!(service.spec.task.container.pull_auth.is_some());
+        assert_eq!(view.task(task).unwrap().spec_version != service.spec_version, is_new_version, "{field}");
         let tasks = world.get("/tasks?filters=%7B%22_up-to-date%22:%5B%22true%22%5D%7D").await.json();
         assert_eq!(tasks.as_array().unwrap().len(), expected, "{field}");
     }

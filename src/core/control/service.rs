@@ -81,12 +81,12 @@ pub fn update_service(
     crate::image::pin(view, &mut spec, Some(&old.spec))?;
     let contents_held = fill_contents(view, &mut spec.task, Some(old));
     let canaries = spec.update.as_ref().map_or(0, |update| update.canary);
+    let held = old.canaries().is_some();
     // Canaries are told by the version of their tasks, also when only the ports change.
-    let task_changed = spec.task != old.spec.task
+    let task_changed = is_new_version(&old.spec.task, &spec.task, held)
         || canaries > 0
             && (spec.endpoint.mode, &spec.endpoint.ports) != (old.spec.endpoint.mode, &old.spec.endpoint.ports)
         || canaries > 0 && joins_ingress(old, &spec);
-    let held = old.canaries().is_some();
     if held && !task_changed && canaries == 0 {
         keep_canary(&old.spec, &mut spec);
     }
@@ -99,7 +99,8 @@ pub fn update_service(
     fits::service(view, &spec, id)?;
     super::reach::buildable(view, &spec)?;
     // A job runs again only when what it runs changes (as `--force` does).
-    let (job, runs) = schedule::respecified(view, old, &spec, task_changed, now);
+    let reruns = task_changed || spec.task != old.spec.task && was_rejected(view, old);
+    let (job, runs) = schedule::respecified(view, old, &spec, reruns, now);
     let spec_version = if task_changed { view.fresh_spec_version(old) } else { old.spec_version };
     let mut new = Service { job, runs, held: contents_held, ..(**old).clone() };
     (new.previous_spec, new.previous_spec_version) = before(old, &spec, task_changed);
@@ -122,6 +123,26 @@ pub fn update_service(
     new.spec_version = spec_version;
     bound_history(&mut new);
     Ok(replace(old, new, now))
+}
+
+/// Whether `new` gets its own spec version, which begins an update and runs a job again.
+///
+/// Registry credentials never do, because many registries issue a new password for each deploy. While canaries wait,
+/// neither does the restart policy: routes recognise canaries by their version.
+fn is_new_version(old: &TaskSpec, new: &TaskSpec, has_canaries: bool) -> bool {
+    let mut compared = new.clone();
+    compared.container.pull_auth.clone_from(&old.container.pull_auth);
+    if has_canaries {
+        compared.restart.clone_from(&old.restart);
+    }
+    compared != *old
+}
+
+/// Whether a job has given up without starting a task, as when its image cannot be pulled.
+fn was_rejected(view: &View, service: &Service) -> bool {
+    let Some(job) = service.job else { return false };
+    let tasks = || view.tasks_of_service(service.id).filter(|task| task.job_iteration == Some(job.iteration));
+    tasks().next().is_some() && tasks().all(|task| task.status.state == TaskState::Rejected)
 }
 
 /// Whether tasks are replaced for `spec`'s routes. One without networks is on the ingress network already.

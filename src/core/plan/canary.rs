@@ -23,7 +23,7 @@ pub(super) fn reach(
     plan: &mut Plan,
 ) -> u64 {
     let Some(most) = service.canaries() else { return u64::MAX };
-    let canaries = || progress.iter().chain(away).filter(|slot| slot.is_reached(service.spec_version));
+    let canaries = || progress.iter().chain(away).filter(|slot| slot.is_reached(service));
     let is_up = |slot: &&Progress| slot.is_up() && !is_lost(slot);
     let (count, up) = (canaries().count() as u64, canaries().filter(is_up).count() as u64);
     // There may be fewer than asked for.

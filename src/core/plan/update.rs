@@ -11,7 +11,7 @@ use super::preflight::{self, PULL_AHEAD, Pull};
 use super::restart::is_finished;
 use super::slots::{Slot, SlotKey};
 use super::task::{create, desire, fresh};
-use super::version::is_current;
+use super::version::{is_current, same_container};
 use crate::WallTime;
 use crate::model::*;
 use crate::scheduler;
@@ -210,8 +210,13 @@ impl<'a> Progress<'a> {
     }
 
     /// The update has reached it, whatever became of it.
-    pub fn is_reached(&self, spec_version: u64) -> bool {
-        !self.is_waiting && self.slot.tasks.iter().any(|task| task.spec_version == spec_version)
+    pub fn is_reached(&self, service: &Service) -> bool {
+        // A canary from before a change of placement has an older version, but is still up to date.
+        let is_canary = |task: &&Arc<Task>| {
+            service.previous_spec.as_ref().is_some_and(|stable| !same_container(&stable.task, &task.spec))
+        };
+        !self.is_waiting && self.slot.tasks.iter().any(|task| task.spec_version == service.spec_version)
+            || self.current.iter().any(is_canary)
     }
 
     /// What it has is new, and up.

@@ -40,7 +40,7 @@ fn lacks_ingress(view: &View, service: &Service, task: &Task) -> bool {
 
 /// All that goes into making the container is the same. Asked of every task several times while an update goes on, and
 /// the answer is as a rule in what comes first.
-fn same_container(new: &TaskSpec, old: &TaskSpec) -> bool {
+pub(super) fn same_container(new: &TaskSpec, old: &TaskSpec) -> bool {
     let TaskSpec {
         container,
         resources,

@@ -305,3 +305,24 @@ fn a_global_service_with_canaries_leaves_nodes_alone_where_what_it_was_may_not_b
     assert_eq!(images(&world, web), both(1, 1));
     assert!(!world.spread(web).contains_key(&3), "it is for the promoted update to go there");
 }
+
+#[test]
+fn an_edit_that_replaces_no_task_does_not_add_canaries() {
+    let edits: [fn(&mut TaskSpec); 3] = [
+        |task| task.container.pull_auth = Some(crate::Sensitive::new("new".to_owned())),
+        |task| task.restart.max_attempts = 7,
+        |task| task.placement.constraints = vec!["node.hostname != nowhere".into()],
+    ];
+    for (number, edit) in edits.into_iter().enumerate() {
+        let mut world = World::new(3);
+        let web = begun(&mut world, 5, settings(2));
+        world.pass(10 * SECOND);
+        world.update(web, |spec| edit(&mut spec.task));
+        world.pass(30 * SECOND);
+        assert_eq!(images(&world, web), both(3, 2), "edit {number}");
+        assert!(message(&world, web).contains("swarm service promote web"), "{}", message(&world, web));
+        world.rollback(web);
+        world.pass(30 * SECOND);
+        assert_eq!(images(&world, web), [("web:1".into(), 5)].into(), "edit {number}");
+    }
+}

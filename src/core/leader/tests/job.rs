@@ -202,3 +202,17 @@ fn a_global_job_that_a_drain_cut_short_runs_when_its_node_takes_tasks_again() {
     rest(&mut world);
     assert_eq!(counts(&world, id), (1, 0));
 }
+
+#[test]
+fn a_new_registry_password_runs_a_job_again_only_if_it_was_rejected() {
+    for (image, iteration) in [("work", 0), ("broken", 0), ("private", 1)] {
+        let mut world = world(1);
+        world.fate("private", Fate::Rejected);
+        let mut spec = several(image, 1, 1);
+        spec.task.restart.max_attempts = 1;
+        let id = world.create(spec);
+        rest(&mut world);
+        world.update(id, |spec| spec.task.container.pull_auth = Some(crate::Sensitive::new("new".to_owned())));
+        assert_eq!(world.service(id).job.unwrap().iteration, iteration, "{image}");
+    }
+}

@@ -224,6 +224,10 @@ fn canaries_get_their_weight_and_old_tasks_keep_their_port() {
     let web =
         world.create(ServiceSpec { mode: ServiceMode::Replicated { replicas: 5 }, ..routed("web", "", "web.example") });
     world.settle();
+    let log_in = |world: &mut World, password: &str| {
+        world.update(web, |spec| spec.task.container.pull_auth = Some(crate::Sensitive::new(password.to_owned())));
+    };
+    log_in(&mut world, "first");
     let shares = |world: &World| {
         let mut shares = Vec::from_iter(backends(world).iter().map(|backend| (backend.address.port(), backend.weight)));
         shares.sort_unstable();
@@ -236,6 +240,8 @@ fn canaries_get_their_weight_and_old_tasks_keep_their_port() {
     assert_eq!(shares(&world), [(8080, 1); 5]);
     world.pass(MINUTE);
     assert_eq!(shares(&world), [(8080, 6), (8080, 6), (8080, 6), (9090, 1), (9090, 1)]);
+    log_in(&mut world, "second");
+    world.update(web, |spec| spec.task.restart.max_attempts = 7);
     world.update(web, |spec| spec.update.get_or_insert_default().canary_weight = 80);
     world.update(web, |spec| spec.update = None);
     assert_eq!(shares(&world), [(8080, 1), (8080, 1), (8080, 1), (9090, 6), (9090, 6)]);
