@@ -5,12 +5,12 @@ use api::json::{role_name, state_name};
 use futures_util::{FutureExt as _, StreamExt as _};
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::NodeId;
 use swarm_core::dispatch::conditions;
 use swarm_core::model::{
     MaintenanceRun, MaintenanceState, Node, NodeState, RunState, Service, Task, TaskState, UpdateState,
 };
 use swarm_core::store::{Changed, Delta, View};
+use swarm_core::{NodeId, feature};
 use tracing::{info, warn};
 
 /// Changes within this time are compared together.
@@ -35,6 +35,9 @@ pub(super) async fn run(cluster: Arc<dyn Cluster>) {
 
 fn report(before: &View, after: &View, own: Option<NodeId>) {
     let delta = Delta::between(before, after);
+    if feature::level(after) > feature::level(before) {
+        info!("the cluster's feature level rose to {}; older releases can no longer join", feature::level(after));
+    }
     for Changed { old, new } in &delta.nodes {
         match (old, new) {
             (None, Some(new)) => {
