@@ -84,12 +84,23 @@ fn every_host_serves_one_certificate_although_the_leader_dies_during_the_order()
 
     // A failed renewal keeps the certificate, and can be retried before its back-off ends.
     pebble.point("shop.example", pebble.address);
-    swarm("route renew --force shop.example");
+    let expiry = || cluster.api(others[0], "/routes")["Routes"][2]["Certificate"]["ExpiresAt"].to_string();
+    let (authorizations, mut reused) = (pebble.authorizations(), 0);
+    // Even at 0%, Pebble reuses a valid authorization for one order in 100. Such an order cannot fail validation.
+    while pebble.authorizations() == authorizations {
+        let before = expiry();
+        swarm("route renew --force shop.example");
+        wait_until("it is ordered", SOON, || pebble.orders_and_certificates().0 == 2 + reused);
+        if pebble.authorizations() == authorizations {
+            wait_until("the renewal without validation is stored", SOON, || expiry() != before);
+            reused += 1;
+        }
+    }
     wait_problem(&cluster, others[0], "shop.example", "point its DNS records at the nodes");
     wait_served(&cluster, &pebble, &pebble.root, "shop.example", &all);
     pebble.point("shop.example", cluster.host(leader).address);
     swarm("route renew shop.example");
-    wait_until("it is renewed", SOON, || pebble.orders_and_certificates() == (3, 2));
+    wait_until("it is renewed", SOON, || pebble.orders_and_certificates() == (3 + reused, 2 + reused));
 
     // Keys are in no response, log or unencrypted file.
     for path in ["/routes", "/swarm", "/secrets", "/services"] {

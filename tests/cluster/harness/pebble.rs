@@ -97,6 +97,11 @@ impl Pebble {
         (log.matches("Added order ").count(), log.matches("Issued certificate serial ").count())
     }
 
+    /// How many authorizations it has created. It logs an order after that order's authorization.
+    pub fn authorizations(&self) -> usize {
+        std::fs::read_to_string(&self.log).expect("its log").matches("authorizations in the db").count()
+    }
+
     /// The body of `https://name/path` from the node at `address`; `None` unless its certificate chains to `root`.
     pub fn fetch(&self, root: &std::path::Path, address: Ipv4Addr, name: &str, path: &str) -> Option<String> {
         let (root, resolve) = (root.display().to_string(), format!("{name}:443:{address}"));
