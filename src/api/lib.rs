@@ -79,11 +79,12 @@ pub async fn serve_with_page<L>(
 ) where
     L: Listener<Addr: Into<audit::Client>>,
 {
+    let tasks = ports.cluster.background_tasks();
     let events = events::Hub::start(&ports, shutdown.clone());
-    let execs = exec::Execs::start(shutdown.clone());
+    let execs = exec::Execs::start(&tasks, &shutdown);
     let sessions = auth::Sessions::start(&ports, shutdown.clone());
     let watchers = handlers::watch::Watchers::start(ports.cluster.clone(), shutdown.clone());
-    let usage = handlers::usage::Monitor::start(ports.local.clone(), shutdown.clone());
+    let usage = handlers::usage::Monitor::start(ports.local.clone(), &tasks, &shutdown);
     let server = Server {
         ports,
         audit,
@@ -96,7 +97,7 @@ pub async fn serve_with_page<L>(
         page,
         shutdown: shutdown.clone(),
     };
-    tokio::spawn(connection::serve_managers(carried, server.clone()));
+    tokio::spawn(tasks.fatal_on_panic("api-for-managers", connection::serve_managers(carried, server.clone())));
     let mut clients = JoinSet::new();
     let silent = Arc::new(Semaphore::new(connection::SILENT_MAX));
     loop {

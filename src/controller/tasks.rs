@@ -1,10 +1,13 @@
 //! Supervision of long-lived tasks: a panic or an early return is logged, counted and reported.
 
+use futures_util::FutureExt as _;
 use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::WallTime;
 use swarm_core::backoff::Backoff;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -61,6 +64,25 @@ impl Tasks {
         });
     }
 
+    /// As [`Self::spawn`], for a task that owns something which cannot be created again, such as the receiver of its
+    /// queue. Each run gets `state` as the previous one left it.
+    pub fn spawn_with_state<S, F>(
+        &self,
+        name: &'static str,
+        stop: &CancellationToken,
+        state: S,
+        run: fn(OwnedMutexGuard<S>) -> F,
+    ) where
+        S: Send + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let state = Arc::new(Mutex::new(state));
+        self.spawn(name, stop, move || {
+            let state = Arc::clone(&state);
+            async move { run(state.lock_owned().await).await }
+        });
+    }
+
     /// For a task that cannot be recreated, and that shuts down by itself after `stop`. If it panics or returns before
     /// that, [`Self::fatal`] resolves.
     pub fn spawn_essential(
@@ -75,6 +97,18 @@ impl Tasks {
                 tracing::error!(task = name, cause, "an essential task failed");
                 fatal.send_replace(Some(name));
             }
+        })
+    }
+
+    /// For work that cannot be recreated but may end, and that the caller spawns. If it panics, [`Self::fatal`] resolves.
+    pub fn fatal_on_panic<F: Future>(&self, name: &'static str, work: F) -> impl Future<Output = F::Output> + use<F> {
+        let fatal = self.fatal.clone();
+        AssertUnwindSafe(work).catch_unwind().map(move |ended| {
+            ended.unwrap_or_else(|panic| {
+                tracing::error!(task = name, "an essential task panicked");
+                fatal.send_replace(Some(name));
+                std::panic::resume_unwind(panic)
+            })
         })
     }
 
@@ -167,5 +201,31 @@ mod tests {
         assert_eq!(*tasks.fatal.borrow(), None);
         tasks.spawn_essential("api", &CancellationToken::new(), async {});
         assert_eq!(tasks.fatal().await, "api");
+    }
+
+    #[tokio::test]
+    async fn a_queue_outlives_the_panic_of_its_task() {
+        let (tasks, stop) = (Tasks::default(), CancellationToken::new());
+        let (jobs, queue) = tokio::sync::mpsc::unbounded_channel::<Option<tokio::sync::oneshot::Sender<()>>>();
+        let (reply, replied) = tokio::sync::oneshot::channel();
+        for job in [None, Some(reply)] {
+            jobs.send(job).unwrap();
+        }
+        tasks.spawn_with_state("worker", &stop, queue, |mut queue| async move {
+            while let Some(job) = queue.recv().await {
+                job.expect("the first job panics").send(()).unwrap();
+            }
+        });
+        replied.await.unwrap();
+        assert_eq!(tasks.failing(), ["worker"]);
+    }
+
+    #[tokio::test]
+    async fn guarded_work_may_return_but_not_panic() {
+        let tasks = Tasks::default();
+        tasks.fatal_on_panic("done", async {}).await;
+        assert_eq!(*tasks.fatal.borrow(), None);
+        assert!(tokio::spawn(tasks.fatal_on_panic("agent", async { panic!("a bug") })).await.is_err());
+        assert_eq!(*tasks.fatal.borrow(), Some("agent"));
     }
 }

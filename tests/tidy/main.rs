@@ -93,7 +93,12 @@ const IMPORTS: [Imports; 19] = [
             "regex",
         ]),
     },
-    Imports { name: "controller", ours: &["core"], never: &[], only: Some(&["tokio", "tokio-util", "tracing"]) },
+    Imports {
+        name: "controller",
+        ours: &["core"],
+        never: &[],
+        only: Some(&["futures-util", "tokio", "tokio-util", "tracing"]),
+    },
     Imports { name: "helper", ours: &[], never: &[], only: Some(&["libc", "nix", "tokio"]) },
     Imports { name: "fsutil", ours: &[], never: &[], only: Some(&[]) },
     Imports { name: "compose", ours: &["core"], never: &[], only: Some(&["base64", "thiserror", "saphyr-parser"]) },

@@ -57,8 +57,10 @@ impl Recorder {
         let (started, is_fast) = (Instant::now(), watch::Sender::new(true));
         let shared = Arc::new(Shared { ports, started, state, pushed: Notify::new(), is_fast });
         let recorder = Self { shared, peer: Arc::default() };
-        tokio::spawn(shutdown.clone().run_until_cancelled_owned(recorder.clone().deliver()));
-        tokio::spawn(recorder.clone().report_folded(shutdown));
+        let (tasks, delivering) = (recorder.ports().cluster.background_tasks(), recorder.clone());
+        tasks.spawn("audit-delivery", &shutdown, move || delivering.clone().deliver());
+        // It still has work after the shutdown, which would cancel a task that can be restarted.
+        tokio::spawn(tasks.fatal_on_panic("audit-folding", recorder.clone().report_folded(shutdown)));
         recorder
     }
 

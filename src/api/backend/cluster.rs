@@ -1,6 +1,6 @@
 //! The swarm this node is (or is not) part of.
 
-pub use controller::TaskStatus as BackgroundTask;
+pub use controller::{TaskStatus as BackgroundTask, Tasks as BackgroundTasks};
 
 use super::{
     Answer, Dialled, JoinTokens, LogOptions, LogRecords, LogSelector, MemberCounters, RestoreReport, RestoreRequest,
@@ -166,9 +166,9 @@ pub trait Cluster: Send + Sync + 'static {
     /// This node's certificate, gossip and Raft state. `None` outside a swarm.
     fn member_counters(&self) -> BoxFuture<'_, Option<MemberCounters>>;
 
-    /// The daemon's supervised tasks, by name. None by default, for a program that has no supervisor.
-    fn background_tasks(&self) -> Vec<(&'static str, BackgroundTask)> {
-        Vec::new()
+    /// The daemon's supervisor. Tasks that run under the default are restarted too, but reported nowhere.
+    fn background_tasks(&self) -> BackgroundTasks {
+        BackgroundTasks::default()
     }
 
     /// Checks this host and its ports to other nodes, and returns the report as JSON. Works outside a swarm too.

@@ -25,7 +25,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::access::Scope;
-use tokio::sync::{broadcast, mpsc, oneshot};
+use tokio::sync::{OwnedMutexGuard, broadcast, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 /// Clients that may wait to be let in at once.
@@ -71,9 +71,10 @@ impl Hub {
     /// Starts the task; it ends with `shutdown`.
     pub fn start(ports: &Ports, shutdown: CancellationToken) -> Self {
         let (subscribe, subscribers) = mpsc::channel(SUBSCRIBE_QUEUE);
-        let (watched, local) = (ports.cluster.watch(), ports.local.events());
         let others = Others::start(ports.cluster.clone(), shutdown.clone());
-        tokio::spawn(run(ports.cluster.clone(), watched, local, subscribers, shutdown));
+        let (cluster, watched, local) = (ports.cluster.clone(), ports.cluster.watch(), ports.local.events());
+        let inputs = Inputs { cluster, watched: watched.fuse(), local: local.fuse(), subscribers };
+        ports.cluster.background_tasks().spawn_with_state("events", &shutdown, inputs, run);
         Self { subscribe, others }
     }
 
@@ -85,19 +86,21 @@ impl Hub {
     }
 }
 
-async fn run(
+struct Inputs {
     cluster: Arc<dyn Cluster>,
-    mut watched: stream::BoxStream<'static, Watched>,
-    mut local: stream::BoxStream<'static, LocalEvent>,
-    mut subscribers: mpsc::Receiver<oneshot::Sender<Subscription>>,
-    shutdown: CancellationToken,
-) {
+    watched: stream::Fuse<stream::BoxStream<'static, Watched>>,
+    local: stream::Fuse<stream::BoxStream<'static, LocalEvent>>,
+    subscribers: mpsc::Receiver<oneshot::Sender<Subscription>>,
+}
+
+/// A panic loses an event, so it also ends the clients' streams and drops the history.
+async fn run(mut inputs: OwnedMutexGuard<Inputs>) {
+    let Inputs { cluster, watched, local, subscribers } = &mut *inputs;
     let mut live = broadcast::Sender::new(BEHIND_EVENTS_MAX);
     let mut history = VecDeque::with_capacity(HISTORY_EVENTS);
     let (mut cluster_ended, mut local_ended, mut told) = (false, false, false);
     loop {
         let records = tokio::select! {
-            () = shutdown.cancelled() => return,
             subscriber = subscribers.recv() => {
                 let Some(subscriber) = subscriber else { return };
                 let history = history.iter().cloned().collect();
@@ -122,7 +125,7 @@ async fn run(
                 None => { cluster_ended = true; continue }
             },
             next = local.next(), if !local_ended => match next {
-                Some(event) => vec![happened_here(event, &*cluster)],
+                Some(event) => vec![happened_here(event, &**cluster)],
                 None => { local_ended = true; continue }
             },
         };

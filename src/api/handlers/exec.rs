@@ -14,6 +14,7 @@ use crate::server::request::{Call, Outcome, created, empty, ok};
 use crate::server::stream::{self, Ended, Output, Pump};
 use crate::server::websocket::{self, Socket, Text};
 use axum::http::StatusCode;
+use controller::Tasks;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
@@ -67,17 +68,12 @@ pub struct Execs {
 
 impl Execs {
     /// Starts the task; it ends with `shutdown`.
-    pub fn start(shutdown: CancellationToken) -> Self {
-        let (jobs, mut queue) = mpsc::channel::<Job>(JOBS_QUEUE);
-        tokio::spawn(async move {
-            let mut records = Records::default();
-            loop {
-                let job = tokio::select! {
-                    () = shutdown.cancelled() => return,
-                    job = queue.recv() => job,
-                };
-                let Some(job) = job else { return };
-                job(&mut records);
+    pub fn start(tasks: &Tasks, shutdown: &CancellationToken) -> Self {
+        let (jobs, queue) = mpsc::channel::<Job>(JOBS_QUEUE);
+        tasks.spawn_with_state("exec-records", shutdown, (queue, Records::default()), |mut state| async move {
+            let (queue, records) = &mut *state;
+            while let Some(job) = queue.recv().await {
+                job(records);
             }
         });
         Self { jobs }

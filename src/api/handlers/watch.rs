@@ -50,7 +50,8 @@ impl Watchers {
     /// Starts the task that measures; it ends with `shutdown`.
     pub fn start(cluster: Arc<dyn Cluster>, shutdown: CancellationToken) -> Self {
         let watchers = Self { measured: watch::Sender::new(None), wanted: Arc::default() };
-        tokio::spawn(shutdown.run_until_cancelled_owned(watchers.clone().measure(cluster)));
+        let (tasks, measuring) = (cluster.background_tasks(), watchers.clone());
+        tasks.spawn("watch-measurements", &shutdown, move || measuring.clone().measure(Arc::clone(&cluster)));
         watchers
     }
 

@@ -75,13 +75,19 @@ impl Others {
         let (live, following) = (broadcast::Sender::new(BEHIND_EVENTS_MAX), watch::Sender::new(false));
         let others = Self { cluster, live, wanted: Arc::default(), following };
         let task = others.clone();
-        tokio::spawn(shutdown.run_until_cancelled_owned(async move {
-            loop {
-                task.wanted.notified().await;
-                task.follow().await;
-            }
-        }));
+        others.cluster.background_tasks().spawn("events-of-nodes", &shutdown, move || task.clone().run());
         others
+    }
+
+    async fn run(self) {
+        // After a restart there may be listeners already.
+        self.following.send_replace(false);
+        loop {
+            if self.live.receiver_count() == 0 {
+                self.wanted.notified().await;
+            }
+            self.follow().await;
+        }
     }
 
     /// What happens from now on; waits, but not for long, until the nodes are followed.

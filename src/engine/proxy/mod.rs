@@ -83,6 +83,11 @@ impl Proxy {
         let _ = self.requests.send(Request::Enable(certificates)).await;
     }
 
+    /// Resolves if the supervisor has panicked.
+    pub async fn failed(&self) {
+        self.requests.closed().await;
+    }
+
     /// Ends the proxy and frees its ports. It stays stopped until the next network state is applied.
     pub async fn stop(&self) {
         self.inputs.send_replace(Inputs::default());

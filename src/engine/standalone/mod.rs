@@ -171,9 +171,12 @@ impl Standalone {
     pub async fn start(options: StandaloneOptions, stop: CancellationToken) -> std::io::Result<Self> {
         let (asks, asked) = mpsc::channel(ASKS_MAX);
         let (show, shown) = watch::channel(Arc::default());
+        let tasks = options.node.tasks().clone();
         let keeper = supervisor::Keeper::open(options, show).await?;
         let networks = keeper.maker.networks.clone();
-        tokio::spawn(keeper.run(asked, stop));
+        let attachments = stop.clone().run_until_cancelled_owned(keeper.maker.places.clone().keep());
+        tokio::spawn(tasks.fatal_on_panic("container-attachments", attachments));
+        tokio::spawn(tasks.fatal_on_panic("containers", keeper.run(asked, stop)));
         Ok(Self { asks, shown, networks })
     }
 

@@ -160,7 +160,6 @@ impl Keeper {
     }
 
     pub async fn run(mut self, mut asks: mpsc::Receiver<Ask>, stop: CancellationToken) {
-        tokio::spawn(stop.clone().run_until_cancelled_owned(self.maker.places.clone().keep()));
         for id in self.entries.keys().cloned().collect::<Vec<_>>() {
             self.work(&id);
         }

@@ -19,7 +19,10 @@ use crate::clock::Clock;
 use crate::gossip::GossipHandle;
 use crate::managers::Managers;
 use crate::transport::Endpoint;
+use controller::Tasks;
 use engine::{Contents, Engine, EngineError, Fabric, Found, NotStarted, Prepared, Progress, Started};
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use probing::{Subject, Turns};
 use session::{FromSession, Report, SessionWish};
 use std::collections::{BTreeMap, BTreeSet};
@@ -86,6 +89,15 @@ pub struct Agent {
 impl Agent {
     /// Starts the agent; it ends when `stop` is cancelled, leaving its containers as they are.
     pub async fn start(parts: AgentParts, stop: CancellationToken) -> Result<Self, RecordError> {
+        Self::start_supervised(parts, &Tasks::default(), stop).await
+    }
+
+    /// As [`Self::start`]. A panic in one of the agent's loops is fatal to `supervisor`.
+    pub(crate) async fn start_supervised(
+        parts: AgentParts,
+        supervisor: &Tasks,
+        stop: CancellationToken,
+    ) -> Result<Self, RecordError> {
         let (requests, requests_seen) = mpsc::channel(4);
         let (cluster, cluster_seen) = watch::channel(None);
         let (connected, connected_seen) = watch::channel(false);
@@ -130,18 +142,21 @@ impl Agent {
         // Before anything runs: a failure leaves nothing behind.
         shell.recover().await?;
         let tasks = TaskTracker::new();
+        let spawn = |work: BoxFuture<'static, ()>| drop(tasks.spawn(supervisor.fatal_on_panic("agent", work)));
+        let spawn_until_stop =
+            |work: BoxFuture<'static, ()>| spawn(Box::pin(stop.clone().run_until_cancelled_owned(work).map(drop)));
         let (doubts, doubts_seen) = watch::channel(Doubts::default());
         let (applied, network_asked, answers) =
             (watch::Sender::default(), watch::Sender::new(0), watch::Sender::default());
         let network_applied = answers.subscribe();
         let acknowledge =
             network::acknowledge(parts.fabric.clone(), network_asked.subscribe(), applied.subscribe(), answers);
-        tasks.spawn(stop.clone().run_until_cancelled_owned(acknowledge));
-        tasks.spawn(network::run(parts.fabric.clone(), fabric_seen.clone(), doubts_seen, applied, stop.clone()));
-        tasks.spawn(stop.clone().run_until_cancelled_owned(parts.fabric.follow_session(connected_seen.clone())));
+        spawn_until_stop(Box::pin(acknowledge.map(drop)));
+        spawn(Box::pin(network::run(parts.fabric.clone(), fabric_seen.clone(), doubts_seen, applied, stop.clone())));
+        spawn_until_stop(parts.fabric.follow_session(connected_seen.clone()));
         let gossip_run =
             network::follow_gossip(parts.gossip, shell.clock.clone(), fabric_seen, shell.down.subscribe(), doubts);
-        tasks.spawn(stop.clone().run_until_cancelled_owned(gossip_run));
+        spawn_until_stop(Box::pin(gossip_run));
         let (endpoint, managers, me, clock) = (parts.endpoint, parts.managers, parts.introduction, shell.clock.clone());
         let outgoing = session::Outgoing {
             reports: reports_seen,
@@ -150,13 +165,13 @@ impl Agent {
             network_asked,
             network_applied,
         };
-        tasks.spawn(stop.clone().run_until_cancelled_owned(loads::forward_wakes(parts.fabric.wakes(), loads.clone())));
+        spawn_until_stop(Box::pin(loads::forward_wakes(parts.fabric.wakes(), loads.clone())));
         let loads_run = loads::run(engine, parts.fabric, asked_seen, loads);
-        tasks.spawn(stop.clone().run_until_cancelled_owned(loads_run));
+        spawn_until_stop(Box::pin(loads_run));
         let wishes = session::Wishes { me, wish, control: parts.session };
         let sessions_run = session::run(endpoint, managers, clock, wishes, outgoing, inbox);
-        tasks.spawn(stop.clone().run_until_cancelled_owned(sessions_run));
-        tasks.spawn(shell.run(requests_seen, observed, from_session, stop));
+        spawn_until_stop(Box::pin(sessions_run));
+        spawn(Box::pin(shell.run(requests_seen, observed, from_session, stop.clone())));
         tasks.close();
         Ok(Self { requests, cluster: cluster_seen, connected: connected_seen, sessions, tasks })
     }

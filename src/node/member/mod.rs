@@ -287,7 +287,7 @@ impl Member {
             session: session.clone(),
             clock: options.clock.clone(),
         };
-        let agent = Agent::start(parts, stop.clone()).await?;
+        let agent = Agent::start_supervised(parts, &options.controllers.tasks, stop.clone()).await?;
         let monitor = conditions::Monitor {
             data_dir: dir.agent(),
             engine: options.engine.clone(),

@@ -2,6 +2,7 @@
 
 use api::Ports;
 use api::executors::{discard_binary, images, volumes};
+use engine::proxy::Proxy;
 use node::node::Node;
 use std::os::fd::AsFd as _;
 use std::sync::Arc;
@@ -33,6 +34,14 @@ impl Background<'_> {
         controllers.register(Repair::default, ports.clone(), images::replicate);
         controllers.register(Survey::default, ports.clone(), images::survey);
         controllers.register(UpgradeCleanup::default, ports.clone(), discard_binary);
+    }
+
+    /// The proxy's supervisor starts before the node does. The next daemon takes over the running proxy.
+    pub fn watch_proxy(&self, proxy: Proxy) {
+        let stop = self.stop.clone();
+        self.node.tasks().spawn_essential("proxy", self.stop, async move {
+            stop.run_until_cancelled(proxy.failed()).await;
+        });
     }
 
     /// Each run gets a duplicate of the socket, so the port stays bound across a restart.

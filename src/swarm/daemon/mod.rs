@@ -221,6 +221,7 @@ async fn serve(
     let standalone = Standalone::start(standalone, stop.clone()).await;
     let standalone = standalone.map_err(|error| line("cannot load standalone containers", &error))?;
     engine.net.proxy().enable(node.certificates()).await;
+    background.watch_proxy(engine.net.proxy().clone());
     let settings = match given {
         Some(given) => watch::Sender::new(Some(given)).subscribe(),
         None if addresses.iter().any(Address::may_be_tcp) => certificate::keep(&node, args.tls.names.clone()),
@@ -256,8 +257,10 @@ async fn serve(
     let doors = listener::Identified::new(doors);
     let api = api::serve_with_page(doors, connections(carried), ports, crate::DASHBOARD, audit, stop.clone());
     let api = node.tasks().spawn_essential("api", &stop, api);
-    let reload = (Arc::new(tokio::sync::Mutex::new(reloader)), engine.images.clone());
-    background.spawn("reload", reload, |(reloader, images)| async move { reloader.lock().await.run(images).await });
+    node.tasks().spawn_with_state("reload", &stop, (reloader, engine.images.clone()), |mut state| async move {
+        let (reloader, images) = &mut *state;
+        reloader.run(images.clone()).await;
+    });
     // Before systemd learns that the daemon is ready, and may stop it.
     let mut end = std::pin::pin!(wait_for_end()?);
     notifier.ready();

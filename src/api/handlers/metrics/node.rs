@@ -17,7 +17,7 @@ pub struct Reading {
     counters: NodeCounters,
     status: SwarmStatus,
     member: Option<MemberCounters>,
-    tasks: Vec<(&'static str, BackgroundTask)>,
+    tasks: BTreeMap<&'static str, BackgroundTask>,
     /// For the names of other managers.
     view: View,
 }
@@ -28,7 +28,8 @@ impl Reading {
         let (info, sample, counters, member) =
             tokio::join!(local.info(), local.sample(), local.node_counters(), cluster.member_counters());
         let (status, view) = (cluster.status(), cluster.known().unwrap_or_default());
-        Ok(Self { info: info?, sample: sample?, counters, status, member, tasks: cluster.background_tasks(), view })
+        let tasks = cluster.background_tasks().statuses();
+        Ok(Self { info: info?, sample: sample?, counters, status, member, tasks, view })
     }
 
     pub fn add_to(mut self, series: &mut Series, visible: &Visible) {

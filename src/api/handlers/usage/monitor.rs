@@ -3,6 +3,7 @@
 use super::history::{History, STEP, Series, Subject};
 use super::rates::{Baseline, Report};
 use crate::backend::{Failure, Local};
+use controller::Tasks;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,10 +35,11 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    pub fn start(local: Arc<dyn Local>, shutdown: CancellationToken) -> Arc<Self> {
+    pub fn start(local: Arc<dyn Local>, tasks: &Tasks, shutdown: &CancellationToken) -> Arc<Self> {
         let (history, latest, cache) = Default::default();
         let monitor = Arc::new(Self { local, started: Instant::now(), history, latest, cache });
-        tokio::spawn(shutdown.run_until_cancelled_owned(monitor.clone().record()));
+        let recording = Arc::clone(&monitor);
+        tasks.spawn("usage-history", shutdown, move || Arc::clone(&recording).record());
         monitor
     }
 

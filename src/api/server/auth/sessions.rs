@@ -33,7 +33,8 @@ impl Sessions {
     /// Starts the task that ends them; it ends with `shutdown`.
     pub fn start(ports: &Ports, shutdown: CancellationToken) -> Self {
         let sessions = Self::default();
-        tokio::spawn(shutdown.run_until_cancelled_owned(watch(sessions.clone(), ports.clone())));
+        let (tasks, watched, ports) = (ports.cluster.background_tasks(), sessions.clone(), ports.clone());
+        tasks.spawn("token-sessions", &shutdown, move || watch(watched.clone(), ports.clone()));
         sessions
     }
 

@@ -342,8 +342,8 @@ impl Cluster for BoundCluster {
         })
     }
 
-    fn background_tasks(&self) -> Vec<(&'static str, api::backend::BackgroundTask)> {
-        self.node.tasks().statuses().into_iter().collect()
+    fn background_tasks(&self) -> api::backend::BackgroundTasks {
+        self.node.tasks().clone()
     }
 
     fn member_counters(&self) -> BoxFuture<'_, Option<MemberCounters>> {

@@ -27,7 +27,8 @@ const CLUSTER_LOOK: Duration = Duration::from_millis(200);
 /// that clients use beside the host's own.
 pub fn keep(node: &Node, more: Vec<String>) -> Settings {
     let (settings, kept) = watch::channel(None);
-    tokio::spawn(Keeper { settings, more, made: None }.run(node.watch()));
+    let keeper = Keeper { settings, more, made: None };
+    tokio::spawn(node.tasks().fatal_on_panic("api-certificate", keeper.run(node.watch())));
     kept
 }
 
