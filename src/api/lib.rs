@@ -12,7 +12,7 @@ pub mod executors;
 pub mod fuzzing;
 mod handlers;
 mod held_images;
-mod proxy;
+mod peer;
 mod server;
 
 pub use api_types::{browser, detach, json};

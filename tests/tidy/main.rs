@@ -369,8 +369,9 @@ fn handlers_of_the_api_do_not_use_the_route_table() {
 
 #[test]
 fn only_the_route_table_imports_the_handlers_of_the_api() {
-    let is_below =
-        |s: &&Source| ["backend", "proxy", "server"].iter().any(|m| s.path.starts_with(&format!("src/api/{m}/")));
+    let is_below = |s: &&Source| {
+        ["backend", "executors", "peer", "server"].iter().any(|m| s.path.starts_with(&format!("src/api/{m}/")))
+    };
     let imports =
         |s: &&Source| s.path != "src/api/server/routes.rs" && names_after(&s.code(), "crate::").contains("handlers");
     let found: Vec<String> = read_sources().iter().filter(is_below).filter(imports).map(|s| s.path.clone()).collect();

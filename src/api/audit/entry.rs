@@ -154,7 +154,7 @@ impl Entry {
             "secret" => lookup::secret(view, text).ok().map(|o| named(&o.spec.name, &o.spec.labels)),
             "config" => lookup::config(view, text).ok().map(|o| named(&o.spec.name, &o.spec.labels)),
             "node" => lookup::node(view, text).ok().map(|o| (o.display_name(), String::new())),
-            "container" => crate::proxy::exactly(view, text).map(|task| named(&task.name(), &task.service_labels)),
+            "container" => crate::peer::exactly(view, text).map(|task| named(&task.name(), &task.service_labels)),
             "stack" => Some((text.to_owned(), text.to_owned())),
             "token" => {
                 let mut tokens = view.cluster().into_iter().flat_map(|cluster| &cluster.access_tokens);

@@ -3,8 +3,8 @@
 use super::{REQUEST_TIMEOUT, on};
 use crate::Ports;
 use crate::backend::{Collected, Failure, Garbage, Holdings, ImageIntake, ImageReport};
-use crate::handlers::cluster_images::peer::images_of;
-use crate::proxy::fan_out::within;
+use crate::peer::fan_out::within;
+use crate::peer::images::images_of;
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::controller::CallError;

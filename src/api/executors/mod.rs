@@ -6,8 +6,8 @@ pub mod volumes;
 
 use crate::Ports;
 use crate::backend::Failure;
-use crate::handlers::upgrade::peer::binaries_of;
-use crate::proxy::fan_out::within;
+use crate::peer::binaries::binaries_of;
+use crate::peer::fan_out::within;
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::controller::{CallError, CallErrorKind};

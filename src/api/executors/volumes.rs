@@ -3,8 +3,8 @@
 use super::on;
 use crate::Ports;
 use crate::backend::Inventory;
-use crate::handlers::volumes::peer::volumes_of;
-use crate::proxy::fan_out::within;
+use crate::peer::fan_out::within;
+use crate::peer::volumes::volumes_of;
 use std::time::{Duration, Instant};
 use swarm_core::NodeId;
 use swarm_core::controller::CallError;

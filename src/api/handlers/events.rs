@@ -1,15 +1,15 @@
 //! `/events`: what was committed in the cluster and what happened on its hosts, as one stream.
 //!
 //! One task reads both ports, keeps the newest events for `since`, and passes them on. What happens on other nodes a
-//! manager asks of them ([`proxy::events`]). A client too slow to follow is cut off rather than left with a gap it does not
+//! manager asks of them ([`peer::events`]). A client too slow to follow is cut off rather than left with a gap it does not
 //! know of.
 
 use crate::backend::{Cluster, LocalEvent, Watched};
 use crate::json::event::{self, Record, describe};
 use crate::json::{Fields, parse_timestamp_ns};
-use crate::proxy::events::{BEHIND_EVENTS_MAX, HISTORY_EVENTS, Mark, Others};
-use crate::proxy::fan_out::{NODE_ID_LABEL, NODE_NAME_LABEL};
-use crate::proxy::{self, Origin};
+use crate::peer::events::{BEHIND_EVENTS_MAX, HISTORY_EVENTS, Mark, Others};
+use crate::peer::fan_out::{NODE_ID_LABEL, NODE_NAME_LABEL};
+use crate::peer::{self, Origin};
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome};
@@ -159,7 +159,7 @@ struct Client {
     mark: Option<Mark>,
     live: broadcast::Receiver<Arc<Record>>,
     /// Of other nodes.
-    elsewhere: Option<proxy::events::Listener>,
+    elsewhere: Option<peer::events::Listener>,
     scope: Scope,
     filters: Filters,
     since_ns: Option<i64>,
@@ -186,7 +186,7 @@ pub async fn events(call: Call, server: &Server) -> Outcome {
     let form = Form::of(&call);
     let now_ns = call.ports.cluster.now().0.saturating_mul(1_000_000);
     let asks_for_past = since_ns.is_some() || until_ns.is_some();
-    let mut elsewhere = match proxy::entered(&call).filter(|_| may_be_elsewhere(&filters)) {
+    let mut elsewhere = match peer::entered(&call).filter(|_| may_be_elsewhere(&filters)) {
         Some(_) => Some(server.events.others.listen().await),
         None => None,
     };

@@ -8,7 +8,7 @@ use crate::backend::{ExecRequest, ExecSession, Failure};
 use crate::detach::DetachKeys;
 use crate::handlers::containers;
 use crate::json::{Fields, Object};
-use crate::proxy;
+use crate::peer;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, created, empty, ok};
 use crate::server::stream::{self, Ended, Output, Pump};
@@ -171,7 +171,7 @@ pub async fn create(mut call: Call, server: &Server, container: &str) -> Outcome
     if request.command.is_empty() {
         return Err(ApiError::bad("Cmd: No exec command specified"));
     }
-    let id = proxy::exec_id(&call);
+    let id = peer::exec_id(&call);
     let key = id.clone();
     let action = format!("exec_create: {}", request.command.join(" "));
     call.ports.local.tell(&container.id, &action, &[("execID", id.clone())]);

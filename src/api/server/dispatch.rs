@@ -8,7 +8,7 @@ use super::routes::{self, Proxy, Route};
 use super::version::{self, ApiVersion};
 use crate::Server;
 use crate::audit;
-use crate::proxy::{self, Origin};
+use crate::peer::{self, Origin};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::CONNECTION;
@@ -106,8 +106,8 @@ async fn handle(
     let (route, name) = found.ok_or_else(ApiError::page_not_found)?;
     let name = name.join("/");
     let elsewhere = match route.proxy {
-        Proxy::Container => proxy::locate(&call, &name).await?,
-        Proxy::Exec => proxy::locate_exec(&call, &name),
+        Proxy::Container => peer::locate(&call, &name).await?,
+        Proxy::Exec => peer::locate_exec(&call, &name),
         Proxy::Internal if origin != Origin::Manager => return Err(ApiError::page_not_found()),
         Proxy::Never | Proxy::FanOut | Proxy::Internal => None,
     };
@@ -116,7 +116,7 @@ async fn handle(
             if call.audit.proxied(there.path()) {
                 call.body = Body::from(call.value().await?.to_string()).into();
             }
-            proxy::pass(call, method, there).await
+            peer::pass(call, method, there).await
         }
         None => (route.handler)(call, server, &name).await,
     }

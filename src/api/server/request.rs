@@ -6,7 +6,7 @@ use crate::Ports;
 use crate::audit;
 use crate::backend::{ContainerRecord, SubmitError, VolumeRecord};
 use crate::json::{Fields, Object, Written};
-use crate::proxy::Origin;
+use crate::peer::Origin;
 use crate::server::auth::login::Identity;
 use crate::server::compat;
 use crate::server::error::ApiError;

@@ -3,7 +3,7 @@
 use crate::Ports;
 use crate::backend::{Collected, Failure, Garbage, ImageReport};
 use crate::executors::images;
-use crate::proxy::fan_out;
+use crate::peer::fan_out;
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::NodeId;
 use swarm_core::image::survey::holdings;

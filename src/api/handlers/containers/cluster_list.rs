@@ -6,8 +6,8 @@
 use super::{Wanted, find, write_summary};
 use crate::backend::{ContainerNetwork, ContainerRecord, ContainerState};
 use crate::json::parse_timestamp_ns;
-use crate::proxy::fan_out::{DEADLINE, NODE_ID_LABEL, NODE_NAME_LABEL, absence, read};
-use crate::proxy::{self, Elsewhere, container_id};
+use crate::peer::fan_out::{DEADLINE, NODE_ID_LABEL, NODE_NAME_LABEL, absence, read};
+use crate::peer::{self, Elsewhere, container_id};
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::request::Call;
@@ -41,7 +41,7 @@ impl ClusterList {
     /// `None` where only this host is asked for: on a worker, outside a swarm, and for a manager's own request.
     /// Takes out of the filters what the nodes do not know.
     pub async fn new(call: &Call, filters: &mut Filters) -> Result<Option<Self>, ApiError> {
-        let Some((own, view)) = proxy::entered(call).zip(call.ports.cluster.known()) else { return Ok(None) };
+        let Some((own, view)) = peer::entered(call).zip(call.ports.cluster.known()) else { return Ok(None) };
         let of_name = |label: &str| label.split('=').next() == Some(NODE_NAME_LABEL);
         let labels = filters.take("label").into_iter();
         let (names, others): (Vec<String>, Vec<String>) = labels.partition(|label| of_name(label));
@@ -198,7 +198,7 @@ async fn made_at(call: &Call, key: &str, names: &[String]) -> Result<Option<i64>
         [name] => name,
         _ => return Err(ApiError::bad(format!("invalid filter '{key}': expected one container"))),
     };
-    match proxy::locate(call, name).await? {
+    match peer::locate(call, name).await? {
         None => Ok(Some(find(call, name).await?.created_ns)),
         Some(there) => {
             let shown = read(call, &there, &format!("{}/json", there.path())).await?;

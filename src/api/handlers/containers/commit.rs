@@ -4,7 +4,7 @@ use super::find;
 use crate::backend::CommitRequest;
 use crate::handlers::images;
 use crate::json::Fields;
-use crate::proxy;
+use crate::peer;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, created};
 
@@ -13,7 +13,7 @@ pub async fn commit(mut call: Call) -> Outcome {
     if container.is_empty() {
         return Err(ApiError::bad("container: is required"));
     }
-    if let Some(there) = proxy::locate(&call, &container).await? {
+    if let Some(there) = peer::locate(&call, &container).await? {
         // An image is of the host that has it: made elsewhere it would be missed here.
         let words = format!("container {container} is on node {}: commit it there, then push the image", there.name);
         return Err(ApiError::bad(words));

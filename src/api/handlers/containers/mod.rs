@@ -1,4 +1,4 @@
-//! `/containers`: the containers of this host, and through [`crate::proxy`] and [`cluster_list`] those of the others.
+//! `/containers`: the containers of this host, and through [`crate::peer`] and [`cluster_list`] those of the others.
 
 pub mod archive;
 pub mod attach;

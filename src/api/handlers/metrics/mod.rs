@@ -12,7 +12,7 @@ mod series;
 
 use crate::Ports;
 use crate::json::Fields;
-use crate::proxy::{self, Elsewhere, fan_out};
+use crate::peer::{self, Elsewhere, fan_out};
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
@@ -149,7 +149,7 @@ async fn scrape(node: Option<(Ports, Visible)>, cluster: Option<cluster::Reading
 
 async fn fetch(call: &Call, there: &Elsewhere, visible: Visible, format: Format) -> Result<Bytes, ApiError> {
     let ids = visible.map(|ids| ids.iter().map(ToString::to_string).collect::<Vec<_>>());
-    let response = proxy::send(&*call.ports.cluster, there, fan_out::DEADLINE, |version| {
+    let response = peer::send(&*call.ports.cluster, there, fan_out::DEADLINE, |version| {
         let request = Request::get(format!("/v{version}{}", there.path())).header(HOST, "node");
         request.header(ACCEPT, format.content_type()).body(Body::from(json!(ids).to_string()))
     });

@@ -1,8 +1,8 @@
 //! `/overlay`: what a manager asks of a node's network for `ping`, `trace` and `denied`. Not for clients.
 
 use crate::json::write_network_data_path;
-use crate::proxy::Elsewhere;
-use crate::proxy::fan_out;
+use crate::peer::Elsewhere;
+use crate::peer::fan_out;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, Query, ok};
 use serde_json::{Value, json};

@@ -10,7 +10,8 @@ use crate::Ports;
 use crate::backend::{BinaryOffer, BinaryVerdict, Failure};
 use crate::handlers::images::upload;
 use crate::handlers::services::decide_and_submit;
-use crate::proxy::fan_out;
+use crate::peer::binaries::binaries_of;
+use crate::peer::fan_out;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
 use serde_json::{Value, json};
@@ -42,7 +43,7 @@ async fn verdict(ports: &Ports, view: &View, node: NodeId, offer: &BinaryOffer) 
     if view.node(node).is_none_or(|node| node.status.state != NodeState::Ready) {
         return BinaryVerdict::Declines("it is not ready: bring it back, or remove it from the cluster".to_owned());
     }
-    let ask = async { peer::binaries_of(ports, node)?.consider(offer).await };
+    let ask = async { binaries_of(ports, node)?.consider(offer).await };
     fan_out::within(VERDICT_TIMEOUT, ask).await.unwrap_or_else(|failure| BinaryVerdict::Declines(failure.to_string()))
 }
 

@@ -1,10 +1,10 @@
 //! Copies a binary to the nodes of an upgrade, and removes the copies that no run is going to install.
 
-use super::peer::binaries_of;
 use crate::Ports;
 use crate::backend::{BinaryOffer, SelfCheck, Upload};
 use crate::executors::discard_binary;
-use crate::proxy::fan_out;
+use crate::peer::binaries::binaries_of;
+use crate::peer::fan_out;
 use crate::server::error::ApiError;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use swarm_core::NodeId;

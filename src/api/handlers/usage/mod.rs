@@ -12,7 +12,7 @@ pub use monitor::Monitor;
 pub use peer::serve;
 
 use super::containers;
-use crate::proxy::container_id;
+use crate::peer::container_id;
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};

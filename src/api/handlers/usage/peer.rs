@@ -3,8 +3,8 @@
 use super::Monitor;
 use super::history::{Series, Subject};
 use super::monitor::Fetched;
-use crate::proxy::Elsewhere;
-use crate::proxy::fan_out::{self, DEADLINE, absence};
+use crate::peer::Elsewhere;
+use crate::peer::fan_out::{self, DEADLINE, absence};
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
 use axum::http::StatusCode;

@@ -2,9 +2,9 @@
 //!
 //! These routes are not in the access table, so only callers with full access have them.
 
-use super::peer::volumes_of;
 use crate::handlers::images::upload;
 use crate::handlers::services::decide_and_submit;
+use crate::peer::volumes::volumes_of;
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, empty};

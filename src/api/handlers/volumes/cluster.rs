@@ -1,9 +1,9 @@
 //! `/cluster-volumes`, beyond the Engine API: which node holds each named volume, and moving and releasing them.
 
-use super::peer::volumes_of;
 use crate::backend::{Failure, Inventory};
 use crate::handlers::services::decide_and_submit;
-use crate::proxy::fan_out;
+use crate::peer::fan_out;
+use crate::peer::volumes::volumes_of;
 use crate::server::error::ApiError;
 use crate::server::filters::Filters;
 use crate::server::lookup;

@@ -133,7 +133,7 @@ pub async fn explain(call: &Call, whole: &Ports, path: &[&str]) -> Result<(), Ap
         "secrets" => is(|view, name| lookup::secret(view, name).is_ok()),
         "configs" => is(|view, name| lookup::config(view, name).is_ok()),
         "stacks" => is(|view, name| view.stack_by_name(name).is_some()),
-        "containers" => is(|view, name| crate::proxy::exactly(view, name).is_some()),
+        "containers" => is(|view, name| crate::peer::exactly(view, name).is_some()),
         _ => false,
     };
     match outside {

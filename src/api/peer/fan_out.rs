@@ -1,7 +1,7 @@
 //! Helpers for requests that a manager sends to several nodes and whose JSON responses it merges.
 
 use crate::backend::Failure;
-use crate::proxy::{self, Elsewhere};
+use crate::peer::{self, Elsewhere};
 use crate::server::error::ApiError;
 use crate::server::request::Call;
 use axum::body::Body;
@@ -42,7 +42,7 @@ pub async fn within<T>(limit: Duration, request: impl Future<Output = Result<T, 
 
 /// What a node answers at a path.
 pub async fn read(call: &Call, there: &Elsewhere, path: &str) -> Result<Value, ApiError> {
-    let response = proxy::send(&*call.ports.cluster, there, DEADLINE, |version| {
+    let response = peer::send(&*call.ports.cluster, there, DEADLINE, |version| {
         let version = version.min(call.version);
         Request::builder().uri(format!("/v{version}{path}")).header("Host", "node").body(Body::empty())
     });

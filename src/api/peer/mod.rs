@@ -9,9 +9,13 @@
 //! manager can open such a connection) and never by anything written in it. Of a client's headers only those are
 //! passed on that say how to read its body and its answer: no credentials leave the manager.
 
+pub mod binaries;
+pub mod client;
 pub mod events;
 pub mod fan_out;
 mod frames;
+pub mod images;
+pub mod volumes;
 
 use crate::backend::{Cluster, Failure};
 use crate::server::error::ApiError;

@@ -8,8 +8,8 @@
 
 use crate::backend::Cluster;
 use crate::json::event::Record;
-use crate::proxy::fan_out::{NODE_ID_LABEL, NODE_NAME_LABEL};
-use crate::proxy::{self, Elsewhere};
+use crate::peer::fan_out::{NODE_ID_LABEL, NODE_NAME_LABEL};
+use crate::peer::{self, Elsewhere};
 use crate::server::error::ApiError;
 use axum::body::{Body, BodyDataStream};
 use axum::http::{Request, StatusCode};
@@ -141,7 +141,7 @@ impl Others {
     fn nodes(&self) -> Vec<Elsewhere> {
         let Some((own, view)) = self.cluster.status().node.zip(self.cluster.known()) else { return Vec::new() };
         let others =
-            view.nodes().filter(|node| node.id != own && crate::proxy::fan_out::absence(node.status.state).is_none());
+            view.nodes().filter(|node| node.id != own && crate::peer::fan_out::absence(node.status.state).is_none());
         others.map(|node| Elsewhere::events(node.id, view.node_name(node.id))).collect()
     }
 }
@@ -283,7 +283,7 @@ impl Lines {
         // {"scope":["local"]}
         let filters = "%7B%22scope%22%3A%5B%22local%22%5D%7D";
         let query = format!("filters={filters}{}{}", time("since", since_ns), time("until", until_ns));
-        let answer = proxy::send(cluster, there, DIAL, |version| {
+        let answer = peer::send(cluster, there, DIAL, |version| {
             let uri = format!("/v{version}{}?{query}", there.path());
             Request::builder().uri(uri).header("Host", "node").body(Body::empty())
         });

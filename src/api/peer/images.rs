@@ -1,0 +1,58 @@
+//! The client of `/image-data`.
+
+use super::Elsewhere;
+use super::client::{Peer, download, escape};
+use crate::Ports;
+use crate::backend::{
+    Answer, Archive, Collected, Failure, Garbage, Holdings, ImageData, ImageIntake, ImageReport, Upload,
+};
+use axum::body::Body;
+use axum::http::Method;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::sync::Arc;
+use swarm_core::NodeId;
+use swarm_core::model::PlatformImage;
+
+/// The images of any node. Other nodes can be reached from a manager only.
+pub fn images_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn ImageData>, Failure> {
+    if ports.cluster.status().node == Some(node) {
+        return ports.local.image_data();
+    }
+    let name = ports.cluster.known().unwrap_or_default().node_name(node);
+    Ok(Arc::new(Peer { cluster: Arc::clone(&ports.cluster), there: Elsewhere::image_data(node, name) }))
+}
+
+impl Peer {
+    async fn call<T: DeserializeOwned>(&self, path: String, body: Value) -> Result<T, Failure> {
+        self.json(self.request(Method::POST, path, body.to_string().into()).await?).await
+    }
+}
+
+impl ImageData for Peer {
+    fn sync(&self, holdings: Holdings) -> Answer<'_, ImageReport> {
+        Box::pin(self.call("/sync".to_owned(), json!(holdings)))
+    }
+
+    fn hold<'a>(&'a self, id: &'a str, only_as: Option<&'a str>) -> Answer<'a, PlatformImage> {
+        Box::pin(self.call(format!("/hold?id={}", escape(id)), json!(only_as)))
+    }
+
+    fn reusable(&self, layers: Vec<String>) -> Answer<'_, Vec<String>> {
+        Box::pin(self.call("/reusable".to_owned(), json!(layers)))
+    }
+
+    fn export<'a>(&'a self, id: &'a str, except: Vec<String>) -> Answer<'a, Archive> {
+        let (path, body) = (format!("/export?id={}", escape(id)), json!(except).to_string());
+        Box::pin(async move { self.request(Method::POST, path, body.into()).await.map(download) })
+    }
+
+    fn receive(&self, intake: ImageIntake, archive: Upload) -> Answer<'_, Vec<PlatformImage>> {
+        let path = format!("/receive?intake={}", escape(&json!(intake).to_string()));
+        Box::pin(async move { self.json(self.request(Method::POST, path, Body::from_stream(archive)).await?).await })
+    }
+
+    fn collect(&self, garbage: Garbage) -> Answer<'_, Collected> {
+        Box::pin(self.call("/collect".to_owned(), json!(garbage)))
+    }
+}

@@ -1,0 +1,75 @@
+//! The client of `/volume-data`.
+
+use super::Elsewhere;
+use super::client::{Peer, download, escape, to_json};
+use crate::Ports;
+use crate::backend::{Answer, Archive, Arrival, Expected, Failure, Inventory, NeededImage, Pass, Upload, VolumeData};
+use axum::body::Body;
+use axum::http::{Method, StatusCode};
+use std::sync::Arc;
+use swarm_core::NodeId;
+
+/// The volumes of any node. Other nodes can be reached from a manager only.
+pub fn volumes_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn VolumeData>, Failure> {
+    if ports.cluster.status().node == Some(node) {
+        return ports.local.volume_data();
+    }
+    let name = ports.cluster.known().unwrap_or_default().node_name(node);
+    Ok(Arc::new(Peer { cluster: Arc::clone(&ports.cluster), there: Elsewhere::volume_data(node, name) }))
+}
+
+fn query(arrival: &Arrival) -> String {
+    format!("move={}&replace={}", escape(&arrival.move_id), arrival.replace)
+}
+
+impl VolumeData for Peer {
+    fn inventory<'a>(&'a self, only: Option<&'a str>, sizes: bool) -> Answer<'a, Inventory> {
+        let path = format!("?name={}&sizes={sizes}", escape(only.unwrap_or_default()));
+        Box::pin(async move { self.json(self.request(Method::GET, path, Body::empty()).await?).await })
+    }
+
+    fn expect(&self, expected: Expected) -> Answer<'_, ()> {
+        Box::pin(async move {
+            self.request(Method::PUT, String::new(), to_json(&expected)?.to_string().into()).await.map(drop)
+        })
+    }
+
+    fn fetch_image(&self, image: NeededImage) -> Answer<'_, ()> {
+        Box::pin(async move {
+            self.request(Method::POST, "/image".to_owned(), to_json(&image)?.to_string().into()).await.map(drop)
+        })
+    }
+
+    fn export<'a>(&'a self, name: &'a str) -> Answer<'a, Archive> {
+        let path = format!("/{}/archive", escape(name));
+        Box::pin(async move { self.request(Method::GET, path, Body::empty()).await.map(download) })
+    }
+
+    fn import<'a>(&'a self, name: &'a str, archive: Upload) -> Answer<'a, ()> {
+        let path = format!("/{}/archive", escape(name));
+        Box::pin(async move { self.request(Method::PUT, path, Body::from_stream(archive)).await.map(drop) })
+    }
+
+    fn begin_pass<'a>(&'a self, name: &'a str, arrival: &'a Arrival) -> Answer<'a, Option<Archive>> {
+        let path = format!("/{}/begin?{}", escape(name), query(arrival));
+        Box::pin(async move {
+            let response = self.request(Method::POST, path, Body::empty()).await?;
+            Ok((response.status() != StatusCode::NO_CONTENT).then(|| download(response)))
+        })
+    }
+
+    fn send<'a>(&'a self, name: &'a str, index: Upload, last: bool) -> Answer<'a, Archive> {
+        let path = format!("/{}/send?last={last}", escape(name));
+        Box::pin(async move { self.request(Method::POST, path, Body::from_stream(index)).await.map(download) })
+    }
+
+    fn receive<'a>(&'a self, name: &'a str, stream: Upload) -> Answer<'a, Pass> {
+        let path = format!("/{}/receive", escape(name));
+        Box::pin(async move { self.json(self.request(Method::POST, path, Body::from_stream(stream)).await?).await })
+    }
+
+    fn install<'a>(&'a self, name: &'a str, arrival: &'a Arrival, ticket: &'a str) -> Answer<'a, ()> {
+        let path = format!("/{}/install?{}&ticket={}", escape(name), query(arrival), escape(ticket));
+        Box::pin(async move { self.request(Method::POST, path, Body::empty()).await.map(drop) })
+    }
+}
