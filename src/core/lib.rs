@@ -5,54 +5,26 @@
 //! simulator. The shells around it live in the crates `node`, `overlay` and `runtime`.
 #![forbid(unsafe_code)]
 
-pub mod access;
-pub mod allocator;
-pub mod audit;
-pub mod audit_log;
-pub mod autoscale;
-pub mod backoff;
-pub mod certificate;
-pub mod consensus;
-pub mod constraint;
-pub mod control;
-pub mod controller;
-pub mod dependency;
-pub mod dispatch;
-pub mod distribution;
-pub mod dns;
-pub mod error;
-pub mod fabric;
-pub mod feature;
-pub mod health;
-pub mod ids;
-pub mod image;
-pub mod image_policy;
-pub mod leader;
-pub mod lease;
-pub mod logging;
-pub mod maintenance;
-pub mod managers;
-pub mod membership;
-pub mod model;
-pub mod plan;
-pub mod platform;
-pub mod rehearsal;
-pub mod restore;
-pub mod route;
-pub mod schedule;
-pub mod scheduler;
-pub mod seccomp;
-pub mod sensitive;
-pub mod spec;
-pub mod standalone;
-pub mod store;
-pub mod template;
-pub mod time;
-pub mod trust;
-pub mod units;
-pub mod volume;
-pub mod volume_move;
-pub mod worker;
+pub mod agent;
+pub mod base;
+pub mod cluster;
+pub mod controllers;
+pub mod invariants;
+pub mod network;
+pub mod orchestration;
+pub mod requests;
+pub mod state;
+
+// Code names a module by its short path, without the directory.
+pub use agent::{standalone, worker};
+pub use base::{backoff, error, ids, platform, sensitive, time, units};
+pub use cluster::{consensus, membership, trust};
+pub use controllers::{autoscale, certificate, controller, distribution, image, maintenance, managers, volume_move};
+pub use invariants::audit;
+pub use network::{dns, fabric, route};
+pub use orchestration::{allocator, dependency, dispatch, leader, plan, schedule, scheduler, volume};
+pub use requests::{access, control, health, image_policy, rehearsal, restore};
+pub use state::{audit_log, constraint, feature, lease, logging, model, seccomp, spec, store, template};
 
 pub use ids::{
     AccessId, CertificateId, ClusterId, ConfigId, ImageNameId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId,

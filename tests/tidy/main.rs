@@ -315,9 +315,16 @@ fn core_modules() -> BTreeSet<&'static str> {
 
 #[test]
 fn every_module_of_core_is_in_the_import_table() {
-    let text = std::fs::read_to_string(root().join("src/core/lib.rs")).expect("core's lib.rs is readable");
-    let declared = text.lines().filter_map(|line| line.trim_start_matches("pub ").strip_prefix("mod "));
-    assert_eq!(declared.map(|name| name.trim_end_matches(';')).collect::<BTreeSet<_>>(), core_modules());
+    let sources = read_sources();
+    let found: BTreeSet<&str> = sources.iter().filter_map(core_module).map(|(module, _)| module).collect();
+    assert_eq!(found, core_modules());
+}
+
+/// The module of a file in one of core's directories, and the path below that directory.
+fn core_module(source: &Source) -> Option<(&str, &str)> {
+    let (folder, rest) = source.path.strip_prefix("src/core/")?.split_once('/')?;
+    let module = rest.split('/').next()?.trim_end_matches(".rs");
+    (source.is_rust() && folder != "benches" && module != "mod").then_some((module, rest))
 }
 
 #[test]
@@ -328,11 +335,13 @@ fn a_module_of_core_uses_only_what_the_import_table_allows() {
     allowed.extend(CORE_IMPORTS.iter().map(|(module, may)| (*module, [&CORE_BASE[..], may].concat())));
     let mut found = Vec::new();
     for s in read_sources().iter().filter(|s| s.is_rust() && !s.is_test()) {
-        let Some(rest) = s.path.strip_prefix("src/core/") else { continue };
-        let module = rest.split('/').next().unwrap_or(rest).trim_end_matches(".rs");
+        let Some((module, rest)) = core_module(s) else { continue };
         let Some(may) = allowed.get(module) else { continue };
         let code = s.code();
         let mut used = names_after(&code, "crate::");
+        for folder in used.clone().into_iter().filter(|name| !modules.contains(name)) {
+            used.extend(names_after(&code, &format!("crate::{folder}::")));
+        }
         if matches!(&rest[module.len()..], ".rs" | "/mod.rs") {
             used.extend(names_after(&code, "super::"));
         }

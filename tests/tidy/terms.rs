@@ -74,7 +74,8 @@ fn string_literals(code: &str) -> Vec<String> {
 fn visible_texts(source: &Source) -> Vec<String> {
     let path = source.path.as_str();
     // The audit's invariants are printed only by tests and the simulator.
-    let internal = ["src/sim/", "src/core/audit", "_tests/", "/benches/"].into_iter().any(|part| path.contains(part));
+    let internal =
+        ["src/sim/", "src/core/invariants/audit", "_tests/", "/benches/"].into_iter().any(|part| path.contains(part));
     if path == "README.md"
         || (path.starts_with("docs/") && path.ends_with(".md") && path != "docs/internals/glossary.md")
     {

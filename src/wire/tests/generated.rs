@@ -45,5 +45,5 @@ fn check(files: &[&str], shared: &[&str], checked_in: &str) {
 #[test]
 fn generated_code_is_what_proto_says() {
     check(&FILES, &["swarm.raft.Envelope.message", "swarm.logs.LogRecord.data"], "src/wire/generated");
-    check(&["consensus.proto"], &["."], "src/core/consensus/generated");
+    check(&["consensus.proto"], &["."], "src/core/cluster/consensus/generated");
 }

@@ -67,7 +67,7 @@ fn tell(mut world: World, service: ServiceId, time: Duration, expected: &str, fi
 #[allow(clippy::disallowed_methods, reason = "a golden file is written anew on demand")]
 fn write_if_asked(file: &str, text: &str) {
     if std::env::var_os("REGENERATE").is_some() {
-        let path = format!("{}/leader/tests/testdata/{file}", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/orchestration/leader/tests/testdata/{file}", env!("CARGO_MANIFEST_DIR"));
         std::fs::write(path, text).expect("the golden file is written");
     }
 }

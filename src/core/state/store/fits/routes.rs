@@ -12,7 +12,7 @@ use crate::{ServiceId, feature};
 const CLUSTER_ROUTES_MAX: usize = 5000;
 
 /// `id` is the service itself, whose stored routes and ports do not count as taken.
-pub(in crate::store) fn routes(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Refusal> {
+pub(in crate::state::store) fn routes(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Refusal> {
     let routes = &spec.endpoint.routes;
     if routes.is_empty() {
         return proxy_keeps_its_ports(view, spec, id);

@@ -521,7 +521,7 @@ impl Run {
 }
 
 fn config() -> ProptestConfig {
-    let regressions = concat!(env!("CARGO_MANIFEST_DIR"), "/leader/tests/lease.proptest-regressions");
+    let regressions = concat!(env!("CARGO_MANIFEST_DIR"), "/orchestration/leader/tests/lease.proptest-regressions");
     let persistence = proptest::test_runner::FileFailurePersistence::Direct(regressions);
     ProptestConfig {
         // A case is some minutes of a cluster: a sixteenth of the usual number.

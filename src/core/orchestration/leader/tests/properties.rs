@@ -385,7 +385,8 @@ fn to_complete(service: &Service) -> Option<u64> {
 }
 
 fn config() -> ProptestConfig {
-    let regressions = concat!(env!("CARGO_MANIFEST_DIR"), "/leader/tests/properties.proptest-regressions");
+    let regressions =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/orchestration/leader/tests/properties.proptest-regressions");
     ProptestConfig {
         // A case is a whole history: a quarter of the usual number.
         cases: ProptestConfig::default().cases / 4,

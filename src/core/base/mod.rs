@@ -1,0 +1,9 @@
+//! Basic types that know nothing of a cluster.
+
+pub mod backoff;
+pub mod error;
+pub mod ids;
+pub mod platform;
+pub mod sensitive;
+pub mod time;
+pub mod units;

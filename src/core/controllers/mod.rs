@@ -1,0 +1,10 @@
+//! The leader's other duties, and the interface that runs them.
+
+pub mod autoscale;
+pub mod certificate;
+pub mod controller;
+pub mod distribution;
+pub mod image;
+pub mod maintenance;
+pub mod managers;
+pub mod volume_move;

@@ -1,0 +1,5 @@
+//! Each node's network state, DNS records and HTTP routes.
+
+pub mod dns;
+pub mod fabric;
+pub mod route;

@@ -1,0 +1,10 @@
+//! The leader's reconciliation of services into tasks, and their dispatch to nodes.
+
+pub mod allocator;
+pub mod dependency;
+pub mod dispatch;
+pub mod leader;
+pub mod plan;
+pub mod schedule;
+pub mod scheduler;
+pub mod volume;

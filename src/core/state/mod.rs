@@ -1,0 +1,12 @@
+//! The replicated state: its objects, their validation, and the store.
+
+pub mod audit_log;
+pub mod constraint;
+pub mod feature;
+pub mod lease;
+pub mod logging;
+pub mod model;
+pub mod seccomp;
+pub mod spec;
+pub mod store;
+pub mod template;
