@@ -128,7 +128,7 @@ impl Body for Download {
     fn is_end_stream(&self) -> bool {
         match &self.source {
             Source::Fixed(bytes) => bytes.is_empty(),
-            Source::Http1(exchange) => exchange.remaining() == Some(0),
+            Source::Http1(exchange) => exchange.body.is_end_stream(),
             Source::Http2 { body, .. } => body.is_end_stream(),
         }
     }
@@ -136,7 +136,7 @@ impl Body for Download {
     fn size_hint(&self) -> SizeHint {
         match &self.source {
             Source::Fixed(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Source::Http1(exchange) => exchange.remaining().map(SizeHint::with_exact).unwrap_or_default(),
+            Source::Http1(exchange) => exchange.body.size_hint(),
             Source::Http2 { body, .. } => body.size_hint(),
         }
     }

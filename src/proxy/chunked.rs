@@ -29,7 +29,6 @@ pub(crate) struct Decoder {
     size: u64,
     /// Bytes since the last chunk data.
     overhead: usize,
-    trailers: Vec<u8>,
 }
 
 /// The offset of a byte that is not allowed.
@@ -39,11 +38,6 @@ pub(crate) struct InvalidAt(pub usize);
 impl Decoder {
     pub fn is_done(&self) -> bool {
         self.expect == Expect::Nothing
-    }
-
-    /// The trailer fields with their final empty line, once the body is done.
-    pub fn trailers(&self) -> &[u8] {
-        &self.trailers
     }
 
     /// Returns the next data in `input`, which may be empty. All input up to the end of that range is consumed.
@@ -71,9 +65,6 @@ impl Decoder {
         self.overhead += 1;
         if self.overhead > HEAD_BYTES {
             return None;
-        }
-        if matches!(self.expect, TrailerStart | Trailer | TrailerLf | LastLf) {
-            self.trailers.push(byte);
         }
         let is_text = byte == b'\t' || !byte.is_ascii_control();
         Some(match (self.expect, byte) {

@@ -16,7 +16,7 @@ use hyper::{Method, Request, Response, StatusCode, Version};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::backend::{Connection, Failure, Reuse, http1};
+use crate::backend::{Connection, Failure, Reuse};
 use crate::body::{Download, Progress, Source, Upload};
 use crate::client::{Client, Upgrade};
 use crate::headers;
@@ -76,11 +76,9 @@ async fn forward(record: &mut Record, head: &mut Parts, upload: &mut Upload) -> 
         let (lease, connection) = connect(record, head.uri.path(), reuse).await?;
         let task = record.lease.insert(lease).task();
         let result = match connection {
-            Connection::Http1 { stream, reused } => {
-                let (pool, upload) = (worker.pool.clone(), std::mem::take(upload));
-                let mut exchange = Box::new(http1::Exchange::new(pool, task.clone(), stream, reused, head, upload));
-                let response = within(limit, progress.as_deref(), poll_fn(|cx| exchange.poll_head(cx))).await;
-                response.map(|response| response.map(|()| Source::Http1(exchange)))
+            Connection::Http1 { connection, reused } => {
+                let response = pin!(connection.send((worker.pool.clone(), task.clone()), head, upload, reused));
+                within(limit, progress.as_deref(), response).await
             }
             Connection::Http2 { connection, reused } => {
                 within(limit, progress.as_deref(), Box::pin(connection.send(head, upload, reused))).await

@@ -4,8 +4,6 @@ use std::time::Duration;
 
 /// The size of a request's or response's start line and headers.
 pub(crate) const HEAD_BYTES: usize = 32 * 1024;
-/// The number of header fields in an HTTP/1 message. For requests this is hyper's default.
-pub(crate) const HEADER_FIELDS: usize = 100;
 /// Concurrent requests on one HTTP/2 client connection.
 pub(crate) const STREAMS: u32 = 128;
 

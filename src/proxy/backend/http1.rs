@@ -1,203 +1,190 @@
-//! One request and its response on an HTTP/1.1 connection to a backend.
+//! Requests to backends that speak HTTP/1.1, through hyper's client.
 //!
-//! hyper's client has a task, a channel and two buffers for each connection, which is more memory than all the rest
-//! of a proxied request needs. This runs in the client's task, and holds no buffer while it waits. The request is
-//! written from its parsed parts, so a client has no say in the framing.
+//! A request that is dropped closes its connection, unless both sides are at a message boundary.
 
-use std::io::Write;
-use std::mem::MaybeUninit;
+use std::cell::Cell;
+use std::error::Error as _;
+use std::future::poll_fn;
+use std::io::ErrorKind;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use hyper::body::Body;
-use hyper::header::{self, HeaderValue};
+use futures_util::FutureExt;
+use hyper::body::{Body, Incoming};
+use hyper::client::conn::http1::{Builder, SendRequest};
+use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
-use hyper::{Method, Response};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use hyper::{Method, Request, Response, StatusCode, Uri};
+use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
+use tokio::task::coop::unconstrained;
+use tokio::task::{JoinHandle, spawn_local};
 
-use super::response::Parser;
+use super::socket::{Activity, Socket};
 use super::{Failure, Pool};
-use crate::body::{Next, Upload};
+use crate::body::{Next, Progress, Source, Upload};
+use crate::headers::{content_length, prepare_response};
+use crate::limits::HEAD_BYTES;
 use crate::rejection::Rejection;
 use crate::state::Task;
 
-const READ_BYTES: usize = 32 * 1024;
-/// The request body is collected up to this size for one write.
-const WRITE_BYTES: usize = 16 * 1024;
+/// What hyper may buffer in each direction.
+const BUFFER_BYTES: usize = 64 * 1024;
 
+/// A socket after HTTP has ended, and what was read from it after the response.
+type Upgraded = (TcpStream, Bytes);
+
+pub(crate) struct Connection {
+    sender: SendRequest<Upload>,
+    /// Does the I/O. It passes errors to the response or its body.
+    driver: JoinHandle<Upgraded>,
+    activity: Rc<Cell<Activity>>,
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+impl Connection {
+    pub(super) async fn open(stream: TcpStream) -> Result<Self, ErrorKind> {
+        let activity = Rc::<Cell<Activity>>::default();
+        let socket = TokioIo::new(Socket { stream, activity: activity.clone() });
+        let mut builder = Builder::new();
+        // Some servers expect the customary capitals.
+        builder.title_case_headers(true).max_header_size(HEAD_BYTES).max_buf_size(BUFFER_BYTES);
+        let (sender, mut driver) = builder.handshake(socket).await.map_err(|_| ErrorKind::ConnectionAborted)?;
+        let driver = spawn_local(async move {
+            let _ = poll_fn(|cx| driver.poll_without_shutdown(cx)).await;
+            let parts = driver.into_parts();
+            (parts.io.into_inner().stream, parts.read_buf)
+        });
+        Ok(Self { sender, driver, activity })
+    }
+
+    /// Whether the last exchange is complete, and the backend has neither closed the connection nor sent more since.
+    pub(super) fn is_reusable(&self) -> bool {
+        self.sender.is_ready() && !self.activity.get().has_unsent
+    }
+
+    /// Leaves `upload` in place if nothing was sent.
+    pub async fn send(
+        mut self,
+        (pool, task): (Rc<Pool>, Arc<Task>),
+        head: &Parts,
+        upload: &mut Upload,
+        reused: bool,
+    ) -> Result<Response<Source>, Failure> {
+        let progress = upload.progress();
+        self.activity.take();
+        let (mut head, body) = match self.sender.try_send_request(request(head, std::mem::take(upload))).await {
+            Ok(response) => response.into_parts(),
+            Err(mut error) => {
+                return Err(match error.take_message() {
+                    Some(request) => {
+                        *upload = request.into_body();
+                        Failure::NotSent
+                    }
+                    None if reused && !self.activity.get().has_received => Failure::Stale,
+                    None => Failure::Final(rejection(error.error())),
+                });
+            }
+        };
+        check_framing(head.status, &mut head.headers).ok_or(Failure::Final(Rejection::InvalidResponse))?;
+        head.extensions.clear();
+        let exchange = Exchange { body, connection: Some(self), progress, pool, task };
+        Ok(Response::from_parts(head, Source::Http1(Box::new(exchange))))
+    }
+}
+
+/// A response's body with its connection, which goes back to the pool when this is dropped.
 pub(crate) struct Exchange {
-    /// Absent once the response is complete.
-    stream: Option<TcpStream>,
+    pub body: Incoming,
+    connection: Option<Connection>,
+    /// Of the request's body, which is still being sent if the backend responded early.
+    progress: Option<Rc<Progress>>,
     pool: Rc<Pool>,
     task: Arc<Task>,
-    /// The connection has been used before, and nothing of this response has arrived.
-    may_be_stale: bool,
-    write_failed: bool,
-
-    upload: Upload,
-    chunked_upload: bool,
-    output: Vec<u8>,
-    written: usize,
-
-    response: Parser,
 }
 
 impl Exchange {
-    pub fn new(pool: Rc<Pool>, task: Arc<Task>, stream: TcpStream, reused: bool, head: &Parts, upload: Upload) -> Self {
-        let length = upload.size_hint().exact();
-        Self {
-            stream: Some(stream),
-            pool,
-            task,
-            may_be_stale: reused,
-            write_failed: false,
-            upload,
-            chunked_upload: length.is_none(),
-            output: encode_head(head, length),
-            written: 0,
-            response: Parser::new(head.method == Method::HEAD),
-        }
-    }
-
-    /// Sends as much of the request as possible. This goes on while the response is read.
-    fn send(&mut self, cx: &mut Context<'_>) -> Result<(), Rejection> {
-        let Some(stream) = &mut self.stream else { return Ok(()) };
-        loop {
-            while self.output.len() < WRITE_BYTES && !self.upload.is_end_stream() {
-                let Poll::Ready(frame) = Pin::new(&mut self.upload).poll_frame(cx) else { break };
-                let frame = frame.transpose().map_err(|_| Rejection::BROKEN_BODY)?;
-                let data = frame.and_then(|frame| frame.into_data().ok()).unwrap_or_default();
-                if self.chunked_upload {
-                    encode_chunk(&mut self.output, &data, self.upload.is_end_stream());
-                } else {
-                    self.output.extend_from_slice(&data);
-                }
-            }
-            if self.output.is_empty() {
-                return Ok(());
-            }
-            match Pin::new(&mut *stream).poll_write(cx, &self.output[self.written..]) {
-                Poll::Pending => return Ok(()),
-                Poll::Ready(Ok(length @ 1..)) => self.written += length,
-                // The backend may have responded without reading the whole request.
-                Poll::Ready(_) => {
-                    (self.written, self.upload, self.write_failed) = (self.output.len(), Upload::default(), true)
-                }
-            }
-            if self.written == self.output.len() {
-                (self.output, self.written) = (Vec::new(), 0);
-            }
-        }
-    }
-
-    /// Appends to the input. Returns false at its end.
-    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, Rejection>> {
-        let Some(stream) = &mut self.stream else { return Poll::Ready(Ok(false)) };
-        let mut buffer = [MaybeUninit::uninit(); READ_BYTES];
-        let mut buffer = ReadBuf::uninit(&mut buffer);
-        ready!(Pin::new(stream).poll_read(cx, &mut buffer)).map_err(|_| Rejection::Closed)?;
-        self.response.push(buffer.filled());
-        Poll::Ready(Ok(!buffer.filled().is_empty()))
-    }
-
-    pub fn poll_head(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<()>, Failure>> {
-        self.send(cx).map_err(Failure::Final)?;
-        loop {
-            if let Some(response) = self.response.parse_head().map_err(Failure::Final)? {
-                self.release_if_done();
-                return Poll::Ready(Ok(response));
-            }
-            match ready!(self.poll_read(cx)) {
-                Ok(true) => self.may_be_stale = false,
-                _ if self.may_be_stale => return Poll::Ready(Err(Failure::Stale)),
-                _ => return Poll::Ready(Err(Failure::Final(Rejection::Closed))),
-            }
-        }
-    }
-
-    /// How much of the response body is still to come, if that is known.
-    pub fn remaining(&self) -> Option<u64> {
-        self.response.remaining()
-    }
-
     pub fn poll_body(&mut self, cx: &mut Context<'_>) -> Next<Rejection> {
-        self.send(cx)?;
-        while self.remaining() != Some(0) {
-            if self.response.unread().is_empty() && !ready!(self.poll_read(cx))? {
-                return Poll::Ready((!self.response.ends_at_close()).then_some(Err(Rejection::Closed)));
+        Poll::Ready(ready!(Pin::new(&mut self.body).poll_frame(cx)).map(|frame| match frame {
+            Ok(mut frame) => {
+                frame.trailers_mut().into_iter().for_each(prepare_response);
+                Ok(frame)
             }
-            let frame = self.response.decode()?;
-            self.release_if_done();
-            if frame.is_some() {
-                return Poll::Ready(frame.map(Ok));
-            }
-        }
-        Poll::Ready(None)
-    }
-
-    /// After the response, returns the connection to the pool if both sides are at a message boundary.
-    fn release_if_done(&mut self) {
-        if self.remaining() == Some(0)
-            && let Some(stream) = self.stream.take()
-            && self.response.allows_reuse()
-            && !self.write_failed
-            && self.output.is_empty()
-            && self.upload.is_end_stream()
-        {
-            self.pool.put(&self.task, stream);
-        }
+            Err(_) if self.progress.as_ref().is_some_and(|it| it.failed.get()) => Err(Rejection::BROKEN_BODY),
+            Err(error) => Err(rejection(&error)),
+        }))
     }
 
     /// After a 101 response: the connection, and what has been read from it already.
-    pub fn into_upgraded(self) -> Option<(TcpStream, Bytes)> {
-        self.stream.filter(|_| self.output.is_empty()).map(|stream| (stream, self.response.unread().clone()))
+    pub fn into_upgraded(mut self) -> Option<Upgraded> {
+        // The driver has ended in the poll that delivered the response. A used-up task budget must not hide that.
+        unconstrained(&mut self.connection.take()?.driver).now_or_never()?.ok()
     }
 }
 
-/// `length` is that of the body, if it is known.
-fn encode_head(head: &Parts, length: Option<u64>) -> Vec<u8> {
-    let mut output = Vec::with_capacity(512);
-    let mut put = |parts: &[&[u8]]| parts.iter().for_each(|part| output.extend_from_slice(part));
-    put(&[head.method.as_str().as_bytes(), b" ", head.uri.path().as_bytes()]);
-    if let Some(query) = head.uri.query() {
-        put(&[b"?", query.as_bytes()]);
+impl Drop for Exchange {
+    fn drop(&mut self) {
+        if let Some(connection) = self.connection.take().filter(Connection::is_reusable) {
+            self.pool.put(&self.task, connection);
+        }
     }
-    let host = head.headers.get(header::HOST).map_or(&[][..], HeaderValue::as_bytes);
-    put(&[b" HTTP/1.1\r\nHost: ", host, b"\r\n"]);
-    if head.headers.contains_key(header::TE) {
-        put(&[b"Connection: TE\r\n"]);
+}
+
+/// The framing headers follow from the body, so a client has no say in them.
+fn request(head: &Parts, upload: Upload) -> Request<Upload> {
+    let mut headers = HeaderMap::with_capacity(head.headers.len() + 2);
+    headers.extend(head.headers.get(header::HOST).map(|host| (header::HOST, host.clone())));
+    for (name, value) in &head.headers {
+        if name != header::HOST && name != header::CONTENT_LENGTH {
+            headers.append(name, value.clone());
+        }
     }
-    for (name, value) in
-        head.headers.iter().filter(|(name, _)| *name != header::HOST && *name != header::CONTENT_LENGTH)
-    {
-        // Some servers expect the customary capitals.
-        let mut previous = b'-';
-        output.extend(name.as_str().bytes().map(|byte| match std::mem::replace(&mut previous, byte) {
-            b'-' => byte.to_ascii_uppercase(),
-            _ => byte,
-        }));
-        [b": ", value.as_bytes(), b"\r\n"].iter().for_each(|part| output.extend_from_slice(part));
+    if headers.contains_key(header::TE) {
+        headers.append(header::CONNECTION, HeaderValue::from_static("TE"));
     }
     let expects_body = matches!(head.method, Method::POST | Method::PUT | Method::PATCH);
-    let _ = match length {
-        None => write!(output, "Transfer-Encoding: chunked\r\n\r\n"),
-        Some(0) if !expects_body && !head.headers.contains_key(header::CONTENT_LENGTH) => write!(output, "\r\n"),
-        Some(length) => write!(output, "Content-Length: {length}\r\n\r\n"),
-    };
-    output
+    headers.extend(match upload.size_hint().exact() {
+        None => Some((header::TRANSFER_ENCODING, HeaderValue::from_static("chunked"))),
+        Some(0) if !expects_body && !head.headers.contains_key(header::CONTENT_LENGTH) => None,
+        Some(length) => Some((header::CONTENT_LENGTH, length.into())),
+    });
+    // The default is `/`, which also stands for an empty path.
+    let target = head.uri.path_and_query().filter(|target| target.as_str() != "/").cloned().map(Uri::from);
+    let mut request = Request::new(upload);
+    (*request.method_mut(), *request.uri_mut()) = (head.method.clone(), target.unwrap_or_default());
+    *request.headers_mut() = headers;
+    request
 }
 
-fn encode_chunk(output: &mut Vec<u8>, data: &[u8], is_last: bool) {
-    if !data.is_empty() {
-        let _ = write!(output, "{:x}\r\n", data.len());
-        output.extend_from_slice(data);
-        output.extend_from_slice(b"\r\n");
+/// `None` if the end of the body is ambiguous (RFC 9112, section 6.3), where hyper would choose one reading.
+fn check_framing(status: StatusCode, headers: &mut HeaderMap) -> Option<()> {
+    if matches!(status, StatusCode::SWITCHING_PROTOCOLS | StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED) {
+        headers.remove(header::CONTENT_LENGTH);
+        return Some(());
     }
-    if is_last {
-        output.extend_from_slice(b"0\r\n\r\n");
+    let mut codings = headers.get_all(header::TRANSFER_ENCODING).iter();
+    match (headers.get(header::CONTENT_LENGTH).cloned(), codings.next()) {
+        (None, None) => {}
+        (None, Some(coding)) if coding.as_bytes().eq_ignore_ascii_case(b"chunked") && codings.next().is_none() => {}
+        (Some(length), None) if headers.get_all(header::CONTENT_LENGTH).iter().all(|other| *other == length) => {
+            content_length(length.as_bytes())?;
+            headers.insert(header::CONTENT_LENGTH, length);
+        }
+        _ => return None,
     }
+    Some(())
+}
+
+fn rejection(error: &hyper::Error) -> Rejection {
+    let kind = error.source().and_then(|source| source.downcast_ref()).map(std::io::Error::kind);
+    let is_invalid = error.is_parse() || matches!(kind, Some(ErrorKind::InvalidInput | ErrorKind::InvalidData));
+    if is_invalid { Rejection::InvalidResponse } else { Rejection::Closed }
 }

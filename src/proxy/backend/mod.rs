@@ -2,7 +2,7 @@
 
 pub(crate) mod http1;
 pub(crate) mod http2;
-pub(crate) mod response;
+mod socket;
 
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, VecDeque};
@@ -43,7 +43,7 @@ pub(crate) enum Reuse {
 }
 
 pub(crate) enum Connection {
-    Http1 { stream: TcpStream, reused: bool },
+    Http1 { connection: http1::Connection, reused: bool },
     Http2 { connection: Rc<http2::Connection>, reused: bool },
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct Pool(RefCell<BTreeMap<u64, Connections>>);
 struct Connections {
     task: Arc<Task>,
     /// The most recently used is last.
-    http1: VecDeque<(TcpStream, Instant)>,
+    http1: VecDeque<(http1::Connection, Instant)>,
     http2: Vec<Rc<http2::Connection>>,
 }
 
@@ -77,30 +77,31 @@ impl Pool {
             let (connection, reused) = self.share(task, reuse);
             Box::pin(connection.open(task, limit)).await?;
             Ok(Connection::Http2 { connection, reused })
-        } else if let Some(stream) = self.take(task, reuse) {
-            Ok(Connection::Http1 { stream, reused: true })
+        } else if let Some(connection) = self.take(task, reuse) {
+            Ok(Connection::Http1 { connection, reused: true })
         } else {
-            Ok(Connection::Http1 { stream: Box::pin(connect(task, limit)).await?, reused: false })
+            let connection = Box::pin(async { http1::Connection::open(connect(task, limit).await?).await }).await?;
+            Ok(Connection::Http1 { connection, reused: false })
         }
     }
 
-    fn take(&self, task: &Arc<Task>, reuse: Reuse) -> Option<TcpStream> {
+    fn take(&self, task: &Arc<Task>, reuse: Reuse) -> Option<http1::Connection> {
         if reuse == Reuse::None {
             return None;
         }
         let mut connections = self.of(task);
         std::iter::from_fn(|| connections.http1.pop_back())
             .take_while(|(_, since)| reuse == Reuse::Any || since.elapsed() < IDLE_WITHOUT_RETRY)
-            .find_map(|(stream, _)| is_quiet(&stream).then_some(stream))
+            .find_map(|(connection, _)| connection.is_reusable().then_some(connection))
     }
 
-    fn put(&self, task: &Arc<Task>, stream: TcpStream) {
+    fn put(&self, task: &Arc<Task>, connection: http1::Connection) {
         if !task.is_removed() {
             let mut connections = self.of(task);
             if connections.http1.len() == IDLE_CONNECTIONS {
                 connections.http1.pop_front();
             }
-            connections.http1.push_back((stream, Instant::now()));
+            connections.http1.push_back((connection, Instant::now()));
         }
     }
 
@@ -123,16 +124,11 @@ impl Pool {
     /// Closes the unused connections that have expired, were closed by the backend or lead to a removed task.
     pub fn sweep(&self) {
         self.0.borrow_mut().retain(|_, Connections { task, http1, http2 }| {
-            http1.retain(|(stream, since)| since.elapsed() < IDLE && is_quiet(stream));
+            http1.retain(|(connection, since)| since.elapsed() < IDLE && connection.is_reusable());
             http2.retain(|connection| Rc::strong_count(connection) > 1 || connection.used.get().elapsed() < IDLE);
             !task.is_removed()
         });
     }
-}
-
-/// Whether the backend has neither closed an unused connection nor sent on it. This usually needs no system call.
-fn is_quiet(stream: &TcpStream) -> bool {
-    stream.try_read(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
 }
 
 async fn connect(task: &Task, limit: Duration) -> Result<TcpStream, ErrorKind> {

@@ -5,7 +5,6 @@ use crate::chunked::{Decoder, InvalidAt};
 #[derive(Debug, PartialEq)]
 struct Decoded {
     data: Vec<u8>,
-    trailers: Vec<u8>,
     unread: usize,
 }
 
@@ -29,7 +28,7 @@ fn decode(bytes: &[u8], read_size: usize) -> Result<Option<Decoded>, usize> {
         at += range.end;
         data.extend_from_slice(&read[range]);
     }
-    Ok(Some(Decoded { data, trailers: decoder.trailers().to_vec(), unread: bytes.len() - at }))
+    Ok(Some(Decoded { data, unread: bytes.len() - at }))
 }
 
 fn reference(mut rest: &[u8]) -> Option<Decoded> {
@@ -44,9 +43,8 @@ fn reference(mut rest: &[u8]) -> Option<Decoded> {
         data.extend_from_slice(chunk);
         rest = after.strip_prefix(b"\r\n")?;
     }
-    let trailers = rest;
     while !take_line(&mut rest)?.is_empty() {}
-    Some(Decoded { data, trailers: trailers[..trailers.len() - rest.len()].to_vec(), unread: rest.len() })
+    Some(Decoded { data, unread: rest.len() })
 }
 
 /// A line ends in CRLF and has no other control characters than tabs.

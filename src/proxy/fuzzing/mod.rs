@@ -6,7 +6,6 @@
 pub mod chunked;
 pub mod framing;
 mod peer;
-pub mod response;
 
 /// Below every size limit of ours and of hyper's, since those differ.
 const INPUT_BYTES: usize = 8 * 1024;
@@ -41,10 +40,5 @@ mod tests {
     #[test]
     fn only_the_valid_chunked_seeds_are_accepted() {
         check_seeds("chunked", super::chunked::check);
-    }
-
-    #[test]
-    fn only_the_valid_response_seeds_are_accepted() {
-        check_seeds("response", super::response::check);
     }
 }

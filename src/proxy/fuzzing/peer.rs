@@ -21,18 +21,13 @@ const POLLS_MAX: usize = 16 * super::INPUT_BYTES;
 pub(super) struct Peer {
     bytes: Vec<u8>,
     read_size: usize,
-    awaits_request: bool,
     /// How many bytes have been read from it.
     pub position: Rc<Cell<usize>>,
 }
 
 impl Peer {
     pub fn client(bytes: &[u8], read_size: usize) -> Self {
-        Self { bytes: bytes.to_vec(), read_size, awaits_request: false, position: Rc::default() }
-    }
-
-    pub fn server(bytes: &[u8]) -> Self {
-        Self { awaits_request: true, ..Self::client(bytes, usize::MAX) }
+        Self { bytes: bytes.to_vec(), read_size, position: Rc::default() }
     }
 }
 
@@ -44,9 +39,6 @@ impl Transport for Peer {
 
 impl AsyncRead for Peer {
     fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if self.awaits_request {
-            return Poll::Pending;
-        }
         let rest = &self.bytes[self.position.get()..];
         let length = rest.len().min(self.read_size).min(buf.remaining());
         buf.put_slice(&rest[..length]);
@@ -56,8 +48,7 @@ impl AsyncRead for Peer {
 }
 
 impl AsyncWrite for Peer {
-    fn poll_write(mut self: Pin<&mut Self>, _: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        self.awaits_request = false;
+    fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         Poll::Ready(Ok(buf.len()))
     }
 

@@ -77,6 +77,9 @@ async fn an_invalid_response_becomes_502() {
         "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
         "HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nok",
         "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\n\r\n",
+        "HTTP/1.1 200 OK\r\nContent-Length: 2, 2\r\n\r\nok",
+        "HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip\r\n\r\nok",
+        "HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
         "SSH-2.0\r\n",
         "HTTP/1.1 200",
         &large,
@@ -85,6 +88,24 @@ async fn an_invalid_response_becomes_502() {
         backend.accept().await.answer(response).await;
         assert_eq!(client.message().await.status(), 502, "{response:.60}");
     }
+}
+
+#[tokio::test]
+async fn a_connection_is_not_reused_after_an_ambiguous_response_or_late_bytes() {
+    let (proxy, backend) = Proxy::with_backend(limits()).await;
+    let mut client = proxy.send(GET).await;
+    let mut first = backend.accept().await;
+    first.answer("HTTP/1.1 200 OK\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n").await;
+    assert_eq!((client.message().await.status(), first.rest().await), (502, String::new()));
+
+    client.send(GET).await;
+    let mut second = backend.accept().await;
+    second.answer(OK).await;
+    client.message().await;
+    second.send("HTTP/1.1 418 Late\r\nContent-Length: 0\r\n\r\n").await;
+    client.send(GET).await;
+    backend.accept().await.answer(OK).await;
+    assert_eq!(client.message().await.status(), 200);
 }
 
 #[tokio::test]

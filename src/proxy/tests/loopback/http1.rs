@@ -20,6 +20,8 @@ async fn the_exact_host_and_the_longest_path_win() {
         ("a.test", "/apis", "root /apis"),
         ("A.Test.:80", "/api/a%2Fb?x=/../", "api /api/a%2Fb?x=/../"),
         ("a.test", "http://a.test/%61pi", "api /%61pi"),
+        ("a.test", "http://a.test", "root /"),
+        ("a.test", "http://a.test?x", "root /?x"),
         ("c.test", "/w", "wild /w"),
         ("b.test", "/w", missing),
         ("x.c.test", "/w", missing),
@@ -133,6 +135,45 @@ async fn large_bodies_arrive_intact_and_an_early_response_is_not_lost() {
     server.send("HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\n\r\n").await;
     assert_eq!(client.message().await.status(), 413);
     assert!(server.rest().await.len() < 1000);
+}
+
+#[tokio::test]
+async fn a_get_keeps_its_chunked_body_and_host_comes_first() {
+    let (proxy, backend) = Proxy::with_backend(limits()).await;
+    let _client = proxy
+        .send("GET / HTTP/1.1\r\nX: y\r\nHost: a.test\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n")
+        .await;
+    let request = backend.accept().await.message().await;
+    assert!(request.head.starts_with("GET / HTTP/1.1\r\nHost: a.test\r\n"), "{}", request.head);
+    assert_eq!(request.body, "hi");
+}
+
+#[tokio::test]
+async fn a_response_survives_the_reset_of_a_running_upload() {
+    let (proxy, backend) = Proxy::with_backend(limits()).await;
+    let piece = vec![b'a'; 1 << 20];
+    for _ in 0..20 {
+        let mut client = proxy.send("PUT / HTTP/1.1\r\nHost: a.test\r\nContent-Length: 1000000000\r\n\r\n").await;
+        let mut server = backend.accept().await;
+        server.head().await;
+        let upload = async {
+            loop {
+                if client.0.write_all(&piece).await.is_err() {
+                    return std::future::pending::<()>().await;
+                }
+            }
+        };
+        let reject = async {
+            server.exactly(100_000).await;
+            server.send("HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\n\r\n").await;
+            drop(server);
+        };
+        tokio::select! {
+            () = upload => {}
+            () = reject => {}
+        }
+        assert_eq!(client.message().await.status(), 413);
+    }
 }
 
 #[tokio::test]
