@@ -85,6 +85,9 @@ impl<'a> Search<'a> {
             if found.is_empty() {
                 let holders: Vec<String> =
                     image.holders.iter().take(NAMED_MAX).map(|n| self.view.node_name(*n)).collect();
+                if holders.is_empty() {
+                    return Err("no node has a copy of the cluster image; build or upload it again".to_owned());
+                }
                 return Err(format!("no node can supply the cluster image, which is kept on: {}", holders.join(", ")));
             }
         }
