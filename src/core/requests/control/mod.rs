@@ -7,6 +7,7 @@
 mod access;
 mod cluster;
 mod content;
+mod credentials;
 mod image_policy;
 pub mod maintenance;
 mod names;

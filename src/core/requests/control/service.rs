@@ -1,7 +1,7 @@
 //! Create, update and remove services. Going back is in `rollback`.
 
 use super::references::fill_contents;
-use super::{Refusal, check_version, txn};
+use super::{Refusal, check_version, credentials, txn};
 use crate::model::*;
 use crate::schedule::{self, Calendar};
 use crate::spec::{invalid, log_values};
@@ -79,6 +79,8 @@ pub fn update_service(
         return Err(Refusal::Unsupported("Mode: service mode change is not allowed"));
     }
     crate::image::pin(view, &mut spec, Some(&old.spec))?;
+    let has_new_credentials = spec.task.container.pull_auth != old.spec.task.container.pull_auth;
+    let old = &Arc::new(credentials::renewed(old, &spec));
     let contents_held = fill_contents(view, &mut spec.task, Some(old));
     let canaries = spec.update.as_ref().map_or(0, |update| update.canary);
     let held = old.canaries().is_some();
@@ -99,7 +101,7 @@ pub fn update_service(
     fits::service(view, &spec, id)?;
     super::reach::buildable(view, &spec)?;
     // A job runs again only when what it runs changes (as `--force` does).
-    let reruns = task_changed || spec.task != old.spec.task && was_rejected(view, old);
+    let reruns = task_changed || has_new_credentials && was_rejected(view, old);
     let (job, runs) = schedule::respecified(view, old, &spec, reruns, now);
     let spec_version = if task_changed { view.fresh_spec_version(old) } else { old.spec_version };
     let mut new = Service { job, runs, held: contents_held, ..(**old).clone() };
@@ -125,17 +127,10 @@ pub fn update_service(
     Ok(replace(old, new, now))
 }
 
-/// Whether `new` gets its own spec version, which begins an update and runs a job again.
-///
-/// Registry credentials never do, because many registries issue a new password for each deploy. While canaries wait,
-/// neither does the restart policy: routes recognise canaries by their version.
+/// Whether `new` gets its own spec version, which begins an update and runs a job again. While canaries wait, a new restart
+/// policy does not, because routes recognise them by their version.
 fn is_new_version(old: &TaskSpec, new: &TaskSpec, has_canaries: bool) -> bool {
-    let mut compared = new.clone();
-    compared.container.pull_auth.clone_from(&old.container.pull_auth);
-    if has_canaries {
-        compared.restart.clone_from(&old.restart);
-    }
-    compared != *old
+    if has_canaries { TaskSpec { restart: old.restart.clone(), ..new.clone() } != *old } else { new != old }
 }
 
 /// Whether a job has given up without starting a task, as when its image cannot be pulled.

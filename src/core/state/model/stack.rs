@@ -69,13 +69,20 @@ impl StackRevision {
         self.free_replicas.binary_search_by(|name| name.as_str().cmp(service)).is_ok()
     }
 
-    /// Whether the stack was the same then, apart from replica counts that both leave free.
+    /// Whether the stack was the same then, apart from registry credentials and replica counts that both leave free.
     pub fn is_like(&self, other: &Self) -> bool {
         let same = |(a, b): (&Arc<ServiceSpec>, &Arc<ServiceSpec>)| {
             let is_free = || self.has_free_replicas(&a.name) && other.has_free_replicas(&a.name);
             let is_replicated = |spec: &ServiceSpec| matches!(spec.mode, ServiceMode::Replicated { .. });
-            let rescaled = || ServiceSpec { mode: b.mode.clone(), ..(**a).clone() };
-            a == b || (is_free() && is_replicated(a) && is_replicated(b) && rescaled() == **b)
+            let is_alike = || {
+                let mut compared = (**a).clone();
+                compared.task.container.pull_auth.clone_from(&b.task.container.pull_auth);
+                if is_free() && is_replicated(a) && is_replicated(b) {
+                    compared.mode = b.mode.clone();
+                }
+                compared == **b
+            };
+            a == b || is_alike()
         };
         (self.services.len(), &self.networks, &self.contents)
             == (other.services.len(), &other.networks, &other.contents)

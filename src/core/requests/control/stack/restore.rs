@@ -1,8 +1,8 @@
 //! Back to what a stack was: its services, networks that are gone, contents of its secrets and configs.
 
 use super::{Deed, Deployed, Deployment, Done, Refused, history, of};
-use crate::control::Refusal;
 use crate::control::rollback::go_back;
+use crate::control::{Refusal, credentials};
 use crate::model::*;
 use crate::store::{ObjectRef, View};
 use crate::{ConfigId, NetworkId, SecretId, ServiceId, StackId};
@@ -122,7 +122,7 @@ impl Deployment {
         Ok(self.view().newest_content(content.content.content).unwrap_or(version))
     }
 
-    fn service_again(&mut self, spec: Arc<ServiceSpec>, revision: u64, id: ServiceId) -> Result<(), Refused> {
+    fn service_again(&mut self, mut spec: Arc<ServiceSpec>, revision: u64, id: ServiceId) -> Result<(), Refused> {
         let view = self.view_for(&spec.name);
         let name = spec.name.clone();
         let Some(old) = view.service_by_name(&name) else {
@@ -136,6 +136,7 @@ impl Deployment {
             return self.service((*spec).clone(), id);
         };
         self.check_own("service", &name, &old.spec.labels)?;
+        credentials::renew(&mut spec, &old.spec);
         if old.spec == spec && !self.handover.is_giver(old.id) {
             self.keep(ObjectRef::Service(old.id), &name);
             return Ok(());

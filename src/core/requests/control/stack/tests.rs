@@ -293,3 +293,28 @@ fn as_many_revisions_are_kept_as_the_cluster_keeps_of_a_service() {
     let refused = shop.restore(Some(3)).unwrap_err().to_string();
     assert!(refused.contains("has no revision 3 to roll back to; available: 15, 14"), "{refused}");
 }
+
+#[test]
+fn a_new_registry_password_is_no_revision_and_outlasts_rollbacks() {
+    let web = |image: &str, password: &str| {
+        let mut spec = service("shop_web", image);
+        spec.task.container.pull_auth = Some(Sensitive::new(password.to_owned()));
+        vec![spec]
+    };
+    let pulls = |spec: &ServiceSpec| {
+        format!("{} {}", spec.task.container.image, spec.task.container.pull_auth.as_ref().unwrap().expose())
+    };
+    let mut shop = Shop::new();
+    for (image, password) in [("other:1", "other"), ("web:1", "one"), ("web:2", "two"), ("web:2", "three")] {
+        shop.deploy("one", web(image, password));
+    }
+    let service = shop.service("shop_web");
+    assert_eq!((shop.revisions(), pulls(&service.spec)), (vec![3, 2, 1], "web:2 three".to_owned()));
+    assert_eq!(pulls(service.previous_spec.as_ref().unwrap()), "web:1 three");
+    assert_eq!(Vec::from_iter(service.history.iter().map(|it| pulls(&it.spec))), ["web:1 three", "other:1 other"]);
+    for (revision, expected) in [(None, "web:1 three"), (Some(1), "other:1 other")] {
+        let back = shop.restore(revision).unwrap();
+        shop.commit(back);
+        assert_eq!(pulls(&shop.service("shop_web").spec), expected);
+    }
+}
