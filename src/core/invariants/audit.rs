@@ -216,7 +216,8 @@ fn host_ports_bound_once(view: &View, found: &mut Vec<String>) {
     }
 }
 
-/// Of those made from the present specification: what was there before it may stay.
+/// Of those made from the present specification: what was there before it may stay. As in the scheduler, the limit does
+/// not apply to global tasks, of which a start-first update runs two on one node.
 fn within_replicas_per_node(view: &View, found: &mut Vec<String>) {
     for service in view.services().filter(|service| service.spec.task.placement.max_replicas_per_node > 0) {
         let most = service.spec.task.placement.max_replicas_per_node;
@@ -224,7 +225,9 @@ fn within_replicas_per_node(view: &View, found: &mut Vec<String>) {
         let present = |task: &&Arc<Task>| {
             task.is_wanted() && !task.status.state.is_terminal() && task.spec_version == service.spec_version
         };
-        for node in view.tasks_of_service(service.id).filter(present).filter_map(|task| task.node) {
+        for node in
+            view.tasks_of_service(service.id).filter(|task| task.slot != 0).filter(present).filter_map(|task| task.node)
+        {
             *on.entry(node).or_default() += 1;
         }
         for (node, count) in on.into_iter().filter(|(_, count)| *count > most) {
