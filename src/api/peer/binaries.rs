@@ -14,8 +14,7 @@ pub fn binaries_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn Binaries>, Fai
     if ports.cluster.status().node == Some(node) {
         return ports.cluster.binaries();
     }
-    let name = ports.cluster.known().unwrap_or_default().node_name(node);
-    Ok(Arc::new(Peer { cluster: Arc::clone(&ports.cluster), there: Elsewhere::binary(node, name) }))
+    Ok(Arc::new(Peer::new(ports, node, Elsewhere::binary)))
 }
 
 fn write_offer(offer: &BinaryOffer) -> String {

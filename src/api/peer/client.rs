@@ -1,6 +1,7 @@
 //! The HTTP client with which a manager calls the private routes of another node.
 
 use super::Elsewhere;
+use crate::Ports;
 use crate::backend::{Archive, Cluster, Failure};
 use crate::server::error::ApiError;
 use axum::body::Body;
@@ -14,6 +15,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
+use swarm_core::NodeId;
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// A JSON response: an inventory of some 50,000 volumes.
@@ -21,11 +23,17 @@ const RESPONSE_BYTES_MAX: usize = 8 << 20;
 
 /// One private route of one node.
 pub struct Peer {
-    pub cluster: Arc<dyn Cluster>,
-    pub there: Elsewhere,
+    cluster: Arc<dyn Cluster>,
+    there: Elsewhere,
 }
 
 impl Peer {
+    /// `route` is one of the constructors of [`Elsewhere`].
+    pub fn new(ports: &Ports, node: NodeId, route: fn(NodeId, String) -> Elsewhere) -> Self {
+        let name = ports.cluster.known().unwrap_or_default().node_name(node);
+        Self { cluster: Arc::clone(&ports.cluster), there: route(node, name) }
+    }
+
     pub async fn request(&self, method: Method, path: String, body: Body) -> Result<Response, Failure> {
         let request = |version| {
             let uri = format!("/v{version}{}{path}", self.there.path());

@@ -19,8 +19,7 @@ pub fn images_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn ImageData>, Fail
     if ports.cluster.status().node == Some(node) {
         return ports.local.image_data();
     }
-    let name = ports.cluster.known().unwrap_or_default().node_name(node);
-    Ok(Arc::new(Peer { cluster: Arc::clone(&ports.cluster), there: Elsewhere::image_data(node, name) }))
+    Ok(Arc::new(Peer::new(ports, node, Elsewhere::image_data)))
 }
 
 impl Peer {

@@ -14,8 +14,7 @@ pub fn volumes_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn VolumeData>, Fa
     if ports.cluster.status().node == Some(node) {
         return ports.local.volume_data();
     }
-    let name = ports.cluster.known().unwrap_or_default().node_name(node);
-    Ok(Arc::new(Peer { cluster: Arc::clone(&ports.cluster), there: Elsewhere::volume_data(node, name) }))
+    Ok(Arc::new(Peer::new(ports, node, Elsewhere::volume_data)))
 }
 
 fn query(arrival: &Arrival) -> String {
