@@ -98,7 +98,7 @@ async fn run(mut inputs: OwnedMutexGuard<Inputs>) {
     let Inputs { cluster, watched, local, subscribers } = &mut *inputs;
     let mut live = broadcast::Sender::new(BEHIND_EVENTS_MAX);
     let mut history = VecDeque::with_capacity(HISTORY_EVENTS);
-    let (mut cluster_ended, mut local_ended, mut told) = (false, false, false);
+    let mut told = false;
     loop {
         let records = tokio::select! {
             subscriber = subscribers.recv() => {
@@ -108,7 +108,7 @@ async fn run(mut inputs: OwnedMutexGuard<Inputs>) {
                 let _ = subscriber.send(Subscription { history, live: live.subscribe() });
                 continue;
             }
-            next = watched.next(), if !cluster_ended => match next {
+            next = watched.next(), if !watched.is_done() => match next {
                 Some(Watched::Committed { wall, events, .. }) => {
                     told = true;
                     events.iter().filter_map(|event| describe(event, wall)).collect()
@@ -122,11 +122,11 @@ async fn run(mut inputs: OwnedMutexGuard<Inputs>) {
                     history.clear();
                     continue;
                 }
-                None => { cluster_ended = true; continue }
+                None => continue,
             },
-            next = local.next(), if !local_ended => match next {
+            next = local.next(), if !local.is_done() => match next {
                 Some(event) => vec![happened_here(event, &**cluster)],
-                None => { local_ended = true; continue }
+                None => continue,
             },
         };
         for record in records {
