@@ -245,6 +245,7 @@ impl World {
         if voters == [raft_id] {
             self.input(host, Input::Campaign);
         }
+        self.name_other_managers(host);
         let phase = self.draw(0, TICK_MS * MS);
         self.wake_manager(host, phase, ManagerWake::Tick);
         self.gossip_role(host);

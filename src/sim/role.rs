@@ -9,7 +9,7 @@ use crate::stream::Info;
 use crate::world::{Wake, World};
 use std::collections::BTreeSet;
 use swarm_core::NodeId;
-use swarm_core::consensus::Change;
+use swarm_core::consensus::{Change, Input};
 use swarm_core::model::NodeRole;
 
 /// After the leader has taken this manager out of the group, until it goes.
@@ -51,6 +51,15 @@ impl World {
         daemon.role.issuer = info.authorities.first().cloned();
         self.trust_cas(host, &info.authorities);
         self.follow(host);
+        self.name_other_managers(host);
+    }
+
+    /// Tells the host's consensus, if it runs, which other managers the leader has named.
+    pub fn name_other_managers(&mut self, host: HostId) {
+        let own = self.hosts[host].node;
+        let Some(daemon) = self.daemon(host).filter(|daemon| daemon.manager.is_some()) else { return };
+        let others = daemon.role.listed.iter().flatten().copied().filter(|node| *node != own).collect();
+        self.input(host, Input::OtherManagers(others));
     }
 
     fn follow_later(&mut self, host: HostId, after: u64) {

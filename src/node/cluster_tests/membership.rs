@@ -61,6 +61,29 @@ async fn a_demoted_manager_that_cannot_start_deletes_its_store_and_keys() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_manager_with_an_empty_log_that_missed_its_demotion_and_promotion_joins_again() {
+    let mut hosts = cluster(134, &[NodeRole::Manager, NodeRole::Manager]).await;
+    let view = hosts[0].until("three voters", |view| voters(view) == 3).await;
+    let node = hosts[2].id();
+    let raft_id = view.node(node).unwrap().raft.unwrap().raft_id;
+    hosts[2].kill().await;
+    // What a new manager has on disk until the leader's snapshot arrives.
+    let (dir, lock) = DataDir::open_soon(hosts[2].dir.path()).await.unwrap();
+    let Some(crate::disk::StoredKeys::Open(keys)) = dir.load_keys().unwrap() else { panic!("no keys") };
+    std::fs::remove_file(dir.log()).unwrap();
+    let key = crate::storage::DataKey::new(*keys.data.expose());
+    crate::raft::join(&dir.log(), &key, crate::storage::Identity { raft_id, node }).unwrap();
+    drop(lock);
+
+    hosts[0].set_role(node, NodeRole::Worker).await;
+    hosts[0].until("it is removed", |view| view.node(node).unwrap().raft.is_none()).await;
+    hosts[0].set_role(node, NodeRole::Manager).await;
+    hosts[2].resume().await;
+    let view = hosts[0].until("it votes again", |view| voters(view) == 3).await;
+    assert_ne!(view.node(node).unwrap().raft.unwrap().raft_id, raft_id);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_node_comes_back_under_its_id() {
     let mut hosts = cluster(3, &[NodeRole::Manager, NodeRole::Manager]).await;
     hosts[0].until("three voters", |view| voters(view) == 3).await;

@@ -483,6 +483,7 @@ impl Member {
     async fn follow(&mut self, options: &NodeContext, dir: &DataDir) -> Result<(), MemberError> {
         self.follow_lock(dir)?;
         self.follow_role(options, dir).await?;
+        self.name_other_managers().await;
         let keys = self.cluster.borrow().as_ref().map(|info| info.gossip_keys.clone());
         let state = MemberState {
             managers: self.managers.all(),
@@ -520,6 +521,18 @@ impl Member {
             return became;
         }
         Ok(())
+    }
+
+    /// A node that was removed from the Raft group and promoted again while it was away never sees the role of worker.
+    /// Its manager has to learn of the removal from the other managers.
+    async fn name_other_managers(&self) {
+        let own = self.node();
+        let others = |info: &ClusterInfo| info.managers.iter().map(|(node, _)| *node).filter(|n| *n != own).collect();
+        let others = self.cluster.borrow().as_ref().map(others);
+        if let Some((manager, others)) = self.manager.as_ref().zip(others) {
+            // A manager that has stopped is started again, and is told then.
+            let _ = manager.writer().raft.log().set_other_managers(others).await;
+        }
     }
 
     /// Whether this node is in the Raft group, as far as the leader has said.

@@ -102,6 +102,7 @@ pub(super) enum Command<R> {
     Change { change: Change, deadline: Instant, answer: Answer<u64> },
     TransferLeader { to: Option<u64> },
     Campaign,
+    OtherManagers(Vec<NodeId>),
     Unreachable { raft_id: u64 },
     SnapshotSent { raft_id: u64, ok: bool },
     Status { answer: oneshot::Sender<RaftStatus> },
@@ -220,6 +221,11 @@ impl<R: Send + 'static> Handle<R> {
     /// Asks for an election now.
     pub async fn campaign(&self) -> Result<(), ProposeError> {
         self.commands.send(Command::Campaign).await.map_err(|_| ProposeError::Stopped)
+    }
+
+    /// Names the other managers, which are asked about this member's removal while it hears no leader.
+    pub async fn set_other_managers(&self, nodes: Vec<NodeId>) -> Result<(), ProposeError> {
+        self.commands.send(Command::OtherManagers(nodes)).await.map_err(|_| ProposeError::Stopped)
     }
 
     /// Feeds in a message of another manager, as the transport has authenticated it. Never waits: what does not fit

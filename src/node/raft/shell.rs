@@ -247,6 +247,7 @@ impl<S: StateMachine> Shell<S> {
                 }
                 Command::TransferLeader { to } => self.input(Input::TransferLeader { to })?,
                 Command::Campaign => self.input(Input::Campaign)?,
+                Command::OtherManagers(nodes) => self.input(Input::OtherManagers(nodes))?,
                 Command::Unreachable { raft_id } => self.input(Input::Unreachable { raft_id })?,
                 Command::SnapshotSent { raft_id, ok } => self.input(Input::SnapshotSent { raft_id, ok })?,
                 Command::Status { answer } => {

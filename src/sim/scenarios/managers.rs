@@ -3,6 +3,7 @@
 use super::Scenario;
 use crate::script::*;
 use swarm_core::model::{NodeRole, ServiceMode};
+use swarm_core::store::View;
 
 pub const PROMOTED_AGAIN: Scenario = Scenario {
     name: "a-demoted-manager-is-promoted-at-once",
@@ -20,6 +21,37 @@ pub const PROMOTED_AGAIN: Scenario = Scenario {
             create(web(ServiceMode::Replicated { replicas: 1 }, "runs:1")),
             all_run(&[("runs:1", 1)]),
             give_back(),
+        ]
+    },
+};
+
+pub const LEARNER_PROMOTED_AGAIN: Scenario = Scenario {
+    name: "a-learner-misses-its-demotion-and-promotion",
+    story: "A new manager was cut off before it had received the log. It was demoted, removed from the Raft group and \
+            promoted again. Its log named no member whom it could ask, so it waited for the leader for ever. It now \
+            also asks the managers that its session names.",
+    managers: 3,
+    workers: 1,
+    script: || {
+        let votes = |view: &View| host(3)(view).and_then(|node| view.node(node)?.raft).is_some_and(|raft| raft.voter);
+        vec![
+            set_node("host3 to a manager", host(3), |node| node.role = NodeRole::Manager),
+            act("host3 has joined, and loses the log that it was sent", |world| {
+                let has_joined = world.hosts[3].joined;
+                if has_joined {
+                    world.crash_host(3);
+                    world.hosts[3].disk.wipe();
+                }
+                has_joined
+            }),
+            set_node("host3 to a worker", host(3), |node| node.role = NodeRole::Worker),
+            pass(10),
+            set_node("host3 to a manager", host(3), |node| node.role = NodeRole::Manager),
+            act("host3 returns", |world| {
+                world.start_host(3);
+                true
+            }),
+            until("host3 votes", votes),
         ]
     },
 };

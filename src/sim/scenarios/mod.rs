@@ -57,6 +57,8 @@ pub const ALL: &[Scenario] = &[
     controllers::LATE_LIST,
     controllers::LOST_HOLDER,
     controllers::OPEN_ORDER,
+    managers::LEARNER_PROMOTED_AGAIN,
+    updates::GLOBAL_PAIR,
 ];
 
 #[cfg(test)]

@@ -33,6 +33,36 @@ pub const EXCLUDED_NODE: Scenario = Scenario {
     },
 };
 
+pub const GLOBAL_PAIR: Scenario = Scenario {
+    name: "a-global-service-with-a-limit-per-node-starts-first",
+    story: "A global service with one replica per node got its first published port. Its tasks were replaced start-first \
+            under the same spec version, so two ran on a node. The check was wrong: the limit is for replicated services.",
+    managers: 3,
+    workers: 0,
+    script: || {
+        let mut first = web(ServiceMode::Global, "runs:1");
+        first.update = Some(UpdateConfig { order: UpdateOrder::StartFirst, ..UpdateConfig::default() });
+        first.task.placement.max_replicas_per_node = 1;
+        vec![
+            create(first),
+            all_run(&[("runs:1", 3)]),
+            update("a published port", |spec| {
+                spec.endpoint.ports.push(PortConfig {
+                    target_port: 80,
+                    mode: PublishMode::Host,
+                    ..PortConfig::default()
+                })
+            }),
+            until("two tasks of one version share a node", |view| {
+                let wanted: Vec<&Task> = tasks(view).filter(|task| task.is_wanted() && task.node.is_some()).collect();
+                wanted.len() > 3 && wanted.iter().all(|task| task.spec_version == wanted[0].spec_version)
+            }),
+            completed(),
+            all_run(&[("runs:1", 3)]),
+        ]
+    },
+};
+
 pub const OVERTAKEN: Scenario = Scenario {
     name: "an-overtaken-update-loses-a-node",
     story: "A node was lost while it brought up a task for an update that was overtaken by one that needed no other \

@@ -64,6 +64,9 @@ pub enum Input {
     Campaign,
     /// Hand leadership over, to the most caught-up voter if `None`. No reply: watch the role.
     TransferLeader { to: Option<u64> },
+    /// The other managers, as the leader last named them to this node. This member's log may name none of them, and
+    /// then only they can tell it that it was removed.
+    OtherManagers(Vec<NodeId>),
     /// The transport could not deliver to this member.
     Unreachable { raft_id: u64 },
     /// The transport has delivered a snapshot, or failed to.

@@ -50,6 +50,7 @@ impl Consensus {
             | Input::SnapshotFailed { .. }
             | Input::Campaign
             | Input::TransferLeader { .. }
+            | Input::OtherManagers(_)
             | Input::Unreachable { .. }
             | Input::SnapshotSent { .. } => {}
         }

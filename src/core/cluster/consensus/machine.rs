@@ -85,6 +85,8 @@ pub struct Consensus {
     pub(super) conf_state: ConfState,
     /// Senders the members do not name (yet), so that they can be answered.
     pub(super) strangers: VecDeque<(u64, NodeId)>,
+    /// See [`Input::OtherManagers`].
+    pub(super) other_managers: Vec<NodeId>,
     pub(super) heard: BTreeMap<u64, Mono>,
     /// By raft id; empty unless this node leads.
     pub(super) advances: BTreeMap<u64, Advance>,
@@ -200,6 +202,7 @@ impl Consensus {
             members: meta.members,
             conf_state: meta.conf_state,
             strangers: VecDeque::new(),
+            other_managers: Vec::new(),
             heard: BTreeMap::new(),
             advances: BTreeMap::new(),
             disk,
@@ -249,6 +252,7 @@ impl Consensus {
                     self.raw.transfer_leader(to);
                 }
             }
+            Input::OtherManagers(nodes) => self.other_managers = nodes,
             Input::Unreachable { raft_id } => self.raw.report_unreachable(raft_id),
             Input::SnapshotSent { raft_id, ok } => self.on_snapshot_sent(raft_id, ok),
         }

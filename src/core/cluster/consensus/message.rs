@@ -51,7 +51,8 @@ impl Consensus {
         match codec::decode_frame(bytes) {
             Ok(Frame::Raft(message)) => self.on_raft_message(from, *message, out),
             Ok(Frame::Removed(raft_id)) => {
-                if raft_id == self.raft_id && self.members.raft_id(from).is_some() {
+                let is_manager = self.members.raft_id(from).is_some() || self.other_managers.contains(&from);
+                if raft_id == self.raft_id && is_manager {
                     self.stop(Stop::Removed, out);
                 }
             }
@@ -111,9 +112,10 @@ impl Consensus {
         let silent = !self.reachable(self.raw.raft.leader_id);
         if silent && self.tick.is_multiple_of(ASK_TICKS) {
             let others = self.members.iter().filter(|(raft_id, _)| *raft_id != self.raft_id);
+            let not_in_log = self.other_managers.iter().filter(|node| self.members.raft_id(**node).is_none());
             let bytes = codec::encode_asks(self.raft_id);
             let send = |(raft_id, to)| Send { to, raft_id, bytes: bytes.clone(), snapshot: false };
-            out.sends.extend(others.map(send));
+            out.sends.extend(others.chain(not_in_log.map(|node| (raft::INVALID_ID, *node))).map(send));
         }
     }
 

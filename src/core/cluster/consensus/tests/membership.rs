@@ -86,6 +86,32 @@ fn a_learner_removed_while_it_was_away_is_told() {
 }
 
 #[test]
+fn a_learner_removed_before_it_received_the_log_is_told_by_the_managers_named_to_it() {
+    let mut cluster = Cluster::of(2, 41);
+    cluster.start(3, Disk::default());
+    cluster.cut.insert(3);
+    cluster.change(Change::AddLearner { raft_id: 3, node: node(3) });
+    cluster.change(Change::Remove { raft_id: 3 });
+    cluster.run(1_000);
+    cluster.cut.clear();
+    cluster.input(3, Input::Message { from: node(1), bytes: super::super::codec::encode_removed(3) });
+    cluster.run(10_000);
+    assert_eq!(cluster.members[&3].stopped, None, "it knows nobody, and believes nobody");
+    cluster.input(3, Input::OtherManagers(vec![node(1), node(2)]));
+    cluster.run_until("it knows", 10_000, |c| c.members[&3].stopped == Some(Stop::Removed));
+}
+
+#[test]
+fn a_learner_that_is_not_added_yet_is_not_told_that_it_was_removed() {
+    let mut cluster = Cluster::of(2, 41);
+    cluster.start(3, Disk::default());
+    cluster.input(3, Input::OtherManagers(vec![node(1), node(2)]));
+    cluster.run(10_000);
+    cluster.change(Change::AddLearner { raft_id: 3, node: node(3) });
+    cluster.run_until("it follows", 2_000, |c| c.status(3).members.len() == 3);
+}
+
+#[test]
 fn a_node_comes_back_only_under_a_new_raft_id() {
     let mut cluster = Cluster::of(3, 36);
     cluster.change(Change::Remove { raft_id: 3 });
