@@ -182,6 +182,18 @@ fn a_node_that_has_long_been_down_does_not_count() {
 }
 
 #[test]
+fn a_node_that_returns_during_a_round_is_asked() {
+    let mut bench = bench(&[]);
+    lose(&mut bench, 3, NodeState::Down);
+    bench.now = bench.now + LONG_DOWN;
+    let asked = stop(&mut bench, 1);
+    open(&mut bench, 3, false);
+    let asked = acknowledge(&mut bench, &asked, &[1, 2], true);
+    assert_eq!(sent(&asked).1, [false; 0]);
+    assert_eq!(sent(&acknowledge(&mut bench, &asked, &[3], true)).1, [true]);
+}
+
+#[test]
 fn a_new_leader_waits_for_the_nodes_that_have_not_reconnected() {
     let mut bench = bench(&[]);
     stop(&mut bench, 1);

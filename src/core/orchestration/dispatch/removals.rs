@@ -15,7 +15,6 @@ use crate::fabric::FabricDelta;
 use crate::model::{Health, NodeState, Task};
 use crate::store::View;
 use crate::{NodeId, TaskId, WallTime, feature};
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -66,6 +65,8 @@ struct Round {
     /// A log index at which they were out of load balancing.
     index: u64,
     waiting: BTreeSet<NodeId>,
+    /// Not asked because they have long been down. One that returns before the round ends is asked then.
+    gone: Vec<NodeId>,
     confirmed: bool,
 }
 
@@ -86,6 +87,8 @@ type RoundId = (SessionId, u64);
 enum Answer {
     Applied,
     Pending,
+    /// The node has long been down.
+    Gone,
     /// The node cannot say: it runs an older release, has just gone down, or failed to apply the state.
     Unknown,
 }
@@ -168,13 +171,24 @@ impl Dispatch {
             self.removals.awaited.entry(node).or_default().insert(id);
             return;
         }
-        let Entry::Occupied(mut round) = self.removals.rounds.entry(id) else { return };
-        round.get_mut().confirmed &= answer == Answer::Applied;
-        round.get_mut().waiting.remove(&node);
-        if round.get().waiting.is_empty() {
-            let Round { tasks, confirmed, .. } = round.remove();
-            out.sends.push((id.0, Message::Removed { tasks, confirmed }));
+        let Some(mut round) = self.removals.rounds.remove(&id) else { return };
+        round.confirmed &= answer != Answer::Unknown;
+        round.waiting.remove(&node);
+        round.gone.extend((answer == Answer::Gone).then_some(node));
+        let is_back = |node: &mut NodeId| !self.is_absent(*node);
+        let back: Vec<NodeId> =
+            if round.waiting.is_empty() { round.gone.extract_if(.., is_back).collect() } else { Vec::new() };
+        round.waiting.extend(&back);
+        if round.waiting.is_empty() {
+            out.sends.push((id.0, Message::Removed { tasks: round.tasks, confirmed: round.confirmed }));
+            return;
         }
+        self.removals.rounds.insert(id, round);
+        back.into_iter().for_each(|node| self.poll(wall, id, node, out));
+    }
+
+    fn is_absent(&self, node: NodeId) -> bool {
+        self.session_of(node).is_none() && self.view.node(node).is_some_and(|it| it.status.state == NodeState::Down)
     }
 
     fn begin_round(&mut self, wall: WallTime, session: SessionId, named: BTreeSet<TaskId>, out: &mut Effects) {
@@ -202,7 +216,7 @@ impl Dispatch {
         }
         self.removals.begun += 1;
         let id = (session, self.removals.begun);
-        let round = Round { tasks, index: view.index(), waiting: waiting.clone(), confirmed: true };
+        let round = Round { tasks, index: view.index(), waiting: waiting.clone(), gone: Vec::new(), confirmed: true };
         self.removals.rounds.insert(id, round);
         waiting.into_iter().for_each(|node| self.poll(wall, id, node, out));
     }
@@ -231,8 +245,8 @@ impl Dispatch {
     fn answer_of(&mut self, wall: WallTime, node: NodeId, index: u64, out: &mut Effects) -> Answer {
         let session = self.session_of(node);
         let Some(stored) = self.view.node(node) else { return Answer::Applied };
-        if session.is_none() && stored.status.state == NodeState::Down {
-            return if wall.since(stored.status.since) >= LONG_DOWN { Answer::Applied } else { Answer::Unknown };
+        if self.is_absent(node) {
+            return if wall.since(stored.status.since) >= LONG_DOWN { Answer::Gone } else { Answer::Unknown };
         }
         if feature::supported_by(stored) < 2 {
             return Answer::Unknown;
