@@ -179,7 +179,9 @@ impl World {
         };
         let service = |service: &ServiceId| {
             let rate = self.demands.get(service).copied().unwrap_or_default().connections_per_s;
-            let connections = rate * u64::try_from(over.as_millis()).unwrap_or(0) / 1_000 / hosts;
+            // From a running total, so that rounding loses nothing.
+            let total = |at: Mono| rate * u64::try_from(at.since(Mono(0)).as_millis()).unwrap_or(0) / 1_000 / hosts;
+            let connections = total(mono) - total(last.at);
             last.counted.contains(service).then_some(ServiceLoad { service: *service, over, connections, active: 0 })
         };
         Loads {
