@@ -138,11 +138,15 @@ impl<'a> Known<'a> {
 
     /// Which tasks of the node have to go for the task to fit there; `None` when it would not even without all that may.
     fn victims(&self, view: &'a View, info: &NodeInfo, demand: &Demand, wanted: i32) -> Option<Vec<&'a Arc<Task>>> {
+        // A task stops with the one whose network namespace it shares, so it lends that one its priority.
+        let guests = view.tasks_of_node(info.id()).filter(|task| task.is_wanted() && priority(view, task) >= wanted);
+        let needed: BTreeSet<TaskId> = guests.filter_map(|task| task.network_of).collect();
         let may_go = |task: &&Arc<Task>| {
             holds(task)
                 && task.is_wanted()
                 && task.service != demand.task.service
                 && Some(task.id) != demand.task.network_of
+                && !needed.contains(&task.id)
                 && !self.evicted.contains(&task.id)
                 && priority(view, task) < wanted
                 && view.service(task.service).is_some_and(|service| can_give_way(service))

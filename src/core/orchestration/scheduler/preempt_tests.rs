@@ -271,3 +271,13 @@ proptest! {
         prop_assert_eq!(!evictions.is_empty(), !placed && !soon && nodes.iter().any(could));
     }
 }
+
+#[test]
+fn a_task_is_not_evicted_while_one_of_a_higher_priority_shares_its_network_namespace() {
+    for (priority, evictions) in [(4, 1), (5, 0)] {
+        let (mut table, _) = table(&[one(0, &[(1, 4)]), one(9, &[(2, 4), (3, 4)])], 5, 4);
+        table.put(Object::Service(Arc::new(service(3, priority, false))), true);
+        table.task(3, Some(1), |spec, task| (spec.placement.priority, task.network_of) = (priority, Some(TaskId(1))));
+        assert_eq!(decide(&table.store.view()).1.len(), evictions);
+    }
+}
