@@ -15,7 +15,7 @@ NODES ?= 3
 PREFIX ?= /usr/local
 # The architecture of `make dist`.
 ARCH := $(shell uname -m)
-# A prebuilt binary for `install`, `dist`, `test-docker`, `bench`, `bench-proxy`, `bench-metrics`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -244,7 +244,7 @@ lint-ui: ui ## run tsc, eslint and prettier on the dashboard and its browser tes
 
 lint-scripts: ## run shellcheck on the scripts and actionlint on the workflow
 	scripts/setup.sh lint-scripts
-	shellcheck -x src/cli/commands/machine/host.sh tests/cluster/harness/bare-host.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,vm-debian}.sh scripts/vm/debian/*.sh
+	shellcheck -x src/cli/commands/machine/host.sh tests/cluster/harness/bare-host.sh compose/postgres-ha/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,vm-debian}.sh scripts/vm/debian/*.sh
 	shellcheck -x --check-sourced .ci/run scripts/{test,isolate,low-priority,check-test-plan,build-release,docs}.sh
 	@if [ -x target/tools/actionlint ]; then target/tools/actionlint .github/workflows/*.yml; \
 	else echo "lint-scripts: workflow NOT checked: install actionlint or micromamba" >&2; fi
@@ -295,6 +295,11 @@ bench-proxy: $(if $(BINARY),,build) ## compare the HTTP proxy with Caddy and Tra
 bench-metrics: $(if $(BINARY),,build) ## measure a scrape, the usage history and an idle node; EARLIER=PATH compares with another binary
 	scripts/setup.sh bench-metrics
 	$(AS_ROOT) python3 -B tests/bench/metrics.py $(or $(BINARY),$(SWARM)) $(EARLIER)
+
+.PHONY: bench-backup
+bench-backup: $(if $(BINARY),,build) ## measure how long a backup freezes a busy database of 1 GB, on XFS and ext4
+	scripts/setup.sh test
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/backup.py $(or $(BINARY),$(SWARM))
 
 .PHONY: bench-dashboard
 bench-dashboard: $(if $(BINARY),,build) ## measure the dashboard in Chromium with 1,000 services and 10,000 tasks

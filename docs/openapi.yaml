@@ -32,6 +32,8 @@ parameters:
   imageStack: {name: stack, in: query, type: string, description: The stack that owns the image}
   to: {name: to, in: query, type: integer, description: The revision to roll back to. The default is the previous one.}
   node: {name: node, in: query, type: string, description: Name or ID of a node}
+  at: {name: at, in: query, type: string, description: The last snapshot up to this Unix or RFC 3339 time}
+  backupTarget: {name: target, in: query, type: string, description: "The default is the volume's target, else the only one."}
 
 responses:
   error:
@@ -1037,6 +1039,174 @@ paths:
       responses:
         "204": {description: Cancelled}
         default: {$ref: "#/responses/error"}
+  /cluster-volumes/{id}/backup:
+    post:
+      operationId: ClusterVolumeBackup
+      summary: Starts a [backup](data.md#backups) of the volume, and of the cluster's state if that has changed.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "200": {description: What was requested, schema: {type: array, items: {$ref: "#/definitions/BackupRequest"}}}
+        default: {$ref: "#/responses/error"}
+  /cluster-volumes/{id}/verify:
+    post:
+      operationId: ClusterVolumeVerify
+      summary: Starts the verification of the volume's last good backup.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "200": {description: What was requested, schema: {type: array, items: {$ref: "#/definitions/BackupRequest"}}}
+        default: {$ref: "#/responses/error"}
+  /cluster-volumes/{id}/snapshots:
+    get:
+      operationId: ClusterVolumeSnapshots
+      summary: Lists the volume's snapshots, oldest first.
+      x-access: cluster read
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {$ref: "#/parameters/backupTarget"}
+      responses:
+        "200": {description: The snapshots, schema: {type: array, items: {$ref: "#/definitions/Snapshot"}}}
+        default: {$ref: "#/responses/error"}
+  /cluster-volumes/restore:
+    post:
+      operationId: ClusterVolumeRestore
+      summary: Starts to restore volumes. Each then has a `Move` until it is done.
+      x-access: full
+      parameters:
+        - {name: name, in: query, type: array, items: {type: string}, collectionFormat: multi, required: true}
+        - {name: as, in: query, type: string, description: The name to restore one volume under}
+        - {name: snapshot, in: query, type: string, description: The start of an ID}
+        - {$ref: "#/parameters/at"}
+        - {$ref: "#/parameters/backupTarget"}
+        - {$ref: "#/parameters/node"}
+      responses:
+        "200": {description: What is being restored, schema: {type: array, items: {$ref: "#/definitions/VolumeRestore"}}}
+        default: {$ref: "#/responses/error"}
+  /backups:
+    get:
+      operationId: BackupList
+      summary: Lists the [scheduled backups](backup-and-upgrade.md#scheduled-backups) and how they are doing.
+      x-access: cluster read
+      parameters:
+        - {name: progress, in: query, type: boolean, description: Asks the nodes how far the requested ones are}
+      responses:
+        "200": {description: One for each repository, schema: {type: array, items: {$ref: "#/definitions/Backup"}}}
+        default: {$ref: "#/responses/error"}
+  /backup-targets:
+    get:
+      operationId: BackupTargetList
+      summary: Lists the backup targets, without their secrets.
+      x-access: cluster read
+      responses:
+        "200": {description: The targets, schema: {type: array, items: {$ref: "#/definitions/BackupTarget"}}}
+        default: {$ref: "#/responses/error"}
+  /backup-targets/{id}:
+    delete:
+      operationId: BackupTargetDelete
+      summary: Removes a target. Its snapshots stay.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "204": {description: Removed}
+        default: {$ref: "#/responses/error"}
+  /backup-targets/{id}/create:
+    post:
+      operationId: BackupTargetCreate
+      summary: Tries a target and stores it.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/BackupTarget"}}
+      responses:
+        "201": {description: Created}
+        default: {$ref: "#/responses/error"}
+  /backup-targets/{id}/update:
+    post:
+      operationId: BackupTargetUpdate
+      summary: Changes the fields that the body has.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/BackupTarget"}}
+      responses:
+        "204": {description: Updated}
+        default: {$ref: "#/responses/error"}
+  /backup-targets/{id}/run:
+    post:
+      operationId: BackupTargetRun
+      summary: Starts all backups that go to the target.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "200": {description: What was requested, schema: {type: array, items: {$ref: "#/definitions/BackupRequest"}}}
+        default: {$ref: "#/responses/error"}
+  /backup-targets/{id}/snapshots:
+    get:
+      operationId: BackupTargetSnapshots
+      summary: Lists the snapshots of the cluster's state, oldest first.
+      x-access: cluster read
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "200": {description: The snapshots, schema: {type: array, items: {$ref: "#/definitions/Snapshot"}}}
+        default: {$ref: "#/responses/error"}
+  /backup-targets/{id}/restore:
+    post:
+      operationId: BackupTargetRestore
+      summary: Restores the lost cluster images, and starts to restore the lost volumes.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {$ref: "#/parameters/at"}
+      responses:
+        "200":
+          description: What was restored or started, and what could not be
+          schema:
+            type: object
+            properties:
+              Images: {type: array, items: {type: string}}
+              Volumes: {type: array, items: {$ref: "#/definitions/VolumeRestore"}}
+              Errors: {type: array, items: {type: string}}
+              Warnings: {type: array, items: {type: string}}
+        default: {$ref: "#/responses/error"}
+  /swarm/backup/fetch:
+    post:
+      operationId: SwarmBackupFetch
+      summary: Downloads the cluster's state from a target, on a host that is in no cluster.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/at"}
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/BackupTarget"}}
+      responses:
+        "200": {description: A backup file. The header Swarm-Backup-Target has the target's name., schema: {type: string, format: binary}}
+        default: {$ref: "#/responses/error"}
+  /cluster-volumes/{id}/adopt:
+    post:
+      operationId: ClusterVolumeAdopt
+      summary: Makes the copy on `?node=` the one that tasks use.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: node, in: query, type: string, required: true, description: The node's name or ID}
+      responses:
+        "204": {description: Adopted}
+        default: {$ref: "#/responses/error"}
+  /cluster-volumes/{id}/copy:
+    delete:
+      operationId: ClusterVolumeCopyDelete
+      summary: Deletes the copy on `?node=`, with the containers of ended tasks that used it.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: node, in: query, type: string, required: true, description: The node's name or ID}
+      responses:
+        "204": {description: Deleted}
+        default: {$ref: "#/responses/error"}
   /cluster-volumes/{id}/release:
     post:
       operationId: ClusterVolumeRelease
@@ -1311,6 +1481,7 @@ definitions:
     required: [Healthy, Managers, Nodes, Services, Store, Problems]
     properties:
       Healthy: {type: boolean}
+      Backups: {type: array, items: {$ref: "#/definitions/Backup"}}
       Managers:
         type: object
         properties:
@@ -1330,7 +1501,7 @@ definitions:
         items:
           type: object
           properties:
-            Kind: {type: string, enum: [quorum, manager, maintenance, node, service, certificate, store]}
+            Kind: {type: string, enum: [quorum, manager, maintenance, node, service, certificate, store, volume, image, backup]}
             Name: {type: string}
             Message: {type: string}
   MaintenanceRequest:
@@ -1837,6 +2008,96 @@ definitions:
       Services: {type: array, items: {type: string}, description: In lists only}
       InUse: {type: boolean, description: "A service, task or kept revision names it; in lists only"}
       Warnings: {type: array, items: {type: string}, description: After an upload only}
+  Retention:
+    type: object
+    description: Counts, by the names Last, Hourly, Daily, Weekly, Monthly and Yearly
+    additionalProperties: {type: integer}
+  BackupTarget:
+    type: object
+    properties:
+      Name: {type: string, readOnly: true}
+      Address: {type: string, description: "`s3:URL`, or an absolute path"}
+      Passphrase: {type: string, description: "Like the next three, it is never returned."}
+      AccessKey: {type: string}
+      SecretKey: {type: string}
+      CA: {type: string, description: PEM}
+      Region: {type: string}
+      Image: {type: string, description: Has restic}
+      Schedule: {type: string}
+      Keep: {$ref: "#/definitions/Retention"}
+      Paused: {type: boolean}
+  BackupPolicy:
+    type: object
+    description: The keys of `x-backup`. Durations are in nanoseconds.
+    properties:
+      Volume: {type: string, description: The source of one of the service's mounts}
+      Target: {type: string}
+      Schedule: {type: string}
+      Timezone: {type: string}
+      Keep: {$ref: "#/definitions/Retention"}
+      Mode: {type: string, enum: [freeze, command, live]}
+      Command: {type: array, items: {type: string}}
+      Before: {type: array, items: {type: string}}
+      After: {type: array, items: {type: string}}
+      MaxFreeze: {type: integer, format: int64}
+      Timeout: {type: integer, format: int64}
+      Verify: {type: array, items: {type: string}}
+      VerifySchedule: {type: string}
+  Backup:
+    type: object
+    properties:
+      Target: {type: string}
+      Volume: {type: string, description: Empty for the cluster's state}
+      Service: {type: string, x-nullable: true}
+      Mode: {type: string, x-nullable: true}
+      Paused: {type: boolean}
+      Snapshot: {type: string, description: The ID of the last good one}
+      Frozen: {type: integer, format: int64, description: Nanoseconds}
+      Problem: {type: string}
+      Backup: {$ref: "#/definitions/BackupAttempts"}
+      Verification: {$ref: "#/definitions/BackupAttempts"}
+      Retention: {$ref: "#/definitions/BackupAttempts"}
+      Check: {$ref: "#/definitions/BackupAttempts"}
+      Progress: {$ref: "#/definitions/BackupProgress"}
+  BackupAttempts:
+    type: object
+    x-nullable: true
+    properties:
+      LastSuccess: {type: string, x-nullable: true}
+      LastAttempt: {type: string, x-nullable: true}
+      Next: {type: string, x-nullable: true}
+      Error: {type: string, description: Of the last attempt}
+      Requested: {type: integer, description: The number of requests to run it now}
+      Served: {type: integer, description: The number of those whose attempt has ended}
+  BackupProgress:
+    type: object
+    x-nullable: true
+    properties:
+      Phase: {type: string}
+      DoneBytes: {type: integer, format: int64}
+      TotalBytes: {type: integer, format: int64}
+  BackupRequest:
+    type: object
+    properties:
+      Target: {type: string}
+      Volume: {type: string}
+      Request: {type: integer, description: The attempt has ended once Served has reached this.}
+  Snapshot:
+    type: object
+    properties:
+      ID: {type: string}
+      Time: {type: string}
+      Size: {type: integer, format: int64}
+      Content: {type: string, enum: [files, dump, cluster]}
+  VolumeRestore:
+    type: object
+    properties:
+      Name: {type: string}
+      NodeID: {type: string}
+      Node: {type: string}
+      Snapshot: {$ref: "#/definitions/Snapshot"}
+      KeptAs: {type: string, x-nullable: true, description: The new name of the copy that is replaced}
+      KeptOn: {type: string, x-nullable: true, description: The node that keeps the previous copy}
   ClusterVolume:
     type: object
     description: A volume that no node is recorded to hold has only Name and Copies.
@@ -1847,6 +2108,7 @@ definitions:
       Node: {type: string}
       Tasks: {type: array, items: {type: string}}
       Error: {type: string, description: Why the last move failed}
+      Generation: {type: integer, format: int64, x-nullable: true, description: Of the current copy as far as it is known}
       Move:
         type: object
         x-nullable: true
@@ -1855,6 +2117,8 @@ definitions:
           Node: {type: string}
           Phase: {type: string, enum: [copy, cutover]}
           CopiedBytes: {type: integer, format: int64, description: -1 if the target is unreachable}
+          Snapshot: {type: string, x-nullable: true, description: Set for a restore}
+          Progress: {$ref: "#/definitions/BackupProgress"}
       Copies:
         type: array
         items:
@@ -1862,7 +2126,8 @@ definitions:
           properties:
             NodeID: {type: string}
             Node: {type: string}
-            State: {type: string, enum: [current, old copy, separate copy, not placed, missing, unreachable]}
+            State: {type: string, enum: [current, old copy, separate copy, not placed, missing, unreachable, outdated, replaced, newer copy]}
+            Generation: {type: integer, format: int64, x-nullable: true}
             Size: {type: integer, format: int64, description: -1 if unknown}
             Users: {type: array, items: {type: string}}
 
@@ -1997,6 +2262,7 @@ definitions:
             properties:
               OOMKilled: {type: boolean}
               Ready: {type: boolean, description: The result of the readiness probe}
+              Endpoints: {type: array, items: {type: string}, description: The named endpoints whose probe it passes}
           Pause: {type: string, enum: [changing, paused], description: "How far its node has carried out the service's pause; absent while it is not frozen"}
   Service:
     type: object
@@ -2088,6 +2354,9 @@ definitions:
       Routes: {type: array, items: {$ref: "#/definitions/Route"}}
       Balance: {type: string, enum: [round-robin, source-hash, least-connections]}
       Policy: {$ref: "#/definitions/Policy"}
+      MinAvailable: {type: integer}
+      Endpoints: {type: object, additionalProperties: {$ref: "#/definitions/Probe"}}
+      Backups: {type: array, items: {$ref: "#/definitions/BackupPolicy"}}
       Autoscale:
         type: object
         properties:

@@ -6,6 +6,8 @@
 #        scripts/demo-images.sh postgres SERVER OUT.tar    postgres:test, from the server binary of Debian's package
 #        scripts/demo-images.sh nginx SERVER OUT.tar       nginx:test, which serves /www on port 80
 #        scripts/demo-images.sh shop DIR                   python.tar and postgres.tar for compose/shop; needs `setup.sh test`
+#        scripts/demo-images.sh restic OUT.tar             restic:test, for backups; needs `setup.sh test`
+#        scripts/demo-images.sh patroni OUT.tar            postgres-ha:17 for compose/postgres-ha; needs `setup.sh test`
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 PATH=$PATH:/usr/sbin:/sbin
@@ -77,7 +79,9 @@ if [ ! -d /data/db ]; then
     rm -rf /data/new
     $as_nobody "$bin/initdb" -- --pgdata /data/new --username postgres --auth trust --no-locale --wal-segsize 1
     echo 'host all all all trust' >> /data/new/pg_hba.conf
+    sync -f /data/new
     mv /data/new /data/db
+    sync /data
 fi
 exec $as_nobody "$bin/postgres" -- -D /data/db -h '*' -k /tmp -c max_wal_size=32MB -c "cluster_name=$CLUSTER_NAME"
 SCRIPT
@@ -86,11 +90,11 @@ SCRIPT
     rm -rf "$root"
 }
 
-# postgres:17, as far as compose/shop uses it: POSTGRES_USER and POSTGRES_PASSWORD_FILE, pg_isready and pg_dump.
+# postgres:17, as far as compose/shop uses it: POSTGRES_USER and POSTGRES_PASSWORD_FILE, and its client programs.
 shop_postgres_image() {
     local root
     root=$(mktemp -d)
-    postgres_root "$root" "$here/../target/tools/postgres" pg_isready pg_dump
+    postgres_root "$root" "$here/../target/tools/postgres" pg_isready pg_dump pg_ctl psql pgbench
     cat > "$root/start" <<'SCRIPT'
 set -e
 data=/var/lib/postgresql/data
@@ -130,19 +134,58 @@ CONFIG
     rm -rf "$root"
 }
 
-# python:3-slim, whose pip installs from wheels inside the image.
-shop_python_image() {
-    local root library module
-    root=$(mktemp -d)
-    base "$root"
+add_python() {
+    local root=$1 library module
     with_libs "$root" /usr/bin/python3 /usr/bin/python3
     library=$(/usr/bin/python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')
     tar -C / -ch --exclude={__pycache__,test,'config-*',lib-dynload,EXTERNALLY-MANAGED} \
         "${library#/}" usr/lib/python3/dist-packages/pip | tar -C "$root" -x
     for module in "$library"/lib-dynload/*.so; do with_libs "$root" "$module" "$module"; done
+}
+
+# python:3-slim, whose pip installs from wheels inside the image.
+shop_python_image() {
+    local root
+    root=$(mktemp -d)
+    base "$root"
+    add_python "$root"
     cp -r "$here/../target/tools/wheels" "$root/wheels"
     chmod -R a+rX "$root"
     "$here/oci-image.sh" "$root" python:3-slim "$1" --cmd '["python3"]' --env PIP_NO_INDEX=1 --env PIP_FIND_LINKS=/wheels
+    rm -rf "$root"
+}
+
+restic_image() {
+    local root
+    root=$(mktemp -d)
+    with_libs "$root" "$here/../target/tools/restic" /usr/bin/restic
+    # It needs the dynamic loader, although ldd does not say so.
+    with_libs "$root" /bin/true /usr/bin/true
+    "$here/oci-image.sh" "$root" restic:test "$1" --cmd '["restic"]'
+    rm -rf "$root"
+}
+
+# What compose/postgres-ha/Dockerfile builds, as far as that stack uses it.
+patroni_image() {
+    local root home program tools=$here/../target/tools
+    root=$(mktemp -d)
+    postgres_root "$root" "$tools/postgres" pg_{isready,ctl,controldata,basebackup,rewind,waldump} psql
+    home=$(dirname "$(readlink -f "$tools/postgres")"); home=${home%/bin}
+    with_libs "$root" "$home/lib/libpqwalreceiver.so" "/usr/lib/postgresql/${home##*/}/lib/libpqwalreceiver.so"
+    add_python "$root"
+    cp -r "$tools/patroni" "$root/patroni"
+    for program in $(find "$root/patroni" -name '*.so' -exec ldd {} + | grep -o ' /lib[^ ]*' | sort -u); do
+        with_libs "$root" "$program" "$program"
+    done
+    printf '#!/bin/sh\nPYTHONPATH=/patroni exec python3 -m patroni "$@"\n' > "$root/usr/bin/patroni"
+    printf '#!/bin/sh\nuser=$1 command=$(command -v "$2"); shift 2\nexec start-stop-daemon -S -c "$user" -p /none -x "$command" -- "$@"\n' > "$root/usr/bin/gosu"
+    for program in etcd etcdctl getent; do
+        with_libs "$root" "$(PATH=$tools:$PATH command -v "$program")" "/usr/bin/$program"
+    done
+    echo 'postgres:x:999:999::/tmp:/bin/sh' >> "$root/etc/passwd"
+    echo 'postgres:x:999:' >> "$root/etc/group"
+    chmod -R a+rX "$root"; chmod a+x "$root"/usr/bin/{patroni,gosu}
+    "$here/oci-image.sh" "$root" postgres-ha:17 "$1" --cmd '["sh"]'
     rm -rf "$root"
 }
 
@@ -161,6 +204,8 @@ case ${1-} in
     postgres) postgres_image "${2:?server binary}" "${3:?archive}" ;;
     nginx) nginx_image "${2:?server binary}" "${3:?archive}" ;;
     shop) mkdir -p "${2:?directory}"; shop_postgres_image "$2/postgres.tar"; shop_python_image "$2/python.tar" ;;
+    restic) restic_image "${2:?archive}" ;;
+    patroni) patroni_image "${2:?archive}" ;;
     base) base "${2:?directory}" ;;
-    *) sed -n '4,8p' "$0" >&2; exit 2 ;;
+    *) sed -n '4,10p' "$0" >&2; exit 2 ;;
 esac

@@ -295,11 +295,14 @@ for part in "$@"; do
             # The command line as a client, a registry to pull from. The former is in docker.io in older releases.
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
             take_out prometheus prometheus; take_out promtool promtool prometheus; take_out etcd etcd-server
+            take_out etcdctl etcd-client; packages xfs_io=xfsprogs mkfs.ext4=e2fsprogs
+            take_python patroni 'patroni[etcd3]==4.1.5' psycopg2-binary==2.9.10 || say "cannot install Patroni: its test will be skipped"
+            take_conda weed seaweedfs=4 || say "cannot get SeaweedFS without micromamba: the tests of backups will be skipped"
             take_collectors || say "cannot get rsyslog: the test of log drivers will be skipped"
             take_sshd || say "cannot get sshd: the tests of swarm machine will be skipped"
             take_postgres || say "cannot get PostgreSQL: the chaos test will be skipped"
             take_out nginx nginx; take_out setcap libcap2-bin
-            for package in traefik=3 docker-compose=5; do
+            for package in traefik=3 docker-compose=5 restic=0.18; do
                 take_conda "${package%=*}" $package || say "cannot get ${package%=*} without micromamba: its test will be skipped"
             done
             for package in 2.6 3.0; do

@@ -37,7 +37,7 @@ services:
       start_period: 1m
       start_interval: 1s
 
-  # Keeps one dump for each day of the week. Copy them off the cluster too.
+  # Keeps one dump for each day of the week. offsite.yml takes them off the cluster.
   backup:
     image: postgres:17
     command:

@@ -89,6 +89,13 @@ groups:
         annotations:
           summary: "Volume {{ $labels.volume }} is on node {{ $labels.node }}, which is down."
           action: "Bring the node back; the tasks of the volume wait for it."
+      - alert: SwarmBackupFailing
+        expr: swarm_backup_failing == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The backup of {{ or $labels.volume "the cluster" }} on {{ $labels.target }} needs attention.'
+          action: "swarm backup ls"
       - alert: SwarmLogLinesLost
         expr: sum by (job, instance, driver) (increase(swarm_log_lines_lost_total[15m])) > 0
         labels: {severity: warning}

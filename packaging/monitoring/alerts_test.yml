@@ -162,6 +162,19 @@ tests:
               action: "Bring the node back; the tasks of the volume wait for it."
   - interval: 1m
     input_series:
+      - {series: 'swarm_backup_failing{target="offsite"}', values: 1x40}
+      - {series: 'swarm_backup_failing{target="offsite",volume="db"}', values: 0x40}
+    alert_rule_test:
+      - {alertname: SwarmBackupFailing, eval_time: 29m}
+      - alertname: SwarmBackupFailing
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, target: offsite}
+            exp_annotations:
+              summary: "The backup of the cluster on offsite needs attention."
+              action: "swarm backup ls"
+  - interval: 1m
+    input_series:
       - {series: 'swarm_log_lines_lost_total{instance="a",driver="syslog",reason="rotated"}', values: 7 7 7 9}
     alert_rule_test:
       - {alertname: SwarmLogLinesLost, eval_time: 2m}

@@ -11,7 +11,7 @@ use super::{host, stateful, units, words};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use swarm_core::model::{
-    ContainerSpec, DnsConfig, HOST_GATEWAY, HealthConfig, Mount, MountSource, Probe, ProbeAction, Ulimit,
+    ContainerSpec, DnsConfig, EndpointProbe, HOST_GATEWAY, HealthConfig, Mount, MountSource, Probe, ProbeAction, Ulimit,
 };
 use swarm_core::spec::is_tmpfs_option;
 
@@ -64,6 +64,7 @@ pub(crate) fn container(context: &mut Context<'_>, node: &Node, path: &str) -> C
         pre_stop: host::hooks(context, node, path, "pre_stop"),
         pull_policy: host::pull_policy(context, node, path),
         readiness: probe(context, node, path, "x-readiness"),
+        endpoints: endpoints(context, node, path),
         liveness: probe(context, node, path, "x-liveness"),
         pull_auth: None,
     }
@@ -128,9 +129,26 @@ fn health(context: &mut Context<'_>, node: &Node, at: &str) -> Option<HealthConf
 
 /// `deploy.x-readiness` or `deploy.x-liveness`: like `healthcheck`, with a probe for its test.
 fn probe(context: &mut Context<'_>, node: &Node, path: &str, key: &str) -> Option<Probe> {
-    let probe = node.get("deploy")?.get(key)?;
-    let at = join(path, &format!("deploy.{key}"));
-    let action = match &texts(probe, "test")[..] {
+    read_probe(context, node.get("deploy")?.get(key)?, &join(path, &format!("deploy.{key}")), Probe::of)
+}
+
+fn endpoints(context: &mut Context<'_>, node: &Node, path: &str) -> Vec<EndpointProbe> {
+    let entries = node.get("deploy").and_then(|deploy| deploy.get("x-endpoints")).map_or(&[][..], Node::entries);
+    let endpoints = entries.iter().filter_map(|entry| {
+        let at = join(&join(path, "deploy.x-endpoints"), &entry.key);
+        Some(EndpointProbe {
+            name: entry.key.clone(),
+            probe: read_probe(context, &entry.node, &at, EndpointProbe::defaults)?,
+        })
+    });
+    let mut endpoints: Vec<EndpointProbe> = endpoints.collect();
+    endpoints.sort_by(|one, other| one.name.cmp(&other.name));
+    endpoints
+}
+
+fn read_probe(context: &mut Context<'_>, probe: &Node, at: &str, defaults: fn(ProbeAction) -> Probe) -> Option<Probe> {
+    let test = probe.as_text().map_or_else(|| texts(probe, "test"), |text| vec![text.to_owned()]);
+    let action = match &test[..] {
         [text] => ProbeAction::parse(text, |line| words::split(line).ok()),
         [kind, command @ ..] if kind == "CMD" => Ok(ProbeAction::Exec { command: command.to_vec() }),
         [] => Err("a probe is required: http://:PORT/PATH, tcp://:PORT or exec:COMMAND".to_owned()),
@@ -140,11 +158,11 @@ fn probe(context: &mut Context<'_>, node: &Node, path: &str, key: &str) -> Optio
         Ok(action) => action,
         Err(message) => {
             let pos = probe.get("test").map_or(probe.pos, |test| test.pos);
-            context.report.error(pos, &join(&at, "test"), message);
+            context.report.error(pos, &join(at, "test"), message);
             return None;
         }
     };
-    let default = Probe::of(action);
+    let default = defaults(action);
     let count = |key: &str| count(Some(probe), key).map(|count| u32::try_from(count).unwrap_or(u32::MAX));
     Some(Probe {
         interval: duration(Some(probe), "interval").unwrap_or(default.interval),

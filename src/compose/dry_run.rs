@@ -157,6 +157,8 @@ impl Rehearsal<'_, '_> {
                 places.get(&service.spec.name).cloned().unwrap_or((self.context.root.pos, "services".to_owned()));
             match service.resolve(&Names(self.store.view())) {
                 Ok(mut spec) => {
+                    // They have been checked, and their targets exist only in the real cluster.
+                    spec.backups.clear();
                     let key = place.1.strip_prefix("services.").unwrap_or_default();
                     if let Some(entry) = self.context.root.get("services").and_then(|all| all.as_map()?.entry(key)) {
                         let mut warnings = swarm_core::spec::ignored_in_service(&spec);

@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod accessors;
+mod backup;
 mod budget;
 mod builds;
 mod container;

@@ -5,15 +5,18 @@ use super::report::closest;
 use super::schema::{Key, Standing};
 
 /// Our extensions, and where they belong.
-pub(crate) const HOMES: [(&str, &str); 16] = [
+pub(crate) const HOMES: [(&str, &str); 19] = [
     ("x-at-most-one", "under deploy"),
     ("x-autoscale", "under deploy"),
     ("x-backoff-max", "under deploy.restart_policy"),
+    ("x-backup", "on a top-level volume"),
     ("x-balance", "under deploy"),
     ("x-canary", "under deploy.update_config"),
     ("x-canary-promote-after", "under deploy.update_config"),
     ("x-canary-weight", "under deploy.update_config"),
+    ("x-endpoints", "under deploy"),
     ("x-liveness", "under deploy"),
+    ("x-min-available", "under deploy"),
     ("x-placement", "under deploy, or on a volume"),
     ("x-policy", "on a service or a network"),
     ("x-priority", "under deploy"),

@@ -323,6 +323,8 @@ static DEPLOY: &[Key] = &[
     key("x-liveness", Object(PROBE)),
     key("x-autoscale", Object(AUTOSCALE)),
     kept("x-schedule", TextOr(SCHEDULE)),
+    kept("x-min-available", Count),
+    key("x-endpoints", Members(&TextOr(PROBE))),
     key("x-priority", Int),
     key("x-balance", Text),
     key("x-placement", Text),

@@ -90,6 +90,8 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
         depends_on: depends::dependencies(context, node, &path),
         autoscale: deploy.and_then(|deploy| deploy.get("x-autoscale")).map(autoscale),
         schedule: super::schedule::schedule(context, deploy, &at),
+        backups: Vec::new(),
+        min_available: count(deploy, "x-min-available").filter(|count| *count > 0),
     };
     for key in ["update_config", "rollback_config"] {
         if let Some(node) = deploy.and_then(|deploy| deploy.get(key)).filter(|_| is_job) {

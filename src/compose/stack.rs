@@ -177,6 +177,7 @@ pub(crate) fn build(
     }
     let mut services: Vec<StackService> = declared.iter().map(|entry| service::service(&mut context, entry)).collect();
     networks::link(&mut context, &mut services);
+    super::backup::attach(&mut context, &mut services);
     let dropped = depends::break_cycles(root, context.report);
     for (entry, service) in declared.iter().zip(&mut services) {
         service.build = builds::read(&mut context, entry, origins);

@@ -6,15 +6,19 @@ use super::interpolate::join;
 use super::parse::brief;
 use super::units;
 use super::value::Node;
-use swarm_core::model::{LABEL_PLACEMENT, Labels, Mount, MountSource, PLACEMENT_ANY, ReplaceAfter};
+use swarm_core::model::{
+    LABEL_PLACEMENT, Labels, Mount, MountSource, PLACEMENT_ANY, PLACEMENT_REPLACEABLE, ReplaceAfter,
+};
 
 const PLACEMENT: &str = "x-placement";
 
 /// The volume label that the `x-placement` of `owner`, a volume or a service's `deploy`, stands for; none by default.
 pub(crate) fn placement_label(context: &mut Context<'_>, owner: Option<&Node>, path: &str) -> Labels {
     let node = owner.and_then(|owner| owner.get(PLACEMENT));
-    let is_any = word(context, node, &join(path, PLACEMENT), &[("pinned", false), (PLACEMENT_ANY, true)]);
-    is_any.then(|| (LABEL_PLACEMENT.to_owned(), PLACEMENT_ANY.to_owned())).into_iter().collect()
+    let words =
+        [("pinned", None), (PLACEMENT_ANY, Some(PLACEMENT_ANY)), (PLACEMENT_REPLACEABLE, Some(PLACEMENT_REPLACEABLE))];
+    let value = word(context, node, &join(path, PLACEMENT), &words);
+    value.map(|value| (LABEL_PLACEMENT.to_owned(), value.to_owned())).into_iter().collect()
 }
 
 /// Applies `deploy.x-placement` to all volumes of the service.

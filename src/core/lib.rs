@@ -19,16 +19,18 @@ pub mod state;
 pub use agent::{standalone, worker};
 pub use base::{backoff, error, ids, platform, sensitive, time, units};
 pub use cluster::{consensus, membership, trust};
-pub use controllers::{autoscale, certificate, controller, distribution, image, maintenance, managers, volume_move};
+pub use controllers::{
+    autoscale, backup, certificate, controller, distribution, image, maintenance, managers, volume_move,
+};
 pub use invariants::audit;
 pub use network::{dns, fabric, route};
-pub use orchestration::{allocator, dependency, dispatch, leader, plan, schedule, scheduler, volume};
+pub use orchestration::{allocator, copies, dependency, dispatch, leader, plan, schedule, scheduler, volume};
 pub use requests::{access, control, health, image_policy, rehearsal, restore};
 pub use state::{audit_log, constraint, feature, lease, logging, model, seccomp, spec, store, template};
 
 pub use ids::{
-    AccessId, CertificateId, ClusterId, ConfigId, ImageNameId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId,
-    VolumeId,
+    AccessId, CertificateId, ClusterId, ConfigId, ImageNameId, NetworkId, NodeId, RepositoryId, SecretId, ServiceId,
+    StackId, TargetId, TaskId, VolumeId,
 };
 pub use sensitive::Sensitive;
 pub use time::{Mono, Stamp, WallTime};

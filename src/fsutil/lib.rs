@@ -44,6 +44,14 @@ pub fn replace(path: &Path, temporary: &Path, contents: &[u8], mode: u32, fsync:
     }
 }
 
+/// Removes a file and flushes its directory, so that a power failure does not bring it back. A missing file is success.
+pub fn remove(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed.and_then(|()| path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())),
+    }
+}
+
 /// `path` with `.new` appended: the usual name of a temporary file.
 pub fn temporary_for(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();

@@ -292,12 +292,7 @@ fn save<T: Serialize>(path: PathBuf, value: &T) -> Result<(), DiskError> {
 }
 
 fn remove(path: &Path) -> Result<(), DiskError> {
-    match std::fs::remove_file(path) {
-        Err(source) if source.kind() != io::ErrorKind::NotFound => {
-            Err(DiskError::Io { verb: "remove", path: path.to_owned(), source })
-        }
-        Ok(()) | Err(_) => Ok(()),
-    }
+    fsutil::remove(path).map_err(|source| DiskError::Io { verb: "remove", path: path.to_owned(), source })
 }
 
 #[cfg(test)]

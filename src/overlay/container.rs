@@ -29,8 +29,7 @@ pub(crate) async fn wire(host: &Host<'_>, record: &Record, networks: &BTreeMap<u
         ("ipv4/ping_group_range".into(), "0\t2147483647"),
     ])?;
     let netlink = Netlink::open(&place)?;
-    let lo = netlink.link("lo").await?;
-    netlink.set_up(&lo, lo.mtu).await?;
+    raise_loopback(&netlink).await?;
     let legs = record.legs()?;
     for leg in &legs {
         link(host, &record.id, leg, networks, (&place, &netlink)).await?;
@@ -38,6 +37,16 @@ pub(crate) async fn wire(host: &Host<'_>, record: &Record, networks: &BTreeMap<u
     route_replies(&legs, legs.iter().map(|leg| &leg.net), &netlink).await?;
     route_broadcasts(&legs, &netlink).await?;
     Ok(place)
+}
+
+/// Brings up the loopback interface of a namespace that the fabric does not manage.
+pub async fn enable_loopback(netns: &std::path::Path) -> Result<()> {
+    raise_loopback(&Netlink::open(&Netns::At(netns.to_owned()))?).await
+}
+
+async fn raise_loopback(netlink: &Netlink) -> Result<()> {
+    let lo = netlink.link("lo").await?;
+    netlink.set_up(&lo, lo.mtu).await
 }
 
 /// IPv4 broadcast and multicast follow the default route unless the sender names an interface. The ingress network passes

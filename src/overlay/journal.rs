@@ -20,10 +20,10 @@ impl Journal {
         Self { path: state_dir.join("fabric.json"), room: 0 }
     }
 
-    /// As far as it can be read: the last line may be cut short.
+    /// As far as it can be read: the last line may be cut short, and after a power cut the file may end with zeros.
     pub fn load(&self) -> FabricState {
         let text = fs::read(&self.path).unwrap_or_default();
-        let mut lines = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+        let mut lines = text.split(|byte| matches!(byte, b'\n' | 0)).filter(|line| !line.is_empty());
         let mut state = FabricState::default();
         let mut read = || -> Result<(), Box<dyn std::error::Error>> {
             state = lines.next().map(serde_json::from_slice).transpose()?.unwrap_or_default();

@@ -55,6 +55,7 @@ mod uplink;
 
 pub use api::EmptyNetns;
 pub use api::{AttachSpec, Attached, FabricOptions, PORT_DEFAULT};
+pub use container::enable_loopback;
 pub use error::{FabricError, Result, chain};
 pub use fabric::Fabric;
 pub use reach::connect;

@@ -45,6 +45,7 @@ fn endpoint(node: NodeId, host: u8, networks: &[u8], receives: bool) -> FabricEn
         hostname: String::new(),
         stopping: false,
         spec_version: 0,
+        passes: Vec::new(),
     }
 }
 
@@ -74,6 +75,7 @@ fn state() -> FabricState {
         policy: None,
         stack: String::new(),
         routing: Default::default(),
+        named: Vec::new(),
     };
     s.services.insert(ServiceId(1), web);
     s.endpoints.insert(TaskId(1), endpoint(ME, 5, &[1, 9], true));

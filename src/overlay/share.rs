@@ -99,6 +99,7 @@ impl Share {
         let policies = [plan.policy.as_ref(), service.and_then(|service| service.policy.as_ref())];
         let (mut share, mut receiving, mut keeping) = (Self::default(), BTreeSet::new(), BTreeSet::new());
         let is_proxied = plan.net.ingress && service.is_some_and(|service| !service.routing.is_empty());
+        let mut passing: BTreeMap<&str, BTreeSet<IpAddr>> = BTreeMap::new();
         let mut members = catalog.members(id);
         // Of a task with an address of its own two may be known for a moment, where a lost node comes back: the last counts.
         members.sort_by_key(|member| member.endpoint.receives);
@@ -115,6 +116,9 @@ impl Share {
                 share.proxied.extend(is_proxied.then_some(addr));
                 receiving.extend(member.receives().then_some(addr));
                 keeping.extend((member.avoided != Some(Doubt::Lost)).then_some(addr));
+                for named in &member.endpoint.passes {
+                    passing.entry(named).or_default().insert(addr);
+                }
                 if plan.guarded {
                     let rules = rules_for(policies, (name, addr)).map(|rules| rules.into_iter().cloned().collect());
                     share.guards.insert(addr, Guard { service: name.to_owned(), rules });
@@ -131,6 +135,16 @@ impl Share {
             let receiving: Vec<IpAddr> = receiving.iter().copied().filter(fits).collect();
             let pick = Pick::new(service.balance, &receiving, loads);
             share.fronts.insert(front, Backends { receiving, keeping: keeping.clone(), port, pick });
+        }
+        // A task that fails the probe also loses its open connections, so that clients find the one that passes.
+        for named in service.named.iter().filter(|_| has_vips) {
+            let passing = passing.remove(named.name.as_str()).unwrap_or_default();
+            for vip in named.vips.iter().filter(|vip| vip.network == plan.net.id).flat_map(|vip| vip.addrs()) {
+                let fits = |addr: &IpAddr| Family::of(*addr) == Family::of(vip);
+                let receiving: Vec<IpAddr> = receiving.intersection(&passing).copied().filter(fits).collect();
+                let (keeping, pick) = (&keeping & &passing, Pick::new(service.balance, &receiving, loads));
+                share.fronts.insert(Front::Vip(vip), Backends { receiving, keeping, port: None, pick });
+            }
         }
         share
     }

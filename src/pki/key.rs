@@ -113,6 +113,13 @@ pub struct SigningRequest {
 }
 
 impl SigningRequest {
+    /// Whether the request is signed with the key of this certificate.
+    pub(super) fn has_key_of(&self, certificate_der: &[u8]) -> bool {
+        x509_parser::parse_x509_certificate(certificate_der).is_ok_and(|(_, certificate)| {
+            *certificate.public_key().subject_public_key.data == *self.parsed.public_key.der_bytes()
+        })
+    }
+
     /// Parses and checks a PKCS#10 request in DER. Only its key and node id are used: everything
     /// else in a certificate is the issuer's decision.
     pub fn parse(der: &[u8]) -> Result<Self, TrustError> {

@@ -180,6 +180,22 @@ impl Verifier {
     }
 }
 
+/// The subject of a node certificate that one of `authorities` issued for the key of `request`, whether or not it is
+/// still valid.
+pub fn issued_for(
+    certificate_der: &[u8],
+    request: &crate::SigningRequest,
+    authorities: &[Vec<u8>],
+) -> Option<PeerIdentity> {
+    let peer = PeerIdentity::from_der("the expired certificate", certificate_der).ok()?;
+    let last_valid = std::time::Duration::from_millis(u64::try_from(peer.validity.not_after.0).ok()?);
+    let roots = roots_of(authorities.iter().map(Vec::as_slice)).ok()?;
+    let (verifier, _) = Verifier::new(Trust::Cluster { roots, own: peer.cluster });
+    let name = ServerName::try_from(SERVER_NAME).ok()?;
+    verifier.verify(&certificate_der.into(), &[], &name, UnixTime::since_unix_epoch(last_valid)).ok()?;
+    request.has_key_of(certificate_der).then_some(peer)
+}
+
 fn pinned_root(digest: CaDigest, sent: &[CertificateDer<'_>]) -> Result<RootCertStore, PeerError> {
     let shown = sent.last().map(|der| CaDigest::of(der));
     let wrong = || PeerError::WrongTokenDigest { shown };

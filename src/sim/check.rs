@@ -81,6 +81,9 @@ pub struct Checks {
     pub on_nodes: OnNodes,
     pub volumes: Volumes,
     pub disks: crate::controllers::volumes::Disks,
+    pub recovery: crate::recovery::Recovery,
+    /// The store has gone back in time, or disks have changed under it: see [`crate::recovery`].
+    pub only_data: bool,
     pub attempts: Attempts,
     pub started: crate::runs::Started,
     /// When each node was last demoted.
@@ -93,7 +96,17 @@ pub struct Checks {
 
 impl Checks {
     pub fn fail(&mut self, invariant: &'static str, detail: String) {
-        self.violations.push(Violation { invariant, detail });
+        if !self.only_data || crate::recovery::ABOUT_DATA.contains(&invariant) {
+            self.violations.push(Violation { invariant, detail });
+        }
+    }
+
+    /// A recovery has replaced the committed history with `view`.
+    pub fn go_back_to(&mut self, view: &View, hash: u64) {
+        (self.history, self.newest, self.only_data) = (BTreeMap::new(), View::default(), true);
+        self.recovery.checkpoints.clear();
+        self.restored(view.index(), hash, view);
+        self.volumes.recovered(view);
     }
 
     pub fn is_violated(&self) -> bool {
@@ -169,8 +182,12 @@ impl Checks {
             self.maintenance_applied(before, after);
             self.certificates_written(events);
             self.disks.applied(before, after);
-            self.volumes.applied(events, entry.source == Source::User);
-            self.violations.extend(audit(after));
+            if self.volumes.applied(events, entry.source == Source::User, &self.hosts) {
+                self.recovery.checkpoints.clear();
+            }
+            if !self.only_data {
+                self.violations.extend(audit(after));
+            }
         }
         true
     }
@@ -484,6 +501,12 @@ fn summary(object: &Object) -> String {
         Object::Issuers(_) => format!("issuers@{version}"),
         Object::Maintenance(o) => format!("maintenance@{version} {:?} {:?}", o.run.state, o.run.step),
         Object::Attachment(o) => format!("container:{}@{version}", o.name),
+        Object::BackupTarget(o) => format!("target:{}@{version}", o.name),
+        Object::Repository(o) => format!("repository:{}/{}@{version}", o.target, o.volume),
+        Object::Disk(o) => {
+            let copies = o.copies.iter().map(|(name, copy)| format!(" {name}={}", crate::volumes::brief(copy)));
+            format!("disk:{:.8}@{version}{}", o.node, copies.collect::<String>())
+        }
         Object::Image(o) => format!("image:{}@{version}", o.name),
         Object::Volume(o) => {
             let moving = o.moving.as_ref().map_or_else(String::new, |to| format!(" {:?} to {:.8}", to.phase, to.to));

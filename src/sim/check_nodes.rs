@@ -62,6 +62,9 @@ fn content_of(object: &Object) -> Option<(ContentId, u64, Written)> {
         | Object::Attachment(_)
         | Object::Certificate(_)
         | Object::Maintenance(_)
+        | Object::Disk(_)
+        | Object::BackupTarget(_)
+        | Object::Repository(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => None,
@@ -134,7 +137,6 @@ impl Checks {
         }
         self.has_its_units(host, task, resources);
         self.starts_with_volume(host, task);
-        self.disks.container_started(host, task);
         let once = task.spec.at_most_one.map(|_| task.service);
         let twin = self.on_nodes.runs.iter().find(|(_, run)| run.runs && run.once.is_some() && run.once == once);
         if let Some((twin, run)) = twin {

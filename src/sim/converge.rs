@@ -8,11 +8,13 @@ use crate::manager::state_hash;
 use crate::net::HostId;
 use crate::places::{has_room, may_have};
 use crate::probing::Subject;
+use crate::recovery::RECORD_FOLLOWS;
 use crate::settings::{MS, SECOND};
 use crate::world::{Event, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use swarm_core::audit::audit_settled;
+use swarm_core::copies::{self, Discovery};
 use swarm_core::dependency;
 use swarm_core::leader::{Scope, step};
 use swarm_core::model::*;
@@ -45,6 +47,7 @@ impl World {
                 self.crash_host(host);
             } else {
                 self.start_host(host);
+                self.return_directories(host);
             }
         }
         self.push(LOOK_US, Event::Look);
@@ -109,7 +112,7 @@ impl World {
 
     /// Whether it is there; if not, looks again, or gives up.
     pub fn look(&mut self) {
-        let reasons = self.missing();
+        let reasons = if self.check.only_data { self.disagreements() } else { self.missing() };
         if reasons.is_empty() {
             self.converged = true;
             self.note("converged");
@@ -121,7 +124,7 @@ impl World {
             return;
         }
         for reason in reasons.into_iter().take(20) {
-            self.check.fail(CONVERGES, reason);
+            self.check.fail(if self.check.only_data { RECORD_FOLLOWS } else { CONVERGES }, reason);
         }
     }
 
@@ -375,7 +378,9 @@ fn waits_for_other_volume(view: &View, task: &Task) -> bool {
     let claims = volume::claims(view, task);
     let homes: BTreeSet<NodeId> = claims.iter().filter_map(|claim| volume::home(view, task, claim)).collect();
     let is_shared = |claim: &volume::Claim| view.users(ObjectRef::Volume(claim.id)).count() > 1;
+    let is_ambiguous = |one| matches!(copies::discover(view, task, &one), Some(Discovery::Ambiguous(_)));
     volume::in_cutover(view, task).is_some()
+        || volume::placed_volumes(task).any(is_ambiguous)
         || homes.iter().chain(&task.node).collect::<BTreeSet<_>>().len() > 1
         || homes.is_empty() && claims.iter().any(is_shared)
 }

@@ -176,6 +176,12 @@ impl Engine {
         self.containers.get(&task).is_some_and(|container| matches!(container.state, State::Running { .. }))
     }
 
+    /// Whether a container that has not started yet mounts the volume.
+    pub fn is_prepared_with(&self, volume: &str) -> bool {
+        let prepared = self.containers.values().filter(|container| container.state == State::Created);
+        prepared.flat_map(|container| swarm_core::spec::local_volumes(&container.task)).any(|one| one.name == volume)
+    }
+
     /// What a probe would see at a time without faults.
     pub fn answers(&self, task: TaskId, subject: Subject, now: u64) -> bool {
         self.containers.get(&task).is_some_and(|container| container.answers(subject, now, true))
@@ -243,6 +249,9 @@ impl World {
         if let Some(reason) = self.without_files(host, task) {
             return refused(&reason);
         }
+        if let Err(mismatch) = self.mount_volumes(host, task) {
+            return refused(&mismatch.to_string());
+        }
         let (state, task) = (State::Created, task.clone());
         let container = Container {
             fate,
@@ -269,9 +278,19 @@ impl World {
             let reason = if fate.is_none() { "its container is gone" } else { "its lease has passed" };
             return Observation::NotStarted { reason: reason.to_owned(), exit_code: None };
         };
-        if fate == Fate::NoCommand || fate == Fate::Flaky && !calm && self.chance(15) {
-            let reason = "executable file not found in $PATH".to_owned();
-            return Observation::NotStarted { reason, exit_code: Some(127) };
+        let mounting = self.hosts[host].engine.containers.get(&task).map(|container| container.task.clone());
+        let failure = match mounting.map(|task| self.begin_volume_use(host, &task)) {
+            Some(Err(mismatch)) => Some((mismatch.to_string(), None)),
+            _ if fate == Fate::NoCommand || fate == Fate::Flaky && !calm && self.chance(15) => {
+                Some(("executable file not found in $PATH".to_owned(), Some(127)))
+            }
+            _ => None,
+        };
+        if let Some((reason, exit_code)) = failure {
+            if let Some(container) = self.hosts[host].engine.containers.get_mut(&task) {
+                container.state = State::Exited { code: exit_code.unwrap_or(137) };
+            }
+            return Observation::NotStarted { reason, exit_code };
         }
         let (now, hangs) = (self.now, fate == Fate::Hangs && !calm);
         let hangs_at = if hangs { Some(now + self.draw(SECOND, 15 * SECOND)) } else { None };

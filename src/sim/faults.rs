@@ -27,6 +27,8 @@ pub enum Fault {
     /// The leader is away for a moment, messages take long, and managers are brittle: so several ask for the votes of
     /// one term, and who has voted is asked again after a restart.
     Election(HostId),
+    /// The disk with the host's volumes is missing.
+    Directories(HostId),
 }
 
 /// What is drawn.
@@ -103,6 +105,9 @@ impl World {
         let every = self.settings.fault_every_us;
         let next = self.draw(every / 5, every * 2);
         self.push(next, Event::Fault);
+        if self.settings.asks.recovery && self.disagreement() {
+            return;
+        }
         let host = self.some_host();
         let (kinds, (least, most)) = match self.settings.trouble {
             Trouble::Any => (&KINDS[..], (SECOND / 5, 20 * SECOND)),
@@ -141,7 +146,7 @@ impl World {
         }
     }
 
-    fn begin_fault(&mut self, fault: Fault, lasts: u64) {
+    pub fn begin_fault(&mut self, fault: Fault, lasts: u64) {
         self.broken += 1;
         self.note(&format!("fault {fault:?} for {} ms", lasts / MS));
         self.break_it(&fault);
@@ -257,6 +262,7 @@ impl World {
             Fault::Offline(host) => self.hosts[*host].engine.offline = true,
             Fault::Brittle(host) => self.hosts[*host].brittle = true,
             Fault::Election(leader) => self.hold_election(*leader),
+            Fault::Directories(host) => self.lose_directories(*host),
         }
     }
 
@@ -292,6 +298,7 @@ impl World {
             Fault::BrokenDisk(host) => self.hosts[*host].disk_fails = false,
             Fault::Loss => self.net.set_loss(self.settings.lost_permille, self.settings.late_permille),
             Fault::Clock(_) => {}
+            Fault::Directories(host) => self.return_directories(*host),
             Fault::SlowEngine(host) => self.hosts[*host].engine.slow = false,
             Fault::Offline(host) => self.hosts[*host].engine.offline = false,
             Fault::Brittle(host) => self.hosts[*host].brittle = false,

@@ -35,6 +35,7 @@ mod pauses;
 mod places;
 mod probing;
 mod record;
+mod recovery;
 mod removals;
 pub mod replay;
 mod role;

@@ -171,6 +171,9 @@ fn object_hash(object: &Object) -> u64 {
         Object::Certificate(o) => (20, serde_json::to_vec(&**o)),
         Object::Issuers(o) => (21, serde_json::to_vec(&**o)),
         Object::Maintenance(o) => (110, serde_json::to_vec(&**o)),
+        Object::Disk(o) => (140, serde_json::to_vec(&**o)),
+        Object::BackupTarget(o) => (141, serde_json::to_vec(&**o)),
+        Object::Repository(o) => (142, serde_json::to_vec(&**o)),
         Object::Volume(o) => (10, serde_json::to_vec(&**o)),
     };
     let mut fnv = Fnv::default();

@@ -92,6 +92,10 @@ pub fn mutations() -> bool {
             }
             None => {
                 println!("{mutation}: NOT noticed by {runs} good runs and {} others", bad.len());
+                for unbroken in bad.iter().map(|bad| run(Settings { mutation: None, ..bad.settings.clone() }, None)) {
+                    let seed = unbroken.settings.seed;
+                    unbroken.violations.iter().for_each(|violation| println!("seed {seed} without it: {violation}"));
+                }
                 missed.push(mutation);
             }
         }

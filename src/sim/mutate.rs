@@ -42,7 +42,7 @@ pub enum Mutation {
     ElectAnyone,
     /// The leader demotes a lost manager before it has a replacement.
     DemoteFirst,
-    /// The mover installs a copy without reading the store after its last passes.
+    /// The mover installs a copy without reading the store after its last passes, and without a stamp.
     SkipReadAfterTickets,
     /// The mover does not reserve the volume on the target.
     SkipReservation,
@@ -52,10 +52,18 @@ pub enum Mutation {
     IgnoreHolders,
     /// A new leader does not see the certificate orders of its predecessor.
     ForgetOrder,
+    /// A move does not seal its source.
+    SkipSeal,
+    /// A node mounts whatever it has, and reports its volumes late.
+    SkipCopyCheck,
+    /// Nodes report no volumes.
+    HideCopies,
+    /// Only the recorded copy of a volume is reserved.
+    ReserveRecordedOnly,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 25] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -77,6 +85,10 @@ impl Mutation {
         Self::DropListVersion,
         Self::IgnoreHolders,
         Self::ForgetOrder,
+        Self::SkipSeal,
+        Self::SkipCopyCheck,
+        Self::HideCopies,
+        Self::ReserveRecordedOnly,
     ];
 
     pub fn name(self) -> &'static str {
@@ -102,6 +114,10 @@ impl Mutation {
             Self::DropListVersion => "drop-list-version",
             Self::IgnoreHolders => "ignore-holders",
             Self::ForgetOrder => "forget-order",
+            Self::SkipSeal => "skip-seal",
+            Self::SkipCopyCheck => "skip-copy-check",
+            Self::HideCopies => "hide-copies",
+            Self::ReserveRecordedOnly => "reserve-recorded-only",
         }
     }
 
@@ -118,7 +134,7 @@ impl Mutation {
             Self::ForgetRecords => &[check::STARTS_ONCE],
             Self::ReadAlone => &[check::READS_CURRENT],
             Self::ForgetLease => &[check::ONCE, check::OVER],
-            Self::IgnoreVolumes => &[check::DATA_FOLLOWS],
+            Self::IgnoreVolumes | Self::SkipSeal | Self::SkipCopyCheck | Self::HideCopies => &[check::DATA_FOLLOWS],
             Self::OneMoreAttempt => &[check::ATTEMPTS],
             Self::ForgetRuns => &[check::RUNS_ONCE],
             Self::DropLateRuns => &[check::RUNS_KEPT],
@@ -126,7 +142,7 @@ impl Mutation {
             Self::DemoteFirst => &[crate::elected::REPLACED_FIRST],
             Self::SkipReadAfterTickets => &[volumes::NEWER_KEPT],
             Self::SkipReservation => &[volumes::LIVE_KEPT],
-            Self::DropListVersion => &[volumes::LIVE_KEPT],
+            Self::DropListVersion | Self::ReserveRecordedOnly => &[volumes::LIVE_KEPT],
             Self::IgnoreHolders => &[images::LAST_COPY_KEPT],
             Self::ForgetOrder => &[certificates::ORDER_CONTINUED],
         }

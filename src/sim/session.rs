@@ -218,6 +218,7 @@ impl World {
     pub fn session_frame(&mut self, host: HostId, stream: u64, frame: Frame) {
         if let Frame::Opened { attempt } = frame {
             self.session_opened(host, attempt, stream);
+            self.volumes_changed(host);
             return;
         }
         let now = self.now;
@@ -248,6 +249,7 @@ impl World {
             | Frame::Loads(_)
             | Frame::Draining(_)
             | Frame::NetworkApplied(_)
+            | Frame::Volumes(_)
             | Frame::Restarting
             | Frame::End => {}
         }

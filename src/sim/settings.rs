@@ -1,7 +1,7 @@
 //! The shape of a run, drawn from its seed: how many of what, how bad the network, how often something breaks.
 
 use crate::mutate::Mutation;
-use crate::scenarios::{Scenario, controllers, secrets};
+use crate::scenarios::{Scenario, controllers, disks, secrets};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::time::Duration;
@@ -98,6 +98,8 @@ pub struct Asks {
     pub images: bool,
     /// Routes with ACME certificates.
     pub certificates: bool,
+    /// Recoveries, hosts that join again, and lost directories.
+    pub recovery: bool,
 }
 
 /// Of a host's clock at most, in millionths: half of what leases allow one clock to go ahead of another.
@@ -129,10 +131,14 @@ impl Asks {
             maintenance: some(),
             images: some(),
             certificates: some(),
+            recovery: some() && some(),
         };
         // Without records a volume does not outlive its service.
         let old_node = asks.old_node && !asks.volumes;
-        Self { old_node, elected: asks.elected && !old_node, ..asks }
+        let recovery = asks.recovery && asks.volumes;
+        // A recovery does not model the CAs that hosts trust, or the roles that an election gives.
+        let (ca_rotation, elected) = (asks.ca_rotation && !recovery, asks.elected && !old_node && !recovery);
+        Self { old_node, elected, ca_rotation, recovery, ..asks }
     }
 }
 
@@ -215,11 +221,16 @@ impl Settings {
         let mut drawn = Self { mutation, ..Self::draw(seed) };
         drawn.asks.elected &= mutation.is_none();
         drawn.asks.maintenance &= mutation.is_none();
+        drawn.asks.recovery &= mutation.is_none();
         let scripted = |scenario: &'static Scenario| Self { seed, mutation, ..Self::scripted(scenario) };
         match mutation {
             Some(Mutation::SkipReadAfterTickets) => scripted(&controllers::LATE_PASS),
             Some(Mutation::SkipReservation) => scripted(&controllers::LATE_LIST),
             Some(Mutation::DropListVersion) => scripted(&controllers::LATE_LIST),
+            Some(Mutation::SkipSeal) => scripted(&disks::MISSED_MOVE),
+            Some(Mutation::SkipCopyCheck) => scripted(&disks::LOST_DIRECTORY),
+            Some(Mutation::HideCopies) => scripted(&disks::EXISTING_DATA),
+            Some(Mutation::ReserveRecordedOnly) => scripted(&disks::PRUNE_AFTER_RESTORE),
             Some(Mutation::IgnoreHolders) => scripted(&controllers::LOST_HOLDER),
             Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),
             Some(Mutation::ElectAnyone | Mutation::DemoteFirst) => drawn.elected(true),

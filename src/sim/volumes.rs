@@ -9,10 +9,10 @@ use crate::world::World;
 use rand::Rng;
 use rand::seq::IteratorRandom;
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::TaskId;
 use swarm_core::control::{self, Refusal};
 use swarm_core::model::*;
-use swarm_core::store::{Event, Object, Txn, View};
+use swarm_core::store::{Change, Event, Object, Txn, View};
+use swarm_core::{NodeId, TaskId, WallTime};
 
 /// Where the services of this model mount their volume.
 const TARGET: &str = "/state";
@@ -53,6 +53,18 @@ fn volume_of(task: &Task) -> Option<String> {
     Some(source(&task.spec.container)?.replace(SLOT, &task.slot.to_string()))
 }
 
+fn lineage(volume: &Volume) -> Option<u64> {
+    volume.current.as_ref().map(|current| current.lineage)
+}
+
+/// A copy, for the log.
+pub fn brief(copy: &HeldCopy) -> String {
+    let HeldCopy { stamp, disowned, .. } = copy;
+    let (sealed, disowned) =
+        (if stamp.handover.is_some() { "/sealed" } else { "" }, if *disowned { "/disowned" } else { "" });
+    format!("{:04x}/{}/{:?}{sealed}{disowned}", stamp.lineage & 0xffff, stamp.generation, stamp.origin)
+}
+
 /// What is known of one volume.
 #[derive(Debug, Default)]
 struct Data {
@@ -61,8 +73,8 @@ struct Data {
     on_disk: BTreeMap<HostId, u64>,
     /// The store has shown a task that started with it.
     is_known: bool,
-    /// Tasks that were given a node.
-    assigned: BTreeSet<TaskId>,
+    /// Tasks that were given a node, with its host.
+    assigned: BTreeMap<TaskId, Option<HostId>>,
     /// Containers that were started with it: their host and slot.
     started: BTreeMap<TaskId, (HostId, String, u64)>,
 }
@@ -80,15 +92,26 @@ pub struct Volumes {
     data: BTreeMap<String, Data>,
     /// Tasks from before a release. What they still write has been given up.
     given_up: BTreeSet<TaskId>,
+    /// Volumes of which a recovered store knows no copy. Nothing can protect them.
+    forgotten: BTreeSet<String>,
     /// Names of the services whose user has asked for start-first at any time.
     start_first: BTreeSet<String>,
 }
 
 impl Volumes {
-    /// Follows a committed entry. `by_user`: a user wrote it.
-    pub fn applied(&mut self, events: &[Event], by_user: bool) {
+    /// Follows a committed entry. `by_user`: a user wrote it. Returns whether the user has given data up.
+    pub fn applied(&mut self, events: &[Event], by_user: bool, hosts: &BTreeMap<NodeId, HostId>) -> bool {
+        let mut has_given_up = false;
         for event in events {
             match (event, event.object()) {
+                (Event::Updated { old: Object::Volume(old), .. }, Object::Volume(new))
+                    if (by_user || old.restore().is_some() && new.moving.is_none())
+                        && new.current.is_some()
+                        && lineage(old) != lineage(new) =>
+                {
+                    self.adopt(&new.name, hosts[&new.node]);
+                    has_given_up = true;
+                }
                 (_, Object::Service(service)) => {
                     let configs = [&service.spec.update, &service.spec.rollback];
                     if configs.into_iter().flatten().any(|config| config.order == UpdateOrder::StartFirst) {
@@ -98,14 +121,50 @@ impl Volumes {
                 (_, Object::Task(task)) if task.status.state >= TaskState::Assigned => {
                     let Some(name) = volume_of(task).filter(|_| !self.given_up.contains(&task.id)) else { continue };
                     let data = self.data.entry(name).or_default();
-                    data.assigned.insert(task.id);
+                    data.assigned.insert(task.id, task.node.and_then(|node| hosts.get(&node).copied()));
                     data.is_known |= matches!(task.status.state, TaskState::Starting | TaskState::Running);
                 }
-                (Event::Removed(_), Object::Volume(volume)) if by_user => self.release(&volume.name),
-                (_, Object::Volume(volume)) if by_user && volume.is_released() => self.release(&volume.name),
+                (_, Object::Volume(volume))
+                    if by_user && (volume.is_released() || matches!(event, Event::Removed(_))) =>
+                {
+                    self.release(&volume.name);
+                    has_given_up = true;
+                }
                 _other => {}
             }
         }
+        has_given_up
+    }
+
+    /// What `host` has is the newest data by a user's decision.
+    pub fn adopt(&mut self, name: &str, host: HostId) {
+        let data = self.data.entry(name.to_owned()).or_default();
+        self.given_up.extend(data.assigned.extract_if(.., |_, at| *at != Some(host)).map(|(task, _)| task));
+        data.started.retain(|_, (at, ..)| *at == host);
+        data.is_known = true;
+        data.write(host);
+    }
+
+    /// The store has gone back to `view`.
+    pub fn recovered(&mut self, view: &View) {
+        let names = self.data.keys().filter(|name| view.volume_by_name(name).is_none_or(|it| it.current.is_none()));
+        self.forgotten.extend(names.cloned());
+    }
+
+    /// The hosts that have the newest write.
+    pub fn newest_holders(&self, name: &str) -> Vec<HostId> {
+        let data = self.data.get(name).filter(|data| data.newest != 0 && !self.forgotten.contains(name));
+        let copies = data.into_iter().flat_map(|data| data.on_disk.iter().filter(|(_, write)| **write == data.newest));
+        copies.map(|(host, _)| *host).collect()
+    }
+
+    /// The write that a restored copy gets. No task may start on another copy once that is in place.
+    pub fn newest(&self, name: &str) -> u64 {
+        self.data.get(name).map_or(0, |data| data.newest)
+    }
+
+    pub fn is_forgotten(&self, name: &str) -> bool {
+        self.forgotten.contains(name)
     }
 
     /// Sets the write that a host has, and returns the one that it had.
@@ -114,7 +173,7 @@ impl Volumes {
     }
 
     fn release(&mut self, name: &str) {
-        self.given_up.extend(self.data.remove(name).into_iter().flat_map(|data| data.assigned));
+        self.given_up.extend(self.data.remove(name).into_iter().flat_map(|data| data.assigned.into_keys()));
     }
 
     /// The first writes to a volume are not protected if the host fails before it has reported the start.
@@ -128,7 +187,8 @@ impl Volumes {
 impl Checks {
     /// A container starts on `host` and writes to its volume.
     pub fn starts_with_volume(&mut self, host: HostId, task: &Task) {
-        let Some(name) = volume_of(task).filter(|_| !self.volumes.given_up.contains(&task.id)) else { return };
+        let is_watched = |name: &String| !self.volumes.given_up.contains(&task.id) && !self.volumes.is_forgotten(name);
+        let Some(name) = volume_of(task).filter(is_watched) else { return };
         let mut data = self.volumes.data.remove(&name).unwrap_or_default();
         let found = data.on_disk.get(&host).copied().unwrap_or(0);
         if data.newest != 0 && found != data.newest {
@@ -158,12 +218,28 @@ impl Checks {
     }
 }
 
+/// Starts a restore, and creates the backup target if need be.
+pub fn restore(view: &View, name: &str, to: NodeId, now: WallTime) -> Result<Txn, Refusal> {
+    let target = BackupTarget::new("target", TargetAccess::default());
+    let source = RestoreSource { target: target.name.clone(), volume: name.to_owned(), snapshot: String::new() };
+    let mut txn = control::backup::start_restore(view, &[(name.to_owned(), source)], to, now)?;
+    txn.changes.extend(view.backup_target(target.id).is_none().then(|| Change::Create(target.into())));
+    Ok(txn)
+}
+
 impl World {
-    /// A user begins to move a volume, or now and then cancels a move or releases a volume.
+    /// A user begins to move a volume, or now and then cancels a move, restores, adopts or releases a volume.
     pub fn word_volume(&mut self, host: HostId, view: &View) -> Option<Result<Txn, Refusal>> {
         let (now, rng) = (self.wall(host), &mut self.rng);
         let name = &view.volumes().choose(rng)?.name;
-        Some(match rng.random_range(0..10) {
+        Some(match rng.random_range(0..12) {
+            11 => restore(view, name, view.nodes().choose(rng)?.id, now),
+            10 => {
+                let (node, copy) = view.copies(name).choose(rng)?;
+                // The API asks the node for its stamp.
+                let on_disk = self.check.disks.copies(*self.nodes.get(&node)?).remove(name)?;
+                (on_disk.stamp == copy.stamp).then(|| control::volume::adopt(view, name, node, &copy.stamp, now))?
+            }
             0 => control::volume::release(view, name, now),
             1 => control::volume::cancel_move(view, name, "cancelled", now),
             _ => control::volume::start_move(view, name, view.nodes().choose(rng)?.id, now),

@@ -63,6 +63,8 @@ pub enum Wake {
         task: swarm_core::TaskId,
         until: u64,
     },
+    /// The host's volumes are to be reported.
+    Volumes,
     /// Counters of tasks are to be read.
     Sample,
     Gossip,
@@ -283,6 +285,7 @@ impl World {
             Wake::Operation { operation } => self.operation(host, operation),
             Wake::Probe { task, subject, ended } => self.probe_wakes(host, task, subject, ended),
             Wake::Renew { task, until } => drop(self.lease(host, task, until)),
+            Wake::Volumes => self.report_volumes(host),
             Wake::Sample => self.sample(host),
             Wake::Gossip => self.gossip_tick(host),
             Wake::Follow => self.follow(host),

@@ -113,6 +113,7 @@ fn service_to_wire((id, service): (&ServiceId, &FabricService)) -> pb::FabricSer
         name: service.name.clone(),
         mode: service.mode.to_wire(),
         vips: service.vips.to_wire(),
+        named: service.named.to_wire(),
         aliases: aliases
             .map(|(network, names)| pb::Aliases { network: network.to_wire(), names: names.clone() })
             .collect(),
@@ -129,6 +130,7 @@ fn service_from_wire(pb: pb::FabricService) -> Result<(ServiceId, FabricService)
         name: pb.name,
         mode: Wire::from_wire(pb.mode)?,
         vips: Wire::from_wire(pb.vips)?,
+        named: Wire::from_wire(pb.named)?,
         aliases: map(pb.aliases, |aliases| Ok((Wire::from_wire(aliases.network)?, aliases.names)))?,
         ports: Wire::from_wire(pb.ports)?,
         balance: or_default(pb.balance)?,
@@ -150,6 +152,7 @@ fn endpoint_to_wire((id, endpoint): (&TaskId, &FabricEndpoint)) -> pb::FabricEnd
         host_ports: endpoint.host_ports.to_wire(),
         hostname: endpoint.hostname.clone(),
         stopping: endpoint.stopping,
+        passes: endpoint.passes.clone(),
         spec_version: endpoint.spec_version,
     }
 }
@@ -164,6 +167,7 @@ fn endpoint_from_wire(pb: pb::FabricEndpoint) -> Result<(TaskId, FabricEndpoint)
         host_ports: Wire::from_wire(pb.host_ports)?,
         hostname: pb.hostname,
         stopping: pb.stopping,
+        passes: pb.passes,
         spec_version: pb.spec_version,
     };
     Ok((Wire::from_wire(pb.task)?, endpoint))

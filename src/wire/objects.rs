@@ -116,7 +116,7 @@ message!(ContainerSpec => pb::ContainerSpec {
     image, labels, command, args, hostname, domainname, env, dir, user, groups, tty, open_stdin, read_only, mounts,
     stop_signal, stop_grace_period, health_check, hosts, secrets, configs, init, sysctls, cap_add, cap_drop,
     ulimits, oom_score_adj, no_new_privileges, privileged, shm_size_bytes, post_start, pre_stop, readiness, liveness,
-    pull_auth, seccomp_profile, apparmor_profile; dns; seccomp, host, pull_policy
+    pull_auth, seccomp_profile, apparmor_profile, endpoints; dns; seccomp, host, pull_policy
 });
 
 impl Wire for Probe {
@@ -227,10 +227,12 @@ message!(Autoscale => pb::Autoscale {
     min, max, cpu_percent, memory_percent, requests_per_second, window, scale_down_delay, idle
 });
 message!(ServiceSpec => pb::ServiceSpec {
-    name, labels, update, rollback, depends_on, autoscale, schedule; task, mode, endpoint
+    name, labels, update, rollback, depends_on, autoscale, schedule, backups, min_available; task, mode, endpoint
 });
 message!(VirtualIp => pb::VirtualIp { network, addr, addr6 });
-message!(Endpoint => pb::Endpoint { ports, vips, pending_reason; spec });
+message!(EndpointProbe => pb::EndpointProbe { name; probe });
+message!(NamedEndpoint => pb::NamedEndpoint { name, vips });
+message!(Endpoint => pb::Endpoint { ports, vips, named, pending_reason; spec });
 enumeration!(UpdateState => pb::UpdateState {
     Updating, Paused, Completed, RollbackStarted, RollbackPaused, RollbackCompleted
 });
@@ -268,7 +270,7 @@ impl Wire for ContentVersion {
 impl ListItem for ContentVersion {}
 message!(Service => pb::Service {
     id, previous_spec, spec_version, previous_spec_version, update_status, job, history, scaled, removing,
-    revision, paused, token_images, held;
+    revision, paused, host_node, token_images, held;
     meta, spec, spec_written, endpoint; runs
 });
 
@@ -284,8 +286,8 @@ enumeration!(TaskState => pb::TaskState {
     Remove, Orphaned
 });
 enumeration!(Health => pb::Health { None, Starting, Healthy, Unhealthy });
-message!(ContainerStatus => pb::ContainerStatus { container_id, pid, exit_code, oom_killed, health, ready });
-message!(TaskStatus => pb::TaskStatus { state, timestamp, message, err, container, host_ports, pulled; ; pause });
+message!(ContainerStatus => pb::ContainerStatus { container_id, pid, exit_code, oom_killed, health, ready, endpoints });
+message!(TaskStatus => pb::TaskStatus { state, timestamp, message, err, container, host_ports, pulled, image_volumes; ; pause });
 enumeration!(PauseState => pb::PauseState { Unpaused, Changing, Paused });
 message!(ImagePull => pb::ImagePull { request, image, policy, auth, restricted });
 message!(PullResult => pb::PullResult { request, error });
@@ -295,7 +297,7 @@ message!(RestartHistory => pb::RestartHistory { attempts, total, in_a_row });
 message!(Task => pb::Task {
     id, service, slot, node, spec_version, service_name, service_labels, desired, attachments, host_ports,
     start_after, job_iteration, origin, up_since, ended, ended_index, assigned_resources, preempted_by, on_host_network,
-    network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port; meta, spec, status, restarts
+    network_of, paused, revivable, pull, restricted_image, preferred_node, wake_port, volumes; meta, spec, status, restarts
 });
 message!(Attachment => pb::Attachment { id, node, name, networks, addresses, pending_reason; meta });
 
@@ -303,8 +305,28 @@ enumeration!(MovePhase => pb::MovePhase { Copy, Cutover });
 message!(PlatformImage => pb::PlatformImage { variant, id, size, layers, holders; platform });
 message!(ImageVersion => pb::ImageVersion { digest, uploaded, published, restricted, platforms });
 message!(Image => pb::Image { id, name, stacks, current, versions; meta });
-message!(VolumeMove => pb::VolumeMove { to, phase, started });
-message!(Volume => pb::Volume { id, name, node, owner, stale, forks, moving, error, released; meta });
+message!(VolumeMove => pb::VolumeMove { to, phase, started, restore });
+message!(Volume => pb::Volume { id, name, node, owner, stale, forks, moving, error, released, current; meta });
+message!(CurrentCopy => pb::CurrentCopy { lineage, parent, generation, adopted, cancelled });
+enumeration!(CopyOrigin => pb::CopyOrigin { Image, Local, Move });
+enumeration!(CopyContent => pb::CopyContent { Data, Empty, Removed });
+message!(Handover => pb::Handover { move_id, to });
+message!(CopyStamp => pb::CopyStamp { lineage, parent, generation, origin, handover });
+message!(HeldCopy => pb::HeldCopy { content, disowned; stamp });
+message!(Disk => pb::Disk { node, is_outdated, copies; meta });
+
+message!(TargetAccess => pb::TargetAccess { address, passphrase, access_key, secret_key, region, ca, image });
+message!(Retention => pb::Retention { last, hourly, daily, weekly, monthly, yearly });
+message!(BackupTarget => pb::BackupTarget { id, name, schedule, paused; meta, access, keep });
+enumeration!(BackupMode => pb::BackupMode { Freeze, Command, Live });
+message!(BackupPolicy => pb::BackupPolicy {
+    volume, target, schedule, timezone, mode, command, before, after, max_freeze, timeout, verify, verify_schedule; keep
+});
+message!(Attempts => pb::Attempts { requested, served, last, succeeded, failures, error });
+message!(Repository => pb::Repository {
+    id, target, volume, index, snapshot, frozen; meta, backup, retention, check, verification
+});
+message!(RestoreSource => pb::RestoreSource { target, volume, snapshot });
 
 /// A mode must be there; as `required`, for callers that hold the generated message.
 pub(crate) fn task_status(pb: Option<pb::TaskStatus>, name: &'static str) -> Result<TaskStatus, WireError> {

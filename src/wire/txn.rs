@@ -22,6 +22,9 @@ impl Wire for Object {
             Object::Attachment(o) => Kind::Attachment(o.to_wire()),
             Object::Image(o) => Kind::Image(o.to_wire()),
             Object::Volume(o) => Kind::Volume(o.to_wire()),
+            Object::Disk(o) => Kind::Disk(o.to_wire()),
+            Object::BackupTarget(o) => Kind::BackupTarget(o.to_wire()),
+            Object::Repository(o) => Kind::Repository(o.to_wire()),
             Object::Certificate(o) => Kind::Certificate(o.to_wire()),
             Object::Issuers(o) => Kind::Issuers(o.to_wire()),
             Object::Maintenance(o) => Kind::Maintenance(o.to_wire()),
@@ -42,6 +45,9 @@ impl Wire for Object {
             Kind::Attachment(o) => Object::Attachment(Wire::from_wire(o)?),
             Kind::Image(o) => Object::Image(Wire::from_wire(o)?),
             Kind::Volume(o) => Object::Volume(Wire::from_wire(o)?),
+            Kind::Disk(o) => Object::Disk(Wire::from_wire(o)?),
+            Kind::BackupTarget(o) => Object::BackupTarget(Wire::from_wire(o)?),
+            Kind::Repository(o) => Object::Repository(Wire::from_wire(o)?),
             Kind::Certificate(o) => Object::Certificate(Wire::from_wire(o)?),
             Kind::Issuers(o) => Object::Issuers(Wire::from_wire(o)?),
             Kind::Maintenance(o) => Object::Maintenance(Wire::from_wire(o)?),
@@ -66,6 +72,9 @@ impl Wire for ObjectRef {
             ObjectRef::Attachment(id) => (Kind::Attachment, id.to_wire()),
             ObjectRef::Image(id) => (Kind::Image, id.to_wire()),
             ObjectRef::Volume(id) => (Kind::Volume, id.to_wire()),
+            ObjectRef::Disk(id) => (Kind::Disk, id.to_wire()),
+            ObjectRef::BackupTarget(id) => (Kind::BackupTarget, id.to_wire()),
+            ObjectRef::Repository(id) => (Kind::Repository, id.to_wire()),
             ObjectRef::Certificate(id) => (Kind::Certificate, id.to_wire()),
             ObjectRef::Issuers => (Kind::Issuers, Vec::new()),
             ObjectRef::Maintenance => (Kind::Maintenance, Vec::new()),
@@ -87,6 +96,9 @@ impl Wire for ObjectRef {
             Ok(Kind::Attachment) => ObjectRef::Attachment(Wire::from_wire(pb.id)?),
             Ok(Kind::Image) => ObjectRef::Image(Wire::from_wire(pb.id)?),
             Ok(Kind::Volume) => ObjectRef::Volume(Wire::from_wire(pb.id)?),
+            Ok(Kind::Disk) => ObjectRef::Disk(Wire::from_wire(pb.id)?),
+            Ok(Kind::BackupTarget) => ObjectRef::BackupTarget(Wire::from_wire(pb.id)?),
+            Ok(Kind::Repository) => ObjectRef::Repository(Wire::from_wire(pb.id)?),
             Ok(Kind::Certificate) => ObjectRef::Certificate(Wire::from_wire(pb.id)?),
             Ok(Kind::Issuers) => ObjectRef::Issuers,
             Ok(Kind::Maintenance) => ObjectRef::Maintenance,
@@ -171,6 +183,16 @@ impl Wire for Change {
             Change::ServicePaused { service, paused } => {
                 Kind::ServicePaused(pb::ServicePausedChange { service: service.to_wire(), paused: *paused })
             }
+            Change::NodeVolumes { node, changed, gone } => Kind::NodeVolumes(pb::NodeVolumesChange {
+                node: node.to_wire(),
+                changed: changed.to_wire(),
+                gone: gone.clone(),
+            }),
+            Change::CopyDisowned { node, name, lineage } => Kind::CopyDisowned(pb::CopyDisownedChange {
+                node: node.to_wire(),
+                name: name.clone(),
+                lineage: *lineage,
+            }),
             Change::TaskPull { task, pull } => {
                 Kind::TaskPull(pb::TaskPullChange { task: task.to_wire(), pull: Some(pull.to_wire()) })
             }
@@ -276,6 +298,14 @@ impl Wire for Change {
             Kind::TaskSuperseded(task) => Change::TaskSuperseded { task: Wire::from_wire(task)? },
             Kind::TaskRevived(task) => Change::TaskRevived { task: Wire::from_wire(task)? },
             Kind::ServicePaused(c) => Change::ServicePaused { service: Wire::from_wire(c.service)?, paused: c.paused },
+            Kind::NodeVolumes(c) => Change::NodeVolumes {
+                node: Wire::from_wire(c.node)?,
+                changed: Wire::from_wire(c.changed)?,
+                gone: c.gone,
+            },
+            Kind::CopyDisowned(c) => {
+                Change::CopyDisowned { node: Wire::from_wire(c.node)?, name: c.name, lineage: c.lineage }
+            }
             Kind::TaskPull(c) => {
                 Change::TaskPull { task: Wire::from_wire(c.task)?, pull: required(c.pull, "TaskPullChange.pull")? }
             }

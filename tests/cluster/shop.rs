@@ -121,3 +121,78 @@ fn the_example_deploys_with_one_command_and_redeploys_one_layer_under_load() {
     }
     loads.into_iter().for_each(Load::assert_no_request_failed);
 }
+
+mod long {
+    use super::*;
+    use crate::harness::Probe as _;
+    use crate::harness::s3::S3;
+
+    /// pgbench changes all four by the same amounts in one transaction.
+    const BALANCES: &str = "SELECT (SELECT sum(abalance) FROM pgbench_accounts), (SELECT sum(tbalance) FROM pgbench_tellers), \
+        (SELECT sum(bbalance) FROM pgbench_branches), (SELECT sum(delta) FROM pgbench_history), (SELECT count(*) FROM pgbench_history)";
+
+    /// The arguments of `swarm` that run a client in the database's container.
+    fn in_database(cluster: &Cluster, host: u8, command: &[&str]) -> Vec<String> {
+        let container = cluster.wait_running(host, "shop_db", 1, SOON).remove(0).container;
+        let exec = ["exec", "-ePGHOST=/tmp", "-ePGUSER=shop", "-ePGPASSWORD=secret", &container];
+        exec.iter().chain(command).map(|word| (*word).to_owned()).collect()
+    }
+
+    #[test]
+    #[ignore = "long"]
+    fn one_command_on_a_new_host_brings_the_example_back_after_all_its_hosts_are_destroyed() {
+        prereq::require!("buildah", "pebble", "pebble-challtestsrv", "curl", "postgres", "restic", "weed");
+        let cluster = Cluster::apart("disaster", 4);
+        cluster.form(3, 3);
+        let (pebble, s3, builder) = (Pebble::start(&cluster), S3::start(&cluster), Builder::new());
+        let (dir, address) = (cluster.dir.path().display().to_string(), s3.address("backups"));
+        pebble.configure(&cluster, 1);
+        script("demo-images.sh", &["shop", &dir]);
+        builder.buildah(&["pull", &format!("docker-archive:{dir}/python.tar")]);
+        cluster.swarm(1, &["image", "load", "--cluster", "-i", &format!("{dir}/postgres.tar")]);
+        assert_success(
+            "target create",
+            &cluster.with_keys(1, &["backup", "target", "create", "offsite", &address], &[]),
+        );
+        let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../compose/shop");
+        let mut deploy = builder.command(&cluster, 2);
+        deploy.args(["stack", "deploy", "--build", "--detach=false", "shop"]);
+        deploy.arg("-c").arg(example.join("compose.yml")).arg("-c").arg(example.join("offsite.yml"));
+        assert_success(
+            "stack deploy",
+            &deploy.env("SHOP_HOST", NAME).env("DB_PASSWORD", "secret").output().expect("swarm runs"),
+        );
+        let page = |host: u8, path: &str| pebble.fetch(&pebble.root, cluster.host(host).address, NAME, path);
+        wait_for("a certificate", SOON, || page(1, "/"));
+
+        let run = |host: u8, command: &[&str]| {
+            cluster.swarm_command(host).args(in_database(&cluster, host, command)).output().expect("swarm runs")
+        };
+        assert_success("pgbench", &run(1, &["pgbench", "--initialize", "--scale=3"]));
+        let mut load = cluster.swarm_command(1);
+        load.args(in_database(&cluster, 1, &["pgbench", "--client=2", "--rate=100", "--time=600"]));
+        let mut load = load.stderr(Stdio::null()).spawn().expect("swarm runs");
+        println!("{}", cluster.swarm(2, &["backup", "run", "offsite"]));
+        println!("{}", cluster.swarm(2, &["volume", "verify", "shop_data"]));
+        assert!(load.try_wait().expect("our child").is_none(), "pgbench ran throughout");
+        (1..=3).for_each(|host| cluster.destroy(host));
+        load.wait().expect("it has lost its daemon");
+
+        let advertise = cluster.host(4).address.to_string();
+        let restored = cluster.with_keys(4, &["init", "--advertise-addr", &advertise, "--restore-from", &address], &[]);
+        assert_success("init --restore-from", &restored);
+        println!("{}", String::from_utf8_lossy(&restored.stdout));
+        assert_eq!(wait_for("the shop", SOON * 3, || page(4, "/orders")), "Orders: 0\n");
+        assert_eq!(pebble.orders_and_certificates(), (1, 1));
+        let balances = String::from_utf8(run(4, &["psql", "-Atc", BALANCES]).stdout).expect("text");
+        let balances: Vec<i64> = balances.trim().split('|').map(|sum| sum.parse().expect("a number")).collect();
+        println!("balances and transactions: {balances:?}");
+        assert!(balances[..4].iter().all(|sum| *sum == balances[0]) && balances[4] > 0);
+
+        s3.restic(
+            "volumes/shop_data",
+            &["restore", "--retry-lock=1m", "latest", "--verify", "--target", &format!("{dir}/plain")],
+        );
+        assert!(cluster.dir.path().join("plain/_data/db/PG_VERSION").exists());
+    }
+}

@@ -118,6 +118,7 @@ fn a_drain_moves_volumes_only_when_asked_and_nothing_else_deletes_them() {
     wait_until("the partial copy is deleted", SOON, || !staged.exists());
 
     cluster.swarm(target, &["volume", "create", "shop_wal"]);
+    fs::write(data(&cluster, target, "shop_wal").join("file"), "other data").expect("the volume exists");
     assert!(fails(&["volume", "move", "shop_data"]).contains("has a separate volume named shop_wal"));
     cluster.swarm(target, &["volume", "rm", "shop_wal"]);
 

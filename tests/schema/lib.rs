@@ -29,6 +29,7 @@ const OURS: &[&str] = &[
     ".Canary",
     ".ContainerSpec.Privileged",
     ".ContainerSpec.ShmSize",
+    ".ContainerStatus.Endpoints",
     ".ContainerStatus.OOMKilled",
     ".ContainerStatus.Ready",
     ".ContentVersion",

@@ -82,6 +82,9 @@ pub fn describe(event: &Event, wall: WallTime) -> Option<Record> {
         | Object::Attachment(_)
         | Object::Certificate(_)
         | Object::Maintenance(_)
+        | Object::Disk(_)
+        | Object::BackupTarget(_)
+        | Object::Repository(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => {
@@ -116,6 +119,9 @@ fn is_removing(object: &Object) -> bool {
         | Object::Attachment(_)
         | Object::Certificate(_)
         | Object::Maintenance(_)
+        | Object::Disk(_)
+        | Object::BackupTarget(_)
+        | Object::Repository(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => false,

@@ -4,6 +4,7 @@
 //! directions are checked against the published types and against each other in tests.
 
 mod acme;
+mod backup;
 mod cluster;
 mod container;
 mod content;
@@ -26,6 +27,7 @@ mod standalone;
 mod task;
 mod time;
 
+pub use backup::{merge_backup_target, merge_target_access, write_backup, write_backup_target, write_snapshot};
 pub use cluster::{cluster_info, merge_cluster_spec, pem, write_cluster, write_cluster_spec};
 pub use container::{write_health, write_ulimit};
 pub use content::{read_content, write_config, write_secret};

@@ -77,7 +77,10 @@ pub fn write_task(task: &Task, view: &View, now: WallTime, shared: &mut Shared, 
         .set("ServiceID", shared.service(task.service))
         .filled("Slot", slot(task))
         .opt("NodeID", task.node.map(|node| shared.node(node)))
-        .nest("Status", |fields| status(&task.status, &obstacle(task, view, now), fields))
+        .nest("Status", |fields| {
+            let warnings = swarm_core::control::image_volume_warnings(task).map(|(warning, _)| warning);
+            status(&task.status, &obstacle(task, view, now), fields).filled("Warnings", warnings.collect::<Vec<_>>())
+        })
         .set("DesiredState", desired_word(task))
         .nest_all("NetworksAttachments", attachments(task, view), |(network, place), fields| {
             let fields = fields.opt("Network", shared.network(network, view));
@@ -172,6 +175,7 @@ fn status(status: &TaskStatus, err: &str, fields: Fields) -> Fields {
                 .filled("OOMKilled", container.oom_killed)
                 // Beyond the API: whether it takes traffic; absent without a readiness probe.
                 .opt("Ready", container.ready)
+                .filled("Endpoints", container.endpoints.clone())
         }),
         None => fields,
     };

@@ -44,6 +44,7 @@ const NAMED: &[(&str, &str, &str, Class)] = &[
     ("GET", "volumes/*/archive", "volume.export", Class::Access),
     ("PUT", "volumes/*/archive", "volume.import", Class::Host),
     ("DELETE", "cluster-volumes/*/move", "volume.cancel-move", Class::Cluster),
+    ("POST", "swarm/backup/fetch", "swarm.fetch-backup", Class::Access),
     ("POST", "swarm/join-tokens", "join-token.create", Class::Cluster),
     ("GET", "swarm/unlockkey", "swarm.unlock-key", Class::Cluster),
     ("POST", "networks/ping", "network.ping", Class::Access),

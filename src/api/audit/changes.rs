@@ -44,9 +44,16 @@ pub(super) fn describe(view: &View, change: &Change) -> Option<Changed> {
         Object::Secret(o) => ("secret", o.spec.name.clone(), stack_of(&o.spec.labels)),
         Object::Config(o) => ("config", o.spec.name.clone(), stack_of(&o.spec.labels)),
         Object::Image(o) => ("cluster-image", o.name.clone(), None),
+        Object::BackupTarget(o) => ("backup-target", o.name.clone(), None),
         Object::Volume(o) => ("volume", o.name.clone(), None),
         Object::Maintenance(_) => return None,
-        Object::Task(_) | Object::Stack(_) | Object::Attachment(_) | Object::Certificate(_) | Object::Issuers(_) => {
+        Object::Task(_)
+        | Object::Stack(_)
+        | Object::Attachment(_)
+        | Object::Certificate(_)
+        | Object::Disk(_)
+        | Object::Repository(_)
+        | Object::Issuers(_) => {
             return None;
         }
     };

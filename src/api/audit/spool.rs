@@ -88,7 +88,13 @@ impl Spool {
         let lines: String = self.backlog.records().map(|record| line(self.cluster, record)).collect();
         (self.file, self.file_bytes) = (None, lines.len());
         let Some(path) = &self.path else { return Ok(()) };
-        fsutil::replace(path, &fsutil::temporary_for(path), lines.as_bytes(), fsutil::PRIVATE, fsutil::Fsync::File)
+        fsutil::replace(
+            path,
+            &fsutil::temporary_for(path),
+            lines.as_bytes(),
+            fsutil::PRIVATE,
+            fsutil::Fsync::FileAndDirectory,
+        )
     }
 
     fn with_file(&mut self, act: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {

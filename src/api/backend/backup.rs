@@ -1,5 +1,7 @@
-//! The request and the result of restoring a backup.
+//! Running restic on a host, and the request and the result of restoring a cluster's backup.
 
+use super::{Answer, Archive, Upload};
+use swarm_core::backup::{Location, Operation, Reply};
 use swarm_core::model::Availability;
 use swarm_core::{NodeId, Sensitive};
 
@@ -29,4 +31,21 @@ pub struct RestoreReport {
     /// Running tasks newer than the backup that keep running, and those that are stopped.
     pub adopted: usize,
     pub discarded: usize,
+}
+
+/// What becomes the one file of a snapshot.
+pub enum FileContent {
+    /// The plaintext of the cluster's backup. It is encrypted with the target's passphrase before it reaches a disk.
+    State(Sensitive<Vec<u8>>),
+    Image(Upload),
+}
+
+/// restic on one host. Dropping a call stops it. Every failure says its cause and, where there is one, the remedy.
+pub trait Backups: Send + Sync + 'static {
+    fn run(&self, operation: Operation) -> Answer<'_, Reply>;
+
+    /// Returns the new snapshot's ID.
+    fn save_file(&self, location: Location, content: FileContent, tags: Vec<String>) -> Answer<'_, String>;
+
+    fn read_file(&self, location: Location, snapshot: String, name: &'static str) -> Answer<'_, Archive>;
 }

@@ -1,8 +1,8 @@
 //! The content of one node's volumes: archives, and the passes of a move.
 
-use super::{Answer, Archive, Upload};
+use super::{Answer, Archive, Failure, Upload};
 
-pub use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, VolumeCopy};
+pub use swarm_core::volume_move::{Arrival, Expected, Inventory, NeededImage, Pass, Seal, VolumeCopy};
 
 /// The volumes of one node. Only after `Unavailable` can the same request succeed without an operator's help.
 pub trait VolumeData: Send + Sync + 'static {
@@ -33,4 +33,15 @@ pub trait VolumeData: Send + Sync + 'static {
     /// On the target: makes the staged copy the volume. The ticket expires when another pass begins, or when a
     /// container is given the volume that would be replaced.
     fn install<'a>(&'a self, name: &'a str, arrival: &'a Arrival, ticket: &'a str) -> Answer<'a, ()>;
+
+    /// Deletes the volume, and the containers of ended tasks that used it. `Conflict` if another container uses it.
+    fn remove<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
+        Box::pin(std::future::ready(Err(Failure::Invalid(format!("this node cannot remove volume {name}")))))
+    }
+
+    /// On the source: marks its copy as an old one. `Conflict` if a task has used it since the last pass.
+    fn seal<'a>(&'a self, name: &'a str, seal: Seal) -> Answer<'a, ()> {
+        drop(seal);
+        Box::pin(std::future::ready(Err(Failure::Invalid(format!("this node cannot seal volume {name}")))))
+    }
 }

@@ -32,6 +32,11 @@ pub trait Volumes: Send + Sync + 'static {
     /// The content of the volumes.
     fn volume_data(&self) -> Result<Arc<dyn VolumeData>, Failure>;
 
+    /// Runs restic on this host.
+    fn backups(&self) -> Result<Arc<dyn super::Backups>, Failure> {
+        Err(Failure::NotImplemented("running backups"))
+    }
+
     /// Whether the leader last said that this volume must not be pruned.
     fn is_volume_reserved(&self, name: &str) -> bool;
 }

@@ -1,5 +1,6 @@
 //! The executors of the controllers that send requests to nodes' APIs. Each performs one request and decides nothing.
 
+pub mod backups;
 pub mod images;
 pub(crate) mod unfenced;
 pub mod volumes;

@@ -4,9 +4,10 @@ use super::on;
 use crate::Ports;
 use crate::backend::Inventory;
 use crate::peer::fan_out::within;
-use crate::peer::volumes::volumes_of;
+use crate::peer::volumes::{run_backup, volumes_of};
 use std::time::{Duration, Instant};
 use swarm_core::NodeId;
+use swarm_core::backup::{Operation, Reply};
 use swarm_core::controller::CallError;
 use swarm_core::volume_move::mover::{Request, Response};
 use swarm_core::volume_move::reserver::SendList;
@@ -21,6 +22,14 @@ pub async fn transfer(ports: Ports, request: Request) -> Result<Response, CallEr
         Request::FetchImage { node, image } => on(node, volumes(node).await?.fetch_image(image)).await?,
         Request::Install { node, name, arrival, ticket } => {
             on(node, volumes(node).await?.install(&name, &arrival, &ticket)).await?;
+        }
+        Request::Seal { node, name, seal } => on(node, volumes(node).await?.seal(&name, seal)).await?,
+        Request::Restore { node, stage } => {
+            let name = stage.name.clone();
+            if let Reply::Staged(Some(pass)) = on(node, run_backup(&ports, Some(node), Operation::Stage(stage))).await?
+            {
+                return Ok(Response::Copied { name, pass });
+            }
         }
         Request::Inspect { node, name } => {
             let inventory = on(node, volumes(node).await?.inventory(Some(&name), false)).await?;

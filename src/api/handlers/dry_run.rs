@@ -69,7 +69,8 @@ pub async fn several(mut call: Call) -> Outcome {
     secrets.into_iter().try_for_each(|secret| change.secret(secret))?;
     configs.into_iter().try_for_each(|config| change.config(config))?;
     let txns = services.into_iter().map(|service| change.service(service)).collect::<Result<Vec<_>, _>>()?;
-    let warnings = super::image_policy::admit(&call, &view, &txns).await?.warnings;
+    let mut warnings = super::image_policy::admit(&call, &view, &txns).await?.warnings;
+    warnings.extend(control::data_warnings(&view, &txns));
     with_warnings(change.play().await?, warnings)
 }
 
@@ -195,6 +196,9 @@ fn words(object: &store::Object) -> (&'static str, String, String) {
         store::Object::Stack(o) => ("stack", o.id.to_string(), o.name.clone()),
         store::Object::Image(o) => ("image", o.id.to_string(), o.name.clone()),
         store::Object::Certificate(o) => ("certificate", o.id.to_string(), o.host.clone()),
+        store::Object::BackupTarget(target) => ("backup target", target.id.to_string(), target.name.clone()),
+        store::Object::Repository(record) => ("backup repository", record.id.to_string(), record.volume.clone()),
+        store::Object::Disk(disk) => ("volume report", disk.node.to_string(), String::new()),
         store::Object::Issuers(_) => ("issuers", String::new(), String::new()),
         store::Object::Maintenance(_) => ("maintenance", String::new(), String::new()),
         store::Object::Volume(o) => ("volume", o.id.to_string(), o.name.clone()),
@@ -217,6 +221,9 @@ fn spec(object: &store::Object) -> Value {
         | store::Object::Attachment(_)
         | store::Object::Certificate(_)
         | store::Object::Maintenance(_)
+        | store::Object::Disk(_)
+        | store::Object::BackupTarget(_)
+        | store::Object::Repository(_)
         | store::Object::Issuers(_)
         | store::Object::Image(_)
         | store::Object::Volume(_) => Value::Null,
@@ -236,6 +243,9 @@ fn data(object: &store::Object) -> &[u8] {
         | store::Object::Attachment(_)
         | store::Object::Certificate(_)
         | store::Object::Maintenance(_)
+        | store::Object::Disk(_)
+        | store::Object::BackupTarget(_)
+        | store::Object::Repository(_)
         | store::Object::Issuers(_)
         | store::Object::Image(_)
         | store::Object::Volume(_) => &[],

@@ -214,7 +214,7 @@ fn status(network: &Network, view: &View) -> Option<Value> {
     let of_containers = view.attachments().flat_map(|container| &container.addresses);
     let places = tasks.flat_map(|task| &task.attachments).chain(of_containers);
     let attached = places.filter(|place| place.network == network.id).flat_map(|place| place.addrs());
-    let vips = view.services().flat_map(|service| &service.endpoint.vips).filter(|vip| vip.network == network.id);
+    let vips = view.services().flat_map(|service| service.endpoint.all_vips()).filter(|vip| vip.network == network.id);
     let held: Vec<_> = attached.chain(vips.flat_map(|vip| vip.addrs())).collect();
     let subnets = network.allocation.as_ref()?.subnets().map(|Subnet { net, .. }| {
         let used = held.iter().filter(|addr| net.contains(*addr)).count() as u64 + 3;

@@ -158,7 +158,7 @@ type Decided = Result<(Deployed, Vec<String>), ApiError>;
 type Decide<'a> = dyn Fn(Deployment, &Admitted, &mut dyn FnMut() -> u128) -> Decided + Sync + 'a;
 
 /// Decides, checks the images against the policy, and decides again if that has pinned any. The second list of warnings
-/// is the policy's.
+/// is about images and data, and is also part of a dry run.
 async fn decide_and_admit(
     call: &Call,
     view: &View,
@@ -169,7 +169,8 @@ async fn decide_and_admit(
     let first = decide(&Admitted::default())?;
     let admitted = image_policy::admit(call, view, &first.0.txns).await?;
     let (deployed, warnings) = if admitted.has_pins() { decide(&admitted)? } else { first };
-    Ok((deployed, warnings, admitted.warnings))
+    let of_data = swarm_core::control::data_warnings(view, &deployed.txns);
+    Ok((deployed, warnings, [admitted.warnings, of_data].concat()))
 }
 
 /// Decides on a fresh snapshot and writes; when others wrote some of it in between, decides again. Whoever deployed the

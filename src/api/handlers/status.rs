@@ -16,6 +16,7 @@ pub async fn show(call: Call) -> Outcome {
     let health = assess(&view, confirmed, &measured, cluster.now());
     let leader = cluster.status().leader.filter(|_| confirmed).map(|node| view.node_name(node));
     let problem = |one: &Problem| json!({ "Kind": one.kind.as_str(), "Name": one.name, "Message": one.message });
+    let backups = super::backup::targets::sorted(&view);
     let mut status = json!({
         "Healthy": health.problems.is_empty(),
         "Managers": {
@@ -30,6 +31,7 @@ pub async fn show(call: Call) -> Outcome {
         "Nodes": { "Total": health.nodes, "Ready": health.nodes_ready },
         "Services": { "Total": health.services, "Complete": health.services_complete },
         "Store": { "Bytes": measured.store_bytes, "QuotaBytes": measured.quota_bytes },
+        "Backups": backups.iter().map(|it| crate::json::write_backup(&view, it, cluster.now())).collect::<Vec<Value>>(),
         "Problems": health.problems.iter().map(problem).collect::<Vec<Value>>(),
     });
     if let Some(run) = swarm_core::maintenance::active(&view) {

@@ -163,7 +163,16 @@ pub async fn leave(call: Call) -> Outcome {
     if call.ports.cluster.status().state == SwarmState::Inactive {
         return Err(ApiError::unavailable(NO_SWARM));
     }
+    let is_last_manager =
+        call.ports.cluster.known().is_some_and(|view| {
+            view.cluster().is_some() && view.nodes().filter(|node| node.raft.is_some()).count() == 1
+        });
     call.ports.cluster.leave(call.query.flag("force")).await?;
+    // Any other node keeps its reservations, because services still wait for its data.
+    if is_last_manager && let Ok(volumes) = call.ports.local.volume_data() {
+        let released = volumes.expect(Default::default()).await;
+        released.unwrap_or_else(|error| tracing::warn!(%error, "failed to end the reservations of volumes"));
+    }
     empty(StatusCode::OK)
 }
 

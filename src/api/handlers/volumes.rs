@@ -4,7 +4,7 @@ pub mod archive;
 pub mod cluster;
 pub mod peer;
 
-use crate::backend::{Failure, SwarmState, VolumeRecord};
+use crate::backend::{Failure, VolumeRecord};
 use crate::json::{Fields, rfc3339_ns, strings};
 use crate::server::compat::Answer;
 use crate::server::error::ApiError;
@@ -31,6 +31,12 @@ pub fn write_volume(volume: &VolumeRecord) -> Fields {
         .set("Options", (!volume.options.is_empty()).then(|| strings(&volume.options)))
 }
 
+/// `Status.Reserved`: a service of the cluster needs this copy, so pruning keeps it.
+fn with_status(call: &Call, volume: &VolumeRecord) -> Fields {
+    let is_reserved = call.ports.local.is_volume_reserved(&volume.name);
+    write_volume(volume).opt("Status", is_reserved.then(|| Fields::new().set("Reserved", true)))
+}
+
 pub async fn list(call: Call) -> Outcome {
     let filters = Filters::read(&call.query, &FILTERS)?;
     let dangling = filters.flag("dangling")?;
@@ -41,7 +47,7 @@ pub async fn list(call: Call) -> Outcome {
             && filters.labels("label", &volume.labels)
             && dangling.is_none_or(|wanted| (volume.users == 0) == wanted)
     });
-    let written: Vec<_> = found.map(|volume| call.write(Answer::Volume, write_volume(volume))).collect();
+    let written: Vec<_> = found.map(|volume| call.write(Answer::Volume, with_status(&call, volume))).collect();
     ok(Fields::new().set("Volumes", written).set("Warnings", Vec::<String>::new()))
 }
 
@@ -76,11 +82,9 @@ pub async fn prune(call: Call) -> Outcome {
     let all = filters.flag("all")?.unwrap_or(false) || !call.version.has(42);
     let local = &call.ports.local;
     let volumes = local.volumes().await?;
-    // A node that has left its swarm is not told that the reservations have ended.
-    let in_swarm = call.ports.cluster.status().state != SwarmState::Inactive;
     let unused = volumes.iter().filter(|volume| {
         volume.users == 0
-            && !(in_swarm && local.is_volume_reserved(&volume.name))
+            && !local.is_volume_reserved(&volume.name)
             && (all || volume.labels.contains_key(ANONYMOUS_LABEL))
             && filters.labels("label", &volume.labels)
             && filters.no_labels("label!", &volume.labels)
@@ -105,7 +109,7 @@ pub async fn prune(call: Call) -> Outcome {
 pub async fn inspect(call: Call, name: &str) -> Outcome {
     let volumes = call.volumes().await?;
     match volumes.iter().find(|volume| volume.name == name) {
-        Some(volume) => ok(call.write(Answer::Volume, write_volume(volume))),
+        Some(volume) => ok(call.write(Answer::Volume, with_status(&call, volume))),
         None => Err(ApiError::not_found(format!("get {name}: no such volume"))),
     }
 }

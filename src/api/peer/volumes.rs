@@ -3,11 +3,15 @@
 use super::Elsewhere;
 use super::client::{Peer, download, escape, to_json};
 use crate::Ports;
-use crate::backend::{Answer, Archive, Arrival, Expected, Failure, Inventory, NeededImage, Pass, Upload, VolumeData};
+use crate::backend::{
+    Answer, Archive, Arrival, Expected, Failure, Inventory, NeededImage, Pass, Seal, Upload, VolumeData,
+};
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use std::sync::Arc;
 use swarm_core::NodeId;
+use swarm_core::backup::snapshot::Snapshot;
+use swarm_core::backup::{Location, Operation, Reply};
 
 /// The volumes of any node. Other nodes can be reached from a manager only.
 pub fn volumes_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn VolumeData>, Failure> {
@@ -17,8 +21,28 @@ pub fn volumes_of(ports: &Ports, node: NodeId) -> Result<Arc<dyn VolumeData>, Fa
     Ok(Arc::new(Peer::new(ports, node, Elsewhere::volume_data)))
 }
 
+/// Has a node run restic; this one if `node` is `None`.
+pub async fn run_backup(ports: &Ports, node: Option<NodeId>, operation: Operation) -> Result<Reply, Failure> {
+    let Some(node) = node.filter(|node| ports.cluster.status().node != Some(*node)) else {
+        return ports.local.backups()?.run(operation).await;
+    };
+    let peer = Peer::new(ports, node, Elsewhere::volume_data);
+    peer.json(peer.request(Method::POST, "/backup".to_owned(), to_json(&operation)?.to_string().into()).await?).await
+}
+
+/// The snapshots of a repository, as this node reads them.
+pub async fn snapshots(ports: &Ports, location: Location) -> Result<Vec<Snapshot>, Failure> {
+    match run_backup(ports, None, Operation::List(location)).await? {
+        Reply::Snapshots(snapshots) => Ok(snapshots),
+        other => Err(Failure::Internal(format!("unexpected reply to a listing: {other:?}"))),
+    }
+}
+
 fn query(arrival: &Arrival) -> String {
-    format!("move={}&replace={}", escape(&arrival.move_id), arrival.replace)
+    let stamp = arrival.stamp.as_ref().and_then(|stamp| to_json(stamp).ok());
+    let stamp = stamp.map(|stamp| format!("&stamp={}", escape(&stamp.to_string()))).unwrap_or_default();
+    let keep = arrival.keep_as.as_ref().map(|name| format!("&keepAs={}", escape(name))).unwrap_or_default();
+    format!("move={}&replace={}{stamp}{keep}", escape(&arrival.move_id), arrival.replace)
 }
 
 impl VolumeData for Peer {
@@ -65,6 +89,16 @@ impl VolumeData for Peer {
     fn receive<'a>(&'a self, name: &'a str, stream: Upload) -> Answer<'a, Pass> {
         let path = format!("/{}/receive", escape(name));
         Box::pin(async move { self.json(self.request(Method::POST, path, Body::from_stream(stream)).await?).await })
+    }
+
+    fn remove<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
+        let path = format!("/{}", escape(name));
+        Box::pin(async move { self.request(Method::DELETE, path, Body::empty()).await.map(drop) })
+    }
+
+    fn seal<'a>(&'a self, name: &'a str, seal: Seal) -> Answer<'a, ()> {
+        let path = format!("/{}/seal", escape(name));
+        Box::pin(async move { self.request(Method::POST, path, to_json(&seal)?.to_string().into()).await.map(drop) })
     }
 
     fn install<'a>(&'a self, name: &'a str, arrival: &'a Arrival, ticket: &'a str) -> Answer<'a, ()> {

@@ -15,6 +15,7 @@ use crate::handlers::{
     watch,
 };
 use futures_util::future::BoxFuture;
+use swarm_core::model::Duty;
 
 /// How a route crosses nodes. A node accepts every kind but `Never` from a manager.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,6 +91,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "swarm/rebalance"           Read(Cluster),  Never     => rebalance::show(call);
     POST   "swarm/rebalance"           Write(Cluster), Never     => rebalance::carry_out(call);
     POST   "swarm/backup"              Full,           Never     => backup::create(call);
+    POST   "swarm/backup/fetch"        Full,           Never     => backup::restore::fetch_state(call);
     POST   "swarm/restore"             Full,           Never     => backup::restore(call);
     POST   "swarm/upgrade"             Full,           Never     => upgrade::start(call);
     POST   "swarm/upgrade/plan"        Full,           Never     => upgrade::plan(call);
@@ -269,7 +271,22 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     PUT    "volumes/*/archive"         Full,           Never     => volumes::archive::import(call, name);
     POST   "cluster-volumes/*/move"    Full,           Never     => volumes::cluster::start_move(call, name);
     DELETE "cluster-volumes/*/move"    Full,           Never     => volumes::cluster::cancel_move(call, name);
+    POST   "cluster-volumes/*/adopt"   Full,           Never     => volumes::cluster::adopt(call, name);
+    DELETE "cluster-volumes/*/copy"    Full,           Never     => volumes::cluster::remove_copy(call, name);
     POST   "cluster-volumes/*/release" Full,           Never     => volumes::cluster::release(call, name);
+    POST   "cluster-volumes/*/backup"  Full,           Never     => backup::targets::run_volume(call, name, Duty::Backup);
+    POST   "cluster-volumes/*/verify"  Full,           Never     => backup::targets::run_volume(call, name, Duty::Verification);
+    GET    "cluster-volumes/*/snapshots" Read(Cluster), Never    => backup::restore::list_of_volume(call, name);
+    POST   "cluster-volumes/restore"   Full,           Never     => backup::restore::volumes(call);
+
+    GET    "backups"                   Read(Cluster),  Never     => backup::targets::status(call);
+    GET    "backup-targets"            Read(Cluster),  Never     => backup::targets::list(call);
+    POST   "backup-targets/*/create"   Full,           Never     => backup::targets::create(call, name);
+    POST   "backup-targets/*/update"   Full,           Never     => backup::targets::update(call, name);
+    DELETE "backup-targets/*"          Full,           Never     => backup::targets::remove(call, name);
+    POST   "backup-targets/*/run"      Full,           Never     => backup::targets::run_all(call, name);
+    GET    "backup-targets/*/snapshots" Read(Cluster), Never     => backup::restore::list_of_cluster(call, name);
+    POST   "backup-targets/*/restore"  Full,           Never     => backup::restore::everything(call, name);
 
     GET    "cluster-images"            Read(Stacks),   Never     => cluster_images::list(call);
     POST   "cluster-images/missing"    Write(Stacks),  Never     => cluster_images::upload::missing(call);
@@ -287,9 +304,12 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "volume-data/*/archive"     Full,           Internal  => volumes::peer::export(call, name);
     PUT    "volume-data/*/archive"     Full,           Internal  => volumes::peer::import(call, name);
     POST   "volume-data/*/begin"       Full,           Internal  => volumes::peer::begin_pass(call, name);
+    POST   "volume-data/backup"        Full,           Internal  => volumes::peer::backup(call);
     POST   "volume-data/*/send"        Full,           Internal  => volumes::peer::send(call, name);
     POST   "volume-data/*/receive"     Full,           Internal  => volumes::peer::receive(call, name);
     POST   "volume-data/*/install"     Full,           Internal  => volumes::peer::install(call, name);
+    POST   "volume-data/*/seal"        Full,           Internal  => volumes::peer::seal(call, name);
+    DELETE "volume-data/*"             Full,           Internal  => volumes::peer::remove(call, name);
     ANY    "volume-data"               Full,           Internal  => volumes::peer::not_found(call);
     ANY    "volume-data/**"            Full,           Internal  => volumes::peer::not_found(call);
 

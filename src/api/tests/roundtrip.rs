@@ -459,6 +459,8 @@ fn spec() -> impl Strategy<Value = ServiceSpec> {
             depends_on: Vec::new(),
             autoscale: None,
             schedule: None,
+            backups: Vec::new(),
+            min_available: None,
         },
     )
 }

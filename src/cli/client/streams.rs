@@ -70,6 +70,19 @@ impl Client {
         self.collect(response.into_body()).await
     }
 
+    /// Posts JSON, and returns the response's headers and body.
+    pub async fn post_for_bytes(
+        &self,
+        path: &str,
+        query: Query<'_>,
+        body: &serde_json::Value,
+    ) -> Result<(hyper::HeaderMap, Bytes)> {
+        let headers = [("content-type", "application/json".to_owned())];
+        let (head, body) =
+            self.send(Method::POST, path, query, &headers, full(body.to_string().into())).await?.into_parts();
+        Ok((head.headers, self.collect(body).await?))
+    }
+
     /// Sends an archive.
     pub async fn put(&self, path: &str, query: Query<'_>, upload: Upload) -> Result<()> {
         let body = UnsyncBoxBody::new(StreamBody::new(upload.map(|chunk| chunk.map(Frame::data))));

@@ -165,6 +165,8 @@ pub struct InitArgs {
     #[arg(long, value_name = "FILE")]
     restore: Option<PathBuf>,
     #[command(flatten)]
+    from_target: backup::recover::ClusterArgs,
+    #[command(flatten)]
     passphrase: backup::PassphraseArgs,
     /// With --restore: proceed even if containers newer than the backup will be stopped
     #[arg(long)]
@@ -234,8 +236,11 @@ pub struct JoinTokenArgs {
 
 pub async fn init(context: &Context, args: InitArgs) -> Result<()> {
     args.addresses.warn();
-    if let Some(file) = &args.restore {
-        return restore(context, file, &args).await;
+    if args.from_target.restore_from.is_none() && args.from_target.access.is_given() {
+        return Err(CliError::flag("--region, --ca-file and --restic-image require --restore-from"));
+    }
+    if args.restore.is_some() || args.from_target.restore_from.is_some() {
+        return restore(context, &args).await;
     }
     if args.discard_newer || args.passphrase.passphrase_file.is_some() {
         return Err(CliError::flag("--discard-newer and --passphrase-file require --restore"));
@@ -267,7 +272,7 @@ pub async fn init(context: &Context, args: InitArgs) -> Result<()> {
     Ok(())
 }
 
-async fn restore(context: &Context, file: &Path, args: &InitArgs) -> Result<()> {
+async fn restore(context: &Context, args: &InitArgs) -> Result<()> {
     let has_pools = !args.default_addr_pool.is_empty() || args.default_addr_pool_mask_length != MASK_LENGTH;
     let has_settings = args.settings.apply(&mut json!({}))? || args.data_path_port.is_some() || args.autolock;
     if has_pools || has_settings || args.force_new_cluster {
@@ -283,6 +288,15 @@ async fn restore(context: &Context, file: &Path, args: &InitArgs) -> Result<()> 
         ("availability", Some(addresses.availability.name())),
         ("discardNewer", args.discard_newer.then_some("true")),
     ];
+    if let Some(address) = &args.from_target.restore_from {
+        let state = backup::recover::state(context, address, &args.from_target, &args.passphrase, &query);
+        let recovery = state.await.map_err(hint_address)?;
+        if recovery.is_locked {
+            unlock::tell(&recovery.client).await?;
+        }
+        return recovery.finish().await;
+    }
+    let file = args.restore.as_deref().unwrap_or(Path::new(""));
     let (client, is_locked) = backup::restore(context, file, &args.passphrase, &query).await.map_err(hint_address)?;
     if is_locked { unlock::tell(&client).await } else { Ok(()) }
 }
@@ -358,6 +372,15 @@ pub async fn leave(context: &Context, args: LeaveArgs) -> Result<()> {
     write_out("Node left the swarm.\n");
     if let Some(words) = left_behind(&containers, &info) {
         eprintln!("{words}");
+    }
+    let volumes = client.get("/volumes").await.unwrap_or_default();
+    let kept = crate::json::list(&volumes, "/Volumes").iter().filter(|volume| flag(volume, "/Status/Reserved"));
+    let kept: Vec<&str> = kept.map(|volume| text(volume, "/Name")).collect();
+    if !kept.is_empty() {
+        eprintln!(
+            "Tasks that use these volumes are not rescheduled, and wait until this host joins again: {}. Pruning keeps them.",
+            kept.join(", ")
+        );
     }
     Ok(())
 }

@@ -59,6 +59,8 @@ pub enum NodeCommand {
     Promote(Names),
     /// Demote managers to workers
     Demote(Names),
+    /// Let nodes whose certificates have expired return within the next 24 hours
+    Readmit(Names),
     /// Drain one node at a time, run its maintenance command, and wait for it to recover
     Maintain(MaintainArgs),
     /// Run a command while holding the cluster's maintenance lock
@@ -138,6 +140,7 @@ pub async fn run(context: &Context, command: NodeCommand) -> Result<()> {
         NodeCommand::Update(args) => update(&client, args).await,
         NodeCommand::Promote(args) => change_role(&client, &args.nodes, Role::Manager).await,
         NodeCommand::Demote(args) => change_role(&client, &args.nodes, Role::Worker).await,
+        NodeCommand::Readmit(args) => readmit(&client, &args.nodes).await,
         NodeCommand::Rm(args) => {
             let force = [("force", args.force.then_some("1"))];
             let force = &force;
@@ -415,6 +418,23 @@ async fn change_role(client: &Client, names: &[String], role: Role) -> Result<()
             (false, role) => format!("Node {name} is already a {}.\n", role.name()),
         };
         write_out(&words);
+    }
+    Ok(())
+}
+
+/// A node that is ready needs nothing, so all nodes may be named.
+async fn readmit(client: &Client, names: &[String]) -> Result<()> {
+    let until = (time::OffsetDateTime::now_utc() + time::Duration::DAY).unix_timestamp().to_string();
+    for name in names {
+        let changed = modify(client, name, |node| {
+            let is_away = text(node, "/Status/State") != "ready";
+            set(node, &format!("/Spec/Labels/{}", swarm_core::trust::LABEL_READMIT), until.as_str());
+            Ok(is_away)
+        });
+        write_out(&match changed.await? {
+            true => format!("Node {name} may return with its expired certificate for 24 hours.\n"),
+            false => format!("Node {name} is ready and needs no readmission.\n"),
+        });
     }
     Ok(())
 }

@@ -59,7 +59,7 @@ fn render(status: &Value) -> Result<String> {
     };
     let mut out = format!(
         "Managers:  {} of {} reachable{elected}, {quorum}\nNodes:     {} of {} ready\nServices:  {} of {} at their replica \
-         count\nStore:     {} of {}\n\n",
+         count\nStore:     {} of {}\n{}\n",
         number("/Managers/Reachable"),
         number("/Managers/Total"),
         number("/Nodes/Ready"),
@@ -68,6 +68,7 @@ fn render(status: &Value) -> Result<String> {
         number("/Services/Total"),
         binary_size(number("/Store/Bytes")),
         binary_size(number("/Store/QuotaBytes")),
+        super::backup::scheduled::summary(list(status, "/Backups")),
     );
     if status["Maintenance"].is_object() {
         out += &format!("In progress: {}\n\n", super::maintenance::summary(&status["Maintenance"]));

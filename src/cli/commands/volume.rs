@@ -1,6 +1,7 @@
 //! `swarm volume`: the volumes of this host, and those of the cluster.
 
 mod archive;
+mod backups;
 pub mod cluster;
 pub mod moving;
 
@@ -10,14 +11,15 @@ use crate::client::{Client, segment};
 use crate::commands::common::{InspectArgs, ListArgs, each, label_map, labels, natural, pairs};
 use crate::commands::prune;
 use crate::commands::unsupported::Unserved;
-use crate::error::Result;
-use crate::json::{list, text};
+use crate::error::{CliError, Result};
+use crate::json::{flag, list, text};
 use crate::output::go_names::Object;
 use crate::output::prompt::confirm;
 use crate::output::table::{LABEL, Table, write_out};
 use crate::units::human_size;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
+use std::io::IsTerminal as _;
 
 pub const VOLUMES: Table = Table {
     headers: &[
@@ -55,8 +57,18 @@ pub enum VolumeCommand {
     Prune(PruneArgs),
     /// Move a volume and its tasks to another node
     Move(moving::MoveArgs),
+    /// Make one node's copy of a volume the one that tasks use
+    Adopt(cluster::AdoptArgs),
     /// Unpin a volume from its node, abandoning its data, so that its tasks can start on any node
     Release(cluster::ReleaseArgs),
+    /// Back up a volume that has x-backup now
+    Backup(backups::RunArgs),
+    /// List the backups of a volume
+    Snapshots(backups::SnapshotsArgs),
+    /// Restore volumes from their backups, keeping the copies that they replace
+    Restore(super::backup::recover::VolumeArgs),
+    /// Run a volume's verify command on its last backup now
+    Verify(backups::RunArgs),
     /// Write a volume's content to a tar archive
     Export(archive::ExportArgs),
     /// Fill a new or empty volume from a tar archive
@@ -90,9 +102,12 @@ pub struct CreateArgs {
 
 #[derive(Debug, Args)]
 pub struct RemoveArgs {
-    /// Ignore volumes that do not exist
+    /// Ignore volumes that do not exist, and skip the confirmation prompt
     #[arg(short, long)]
     force: bool,
+    /// Remove the copy on this node, with the containers of ended tasks that used it
+    #[arg(long, value_name = "NODE")]
+    node: Option<String>,
     #[arg(required = true, value_name = "VOLUME")]
     volumes: Vec<String>,
 }
@@ -118,17 +133,43 @@ pub async fn run(context: &Context, command: VolumeCommand) -> Result<()> {
         VolumeCommand::Ls(LsArgs { list, cluster: true }) => cluster::ls(&context.client().await?, list).await,
         VolumeCommand::Move(args) => moving::run(&context.client().await?, args).await,
         VolumeCommand::Release(args) => cluster::release(&context.client().await?, args).await,
+        VolumeCommand::Backup(args) => backups::backup(&context.client().await?, args).await,
+        VolumeCommand::Verify(args) => backups::verify(&context.client().await?, args).await,
+        VolumeCommand::Snapshots(args) => backups::snapshots(&context.client().await?, args).await,
+        VolumeCommand::Restore(args) => super::backup::recover::volumes(&context.client().await?, args).await,
         VolumeCommand::Export(args) => archive::export(&context.client().await?, args).await,
         VolumeCommand::Import(args) => archive::import(&context.client().await?, args).await,
         VolumeCommand::Create(args) => create(&context.client().await?, args).await,
         VolumeCommand::Inspect(args) => args.run(&context.client().await?, Object::Volume, "/volumes").await,
+        VolumeCommand::Adopt(args) => cluster::adopt(&context.client().await?, args).await,
         VolumeCommand::Rm(args) => {
-            let (client, force) = (&context.client().await?, &[("force", args.force.then_some("1"))]);
-            each(&args.volumes, |name| async move {
-                client.delete(&format!("/volumes/{}", segment(&name)), force).await.map(drop)
-            })
-            .await
+            let (client, args) = (&context.client().await?, &args);
+            each(&args.volumes, |name| async move { remove(client, &name, args).await }).await
         }
+    }
+}
+
+async fn remove(client: &Client, name: &str, args: &RemoveArgs) -> Result<()> {
+    let path = format!("/volumes/{}", segment(name));
+    if !args.force && std::io::stdin().is_terminal() {
+        let question = match &args.node {
+            Some(node) => Some(cluster::removal_question(client, name, node).await),
+            None => client.get(&path).await.is_ok_and(|volume| flag(&volume, "/Status/Reserved")).then(|| {
+                format!("A service of the cluster needs volume {name}, and this may be its only copy. Delete its data?")
+            }),
+        };
+        if !question.map_or(Ok(true), |question| confirm(&question))? {
+            return Err(CliError::usage(format!("volume {name} was not removed")));
+        }
+    }
+    let Some(node) = args.node.as_deref() else {
+        return client.delete(&path, &[("force", args.force.then_some("1"))]).await.map(drop);
+    };
+    // So that --force does not hide a mistyped node.
+    client.get(&format!("/nodes/{}", segment(node))).await?;
+    match client.delete(&format!("/cluster-volumes/{}/copy", segment(name)), &[("node", Some(node))]).await {
+        Err(error) if !(args.force && error.is_not_found()) => Err(error),
+        _ => Ok(()),
     }
 }
 

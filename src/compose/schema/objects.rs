@@ -52,7 +52,33 @@ pub(super) static VOLUME: &[Key] = &[
     key("external", External),
     key("labels", Pairs { nulls: false }),
     key("x-placement", Text),
+    kept("x-backup", TextOr(BACKUP)),
     ignored("x-cluster-spec", Object(CLUSTER_SPEC), "ignored; cluster volumes are not supported"),
+];
+
+static BACKUP: &[Key] = &[
+    key("target", Text),
+    key("schedule", Text),
+    key("timezone", Text),
+    merged("keep", Object(KEEP), Merge::Replace),
+    key("mode", Text),
+    key("service", Text),
+    merged("command", TextOrTexts, Merge::Replace),
+    merged("before", TextOrTexts, Merge::Replace),
+    merged("after", TextOrTexts, Merge::Replace),
+    kept("max_freeze", Duration),
+    kept("timeout", Duration),
+    merged("verify", TextOrTexts, Merge::Replace),
+    key("verify_schedule", Text),
+];
+
+static KEEP: &[Key] = &[
+    kept("last", Count),
+    kept("hourly", Count),
+    kept("daily", Count),
+    kept("weekly", Count),
+    kept("monthly", Count),
+    kept("yearly", Count),
 ];
 
 static CLUSTER_SPEC: &[Key] = &[

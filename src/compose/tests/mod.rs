@@ -1,5 +1,6 @@
 //! Tests of the compose module as its callers see it: text in, stacks, canonical text and messages out.
 
+mod backup;
 mod build;
 mod canonical;
 mod docker;

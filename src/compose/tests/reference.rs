@@ -26,6 +26,11 @@ const EXTENSIONS: &[(&str, &str)] = &[
     ("deploy.x-schedule", "Runs a job on a [schedule](services.md#schedules): a cron expression, or a mapping."),
     ("deploy.x-at-most-one", "`true` or a lease duration: [never runs two copies](services.md#at-most-one-task)."),
     (
+        "deploy.x-min-available",
+        "Updates, drains and maintenance [leave this many replicas up](deploy.md#keeping-replicas-available).",
+    ),
+    ("deploy.x-endpoints", "[Further names](networking.md#named-endpoints), each for the tasks that pass a probe."),
+    (
         "deploy.x-priority",
         "An integer: tasks may [preempt](services.md#priority-and-preemption) those of a lower priority.",
     ),
@@ -35,7 +40,7 @@ const EXTENSIONS: &[(&str, &str)] = &[
     ),
     (
         "deploy.x-placement",
-        "`pinned` (default) or `any`: whether [volumes bind a task](data.md#which-volumes-bind-a-task) to a node.",
+        "`pinned` (default), `any` or [`replaceable`](data.md#replaceable-volumes): whether [volumes bind a task](data.md#which-volumes-bind-a-task) to a node.",
     ),
     (
         "deploy.x-replace-after",
@@ -59,6 +64,7 @@ const EXTENSIONS: &[(&str, &str)] = &[
     ),
     ("x-policy", "[Network policy](networking.md#policies): which connections the service accepts."),
     ("<network>.x-policy", "[Network policy](networking.md#policies) for every service on the network."),
+    ("<volume>.x-backup", "[Backs the volume up](data.md#backups) on a schedule: a target's name, or a mapping."),
     ("<volume>.x-placement", "Like `deploy.x-placement`, for one volume."),
 ];
 

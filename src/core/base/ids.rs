@@ -126,6 +126,10 @@ id!(/// A stack.
     StackId);
 id!(/// The name of a cluster image.
     ImageNameId);
+id!(/// A backup target.
+    TargetId);
+id!(/// A repository in a backup target.
+    RepositoryId);
 id!(/// A local named volume.
     VolumeId);
 id!(/// The certificate of a route's host name.

@@ -1,6 +1,7 @@
 //! The leader's other duties, and the interface that runs them.
 
 pub mod autoscale;
+pub mod backup;
 pub mod certificate;
 pub mod controller;
 pub mod distribution;

@@ -105,7 +105,7 @@ fn one_holder_per_address(view: &View, found: &mut Vec<String>) {
             .for_each(|subnet| hold(network.id, &mut std::iter::once(subnet.gateway), "the gateway".to_owned()));
     }
     for service in view.services() {
-        service.endpoint.vips.iter().for_each(|a| hold(a.network, &mut a.addrs(), format!("service {}", service.id)));
+        service.endpoint.all_vips().for_each(|a| hold(a.network, &mut a.addrs(), format!("service {}", service.id)));
     }
     // An address that a service has to itself goes over to its next task when the node of the last one is lost.
     let may_be_lost = |task: &Task| task.spec.has_own_address() && !task.is_wanted();

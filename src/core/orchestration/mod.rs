@@ -1,6 +1,7 @@
 //! The leader's reconciliation of services into tasks, and their dispatch to nodes.
 
 pub mod allocator;
+pub mod copies;
 pub mod dependency;
 pub mod dispatch;
 pub mod leader;

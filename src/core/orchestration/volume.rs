@@ -6,13 +6,16 @@
 //! the moment a task is assigned, also at feature level 1, where no record can be written. A task that never started
 //! binds nothing once it has ended.
 //!
-//! `plan::volumes` writes the records, and `scheduler::volumes` places tasks by them.
+//! `plan::volumes` writes the records, [`crate::copies`] compares them with the disks, and `scheduler::volumes` places tasks by them.
 
-use crate::model::{Availability, NodeState, Service, ServiceMode, ServiceSpec, Task, TaskState, Volume};
+use crate::constraint::Constraint;
+use crate::model::{Availability, Node, NodeState, Service, ServiceSpec, Task, TaskState, Volume};
 use crate::spec::{self, LocalVolume};
 use crate::store::{ObjectRef, View};
 use crate::{NodeId, VolumeId, template};
 use std::sync::Arc;
+
+pub use crate::spec::is_singleton;
 
 /// A volume that binds a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,15 +26,6 @@ pub struct Claim {
     pub per_slot: bool,
     /// The task's service owns the volume; otherwise it shares one that another service owns.
     pub is_owner: bool,
-}
-
-/// Whether the service has exactly one task at a time, by design.
-pub fn is_singleton(spec: &ServiceSpec) -> bool {
-    match spec.mode {
-        ServiceMode::Replicated { replicas } => spec.autoscale.as_ref().map_or(replicas, |scale| scale.max) == 1,
-        ServiceMode::ReplicatedJob { total_completions, .. } => total_completions == 1,
-        ServiceMode::Global | ServiceMode::GlobalJob => false,
-    }
 }
 
 /// The names, as in the spec, of the volumes that a service with this spec owns.
@@ -125,6 +119,33 @@ pub fn anchor(view: &View, task: &Task) -> Option<Claim> {
     claims(view, task).into_iter().find(|claim| home(view, task, claim) == Some(node))
 }
 
+/// The node that the task must return to, because its one-replica service has written to a host directory there. `None`
+/// if the node is lost, drained or ruled out by the task's constraints.
+pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
+    let service = view.service(task.service).filter(|_| spec::writes_host_directory(&task.spec.container))?;
+    let node = view.node(service.host_node.filter(|_| is_singleton(&service.spec))?)?;
+    let is_available = node.status.state != NodeState::Down && node.spec.availability != Availability::Drain;
+    (is_available && meets_constraints(task, node)).then_some(node.id)
+}
+
+pub(crate) fn meets_constraints(task: &Task, node: &Node) -> bool {
+    let constraints = Constraint::parse_all(&task.spec.placement.constraints).unwrap_or_default();
+    constraints.iter().all(|constraint| constraint.matches(node))
+}
+
+/// Whether moving the task would separate it from data that the cluster knows of.
+pub fn stays_with_data(view: &View, task: &Task) -> bool {
+    !claims(view, task).is_empty()
+        || host_node(view, task).is_some()
+        || placed_volumes(task).any(|one| view.volume(one.id).is_some_and(|record| Some(record.node) == task.node))
+}
+
+/// The task's local named volumes that do not opt out of placement.
+pub fn placed_volumes(task: &Task) -> impl Iterator<Item = LocalVolume<'_>> {
+    let is_placed = |one: &LocalVolume<'_>| spec::is_opted_out(&task.spec.container, one.source) == Some(false);
+    spec::local_volumes(task).into_iter().filter(is_placed)
+}
+
 /// Whether the task is on another node than the record of a volume that its service owns. That happens when a service
 /// is scaled back to one replica.
 pub fn is_misplaced(view: &View, task: &Task) -> bool {
@@ -154,6 +175,12 @@ pub fn users<'a>(view: &'a View, name: &str) -> impl Iterator<Item = &'a Arc<Tas
 /// Whether no task has the volume's current data mounted, or is about to.
 pub fn is_idle(view: &View, name: &str) -> bool {
     users(view, name).all(|task| !is_live(task))
+}
+
+/// Whether the volume's move may put its copy in place. A restore does not wait for the tasks of a lost node.
+pub fn is_ready_for_cutover(view: &View, name: &str) -> bool {
+    let is_given_up = |record: &Arc<Volume>| record.restore().is_some() && view.is_node_lost(record.node);
+    is_idle(view, name) || view.volume_by_name(name).is_some_and(is_given_up)
 }
 
 /// Why a node takes no task at all, as the end of a sentence about it; `None` if it does.

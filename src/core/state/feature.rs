@@ -6,7 +6,7 @@
 //!
 //! Level 1 is the first release. Level 2 adds volume records, revivable tasks, image pulls ahead of an update, the
 //! settings `ReplaceAfter` and `RestartGrace`, and services' seccomp and AppArmor profiles. Level 3 adds a version to
-//! the lists of reserved volumes.
+//! the lists of reserved volumes, and the nodes' reports of their volumes.
 
 use crate::model::{Node, NodeDescription};
 use crate::spec::Refusal;
@@ -57,18 +57,27 @@ pub fn outdated(view: &View) -> impl Iterator<Item = &Node> {
 
 /// Rejects the request for `what` unless level 2 is [`active`], and names the nodes to upgrade.
 pub fn require(view: &View, what: &str) -> Result<(), Refusal> {
+    require_level(view, 2, what)
+}
+
+/// As [`require`], for any level.
+pub fn require_level(view: &View, needed: u32, what: &str) -> Result<(), Refusal> {
     // The request that creates the cluster also sets its level.
-    if active(view) || view.cluster().is_none() {
+    if level(view) >= needed || view.cluster().is_none() {
         return Ok(());
     }
-    let mut names: Vec<String> = outdated(view).filter(|node| supported_by(node) < 2).map(Node::display_name).collect();
+    let mut names: Vec<String> =
+        outdated(view).filter(|node| supported_by(node) < needed).map(Node::display_name).collect();
     names.sort();
     let remedy = match names.len() {
         0 => "all nodes are upgraded and the feature level is about to be raised: try again".to_owned(),
         1..=NAMED_MAX => format!("upgrade or remove these nodes: {}", names.join(", ")),
         all => format!("upgrade or remove these nodes: {} and {} more", names[..NAMED_MAX].join(", "), all - NAMED_MAX),
     };
-    Err(Refusal::NotNow(format!("{what} needs cluster feature level 2, and the level is {}; {remedy}", level(view))))
+    Err(Refusal::NotNow(format!(
+        "{what} needs cluster feature level {needed}, and the level is {}; {remedy}",
+        level(view)
+    )))
 }
 
 /// Rejects a joining node whose binary supports only level `supported`; binaries of level 1 send 0.

@@ -19,6 +19,7 @@ pub struct BoundLocal {
     pub(super) engine: LocalEngine,
     pub(super) standalone: Standalone,
     pub(super) volume_data: Arc<BoundVolumeData>,
+    pub(super) backups: super::backups::BoundBackups,
     info: Arc<HostInfo>,
     sampler: Arc<Sampler>,
 }
@@ -27,7 +28,8 @@ impl BoundLocal {
     /// Binds the engine of this host.
     pub fn new(engine: LocalEngine, standalone: Standalone, info: HostInfo) -> Self {
         let volume_data = Arc::new(BoundVolumeData::new(engine.clone()));
-        Self { engine, standalone, volume_data, info: Arc::new(info), sampler: Arc::default() }
+        let backups = super::backups::BoundBackups::new(engine.clone(), Arc::clone(&volume_data.transfers));
+        Self { engine, standalone, volume_data, backups, info: Arc::new(info), sampler: Arc::default() }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Implements the API's [`Local`](api::backend::Local) backend: the containers, images, volumes and networks of this host.
 
+mod backups;
 pub(crate) mod containers;
 mod image_data;
 mod image_policy;

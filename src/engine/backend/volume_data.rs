@@ -4,7 +4,7 @@ use super::images::reader;
 use super::{internal, on_own_thread, usage};
 use crate::tasks::{LocalEngine, name_of, task_of};
 use api::backend::{
-    Answer, Archive, Arrival, Expected, Failure, Inventory, NeededImage, Pass, Upload, VolumeCopy, VolumeData,
+    Answer, Archive, Arrival, Expected, Failure, Inventory, NeededImage, Pass, Seal, Upload, VolumeCopy, VolumeData,
 };
 use runtime::Containers;
 use runtime::container::{Error, Status};
@@ -44,12 +44,14 @@ impl BoundVolumeData {
         let users = live_users(containers, &volume.mountpoint).await.map_err(|error| internal(&error))?;
         let standalone = |id: &String| containers.spec(id).ok().filter(|spec| task_of(id, spec).is_none());
         let plain = volume.options.is_empty();
+        let held = self.engine.volumes.copy(&volume.name).await.map_err(|error| internal(&error))?;
         let size = match sizes && plain {
             true => self.run(move |_| Ok(usage::bytes(&volume.mountpoint))).await?,
             false => 0,
         };
         Ok(VolumeCopy {
             plain,
+            held,
             size_bytes: size.unsigned_abs(),
             in_use: !users.is_empty(),
             standalone_users: users.iter().filter_map(standalone).map(|spec| name_of(&spec)).collect(),
@@ -58,7 +60,7 @@ impl BoundVolumeData {
 }
 
 /// The containers that mount something at or below `path` and are not known to have ended.
-async fn live_users(containers: &Containers, path: &Path) -> Result<Vec<String>, Error> {
+pub(super) async fn live_users(containers: &Containers, path: &Path) -> Result<Vec<String>, Error> {
     let mut users = Vec::new();
     for id in containers.binding(path)? {
         if !matches!(containers.status(&id).await, Ok(Status::Exited(_)) | Err(Error::NotFound(_))) {
@@ -68,12 +70,13 @@ async fn live_users(containers: &Containers, path: &Path) -> Result<Vec<String>,
     Ok(users)
 }
 
-fn failure(error: TransferError) -> Failure {
+pub(super) fn failure(error: TransferError) -> Failure {
     let message = node::error::chain(&error);
     match error {
         TransferError::Volume(VolumeError::NotFound(_)) => Failure::NotFound(message),
         TransferError::Volume(VolumeError::Name(_)) | TransferError::Archive { .. } => Failure::Invalid(message),
-        TransferError::Mounted { .. }
+        TransferError::Volume(VolumeError::UsedMeanwhile(_))
+        | TransferError::Mounted { .. }
         | TransferError::InUse { .. }
         | TransferError::Exists { .. }
         | TransferError::NotEmpty { .. } => Failure::Conflict(message),
@@ -150,7 +153,27 @@ impl VolumeData for BoundVolumeData {
     fn install<'a>(&'a self, name: &'a str, arrival: &'a Arrival, ticket: &'a str) -> Answer<'a, ()> {
         let (name, arrival, ticket) = (name.to_owned(), arrival.clone(), ticket.parse());
         self.run(move |transfers| {
-            transfers.install(&name, &arrival.move_id, ticket.map_err(|_| TransferError::Superseded)?, arrival.replace)
+            transfers.install_arrival(&name, &arrival, ticket.map_err(|_| TransferError::Superseded)?)
         })
+    }
+
+    fn remove<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
+        Box::pin(async move {
+            let containers = &self.engine.containers;
+            let volume = self.engine.volumes.inspect(name).await.map_err(|error| failure(error.into()))?;
+            let live = live_users(containers, &volume.mountpoint).await.map_err(|error| internal(&error))?;
+            let users = containers.binding(&volume.mountpoint).map_err(|error| internal(&error))?;
+            let is_task = |id: &String| containers.spec(id).is_ok_and(|spec| task_of(id, &spec).is_some());
+            if live.is_empty() && users.iter().all(is_task) {
+                for id in &users {
+                    self.engine.remove_container(id).await.map_err(Failure::Internal)?;
+                }
+            }
+            super::volumes::remove_unused(&self.engine, name).await
+        })
+    }
+
+    fn seal<'a>(&'a self, name: &'a str, seal: Seal) -> Answer<'a, ()> {
+        Box::pin(async move { self.engine.volumes.seal(name, seal).await.map_err(|error| failure(error.into())) })
     }
 }

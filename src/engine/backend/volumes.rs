@@ -2,6 +2,7 @@
 
 use super::images::seconds;
 use super::{BoundLocal, internal};
+use crate::tasks::LocalEngine;
 use api::backend::{Answer, Failure, VolumeData, VolumeRecord, Volumes};
 use node::error::chain;
 use runtime::volumes::VolumeError;
@@ -13,7 +14,7 @@ impl Volumes for BoundLocal {
     fn volumes(&self) -> Answer<'_, Vec<VolumeRecord>> {
         Box::pin(async {
             let volumes = self.engine.volumes.list().await.map_err(|error| internal(&error))?;
-            let used = self.used_volumes();
+            let used = used_volumes(&self.engine);
             let held = self.engine.volumes.holders().map_err(|error| internal(&error))?;
             let one = |volume: runtime::volumes::Volume| {
                 let users = used.iter().filter(|path| path.starts_with(&volume.mountpoint)).count();
@@ -42,22 +43,15 @@ impl Volumes for BoundLocal {
     }
 
     fn remove_volume<'a>(&'a self, name: &'a str, _force: bool) -> Answer<'a, ()> {
-        Box::pin(async move {
-            let volume = self.engine.volumes.inspect(name).await;
-            let volume = volume.map_err(|error| Failure::NotFound(chain(&error)))?;
-            // Of one that is mounted for a task whose container is still being made no container tells.
-            let held = self.engine.volumes.holders().map_err(|error| internal(&error))?;
-            if held.contains_key(name) || self.used_volumes().iter().any(|path| path.starts_with(&volume.mountpoint)) {
-                return Err(Failure::Conflict(format!("volume {name} is in use by a container")));
-            }
-            self.engine.volumes.remove(name).await.map_err(|error| internal(&error))?;
-            self.engine.events.tell("volume", "destroy", name, driver());
-            Ok(())
-        })
+        Box::pin(remove_unused(&self.engine, name))
     }
 
     fn volume_data(&self) -> Result<Arc<dyn VolumeData>, Failure> {
         Ok(self.volume_data.clone())
+    }
+
+    fn backups(&self) -> Result<Arc<dyn api::backend::Backups>, Failure> {
+        Ok(Arc::new(self.backups.clone()))
     }
 
     fn is_volume_reserved(&self, name: &str) -> bool {
@@ -65,12 +59,23 @@ impl Volumes for BoundLocal {
     }
 }
 
-impl BoundLocal {
-    /// Paths of the host that containers have mounted.
-    fn used_volumes(&self) -> Vec<std::path::PathBuf> {
-        let ids = self.engine.containers.list().unwrap_or_default();
-        ids.iter().flat_map(|id| self.engine.containers.mount_sources(id).unwrap_or_default()).collect()
+pub(super) async fn remove_unused(engine: &LocalEngine, name: &str) -> Result<(), Failure> {
+    let volume = engine.volumes.inspect(name).await;
+    let volume = volume.map_err(|error| Failure::NotFound(chain(&error)))?;
+    // Of one that is mounted for a task whose container is still being made no container tells.
+    let held = engine.volumes.holders().map_err(|error| internal(&error))?;
+    if held.contains_key(name) || used_volumes(engine).iter().any(|path| path.starts_with(&volume.mountpoint)) {
+        return Err(Failure::Conflict(format!("volume {name} is in use by a container")));
     }
+    engine.volumes.remove(name).await.map_err(|error| internal(&error))?;
+    engine.events.tell("volume", "destroy", name, driver());
+    Ok(())
+}
+
+/// Paths of the host that containers have mounted.
+fn used_volumes(engine: &LocalEngine) -> Vec<std::path::PathBuf> {
+    let ids = engine.containers.list().unwrap_or_default();
+    ids.iter().flat_map(|id| engine.containers.mount_sources(id).unwrap_or_default()).collect()
 }
 
 fn volume_record(volume: runtime::volumes::Volume, users: i64) -> VolumeRecord {

@@ -148,7 +148,7 @@ impl State {
             return;
         }
         let saved = match policy.is_empty() {
-            true => std::fs::remove_file(path).or_else(|error| if path.exists() { Err(error) } else { Ok(()) }),
+            true => fsutil::remove(path),
             false => serde_json::to_vec(&policy)
                 .map_err(io::Error::other)
                 .and_then(|bytes| node::trust::write_private_file(path, &bytes)),

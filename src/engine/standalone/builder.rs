@@ -109,6 +109,7 @@ impl Maker {
         made.mounts =
             plumbing.map(|name| Mount { read_only: asked.container.read_only, ..file(&files, name) }).collect();
         let place = spec::Place {
+            is_standalone: true,
             task,
             volumes: &self.engine.volumes,
             containers: &self.engine.containers,

@@ -96,10 +96,8 @@ pub(super) async fn save(dir: &Path, network: &Network) -> io::Result<()> {
 }
 
 pub(super) async fn remove(dir: &Path, id: NetworkId) -> io::Result<()> {
-    match tokio::fs::remove_file(path(dir, id)).await {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        Ok(()) | Err(_) => Ok(()),
-    }
+    let path = path(dir, id);
+    tokio::task::spawn_blocking(move || fsutil::remove(&path)).await?
 }
 
 /// Those that can be read, and `bridge`; the others are told of and stay where they are.

@@ -128,6 +128,7 @@ impl Maker {
         for volume in Notes::of(&spec).volumes.values() {
             // Some have to be mounted again after a reboot.
             self.engine.volumes.hold(volume, id).await.map_err(|error| failed(&error))?;
+            self.engine.volumes.begin_other_use(volume).await.map_err(|error| failed(&error))?;
         }
         self.join_others(record, &mut spec).await?;
         self.engine.own_api.renew(&mut spec).map_err(|error| failed(&error))?;
@@ -336,7 +337,7 @@ impl Maker {
         let path = super::record::path(&self.dir, id);
         blocking(move || {
             images.release(&name).map_err(|error| Refused::Failed(error.one_line()))?;
-            for removed in [std::fs::remove_dir_all(&files), std::fs::remove_file(&path)] {
+            for removed in [std::fs::remove_dir_all(&files), fsutil::remove(&path)] {
                 match removed {
                     Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(&error)),
                     Ok(()) | Err(_) => {}

@@ -13,7 +13,8 @@ use std::path::PathBuf;
 use swarm_core::NetworkId;
 use swarm_core::fabric::FabricNetwork;
 use swarm_core::model::{
-    DnsConfig, HealthConfig, Hook, InterfaceConfig, MountSource, PortConfig, Subnet, Task, TaskAttachment, clean_path,
+    CurrentCopy, DnsConfig, HealthConfig, Hook, InterfaceConfig, MountSource, PortConfig, Subnet, Task, TaskAttachment,
+    clean_path,
 };
 
 /// Name of the annotation.
@@ -38,6 +39,9 @@ pub struct Notes {
     pub on_local_networks: bool,
     /// Names of the volumes mounted, by path in the container.
     pub volumes: BTreeMap<PathBuf, String>,
+    /// The volumes whose stamp the task's start changes, each with the copy that it must be if it is recorded.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub stamped: BTreeMap<String, Option<CurrentCopy>>,
     /// Ports of this node that lead to the container.
     pub ports: Vec<PortConfig>,
     /// How many of the program's words are the entrypoint; the rest is the command.
@@ -123,6 +127,7 @@ impl Notes {
             networks: networks.collect(),
             on_local_networks: false,
             volumes: own.chain(named).collect(),
+            stamped: swarm_core::spec::stamped_volumes(task),
             ports: attached.host_ports.clone(),
             entrypoint_words: super::spec::entrypoint(task, image).len(),
             exposed: image.config.exposed_ports.clone(),

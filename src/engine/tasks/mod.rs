@@ -49,7 +49,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::TaskId;
-use swarm_core::model::{Health, ProbeAction, PublishMode, Task};
+use swarm_core::model::{Copies, Health, ProbeAction, PublishMode, Task};
 use tokio::sync::broadcast::error::RecvError;
 
 /// Label that names a task as people see it (as Docker's).
@@ -183,6 +183,16 @@ impl Engine for LocalEngine {
         })
     }
 
+    fn volumes(&self) -> BoxFuture<'static, Result<Copies, EngineError>> {
+        let volumes = self.volumes.clone();
+        Box::pin(async move { volumes.copies().await.map_err(|error| line(&error)) })
+    }
+
+    fn volumes_changed(&self) -> BoxFuture<'static, ()> {
+        let mut changes = self.volumes.changes();
+        Box::pin(async move { drop(changes.changed().await) })
+    }
+
     fn set_image_policy(&self, policy: Arc<swarm_core::model::ImagePolicy>) {
         self.image_policy.set(policy);
     }
@@ -197,8 +207,15 @@ impl Engine for LocalEngine {
         Box::pin(async move {
             let id = container_id(task);
             // The policy may have changed since the task was prepared.
-            let checked = engine.check_container_image(&id).await;
-            checked.map_err(|error| NotStarted { reason: error.0, exit_code: None })?;
+            let checks = async {
+                engine.check_container_image(&id).await?;
+                engine.begin_volume_use(&id).await
+            };
+            if let Err(error) = checks.await {
+                // A container that still waits to start keeps its volumes from being moved or restored.
+                let _ = engine.containers.stop(&id, libc::SIGKILL, Duration::ZERO).await;
+                return Err(NotStarted { reason: error.0, exit_code: None });
+            }
             engine.shipping.follow(&id).await;
             exit::start(&engine.containers, &id).await.map_err(not_started)?;
             if let Ok(spec) = engine.containers.spec(&id) {

@@ -39,7 +39,8 @@ impl LocalEngine {
         if let Some(kind) = health.as_ref().and_then(probing::unknown_kind) {
             tracing::warn!(task = %task.id, kind, "ignoring the image's health check: unknown type");
         }
-        Ok(Prepared { container_id: id, health })
+        let image_volumes = spec::image_volumes(&task.spec.container, &image.config.volumes).into_iter().collect();
+        Ok(Prepared { container_id: id, health, image_volumes })
     }
 
     /// Volumes, contents and files of the network, and the specification over them.
@@ -82,7 +83,8 @@ impl LocalEngine {
         .await?;
         let (volumes, containers, own_api) = (&self.volumes, &self.containers, &self.own_api);
         let holder = &task.id.to_string();
-        let place = spec::Place { task, volumes, containers, own_api, rootfs: &rootfs.path, ids, holder };
+        let place =
+            spec::Place { task, volumes, containers, own_api, rootfs: &rootfs.path, ids, holder, is_standalone: false };
         mounts.extend(spec::mounts(&place, image).await?);
         let mut spec = spec::container(task, image, &rootfs.path)?;
         wired.put(&mut spec);
@@ -90,6 +92,14 @@ impl LocalEngine {
         spec.stop_signal = spec::stop_signal(task, image)?;
         host::give_described(task, &mut spec)?;
         Ok(spec)
+    }
+
+    /// A prepared task may have waited for long, so its volumes are checked again.
+    pub(super) async fn begin_volume_use(&self, id: &str) -> Result<(), EngineError> {
+        for (name, current) in Notes::of(&self.containers.spec(id).map_err(container_line)?).stamped {
+            self.volumes.begin_use(&name, current).await.map_err(|error| line(&error))?;
+        }
+        Ok(())
     }
 
     pub(super) async fn release_network(&self, task: TaskId) {

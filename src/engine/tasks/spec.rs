@@ -110,7 +110,7 @@ fn resources(task: &Task) -> Vec<String> {
 }
 
 /// The image's variables with the task's over them; a name without `=` removes it.
-fn environment(image: &[String], own: &[String], hostname: &str) -> Vec<String> {
+pub(crate) fn environment(image: &[String], own: &[String], hostname: &str) -> Vec<String> {
     let name = |entry: &str| entry.split('=').next().unwrap_or_default().to_owned();
     let mut all: Vec<String> = image.to_vec();
     for entry in own {
@@ -152,6 +152,8 @@ pub struct Place<'a> {
     pub ids: runtime::userns::IdMap,
     /// Who holds the volumes until it lets go of them.
     pub holder: &'a str,
+    /// `task` only describes a standalone container.
+    pub is_standalone: bool,
 }
 
 /// The task's mounts, and a fresh volume for each path the image declares one for.
@@ -261,7 +263,8 @@ impl Volume<'_> {
         let task = place.task.id.to_string();
         let made = match self.name {
             "" => volumes.create_owned(&task, target, self.labels, self.options).await,
-            name => volumes.create(name, self.labels, self.options).await,
+            name if place.is_standalone => volumes.create(name, self.labels, self.options).await,
+            name => volumes.create_for_task(name, self.labels, self.options, place.task.volumes.get(name)).await,
         };
         let made = made.map_err(|error| line(&error))?;
         volumes.hold(&made.name, place.holder).await.map_err(|error| line(&error))?;

@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::fabric::{Doubts, FabricNetwork, FabricState};
-use swarm_core::model::{Config, Health, HealthConfig, PortConfig, ProbeAction, Secret, Task};
+use swarm_core::model::{Config, Copies, Health, HealthConfig, PortConfig, ProbeAction, Secret, Task};
 use swarm_core::template::task::NodeFacts;
 use swarm_core::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, TaskId};
 use tokio::sync::{broadcast, mpsc, watch};
@@ -45,6 +45,8 @@ pub struct Prepared {
     pub container_id: String,
     /// The check in force: the task's, or the image's with the task's values over it.
     pub health: Option<HealthConfig>,
+    /// The image's `VOLUME` paths that got an anonymous volume.
+    pub image_volumes: Vec<String>,
 }
 
 /// A container that runs.
@@ -141,6 +143,16 @@ pub trait Engine: Send + Sync + 'static {
     /// Why containers' log lines may be lost on this node without being counted, and the remedy.
     fn log_fault(&self) -> Option<String> {
         None
+    }
+
+    /// The named volumes of this host.
+    fn volumes(&self) -> BoxFuture<'static, Result<Copies, EngineError>> {
+        Box::pin(std::future::ready(Ok(Copies::new())))
+    }
+
+    /// Resolves when the engine has changed [`Self::volumes`] after this call.
+    fn volumes_changed(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
     }
 
     /// Runs the task's `post_start` commands. What is dropped is ended.

@@ -507,6 +507,10 @@ impl Shell {
                 },
                 Err(error) => Err(error),
             };
+            if let Some(ready) = result.as_ref().ok().filter(|ready| !ready.image_volumes.is_empty()) {
+                let _ =
+                    observations.send(Seen::Worker(id, Observation::ImageVolumes(ready.image_volumes.clone()))).await;
+            }
             let _ = observations.send(prepared(id, result)).await;
         });
     }
@@ -576,7 +580,8 @@ impl Shell {
         let health = local.health.clone().filter(|config| probing::is_on(Some(config))).map(Subject::Health);
         let readiness = local.task.readiness().map(Subject::Readiness);
         let liveness = spec.liveness.clone().map(Subject::Liveness);
-        for subject in [health, readiness, liveness].into_iter().flatten() {
+        let endpoints = spec.endpoints.iter().map(|named| Subject::Endpoint(named.name.clone(), named.probe.clone()));
+        for subject in [health, readiness, liveness].into_iter().flatten().chain(endpoints) {
             let (engine, clock, turns) = (self.engine.clone(), self.clock.clone(), self.turns.clone());
             let early = local.task.wake_port.is_some() && age.is_zero() && !matches!(subject, Subject::Liveness(_));
             let watch = probing::Watch { engine, clock, turns, task: id, subject, early };

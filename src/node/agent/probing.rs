@@ -85,13 +85,14 @@ pub(super) enum Subject {
     Health(HealthConfig),
     Readiness(Probe),
     Liveness(Probe),
+    Endpoint(String, Probe),
 }
 
 impl Subject {
     fn schedule(&self) -> Schedule {
         match self {
             Subject::Health(config) => Schedule::of_health(config),
-            Subject::Readiness(probe) => Schedule::of_readiness(probe),
+            Subject::Readiness(probe) | Subject::Endpoint(_, probe) => Schedule::of_readiness(probe),
             Subject::Liveness(probe) => Schedule::of_liveness(probe),
         }
     }
@@ -103,6 +104,7 @@ impl Subject {
             Subject::Health(_) => container.is_some_and(|container| container.health == Health::Healthy),
             Subject::Readiness(_) => container.is_some_and(|container| container.ready == Some(true)),
             Subject::Liveness(_) => false,
+            Subject::Endpoint(name, _) => container.is_some_and(|container| container.endpoints.contains(name)),
         };
         if good { Verdict::Good } else { Verdict::Open }
     }
@@ -113,6 +115,9 @@ impl Subject {
             (Subject::Health(_), Verdict::Good) => Some(Observation::Health(Health::Healthy, String::new())),
             (Subject::Health(_), Verdict::Bad) => Some(Observation::Health(Health::Unhealthy, words)),
             (Subject::Readiness(_), verdict) => Some(Observation::Readiness { ready: verdict == Verdict::Good, words }),
+            (Subject::Endpoint(name, _), verdict) => {
+                Some(Observation::Endpoint { name: name.clone(), passes: verdict == Verdict::Good })
+            }
             (Subject::Liveness(_), Verdict::Bad) => Some(Observation::NotAlive(words)),
             (Subject::Health(_), Verdict::Open) | (Subject::Liveness(_), Verdict::Open | Verdict::Good) => None,
         }
@@ -178,7 +183,7 @@ impl Watch {
     async fn probe_once(&self, timeout: Duration) -> Option<Probed> {
         let turns = match &self.subject {
             Subject::Health(_) => &self.turns.programs,
-            Subject::Readiness(probe) | Subject::Liveness(probe) => match probe.action {
+            Subject::Readiness(probe) | Subject::Liveness(probe) | Subject::Endpoint(_, probe) => match probe.action {
                 ProbeAction::Exec { .. } => &self.turns.programs,
                 ProbeAction::Http { .. } | ProbeAction::Tcp { .. } => &self.turns.connections,
             },
@@ -186,7 +191,7 @@ impl Watch {
         let _turn = turns.acquire().await.ok()?;
         Some(match &self.subject {
             Subject::Health(config) => self.engine.check_health(self.task, config.test.clone(), timeout).await,
-            Subject::Readiness(probe) | Subject::Liveness(probe) => {
+            Subject::Readiness(probe) | Subject::Liveness(probe) | Subject::Endpoint(_, probe) => {
                 self.engine.probe(self.task, probe.action.clone(), timeout).await
             }
         })
@@ -198,7 +203,7 @@ impl Watch {
             (Subject::Health(_), Verdict::Open) => Health::Starting,
             (Subject::Health(_), Verdict::Good) => Health::Healthy,
             (Subject::Health(_), Verdict::Bad) => Health::Unhealthy,
-            (Subject::Readiness(_) | Subject::Liveness(_), _) => return,
+            (Subject::Readiness(_) | Subject::Liveness(_) | Subject::Endpoint(..), _) => return,
         };
         self.engine.judged(self.task, health, judged.failures);
     }

@@ -394,8 +394,18 @@ async fn converse(
     let mut applied = control.certificates.confirmations();
     let mut step_reports = control.maintenance.reports();
     outgoing.draining.mark_changed();
+    let mut volumes = control.volumes.subscribe();
+    let mut unsent_volumes = volumes.borrow_and_update().clone();
     let over = loop {
+        // Before the statuses, so that the leader replaces a task knowing what became of its volumes.
+        if let Some(copies) = unsent_volumes.take() {
+            let message = pb::dispatch::from_node::Message::Volumes(pb::dispatch::Volumes { copies: copies.to_wire() });
+            if let Err(error) = send(&mut sender, message).await {
+                break Over::Peer(error.to_string());
+            }
+        }
         tokio::select! {
+            Ok(()) = volumes.changed() => unsent_volumes.clone_from(&volumes.borrow_and_update()),
             report = outgoing.reports.recv() => {
                 let Some(report) = report else { break Over::Agent };
                 if let Err(error) = send(&mut sender, statuses(&report)).await {

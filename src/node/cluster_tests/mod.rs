@@ -3,6 +3,7 @@
 //! Every test has a /24 of 127.0.0.0/8 of its own, so that all can run at once on the usual ports.
 
 mod controllers;
+mod expiry;
 mod fake;
 mod liveness;
 mod locking;

@@ -16,6 +16,7 @@ fn request(token: &JoinToken, node: u128) -> JoinRequest {
         advertise_addr: String::new(),
         wall: Clock::new().wall().0,
         feature_level: swarm_core::feature::LEVEL,
+        ..Default::default()
     }
 }
 

@@ -175,6 +175,14 @@ impl Answering {
             return self.not_leader();
         }
         let member = self.writer.raft.members().await.into_iter().find(|member| member.node == peer.node);
+        let images = swarm_core::image::copies::last_held_by(&self.writer.feed.view(), peer.node);
+        if let Some(image) = images.first().filter(|_| !force && member.is_none()) {
+            let message = format!(
+                "this node has the last copy of image {image}, which a service needs: drain the node, wait until \
+                 \"swarm image ls --cluster\" shows another copy, and leave again; or leave with --force"
+            );
+            return failure(FailureKind::Denied, &message);
+        }
         if let Some(member) = member {
             if !force {
                 return failure(FailureKind::Denied, "the node is a manager: demote it first, or leave with --force");

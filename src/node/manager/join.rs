@@ -16,7 +16,7 @@ use swarm_core::model::{
 use swarm_core::store::{Change, Conflict, ObjectRef, Precondition, Txn, View};
 use swarm_core::trust::{
     Admission, IssueRequest, KnownNode, Requester, TokenSecret, Validity, admit_join, authorities, check_skew,
-    lasting_authority, may_issue,
+    end_readmission, lasting_authority, may_issue,
 };
 use swarm_core::{NodeId, Sensitive, WallTime, feature};
 use tokio::time::timeout;
@@ -59,7 +59,7 @@ impl Refusal {
         self.kind == FailureKind::InUse
     }
 
-    fn denied(error: impl std::fmt::Display) -> Self {
+    pub(super) fn denied(error: impl std::fmt::Display) -> Self {
         Self { kind: FailureKind::Denied, message: error.to_string() }
     }
 
@@ -83,7 +83,7 @@ impl From<WriteError> for Refusal {
 #[derive(Debug)]
 pub struct Issuer {
     pub(super) sealing: SealingKey,
-    clock: Clock,
+    pub(super) clock: Clock,
 }
 
 impl Issuer {
@@ -92,7 +92,7 @@ impl Issuer {
         Self { sealing: SealingKey::new(sealing_key), clock }
     }
 
-    fn ca(&self, cluster: &Cluster) -> Result<ClusterCa, Refusal> {
+    pub(super) fn ca(&self, cluster: &Cluster) -> Result<ClusterCa, Refusal> {
         open_ca(cluster, &self.sealing).map_err(|error| Refusal::denied(crate::error::chain(&error)))
     }
 
@@ -182,6 +182,11 @@ impl Issuer {
             let changes = vec![Change::NodeCertificate { node: peer.node, role }];
             writer.submit(&Txn { wall: self.clock.wall(), changes, ..Txn::default() }).await?;
         }
+        if let Some(txn) = end_readmission(&writer.feed.view(), peer.node, self.clock.wall())
+            && let Err(error) = writer.submit(&txn).await
+        {
+            tracing::debug!(%error, "failed to remove a node's readmission; it ends with its time");
+        }
         Ok(identity)
     }
 
@@ -192,6 +197,9 @@ impl Issuer {
         from: IpAddr,
         request: pb::trust::JoinRequest,
     ) -> Result<pb::trust::JoinReply, Refusal> {
+        if !request.expired_certificate_der.is_empty() {
+            return self.readmit(&answering.writer, &request).await;
+        }
         let now = self.clock.wall();
         check_skew(WallTime(request.wall), now).map_err(Refusal::denied)?;
         let secret: TokenSecret = request.secret.parse().map_err(Refusal::denied)?;

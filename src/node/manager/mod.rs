@@ -9,6 +9,7 @@ mod autoscale;
 mod certificates;
 mod control;
 mod controllers;
+mod expired;
 mod join;
 mod leader;
 mod machine;

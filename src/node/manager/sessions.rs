@@ -518,6 +518,9 @@ fn understand(session: SessionId, heard: Mono, frame: &[u8]) -> Result<Option<Se
         Some(From::NetworkApplied(pb::dispatch::NetworkApplied { index, complete })) => {
             Some(Seen::Input(Input::NetworkApplied { session, index, complete }))
         }
+        Some(From::Volumes(volumes)) => {
+            Some(Seen::Input(Input::Volumes { session, copies: Wire::from_wire(volumes.copies)? }))
+        }
         Some(From::Restarting(_)) => Some(Seen::Input(Input::Restarting { session })),
         Some(From::Open(_)) | None => None,
     })
@@ -527,7 +530,7 @@ fn understand(session: SessionId, heard: Mono, frame: &[u8]) -> Result<Option<Se
 pub fn left(node: NodeId, wall: swarm_core::WallTime, addr: Option<IpAddr>) -> Change {
     let status = NodeStatus {
         state: swarm_core::model::NodeState::Down,
-        message: "the node left the cluster".to_owned(),
+        message: NodeStatus::LEFT.to_owned(),
         addr,
         since: wall,
     };

@@ -59,8 +59,7 @@ impl Member {
         self.gossip.tell(|own| own.wireguard_key = self.fabric.public_key()).await
     }
 
-    /// By this node's own manager. It needs no connection, and nobody takes one from a certificate that has expired:
-    /// a lone manager that was off for long gets a new one in no other way.
+    /// By this node's own manager. It needs no connection to another manager.
     async fn renewed_here(&self, csr_der: &[u8]) -> Option<pb::trust::Identity> {
         let manager = self.manager.as_ref()?;
         let (issuer, writer) = (manager.issuer().clone(), manager.writer().clone());
@@ -85,7 +84,7 @@ impl Member {
     }
 
     /// Uses an identity from now on, once it is on disk, and tells the managers.
-    fn take_identity(&mut self, dir: &DataDir, identity: NodeIdentity) -> Result<(), MemberError> {
+    pub(super) fn take_identity(&mut self, dir: &DataDir, identity: NodeIdentity) -> Result<(), MemberError> {
         self.vault.opened()?.renewed(dir, identity.clone())?;
         self.endpoint.set_identity(identity)?;
         self.introduce();

@@ -147,8 +147,9 @@ impl Member {
             advertise_addr: request.advertise.map(|addr| addr.to_string()).unwrap_or_default(),
             wall: options.clock.wall().0,
             feature_level: swarm_core::feature::LEVEL,
+            expired_certificate_der: Vec::new(),
         };
-        let joined = ask_all(&endpoint, &token, &asked, &request.managers).await?;
+        let joined = ask_all(&endpoint, token.digest, &asked, &request.managers).await?;
         let issued = joined.identity.ok_or(WireError::Missing("JoinReply.identity"))?;
         let certificate = issued.certificate_der;
         let identity = NodeIdentity::from_issued(&key, certificate, issued.ca_certificate_der, Some(token.digest))?
@@ -252,9 +253,9 @@ pub(super) async fn bind(listen: SocketAddr, identity: Option<&NodeIdentity>) ->
 }
 
 /// Asks one after the other. A refusal in words is the answer rather than an address nobody answers at.
-async fn ask_all(
+pub(super) async fn ask_all(
     endpoint: &Endpoint,
-    token: &JoinToken,
+    digest: swarm_core::trust::CaDigest,
     request: &pb::trust::JoinRequest,
     managers: &[SocketAddr],
 ) -> Result<pb::trust::JoinReply, MemberError> {
@@ -262,7 +263,7 @@ async fn ask_all(
     let mut refused = None;
     for address in managers {
         let reply: Result<_, TransportError> =
-            endpoint.join_call(*address, token.digest, request.encode_to_vec(), JOIN_CALL).await;
+            endpoint.join_call(*address, digest, request.encode_to_vec(), JOIN_CALL).await;
         let reply = match reply {
             Ok(reply) => pb::trust::Joined::decode(reply).map_err(WireError::from)?,
             Err(error) => {

@@ -6,6 +6,7 @@ mod authorities;
 mod conditions;
 mod duplicate;
 mod entry;
+mod expired;
 mod gossip;
 mod leaving;
 mod moving;
@@ -14,6 +15,7 @@ mod restart;
 mod restore;
 mod unlock;
 mod vault;
+mod volumes;
 
 pub use duplicate::Duplicate;
 
@@ -55,6 +57,8 @@ const LINGER: Duration = Duration::from_secs(2);
 /// After a change of the cluster could not be followed, before it is tried again: at first, and at most.
 const RETRY: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(30);
+/// How often a node with an expired certificate asks whether it has been readmitted.
+const READMISSION_POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Longest pause before a manager that failed is started again: a full disk has room again when a person made some.
 const MANAGER_RETRY_MAX: Duration = Duration::from_secs(8);
 /// For the agent's last operation on the network when the node stops.
@@ -287,6 +291,9 @@ impl Member {
             session: session.clone(),
             clock: options.clock.clone(),
         };
+        let (engine, control) = (options.engine.clone(), session.clone());
+        let report = move || volumes::report(engine.clone(), control.clone());
+        options.controllers.tasks.spawn("volume-reports", &stop, report);
         let agent = Agent::start_supervised(parts, &options.controllers.tasks, stop.clone()).await?;
         let monitor = conditions::Monitor {
             data_dir: dir.agent(),
@@ -367,6 +374,9 @@ impl Member {
     /// Why this node's manager does not run although it should; empty when it does.
     pub fn trouble(&self) -> String {
         match (&self.manager, self.wanted_role) {
+            _ if self.has_expired() => {
+                format!("This node's certificate has expired: run \"swarm node readmit {}\" on a manager", self.node())
+            }
             (None, NodeRole::Manager) if !self.manager_failed.is_empty() => {
                 format!("This node's manager is not running and is being restarted: {}", self.manager_failed)
             }
@@ -466,6 +476,7 @@ impl Member {
         self.retry_at = match &followed {
             Ok(()) => None,
             Err(MemberError::Lingering) => Some(Instant::now() + RETRY),
+            Err(_) if self.has_expired() => Some(Instant::now() + READMISSION_POLL_INTERVAL),
             Err(_) => Some(Instant::now() + self.retry_pause.next_delay()),
         };
         followed
@@ -482,6 +493,14 @@ impl Member {
     /// Brings this member to what the cluster wants of it; what is done already costs nothing.
     async fn follow(&mut self, options: &NodeContext, dir: &DataDir) -> Result<(), MemberError> {
         self.follow_lock(dir)?;
+        if self.has_expired() {
+            // A manager that failed may be able to start by now, and then needs nobody.
+            let started = match self.manager.is_none() && self.vault.manager_keys(dir).is_some() {
+                true => self.become_manager(options, dir).await,
+                false => Ok(()),
+            };
+            self.extend_certificate(dir).await.map_err(|error| started.err().unwrap_or(error))?;
+        }
         self.follow_role(options, dir).await?;
         self.name_other_managers().await;
         let keys = self.cluster.borrow().as_ref().map(|info| info.gossip_keys.clone());

@@ -87,7 +87,9 @@ impl std::fmt::Display for Refusal {
             }
             Self::NotServed => "it does not serve this RPC protocol (is it a manager, and has it finished starting?)",
             Self::Busy => "it has too many concurrent requests (try again)",
-            Self::CertificateExpired => "this node's certificate expired (join again with a token)",
+            Self::CertificateExpired => {
+                "this node's certificate expired (run \"swarm node readmit\" for it on a manager)"
+            }
             Self::ShuttingDown => "it is shutting down (try another manager)",
             Self::Abandoned => "it aborted the request (see its daemon log)",
             Self::FrameTooLong => "the message exceeds the size limit of the RPC protocol",

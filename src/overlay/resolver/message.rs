@@ -227,6 +227,7 @@ mod tests {
             policy: None,
             stack: String::new(),
             routing: Default::default(),
+            named: Vec::new(),
         };
         state.services.insert(ServiceId(1), service);
         for n in 0..tasks {
@@ -241,6 +242,7 @@ mod tests {
                 hostname: String::new(),
                 stopping: false,
                 spec_version: 0,
+                passes: Vec::new(),
             };
             state.endpoints.insert(TaskId(n.into()), endpoint);
         }

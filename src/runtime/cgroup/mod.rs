@@ -333,6 +333,11 @@ impl Cgroup {
 
     /// Stops or continues every process inside; returns when the kernel has done so.
     pub fn freeze(&self, frozen: bool) -> Result<()> {
+        self.freeze_within(frozen, Duration::from_millis(REMOVE_WAIT_MS_MAX))
+    }
+
+    /// As [`Self::freeze`], but waits for the kernel only this long.
+    pub fn freeze_within(&self, frozen: bool, limit: Duration) -> Result<()> {
         match &self.hierarchy {
             Hierarchy::V1 { .. } => {
                 let dir = self.v1("freezer").ok_or(CgroupError::Controller("freezer"))?;
@@ -343,7 +348,7 @@ impl Cgroup {
                 write(&root.join(&self.path).join("cgroup.freeze"), if frozen { "1" } else { "0" })?;
             }
         }
-        let give_up = Instant::now() + Duration::from_millis(REMOVE_WAIT_MS_MAX);
+        let give_up = Instant::now() + limit;
         while self.is_frozen() != frozen && Instant::now() < give_up {
             std::thread::sleep(Duration::from_millis(1)); // FREEZING is a state of its own; it ends within a tick.
         }

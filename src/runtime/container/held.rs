@@ -2,13 +2,45 @@
 //! leaves a marker, by which the next one knows that nobody else wanted them to.
 
 use std::io;
+use std::time::Duration;
 
-use super::{Containers, Result, blocking, check_id, io_error, write_private};
+use super::link::Link;
+use super::{Containers, Error, Result, blocking, check_id, io_error, write_private};
+use crate::shim::protocol::{HELD_FILE as MARKER, Request, Response};
 
-/// Beside the shim's socket: gone after a reboot, like what stood still.
-const MARKER: &str = "held";
+/// Keeps a container frozen until it is dropped, or its limit has passed.
+pub struct Frozen {
+    containers: Containers,
+    id: String,
+    _link: Link,
+}
+
+impl Frozen {
+    /// Whether no process of the container has run since it was frozen.
+    pub fn is_intact(&self) -> bool {
+        self.containers.is_paused(&self.id) && self.containers.run_dir(&self.id).join(MARKER).exists()
+    }
+}
 
 impl Containers {
+    /// Has the shim freeze a running container, and thaw it after `limit` at the latest, whatever becomes of the daemon.
+    pub async fn freeze_for(&self, id: &str, limit: Duration) -> Result<Frozen> {
+        let mut link = self.link(id).await?;
+        let request = Request::Freeze { limit_ms: u64::try_from(limit.as_millis()).unwrap_or(u64::MAX) };
+        let refused = |message: String| Error::Refused { id: id.to_owned(), message };
+        if let Response::Failed { message, .. } =
+            link.ask(&request).await.map_err(|error| self.link_error(id, error))?
+        {
+            let is_old = message.contains("does not support");
+            return Err(refused(if is_old {
+                "an earlier release started it; restart it once".to_owned()
+            } else {
+                message
+            }));
+        }
+        Ok(Frozen { containers: self.clone(), id: id.to_owned(), _link: link })
+    }
+
     /// As [`Self::pause`], until [`Self::resume`] or the next daemon's [`Self::let_go_all`].
     pub async fn hold(&self, id: &str) -> Result<()> {
         check_id(id)?;

@@ -19,7 +19,8 @@ impl Containers {
         let text = serde_json::to_vec(spec).map_err(|error| io_error("write", &path)(error.into()))?;
         // Whole or not at all: it is read at any time, and after the host has stopped hard.
         let (partial, place) = (path.with_extension("new"), path.clone());
-        let written = blocking(move || fsutil::replace(&place, &partial, &text, fsutil::PRIVATE, Fsync::File));
+        let written =
+            blocking(move || fsutil::replace(&place, &partial, &text, fsutil::PRIVATE, Fsync::FileAndDirectory));
         written.await?.map_err(io_error("write", &path))
     }
 

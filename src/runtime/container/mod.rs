@@ -39,6 +39,7 @@ pub use crate::shim::{Exit, Output};
 pub use exec::{AttachOptions, Attached, AttachedInput, AttachedOutput, ExecHandle, ExecStreams, FdStream};
 pub use figures::{Figures, NetworkFigures, network_devices};
 pub use files::{Change, ChangeKind, FilesError, PathStat, WriteOptions};
+pub use held::Frozen;
 pub use log_cursor::{LogBatch, LogCursor, LogEntry, LogPart, LogPosition};
 pub use logs::{LogLine, LogOptions, LogStream, MarkedLogStream};
 pub use recover::{Found, Recovered};
@@ -148,6 +149,8 @@ struct Inner {
     watches: Watches,
     /// Copies to and from containers that are under way.
     files: Arc<Semaphore>,
+    /// Containers whose shim may not answer yet.
+    creating: std::sync::Mutex<Vec<(String, std::sync::Weak<()>)>>,
 }
 
 /// A container that exists.
@@ -181,7 +184,17 @@ impl Containers {
         let spawner = Spawner::new(options.shim_command.clone());
         let files = Arc::new(Semaphore::new(files::FILES_AT_ONCE_MAX));
         let foreign = ForeignCgroups::scan(&options.run_dir, &options.cgroup_parent);
-        Ok(Self { inner: Arc::new(Inner { options, hierarchy, foreign, spawner, watches: Watches::default(), files }) })
+        Ok(Self {
+            inner: Arc::new(Inner {
+                options,
+                hierarchy,
+                foreign,
+                spawner,
+                watches: Watches::default(),
+                files,
+                creating: Default::default(),
+            }),
+        })
     }
 
     /// Makes a container; its program waits for [`Self::start`].
@@ -190,6 +203,8 @@ impl Containers {
         if spec.resources.swappiness.is_some() && self.inner.hierarchy.is_v2() {
             tracing::warn!(container = id, "ignoring memory swappiness: cgroup v2 does not support it");
         }
+        let creating = Arc::new(());
+        self.creating().push((id.to_owned(), Arc::downgrade(&creating)));
         let (state_dir, run_dir) = (self.state_dir(id), self.run_dir(id));
         match builder().create(&state_dir) {
             Ok(()) => {}
@@ -205,6 +220,17 @@ impl Containers {
             let _ = std::fs::remove_dir_all(&state_dir);
         }
         result
+    }
+
+    /// Whether [`Self::create`] is still at work on the container. Until then it has no status.
+    pub fn is_being_created(&self, id: &str) -> bool {
+        self.creating().iter().any(|(other, _)| other == id)
+    }
+
+    fn creating(&self) -> std::sync::MutexGuard<'_, Vec<(String, std::sync::Weak<()>)>> {
+        let mut creating = self.inner.creating.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        creating.retain(|(_, call)| call.strong_count() > 0);
+        creating
     }
 
     async fn create_in(&self, id: &str, spec: &ContainerSpec, state_dir: &Path, run_dir: &Path) -> Result<()> {

@@ -29,6 +29,8 @@ pub(super) enum Role {
     Executing { pid: Option<i32>, bound: bool },
     /// Gets the output and may give input.
     Attached { stdin: bool, stdout: bool, stderr: bool, keep_input_open: bool },
+    /// Keeps the container frozen.
+    Freezing,
     /// Is closed when its output has gone.
     Answered,
 }

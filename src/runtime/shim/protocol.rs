@@ -21,6 +21,8 @@ pub(crate) const PID_FILE: &str = "shim.pid";
 pub(crate) const SPEC_FILE: &str = "spec.json";
 /// How the container ended, in its state directory.
 pub(crate) const EXIT_FILE: &str = "exit.json";
+/// Exists in the run directory while the container is frozen for work of the daemon's own.
+pub(crate) const HELD_FILE: &str = "held";
 /// The current log, in the container's state directory; rotated ones carry `.1`, `.2`, ...
 pub(crate) const LOG_FILE: &str = "log.json";
 
@@ -58,6 +60,8 @@ pub(crate) enum Request {
         #[serde(flatten)]
         lease: Lease,
     },
+    /// Freeze the container until the connection closes, and at most for this long.
+    Freeze { limit_ms: u64 },
     /// Size of the first process's terminal.
     Resize { rows: u16, columns: u16 },
 }

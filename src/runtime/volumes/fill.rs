@@ -8,8 +8,12 @@ use super::{DATA, copy};
 use crate::userns::IdMap;
 use std::fs;
 use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+/// A larger tree is synced with its whole file system.
+const SYNC_FILES_MAX: usize = 64;
 /// A copy that is being made.
 const COPY: &str = "_copy";
 /// A complete copy whose entries are being moved.
@@ -39,6 +43,8 @@ pub(super) fn fill(
             Ok(()) | Err(_) => {}
         }
         copy::tree(&source, &copy)?;
+        // Before the rename, which says that the copy is complete.
+        sync_tree(&copy)?;
         fs::rename(&copy, &copied)?;
     } else if in_use(&data) {
         return Ok(());
@@ -64,7 +70,7 @@ pub(super) fn fill_mounted(
     }
     match copy::contents(&source, data) {
         Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => Ok(()),
-        done => done,
+        done => done.and_then(|()| sync_tree(data)),
     }
 }
 
@@ -78,7 +84,31 @@ fn move_in(copied: &Path, data: &Path) -> io::Result<()> {
         }
     }
     copy::attributes(copied, data, &fs::symlink_metadata(copied)?, IdMap(None))?;
+    fs::File::open(data)?.sync_all()?;
     fs::remove_dir_all(copied)
+}
+
+/// A small tree is synced file by file, because `syncfs` also waits for all that other containers have written.
+fn sync_tree(root: &Path) -> io::Result<()> {
+    let mut directories = vec![root.to_owned()];
+    let mut files = Vec::new();
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(&directory)? {
+            let entry = entry?;
+            match entry.file_type()? {
+                kind if kind.is_dir() => directories.push(entry.path()),
+                kind if kind.is_file() => files.push(entry.path()),
+                _ => {}
+            }
+        }
+        files.push(directory);
+        if files.len() + directories.len() > SYNC_FILES_MAX {
+            return Ok(nix::unistd::syncfs(fs::File::open(root)?.as_raw_fd())?);
+        }
+    }
+    let mut options = fs::File::options();
+    options.read(true).custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK);
+    files.iter().try_for_each(|path| options.open(path)?.sync_all())
 }
 
 #[cfg(test)]

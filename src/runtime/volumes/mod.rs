@@ -1,13 +1,14 @@
 //! Volumes of this host: directories that outlive the containers using them (Docker's `local` driver).
 //!
-//! Owns one directory per volume: `_data`, which containers mount, and `volume.json`. Called by the agent and the
-//! API. Whether a container uses a volume is for [`crate::Containers::binding`] to say; nothing here looks.
+//! Owns one directory per volume: `_data`, which containers mount, `volume.json` and its stamp. Called by the agent
+//! and the API. Whether a container uses a volume is for [`crate::Containers::binding`] to say; nothing here looks.
 
 mod copy;
 mod device;
 mod fill;
 mod hold;
 mod owned;
+mod stamps;
 pub mod transfer;
 mod watch;
 
@@ -23,6 +24,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use swarm_core::model::{CopyMismatch, CopyOrigin};
 use tokio::sync::Mutex;
 
 use crate::shim::log::{now_ns, rfc3339_nanos};
@@ -46,6 +48,12 @@ pub enum VolumeError {
          use another name"
     )]
     Differs(String),
+    /// Nothing was changed.
+    #[error("volume {name} on this node {mismatch}; see \"swarm status\"")]
+    NotCurrent { name: String, mismatch: CopyMismatch },
+    /// Nothing was changed.
+    #[error("a task has used volume {0} since it was copied")]
+    UsedMeanwhile(String),
     /// It is not mounted.
     #[error("cannot mount {device} as volume {name}: {why}")]
     Mount { name: String, device: String, why: String },
@@ -101,6 +109,7 @@ pub struct Volumes {
     /// By volume, while it is mounted or unmounted.
     turns: Arc<std::sync::Mutex<Turns>>,
     watches: Arc<watch::Watches>,
+    changed: tokio::sync::watch::Sender<()>,
 }
 
 impl Volumes {
@@ -111,7 +120,13 @@ impl Volumes {
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(failed("create", &dir))?;
         std::fs::set_permissions(&dir, std::fs::Permissions::from_mode(0o700)).map_err(failed("close", &dir))?;
         let dir = dir.canonicalize().map_err(failed("find", &dir))?;
-        Ok(Self { dir, changing: Arc::default(), turns: Arc::default(), watches: Arc::default() })
+        Ok(Self {
+            dir,
+            changing: Arc::default(),
+            turns: Arc::default(),
+            watches: Arc::default(),
+            changed: Default::default(),
+        })
     }
 
     /// Makes a volume; one that exists is returned as it is, as Docker does, unless other options are asked for: its
@@ -122,7 +137,7 @@ impl Volumes {
         labels: BTreeMap<String, String>,
         options: BTreeMap<String, String>,
     ) -> Result<Volume> {
-        self.make(name, labels, options, None).await
+        self.make(name, labels, options, None, CopyOrigin::Local).await
     }
 
     async fn make(
@@ -131,6 +146,7 @@ impl Volumes {
         labels: BTreeMap<String, String>,
         options: BTreeMap<String, String>,
         owner: Option<String>,
+        origin: CopyOrigin,
     ) -> Result<Volume> {
         check(name)?;
         let _guard = self.changing.lock().await;
@@ -143,6 +159,7 @@ impl Volumes {
             Ok(found) if !options.is_empty() && found.options != options => {
                 return Err(VolumeError::Differs(name.to_owned()));
             }
+            Ok(found) if options.is_empty() && found.options.is_empty() && !found.mountpoint.exists() => {}
             found => return found,
         }
         let volume = Volume {
@@ -153,14 +170,26 @@ impl Volumes {
             owner,
             mountpoint: self.dir.join(name).join(DATA),
         };
-        let data = &volume.mountpoint;
-        std::fs::DirBuilder::new().recursive(true).mode(0o755).create(data).map_err(failed("create", data))?;
+        let (this, dir) = (self.clone(), self.dir.join(name));
+        blocking(&dir, move |_| this.write_new(volume, origin)).await.map_err(failed("create", &dir))
+    }
+
+    /// Durably creates what is missing of the volume, and writes its record.
+    fn write_new(&self, volume: Volume, origin: CopyOrigin) -> io::Result<Volume> {
+        let dir = self.dir.join(&volume.name);
+        let is_new = !volume.mountpoint.exists();
+        if is_new {
+            // It would describe data that is gone.
+            let _ = std::fs::remove_file(dir.join(stamps::STAMP));
+        }
+        std::fs::DirBuilder::new().recursive(true).mode(0o755).create(&volume.mountpoint)?;
         // Last, because a volume is there when this file is.
-        let meta = self.dir.join(name).join(META);
-        let partial = meta.with_extension("tmp");
-        let text = serde_json::to_vec(&volume).map_err(|error| failed("write", &meta)(error.into()))?;
-        let write = move |partial: &Path| fsutil::replace(&meta, partial, &text, fsutil::DEFAULT_MODE, Fsync::File);
-        blocking(&partial, write).await.map_err(failed("write", &partial))?;
+        let (meta, text) = (dir.join(META), serde_json::to_vec(&volume)?);
+        fsutil::replace(&meta, &meta.with_extension("tmp"), &text, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory)?;
+        std::fs::File::open(&self.dir)?.sync_all()?;
+        if is_new && volume.owner.is_none() && volume.options.is_empty() {
+            self.first_stamp(&volume, origin);
+        }
         Ok(volume)
     }
 
@@ -192,9 +221,20 @@ impl Volumes {
         self.read_or_placeholder(name)?;
         let dir = self.dir.join(name);
         blocking(&dir, |dir| hold::unmount_all(&dir.join(DATA))).await.map_err(failed("unmount", &dir))?;
-        let meta = dir.join(META);
-        std::fs::remove_file(&meta).map_err(failed("remove", &meta))?;
-        blocking(&dir, move |dir| std::fs::remove_dir_all(dir)).await.map_err(failed("remove", &dir))
+        let (this, name) = (self.clone(), name.to_owned());
+        let removed = blocking(&dir, move |dir| {
+            let copy = this.held(&name);
+            // First, so that what an interrupted removal leaves cannot pass for the recorded copy.
+            let _ = std::fs::remove_file(dir.join(stamps::STAMP));
+            std::fs::remove_file(dir.join(META))?;
+            std::fs::remove_dir_all(dir)?;
+            if let Some(Err(error)) = copy.map(|copy| this.note_removal(&name, copy.stamp)) {
+                tracing::warn!(volume = name, %error, "failed to note a volume's removal; it counts as lost");
+            }
+            this.changed.send_replace(());
+            std::fs::File::open(&this.dir)?.sync_all()
+        });
+        removed.await.map_err(failed("remove", &dir))
     }
 
     /// Copies what the image has at `target` into an empty volume, with owners, modes and attributes. `rootfs` is
@@ -263,7 +303,8 @@ impl Volumes {
             Err(error) => return Err(failed("read", &path)(error)),
         };
         let mut volume: Volume = serde_json::from_slice(&text).map_err(|error| failed(DAMAGED, &path)(error.into()))?;
-        volume.mountpoint = self.dir.join(name).join(DATA);
+        // A restore renames the directory of the copy that it replaces.
+        (volume.name, volume.mountpoint) = (name.to_owned(), self.dir.join(name).join(DATA));
         Ok(volume)
     }
 }
@@ -278,10 +319,7 @@ async fn blocking<T: Send + 'static>(
 
 /// Docker's names.
 fn check(name: &str) -> Result<()> {
-    let rest = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-');
-    let valid =
-        name.len() <= 255 && name.starts_with(|first: char| first.is_ascii_alphanumeric()) && name.bytes().all(rest);
-    if valid { Ok(()) } else { Err(VolumeError::Name(name.to_owned())) }
+    swarm_core::spec::volume_name(name).map_err(|_| VolumeError::Name(name.to_owned()))
 }
 
 #[cfg(test)]

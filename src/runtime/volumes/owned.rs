@@ -6,6 +6,7 @@ use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
+use swarm_core::model::CopyOrigin;
 
 /// Digits of a name that are its owner's; the rest are the path's. 64 in all, as Docker's names.
 const OWNER_DIGITS: usize = 32;
@@ -33,7 +34,7 @@ impl Volumes {
         labels: BTreeMap<String, String>,
         options: BTreeMap<String, String>,
     ) -> Result<Volume> {
-        self.make(&owned_name(owner, path), labels, options, Some(owner.to_owned())).await
+        self.make(&owned_name(owner, path), labels, options, Some(owner.to_owned()), CopyOrigin::Image).await
     }
 
     /// Removes the owner's volumes and what a crash left of one, but for those whose directory `in_use` says

@@ -45,7 +45,7 @@ impl Executor for Copies {
             replication::Request::Copy { from, to, image, .. } => ("an image", from, to, image.id),
         };
         send(kind, to, move |world, host| {
-            let source = world.nodes[&from];
+            let source = world.check.hosts[&from];
             if world.hosts[source].daemon.is_none() || !world.images.contains_key(&(source, id.clone())) {
                 return Err(CallError { node: to, kind: CallErrorKind::NotFound, message: "no such image".into() });
             }

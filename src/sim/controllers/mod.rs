@@ -182,13 +182,14 @@ impl<E: Executor> Instance<E> {
     /// Sends the next message of a request that has reached the host `from`, or its response.
     fn advance(self: Rc<Self>, world: &mut World, op: OpId, from: HostId, progress: Progress<ResponseOf<E>>) {
         let leader = self.leader.host;
-        let (kind, to, handle) = match progress {
+        let (kind, node, handle) = match progress {
             Progress::Done(response) => {
                 let after = world.net.segment(&mut world.rng, from, leader);
                 return self.deliver(world, after, Input::Response(op, response));
             }
-            Progress::Send(kind, node, handle) => (kind, world.nodes[&node], handle),
+            Progress::Send(kind, node, handle) => (kind, node, handle),
         };
+        let to = world.check.hosts[&node];
         if world.loses(leader, to) {
             return self.time_out(world, op, to);
         }
@@ -200,7 +201,7 @@ impl<E: Executor> Instance<E> {
             }
         }
         let arrival = deferred(to, move |world| {
-            if world.hosts[to].daemon.is_none() {
+            if world.hosts[to].daemon.is_none() || world.hosts[to].node != node {
                 return self.time_out(world, op, to);
             }
             world.note(&format!("h{to} gets {kind} from {} of term {}", E::Controller::NAME, self.leader.term));

@@ -3,10 +3,12 @@
 use super::{Executor, Leader, Progress, ResponseOf, send};
 use crate::mutate::Mutation;
 use crate::net::HostId;
-use crate::world::World;
+use crate::settings::{MS, SECOND};
+use crate::stream::{Frame, Side};
+use crate::world::{Wake, World};
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::controller::{CallError, CallErrorKind};
-use swarm_core::model::{NodeState, Task};
+use swarm_core::model::{Copies, CopyContent, CopyMismatch, CopyOrigin, CopyStamp, HeldCopy, NodeState, Task};
 use swarm_core::store::View;
 use swarm_core::volume_move::mover::{Mover, Request, Response};
 use swarm_core::volume_move::reserver::{Reserver, SendList};
@@ -39,7 +41,10 @@ struct Disk {
 /// What a host has under one name.
 #[derive(Debug, Default)]
 struct Directory {
-    exists: bool,
+    /// `None`: there is no such directory.
+    stamp: Option<CopyStamp>,
+    /// Its disk is missing.
+    is_hidden: bool,
     /// The ID of a move.
     installed_by: Option<String>,
     was_reserved: bool,
@@ -62,12 +67,22 @@ impl Disks {
         self.hosts.entry(host).or_default().directories.entry(name.to_owned()).or_default()
     }
 
-    pub fn container_started(&mut self, host: HostId, task: &Task) {
-        for volume in swarm_core::spec::local_volumes(task) {
-            let directory = self.directory(host, &volume.name);
-            directory.exists = true;
-            directory.users.push(task.id);
-        }
+    /// What the host would report.
+    pub fn copies(&self, host: HostId) -> Copies {
+        let directories = self.hosts.get(&host).into_iter().flat_map(|disk| &disk.directories);
+        let held = |stamp: CopyStamp| HeldCopy {
+            content: if stamp.origin == CopyOrigin::Image { CopyContent::Empty } else { CopyContent::Data },
+            stamp,
+            disowned: false,
+        };
+        let visible = directories.filter(|(_, directory)| !directory.is_hidden);
+        visible.filter_map(|(name, directory)| Some((name.clone(), held(directory.stamp.clone()?)))).collect()
+    }
+
+    /// Takes the host's volumes away, or gives back those that were not created anew.
+    pub fn hide(&mut self, host: HostId, is_hidden: bool) {
+        let directories = self.hosts.entry(host).or_default().directories.values_mut();
+        directories.for_each(|directory| directory.is_hidden = is_hidden && directory.stamp.is_some());
     }
 
     /// Follows a committed entry.
@@ -105,7 +120,27 @@ impl Executor for Moves {
                 let kind = if last { LAST_PASS } else { "a live pass" };
                 Progress::Send(kind, to, Box::new(move |world, host| pass.begin(world, host, &arrival)))
             }
-            Request::Install { node, name, arrival, ticket } => send("an install", node, move |world, host| {
+            Request::Restore { node, stage } => send("a restore", node, move |world, host| {
+                let (ticket, write) = (world.number(), world.check.volumes.newest(&stage.name));
+                let directory = world.check.disks.directory(host, &stage.name);
+                if !directory.is_hidden && directory.installed_by.as_ref() == Some(&stage.move_id) {
+                    return Ok(Response::Done);
+                }
+                directory.ready.begin_pass();
+                directory.ready.issue(ticket.into(), Staged { write, users: directory.users.len() });
+                Ok(Response::Copied { name: stage.name, pass: Pass { ticket: ticket.to_string(), ..Pass::default() } })
+            }),
+            Request::Seal { .. } if mutation == Some(Mutation::SkipSeal) => Progress::Done(Ok(Response::Done)),
+            Request::Seal { node, name, seal } => send("a seal", node, move |world, host| {
+                if !world.check.disks.copies(host).get(&name).is_some_and(|copy| seal.applies_to(&copy.stamp)) {
+                    return failure(node, CallErrorKind::Conflict);
+                }
+                world.set_stamp(host, &name, seal.stamp);
+                Ok(Response::Done)
+            }),
+            Request::Install { node, name, mut arrival, ticket } => send("an install", node, move |world, host| {
+                let is_late = world.check.newest().volume_by_name(&name).is_some_and(|record| record.moving.is_none());
+                arrival.stamp.take_if(|_| is_late && mutation == Some(Mutation::SkipReadAfterTickets));
                 world
                     .install(host, &name, arrival, &ticket)
                     .map_or_else(|kind| failure(node, kind), |()| Ok(Response::Done))
@@ -139,7 +174,7 @@ impl PassInFlight {
     fn begin(self, world: &mut World, target: HostId, arrival: &Arrival) -> Progress<ResponseOf<Moves>> {
         let is_replaceable = world.is_replaceable(target, &self.name, arrival);
         let directory = world.check.disks.directory(target, &self.name);
-        if directory.installed_by.as_ref() == Some(&arrival.move_id) {
+        if !directory.is_hidden && directory.installed_by.as_ref() == Some(&arrival.move_id) {
             return Progress::Done(Ok(Response::Done));
         }
         if !is_replaceable {
@@ -184,6 +219,12 @@ impl Executor for Lists {
 
     fn execute(&mut self, world: &mut World, _: Leader, mut list: SendList) -> Progress<ResponseOf<Self>> {
         list.expected.version.take_if(|_| world.settings.mutation == Some(Mutation::DropListVersion));
+        if world.settings.mutation == Some(Mutation::ReserveRecordedOnly) {
+            let view = world.check.newest();
+            list.expected.reserved.retain(|name| {
+                view.volume_by_name(name).is_some_and(|record| record.node == list.node || record.moving.is_some())
+            });
+        }
         send(LIST, list.node, move |world, host| {
             world.apply_list(host, list.expected);
             Ok(list.inventory.then(|| world.inventory(host)))
@@ -197,16 +238,81 @@ impl Executor for Lists {
 
 impl World {
     fn inventory(&self, host: HostId) -> Inventory {
-        let directories = self.check.disks.hosts.get(&host).into_iter().flat_map(|disk| &disk.directories);
-        let copies = directories.filter(|(_, directory)| directory.exists).map(|(name, directory)| {
-            let in_use = directory.users.iter().any(|task| self.check.runs(*task));
-            (name.clone(), VolumeCopy { plain: true, in_use, ..VolumeCopy::default() })
+        let copies = self.check.disks.copies(host).into_iter().map(|(name, held)| {
+            let users = &self.check.disks.hosts[&host].directories[&name].users;
+            let in_use = users.iter().any(|task| self.hosts[host].engine.running(*task))
+                || self.hosts[host].engine.is_prepared_with(&name);
+            (name, VolumeCopy { plain: true, in_use, held: Some(held), ..VolumeCopy::default() })
         });
         Inventory { copies: copies.collect(), ..Inventory::default() }
     }
 
     fn is_replaceable(&self, host: HostId, name: &str, arrival: &Arrival) -> bool {
-        self.inventory(host).copies.get(name).is_none_or(|copy| arrival.replace && !copy.in_use)
+        self.inventory(host).copies.get(name).is_none_or(|copy| arrival.may_replace(copy.held.as_ref()) && !copy.in_use)
+    }
+
+    fn set_stamp(&mut self, host: HostId, name: &str, stamp: CopyStamp) {
+        let directory = self.check.disks.directory(host, name);
+        directory.stamp = Some(stamp);
+        // The directory on the missing disk is gone for good.
+        if std::mem::take(&mut directory.is_hidden) {
+            directory.installed_by = None;
+            self.check.volumes.replace(name, host, 0);
+        }
+        self.volumes_changed(host);
+    }
+
+    /// A user puts data into a new volume.
+    pub fn fill_volume(&mut self, host: HostId, name: &str) {
+        let stamp = CopyStamp::new(self.number(), CopyOrigin::Local);
+        self.set_stamp(host, name, stamp);
+        self.check.volumes.adopt(name, host);
+    }
+
+    /// Checks a task's volumes, and creates those that are missing.
+    pub fn mount_volumes(&mut self, host: HostId, task: &Task) -> Result<(), CopyMismatch> {
+        self.check_volumes(host, task)?;
+        for volume in swarm_core::spec::local_volumes(task) {
+            if !self.check.disks.copies(host).contains_key(&volume.name) {
+                let stamp = CopyStamp::new(self.number(), CopyOrigin::Image);
+                self.set_stamp(host, &volume.name, stamp);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_volumes(&mut self, host: HostId, task: &Task) -> Result<(), CopyMismatch> {
+        let copies = self.check.disks.copies(host);
+        let mut expected = task.volumes.iter().filter(|_| self.settings.mutation != Some(Mutation::SkipCopyCheck));
+        expected.try_for_each(|(name, current)| current.check(copies.get(name).map(|copy| &copy.stamp)).map(drop))
+    }
+
+    /// Raises the generations of a task's volumes.
+    pub fn begin_volume_use(&mut self, host: HostId, task: &Task) -> Result<(), CopyMismatch> {
+        self.mount_volumes(host, task)?;
+        for (name, current) in swarm_core::spec::stamped_volumes(task) {
+            let found = self.check.disks.copies(host).remove(&name).map(|copy| copy.stamp);
+            if let Ok(Some(stamp)) = CopyStamp::at_start(found.as_ref(), current.as_ref()) {
+                self.set_stamp(host, &name, stamp);
+            }
+            self.check.disks.directory(host, &name).users.push(task.id);
+        }
+        Ok(())
+    }
+
+    /// The report follows after the next scan.
+    pub fn volumes_changed(&mut self, host: HostId) {
+        let is_late = self.settings.mutation == Some(Mutation::SkipCopyCheck) && self.check.only_data;
+        let after = if is_late { 20 * SECOND } else { self.draw(100, 100 * MS) };
+        self.wake(host, after, Wake::Volumes);
+    }
+
+    pub fn report_volumes(&mut self, host: HostId) {
+        let mut copies = self.check.disks.copies(host);
+        copies.retain(|_, _| self.settings.mutation != Some(Mutation::HideCopies));
+        if let Some(stream) = self.session(host).and_then(|session| session.stream()) {
+            self.stream_send(stream, Side::Leader, Frame::Volumes(copies));
+        }
     }
 
     fn apply_list(&mut self, host: HostId, list: Expected) {
@@ -229,9 +335,11 @@ impl World {
             Ok(_) | Err(TicketError::VolumeUsed) => return Err(CallErrorKind::Conflict),
             Err(TicketError::Superseded) => return Err(CallErrorKind::Unavailable),
         };
-        (directory.exists, directory.installed_by) = (true, Some(arrival.move_id));
+        let stamp = arrival.stamp.unwrap_or_else(|| CopyStamp::new(self.number(), CopyOrigin::Local));
+        self.set_stamp(host, name, stamp);
+        self.check.disks.directory(host, name).installed_by = Some(arrival.move_id);
         let replaced = self.check.volumes.replace(name, host, write);
-        if replaced > write {
+        if replaced > write && !self.check.volumes.is_forgotten(name) {
             self.check.fail(NEWER_KEPT, format!("write {write} of {name} replaces write {replaced} on h{host}"));
         }
         Ok(())
@@ -249,12 +357,21 @@ impl World {
                 let has_arrived = plan::moves(&view).iter().any(|plan| {
                     plan.names.contains(&name) && directory.installed_by == Some(plan.arrival(&view, &name).move_id)
                 });
-                if record.node != node && !has_arrived {
-                    (directory.exists, directory.installed_by) = (false, None);
+                let is_only_newest = self.check.volumes.newest_holders(&name) == [host];
+                // After a recovery, the record may still name an old copy.
+                if record.node == node && !is_only_newest && self.check.only_data {
+                    continue;
+                }
+                let directory = self.check.disks.directory(host, &name);
+                if record.node != node && !has_arrived && !is_only_newest {
+                    (directory.stamp, directory.installed_by) = (None, None);
                     self.check.volumes.replace(&name, host, 0);
+                    self.volumes_changed(host);
                     self.note(&format!("h{host} prunes {name}"));
                 // A new volume is protected only by its container until the first list arrives.
-                } else if directory.was_reserved || directory.installed_by.is_some() {
+                } else if (directory.was_reserved || directory.installed_by.is_some())
+                    && !self.check.volumes.is_forgotten(&name)
+                {
                     self.check.fail(LIVE_KEPT, format!("{name} on h{host}"));
                 }
             }

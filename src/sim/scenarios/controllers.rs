@@ -10,7 +10,7 @@ use swarm_core::control::volume as control;
 use swarm_core::image::{self, copies};
 use swarm_core::model::{ImageVersion, NodeRole, ServiceMode};
 
-const VOLUME: &str = "data";
+pub(super) const VOLUME: &str = "data";
 const IMAGE_ID: &str = "sha256:1";
 
 fn hold(kind: Option<&'static str>) -> Step {
@@ -43,17 +43,17 @@ fn depose_leader() -> Step {
     })
 }
 
-fn create_database() -> Step {
+pub(super) fn create_database() -> Step {
     let mut spec = on_workers(web(ServiceMode::Replicated { replicas: 1 }, "runs:1"));
     spec.task.container.mounts.push(crate::volumes::mount(VOLUME));
     create(spec)
 }
 
-fn scale(replicas: u64) -> Step {
+pub(super) fn scale(replicas: u64) -> Step {
     update("its replicas", move |spec| spec.mode = ServiceMode::Replicated { replicas })
 }
 
-fn start_move() -> Step {
+pub(super) fn start_move() -> Step {
     wish("move the volume to the other worker", |asked| {
         let home = control::find(asked.view, VOLUME)?.node;
         let other = asked.view.nodes().find(|node| node.spec.role == NodeRole::Worker && node.id != home);
@@ -61,11 +61,11 @@ fn start_move() -> Step {
     })
 }
 
-fn at_rest() -> Step {
+pub(super) fn at_rest() -> Step {
     until("the volume is at rest", |view| view.volumes().any(|it| it.moving.is_none() && it.error.is_empty()))
 }
 
-fn prune() -> Step {
+pub(super) fn prune() -> Step {
     act("volumes are pruned", |world| {
         world.prune_volumes();
         true

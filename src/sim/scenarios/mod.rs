@@ -3,6 +3,7 @@
 
 mod canaries;
 pub(crate) mod controllers;
+pub(crate) mod disks;
 pub(crate) mod maintenance;
 mod managers;
 mod moves;
@@ -59,6 +60,12 @@ pub const ALL: &[Scenario] = &[
     controllers::OPEN_ORDER,
     managers::LEARNER_PROMOTED_AGAIN,
     updates::GLOBAL_PAIR,
+    disks::MISSED_MOVE,
+    disks::PRUNE_AFTER_RESTORE,
+    disks::LOST_DIRECTORY,
+    disks::REJOINED_HOST,
+    disks::EXISTING_DATA,
+    disks::RESTORED_ELSEWHERE,
 ];
 
 #[cfg(test)]

@@ -1,11 +1,12 @@
 //! Starts the daemon's supervised tasks, and registers the leader duties whose executors are in `api`.
 
 use api::Ports;
-use api::executors::{discard_binary, images, volumes};
+use api::executors::{backups, discard_binary, images, volumes};
 use engine::proxy::Proxy;
 use node::node::Node;
 use std::os::fd::AsFd as _;
 use std::sync::Arc;
+use swarm_core::backup::runner::Runner;
 use swarm_core::image::{repair::Repair, survey::Survey};
 use swarm_core::maintenance::cleanup::UpgradeCleanup;
 use swarm_core::volume_move::{mover::Mover, reserver::Reserver};
@@ -31,6 +32,7 @@ impl Background<'_> {
         let controllers = self.node.controllers();
         controllers.register(Mover::default, ports.clone(), volumes::transfer);
         controllers.register(Reserver::default, ports.clone(), volumes::send_list);
+        controllers.register(Runner::default, ports.clone(), backups::run);
         controllers.register(Repair::default, ports.clone(), images::replicate);
         controllers.register(Survey::default, ports.clone(), images::survey);
         controllers.register(UpgradeCleanup::default, ports.clone(), discard_binary);

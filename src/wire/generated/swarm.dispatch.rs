@@ -2,7 +2,10 @@
 /// From the node.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FromNode {
-    #[prost(oneof = "from_node::Message", tags = "1, 2, 3, 4, 5, 20, 110, 135, 136")]
+    #[prost(
+        oneof = "from_node::Message",
+        tags = "1, 2, 3, 4, 5, 20, 110, 135, 136, 140"
+    )]
     pub message: ::core::option::Option<from_node::Message>,
 }
 /// Nested message and enum types in `FromNode`.
@@ -29,6 +32,9 @@ pub mod from_node {
         Draining(super::Draining),
         #[prost(message, tag = "136")]
         NetworkApplied(super::NetworkApplied),
+        /// Feature level 3.
+        #[prost(message, tag = "140")]
+        Volumes(super::Volumes),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -41,6 +47,15 @@ pub struct Open {
     /// Absent from earlier releases, which are sent no `Certificates`.
     #[prost(message, optional, tag = "20")]
     pub certificates: ::core::option::Option<KnownCertificates>,
+}
+/// All named volumes of the node. Sent when a session opens and when they change.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Volumes {
+    #[prost(btree_map = "string, message", tag = "1")]
+    pub copies: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        super::objects::HeldCopy,
+    >,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Heartbeat {
@@ -428,6 +443,9 @@ pub struct FabricService {
     /// Feature level 2.
     #[prost(message, optional, tag = "10")]
     pub routing: ::core::option::Option<Routing>,
+    /// Feature level 3.
+    #[prost(message, repeated, tag = "140")]
+    pub named: ::prost::alloc::vec::Vec<super::objects::NamedEndpoint>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FabricEndpoint {
@@ -452,6 +470,9 @@ pub struct FabricEndpoint {
     /// Feature level 2.
     #[prost(uint64, tag = "10")]
     pub spec_version: u64,
+    /// Feature level 3.
+    #[prost(string, repeated, tag = "140")]
+    pub passes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A difference from the state at `base`, or with `complete` the whole.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -756,6 +756,9 @@ pub struct ContainerSpec {
     /// Feature level 2.
     #[prost(string, tag = "40")]
     pub apparmor_profile: ::prost::alloc::string::String,
+    /// Feature level 3.
+    #[prost(message, repeated, tag = "140")]
+    pub endpoints: ::prost::alloc::vec::Vec<EndpointProbe>,
 }
 /// --- service ---
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1032,6 +1035,12 @@ pub struct ServiceSpec {
     /// Feature level 2.
     #[prost(message, optional, tag = "10")]
     pub schedule: ::core::option::Option<Schedule>,
+    /// Feature level 3.
+    #[prost(message, repeated, tag = "140")]
+    pub backups: ::prost::alloc::vec::Vec<BackupPolicy>,
+    /// Feature level 3.
+    #[prost(uint64, optional, tag = "141")]
+    pub min_available: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VirtualIp {
@@ -1041,6 +1050,20 @@ pub struct VirtualIp {
     pub addr: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "3")]
     pub addr6: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EndpointProbe {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub probe: ::core::option::Option<Probe>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NamedEndpoint {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub vips: ::prost::alloc::vec::Vec<VirtualIp>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Endpoint {
@@ -1052,6 +1075,9 @@ pub struct Endpoint {
     pub vips: ::prost::alloc::vec::Vec<VirtualIp>,
     #[prost(string, tag = "4")]
     pub pending_reason: ::prost::alloc::string::String,
+    /// Feature level 3.
+    #[prost(message, repeated, tag = "140")]
+    pub named: ::prost::alloc::vec::Vec<NamedEndpoint>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UpdateStatus {
@@ -1205,6 +1231,9 @@ pub struct Service {
     /// Feature level 2.
     #[prost(int64, optional, tag = "135")]
     pub paused: ::core::option::Option<i64>,
+    /// Feature level 3.
+    #[prost(bytes = "vec", optional, tag = "140")]
+    pub host_node: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// --- stack ---
 /// `own` is there when the network is the stack's.
@@ -1276,6 +1305,9 @@ pub struct ContainerStatus {
     pub health: i32,
     #[prost(bool, optional, tag = "6")]
     pub ready: ::core::option::Option<bool>,
+    /// Feature level 3.
+    #[prost(string, repeated, tag = "140")]
+    pub endpoints: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TaskStatus {
@@ -1296,6 +1328,9 @@ pub struct TaskStatus {
     /// Feature level 2.
     #[prost(enumeration = "PauseState", optional, tag = "135")]
     pub pause: ::core::option::Option<i32>,
+    /// Feature level 3.
+    #[prost(string, repeated, tag = "140")]
+    pub image_volumes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Feature level 2: the node of a running task pulls the image of its replacement. `error` is empty on success.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1409,6 +1444,12 @@ pub struct Task {
     /// Feature level 2.
     #[prost(bool, tag = "135")]
     pub paused: bool,
+    /// Feature level 3.
+    #[prost(btree_map = "string, message", tag = "140")]
+    pub volumes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        CurrentCopy,
+    >,
 }
 /// --- container without a service ---
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1436,6 +1477,9 @@ pub struct VolumeMove {
     pub phase: i32,
     #[prost(int64, tag = "3")]
     pub started: i64,
+    /// Feature level 3.
+    #[prost(message, optional, tag = "4")]
+    pub restore: ::core::option::Option<RestoreSource>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Volume {
@@ -1466,6 +1510,67 @@ pub struct Volume {
     /// A service name.
     #[prost(string, tag = "10")]
     pub owner: ::prost::alloc::string::String,
+    /// Feature level 3.
+    #[prost(message, optional, tag = "11")]
+    pub current: ::core::option::Option<CurrentCopy>,
+}
+/// Feature level 3, down to `Disk`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CurrentCopy {
+    #[prost(fixed64, tag = "1")]
+    pub lineage: u64,
+    #[prost(fixed64, tag = "2")]
+    pub parent: u64,
+    #[prost(uint64, tag = "3")]
+    pub generation: u64,
+    #[prost(fixed64, tag = "4")]
+    pub adopted: u64,
+    #[prost(string, repeated, tag = "5")]
+    pub cancelled: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Handover {
+    #[prost(string, tag = "1")]
+    pub move_id: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub to: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopyStamp {
+    #[prost(fixed64, tag = "1")]
+    pub lineage: u64,
+    #[prost(fixed64, tag = "2")]
+    pub parent: u64,
+    #[prost(uint64, tag = "3")]
+    pub generation: u64,
+    #[prost(enumeration = "CopyOrigin", tag = "4")]
+    pub origin: i32,
+    #[prost(message, optional, tag = "5")]
+    pub handover: ::core::option::Option<Handover>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HeldCopy {
+    #[prost(message, optional, tag = "1")]
+    pub stamp: ::core::option::Option<CopyStamp>,
+    #[prost(enumeration = "CopyContent", tag = "2")]
+    pub content: i32,
+    #[prost(bool, tag = "3")]
+    pub disowned: bool,
+}
+/// The volumes that a node has reported, by name.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Disk {
+    #[prost(bytes = "vec", tag = "1")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "2")]
+    pub meta: ::core::option::Option<Meta>,
+    #[prost(bool, tag = "3")]
+    pub is_outdated: bool,
+    #[prost(btree_map = "string, message", tag = "4")]
+    pub copies: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        HeldCopy,
+    >,
 }
 /// Feature level 2.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1795,6 +1900,134 @@ pub struct FinishedNode {
     pub node: ::prost::alloc::vec::Vec<u8>,
     #[prost(message, optional, tag = "2")]
     pub result: ::core::option::Option<StepResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TargetAccess {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub passphrase: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub access_key: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub secret_key: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub region: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub ca: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub image: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Retention {
+    #[prost(uint32, tag = "1")]
+    pub last: u32,
+    #[prost(uint32, tag = "2")]
+    pub hourly: u32,
+    #[prost(uint32, tag = "3")]
+    pub daily: u32,
+    #[prost(uint32, tag = "4")]
+    pub weekly: u32,
+    #[prost(uint32, tag = "5")]
+    pub monthly: u32,
+    #[prost(uint32, tag = "6")]
+    pub yearly: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupTarget {
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "2")]
+    pub meta: ::core::option::Option<Meta>,
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub access: ::core::option::Option<TargetAccess>,
+    #[prost(string, tag = "5")]
+    pub schedule: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "6")]
+    pub keep: ::core::option::Option<Retention>,
+    #[prost(bool, tag = "7")]
+    pub paused: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupPolicy {
+    #[prost(string, tag = "1")]
+    pub volume: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub target: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub schedule: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub timezone: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "5")]
+    pub keep: ::core::option::Option<Retention>,
+    #[prost(enumeration = "BackupMode", tag = "6")]
+    pub mode: i32,
+    #[prost(string, repeated, tag = "7")]
+    pub command: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "8")]
+    pub before: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "9")]
+    pub after: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "10")]
+    pub max_freeze: u64,
+    #[prost(uint64, tag = "11")]
+    pub timeout: u64,
+    #[prost(string, repeated, tag = "12")]
+    pub verify: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "13")]
+    pub verify_schedule: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Attempts {
+    #[prost(uint64, tag = "1")]
+    pub requested: u64,
+    #[prost(uint64, tag = "2")]
+    pub served: u64,
+    #[prost(int64, optional, tag = "3")]
+    pub last: ::core::option::Option<i64>,
+    #[prost(int64, optional, tag = "4")]
+    pub succeeded: ::core::option::Option<i64>,
+    #[prost(uint32, tag = "5")]
+    pub failures: u32,
+    #[prost(string, tag = "6")]
+    pub error: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Repository {
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "2")]
+    pub meta: ::core::option::Option<Meta>,
+    #[prost(string, tag = "3")]
+    pub target: ::prost::alloc::string::String,
+    /// Empty for the cluster's repository.
+    #[prost(string, tag = "4")]
+    pub volume: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "5")]
+    pub backup: ::core::option::Option<Attempts>,
+    #[prost(message, optional, tag = "6")]
+    pub retention: ::core::option::Option<Attempts>,
+    #[prost(message, optional, tag = "7")]
+    pub check: ::core::option::Option<Attempts>,
+    #[prost(message, optional, tag = "8")]
+    pub verification: ::core::option::Option<Attempts>,
+    #[prost(uint64, tag = "9")]
+    pub index: u64,
+    #[prost(string, tag = "10")]
+    pub snapshot: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "11")]
+    pub frozen: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreSource {
+    #[prost(string, tag = "1")]
+    pub target: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub volume: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub snapshot: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -2735,6 +2968,70 @@ impl MovePhase {
         }
     }
 }
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum CopyOrigin {
+    Unspecified = 0,
+    Image = 1,
+    Local = 2,
+    Move = 3,
+}
+impl CopyOrigin {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "COPY_ORIGIN_UNSPECIFIED",
+            Self::Image => "COPY_ORIGIN_IMAGE",
+            Self::Local => "COPY_ORIGIN_LOCAL",
+            Self::Move => "COPY_ORIGIN_MOVE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "COPY_ORIGIN_UNSPECIFIED" => Some(Self::Unspecified),
+            "COPY_ORIGIN_IMAGE" => Some(Self::Image),
+            "COPY_ORIGIN_LOCAL" => Some(Self::Local),
+            "COPY_ORIGIN_MOVE" => Some(Self::Move),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum CopyContent {
+    Unspecified = 0,
+    Data = 1,
+    Empty = 2,
+    Removed = 3,
+}
+impl CopyContent {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "COPY_CONTENT_UNSPECIFIED",
+            Self::Data => "COPY_CONTENT_DATA",
+            Self::Empty => "COPY_CONTENT_EMPTY",
+            Self::Removed => "COPY_CONTENT_REMOVED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "COPY_CONTENT_UNSPECIFIED" => Some(Self::Unspecified),
+            "COPY_CONTENT_DATA" => Some(Self::Data),
+            "COPY_CONTENT_EMPTY" => Some(Self::Empty),
+            "COPY_CONTENT_REMOVED" => Some(Self::Removed),
+            _ => None,
+        }
+    }
+}
 /// --- image policy; feature level 2 ---
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -2881,6 +3178,38 @@ impl StepOutcome {
             "STEP_OUTCOME_ROLLED_BACK" => Some(Self::RolledBack),
             "STEP_OUTCOME_DECLINED" => Some(Self::Declined),
             "STEP_OUTCOME_SKIPPED" => Some(Self::Skipped),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum BackupMode {
+    Unspecified = 0,
+    Freeze = 1,
+    Command = 2,
+    Live = 3,
+}
+impl BackupMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "BACKUP_MODE_UNSPECIFIED",
+            Self::Freeze => "BACKUP_MODE_FREEZE",
+            Self::Command => "BACKUP_MODE_COMMAND",
+            Self::Live => "BACKUP_MODE_LIVE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "BACKUP_MODE_UNSPECIFIED" => Some(Self::Unspecified),
+            "BACKUP_MODE_FREEZE" => Some(Self::Freeze),
+            "BACKUP_MODE_COMMAND" => Some(Self::Command),
+            "BACKUP_MODE_LIVE" => Some(Self::Live),
             _ => None,
         }
     }

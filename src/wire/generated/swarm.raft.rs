@@ -3,7 +3,7 @@
 pub struct Object {
     #[prost(
         oneof = "object::Object",
-        tags = "1, 2, 3, 4, 5, 6, 7, 12, 8, 14, 13, 20, 21, 110"
+        tags = "1, 2, 3, 4, 5, 6, 7, 12, 8, 14, 13, 20, 21, 110, 140, 141, 142"
     )]
     pub object: ::core::option::Option<object::Object>,
 }
@@ -41,6 +41,13 @@ pub mod object {
         /// Feature level 2.
         #[prost(message, tag = "110")]
         Maintenance(super::super::objects::Maintenance),
+        /// Feature level 3.
+        #[prost(message, tag = "140")]
+        Disk(super::super::objects::Disk),
+        #[prost(message, tag = "141")]
+        BackupTarget(super::super::objects::BackupTarget),
+        #[prost(message, tag = "142")]
+        Repository(super::super::objects::Repository),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -231,6 +238,27 @@ pub struct ServicePausedChange {
     #[prost(bool, tag = "2")]
     pub paused: bool,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NodeVolumesChange {
+    #[prost(bytes = "vec", tag = "1")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+    #[prost(btree_map = "string, message", tag = "2")]
+    pub changed: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        super::objects::HeldCopy,
+    >,
+    #[prost(string, repeated, tag = "3")]
+    pub gone: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopyDisownedChange {
+    #[prost(bytes = "vec", tag = "1")]
+    pub node: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(fixed64, tag = "3")]
+    pub lineage: u64,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TaskPullChange {
     #[prost(bytes = "vec", tag = "1")]
@@ -300,7 +328,7 @@ pub struct AuditRecords {
 pub struct Change {
     #[prost(
         oneof = "change::Change",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 30, 31, 32, 33, 40, 60, 61, 62, 63, 64, 80, 90, 135"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 30, 31, 32, 33, 40, 60, 61, 62, 63, 64, 80, 90, 135, 140, 141"
     )]
     pub change: ::core::option::Option<change::Change>,
 }
@@ -367,6 +395,11 @@ pub mod change {
         Audit(super::AuditRecords),
         #[prost(message, tag = "135")]
         ServicePaused(super::ServicePausedChange),
+        /// Feature level 3.
+        #[prost(message, tag = "140")]
+        NodeVolumes(super::NodeVolumesChange),
+        #[prost(message, tag = "141")]
+        CopyDisowned(super::CopyDisownedChange),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -429,6 +462,9 @@ pub enum ObjectKind {
     Certificate = 20,
     Issuers = 21,
     Maintenance = 110,
+    Disk = 140,
+    BackupTarget = 141,
+    Repository = 142,
 }
 impl ObjectKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -452,6 +488,9 @@ impl ObjectKind {
             Self::Certificate => "OBJECT_KIND_CERTIFICATE",
             Self::Issuers => "OBJECT_KIND_ISSUERS",
             Self::Maintenance => "OBJECT_KIND_MAINTENANCE",
+            Self::Disk => "OBJECT_KIND_DISK",
+            Self::BackupTarget => "OBJECT_KIND_BACKUP_TARGET",
+            Self::Repository => "OBJECT_KIND_REPOSITORY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -472,6 +511,9 @@ impl ObjectKind {
             "OBJECT_KIND_CERTIFICATE" => Some(Self::Certificate),
             "OBJECT_KIND_ISSUERS" => Some(Self::Issuers),
             "OBJECT_KIND_MAINTENANCE" => Some(Self::Maintenance),
+            "OBJECT_KIND_DISK" => Some(Self::Disk),
+            "OBJECT_KIND_BACKUP_TARGET" => Some(Self::BackupTarget),
+            "OBJECT_KIND_REPOSITORY" => Some(Self::Repository),
             _ => None,
         }
     }

@@ -26,6 +26,9 @@ pub struct JoinRequest {
     /// The highest cluster feature level that the joiner supports; 0 stands for level 1.
     #[prost(uint32, tag = "7")]
     pub feature_level: u32,
+    /// Instead of a secret: a member asks to extend this certificate, and `csr_der` is signed with its key.
+    #[prost(bytes = "vec", tag = "8")]
+    pub expired_certificate_der: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Identity {

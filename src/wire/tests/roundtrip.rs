@@ -96,6 +96,7 @@ fn container(text: &str, number: u64) -> ContainerSpec {
         readiness: Some(probe(ProbeAction::Http { port: 80, path: text.into(), host: "h".into() })),
         liveness: Some(probe(ProbeAction::Exec { command: vec![text.into()] })),
         pull_auth: Some(Sensitive::new(text.into())),
+        endpoints: Vec::new(),
     }
 }
 
@@ -228,6 +229,8 @@ fn service(text: &str, number: u64) -> Service {
             overlap: Overlap::Replace,
             catch_up: Some(Duration::ZERO),
         }),
+        backups: vec![BackupPolicy { mode: BackupMode::Live, ..BackupPolicy::new(text, "s3") }],
+        min_available: Some(number),
     });
     let run = |state| Run {
         iteration: number,
@@ -246,6 +249,7 @@ fn service(text: &str, number: u64) -> Service {
         previous_spec_version: 4,
         token_images: vec![text.into()],
         paused: Some(WallTime(9)),
+        host_node: Some(NodeId(4)),
         spec_written: stamp(6),
         endpoint: Endpoint {
             spec: spec.endpoint.clone(),
@@ -256,6 +260,7 @@ fn service(text: &str, number: u64) -> Service {
                 addr6: "fd00::5".parse().ok(),
             }],
             pending_reason: text.into(),
+            named: Vec::new(),
         },
         update_status: Some(UpdateStatus {
             state: UpdateState::RollbackPaused,
@@ -328,9 +333,17 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             oom_killed: true,
             health: Health::Unhealthy,
             ready: Some(false),
+            endpoints: Vec::new(),
         }),
         host_ports: service.endpoint.ports.clone(),
+        image_volumes: vec![text.into()],
     };
+    let access = TargetAccess { address: text.into(), secret_key: Sensitive::new(text.into()), ..Default::default() };
+    let attempts = Attempts { requested: number, last: Some(WallTime(0)), error: text.into(), ..Attempts::default() };
+    let handover = Some(Handover { move_id: text.into(), to: NodeId(2) });
+    let stamp = CopyStamp { lineage: 1, parent: 2, generation: number, origin: CopyOrigin::Move, handover };
+    let copies: Copies = [(text.into(), HeldCopy { stamp, content: CopyContent::Removed, disowned: true })].into();
+    let current = CurrentCopy { lineage: 1, parent: 2, generation: number, adopted: 3, cancelled: vec![text.into()] };
     let attachment = TaskAttachment {
         network: NetworkId(1),
         addr: "10.0.0.9".parse().expect("address"),
@@ -381,11 +394,22 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             owner: text.into(),
             stale: vec![NodeId(2)],
             forks: [(text.to_owned(), NodeId(3))].into(),
-            moving: Some(VolumeMove { to: NodeId(4), phase: MovePhase::Cutover, started: WallTime(5) }),
+            moving: Some(VolumeMove { to: NodeId(4), phase: MovePhase::Cutover, started: WallTime(5), restore: None }),
             error: text.into(),
             released: vec![TaskId(6)],
+            current: Some(current),
             ..Volume::new(text, NodeId(1))
         })),
+        Change::Create(
+            Disk { node: NodeId(1), meta: Meta::default(), is_outdated: true, copies: copies.clone() }.into(),
+        ),
+        Change::Delete(ObjectRef::Disk(NodeId(1))),
+        Change::Create(BackupTarget { paused: true, ..BackupTarget::new(text, access) }.into()),
+        Change::Create(Repository { check: attempts, index: number, ..Repository::new(text, text) }.into()),
+        Change::Delete(ObjectRef::BackupTarget(swarm_core::TargetId::of(text))),
+        Change::Delete(ObjectRef::Repository(swarm_core::RepositoryId::of(text, ""))),
+        Change::NodeVolumes { node: NodeId(1), changed: copies, gone: vec![text.into()] },
+        Change::CopyDisowned { node: NodeId(1), name: text.into(), lineage: number },
         Change::Create(Object::Image(Arc::new(Image {
             id: swarm_core::ImageNameId::of(text),
             meta: Meta::default(),

@@ -10,6 +10,7 @@ mod leader_kill;
 mod lease;
 mod machine;
 mod partition;
+mod postgres_ha;
 mod ready;
 mod removal;
 mod routes;

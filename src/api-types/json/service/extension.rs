@@ -7,6 +7,7 @@ use super::host::{keep_host, read_host, write_host};
 use super::schedule::{read_schedule, write_schedule};
 use super::word_of;
 use crate::error::ApiError;
+use crate::json::backup;
 use crate::json::container::nanos;
 use crate::json::fields::Fields;
 use crate::json::object::Object;
@@ -34,8 +35,12 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
     spec.task.at_most_one = object.duration("AtMostOne")?.filter(|lease| !lease.is_zero());
     spec.task.network_of = object.string("NetworkOf")?;
     spec.task.restart.backoff_max = object.duration("RestartBackoffMax")?.unwrap_or_default();
-    spec.task.container.readiness = object.object("Readiness")?.map(read_probe).transpose()?;
-    spec.task.container.liveness = object.object("Liveness")?.map(read_probe).transpose()?;
+    spec.task.container.readiness =
+        object.object("Readiness")?.map(|probe| read_probe(probe, Probe::of)).transpose()?;
+    spec.task.container.liveness = object.object("Liveness")?.map(|probe| read_probe(probe, Probe::of)).transpose()?;
+    spec.task.container.endpoints = object.object("Endpoints")?.map(read_endpoints).transpose()?.unwrap_or_default();
+    spec.min_available = object.opt_u64("MinAvailable")?.filter(|count| *count > 0);
+    spec.backups = object.objects("Backups")?.into_iter().map(backup::read_policy).collect::<Read<_>>()?;
     if let Some(canary) = object.object("Canary")? {
         read_canary(canary, spec.update.get_or_insert_default())?;
     }
@@ -58,7 +63,18 @@ fn read_canary(mut object: Object, update: &mut UpdateConfig) -> Read<()> {
     object.finish()
 }
 
-fn read_probe(mut object: Object) -> Read<Probe> {
+/// Probes by name.
+fn read_endpoints(mut object: Object) -> Read<Vec<EndpointProbe>> {
+    let (mut names, mut endpoints) = (object.names(), Vec::new());
+    names.sort();
+    for name in names {
+        let probe = object.object(&name)?.map(|probe| read_probe(probe, EndpointProbe::defaults)).transpose()?;
+        endpoints.extend(probe.map(|probe| EndpointProbe { name, probe }));
+    }
+    Ok(endpoints)
+}
+
+fn read_probe(mut object: Object, defaults: fn(ProbeAction) -> Probe) -> Read<Probe> {
     let mut actions = Vec::new();
     if let Some(mut http) = object.object("HTTP")? {
         let port = http.number("Port", "a port, 1 to 65535")?;
@@ -77,7 +93,7 @@ fn read_probe(mut object: Object) -> Read<Probe> {
         let place = object.path("HTTP");
         return Err(ApiError::bad(format!("{place}: a probe must have exactly one of HTTP, TCP and Exec")));
     };
-    let default = Probe::of(action);
+    let default = defaults(action);
     let filled = |time: Option<Duration>, default| time.filter(|time| !time.is_zero()).unwrap_or(default);
     let counted = |count: u32, default| if count == 0 { default } else { count };
     let probe = Probe {
@@ -132,6 +148,9 @@ pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
         .filled("RestartBackoffMax", nanos(spec.task.restart.backoff_max))
         .opt("Readiness", container.readiness.as_ref().map(write_probe))
         .opt("Liveness", container.liveness.as_ref().map(write_probe))
+        .opt("Endpoints", Some(&container.endpoints).filter(|all| !all.is_empty()).map(|all| write_endpoints(all)))
+        .opt("MinAvailable", spec.min_available)
+        .filled("Backups", spec.backups.iter().map(backup::write_policy).collect::<Vec<_>>())
         .opt("Canary", canary.map(write_canary))
         .filled("DependsOn", spec.depends_on.iter().map(write_dependency).collect::<Vec<_>>())
         .opt("Balance", Some(spec.endpoint.balance).filter(|balance| *balance != Balance::default()).map(Balance::name))
@@ -158,6 +177,10 @@ fn write_canary(update: &UpdateConfig) -> Value {
         .opt("PromoteAfter", update.canary_promote_after.map(nanos))
         .filled("Weight", update.canary_weight)
         .into()
+}
+
+fn write_endpoints(endpoints: &[EndpointProbe]) -> Value {
+    endpoints.iter().map(|endpoint| (endpoint.name.clone(), write_probe(&endpoint.probe))).collect()
 }
 
 fn write_probe(probe: &Probe) -> Value {
@@ -207,6 +230,11 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.task.restart.backoff_max = old.task.restart.backoff_max;
     new.task.container.readiness.clone_from(&old.task.container.readiness);
     new.task.container.liveness.clone_from(&old.task.container.liveness);
+    new.task.container.endpoints.clone_from(&old.task.container.endpoints);
+    new.min_available = old.min_available;
+    new.backups.clone_from(&old.backups);
+    // Such a client could not otherwise remove a mount.
+    new.backups.retain(|policy| swarm_core::spec::is_opted_out(&new.task.container, &policy.volume).is_some());
     new.depends_on.clone_from(&old.depends_on);
     new.autoscale.clone_from(&old.autoscale);
     new.schedule.clone_from(&old.schedule);

@@ -50,6 +50,8 @@ pub fn read_service_spec(mut object: Object, view: &View) -> Read<ServiceReading
         depends_on: Vec::new(),
         autoscale: None,
         schedule: None,
+        backups: Vec::new(),
+        min_available: None,
     };
     let extension = object.object("Swarm")?;
     let extended = extension.is_some();

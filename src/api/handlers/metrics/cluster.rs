@@ -37,6 +37,7 @@ impl Reading {
         self.services(&mut of);
         self.certificates(&mut of);
         self.volumes(&mut of);
+        self.backups(&mut of);
         if !self.is_scoped {
             self.nodes(&mut of);
         }
@@ -116,6 +117,30 @@ impl Reading {
             of.add("swarm_volume_moving", "Whether a move is in progress.", volume.moving.is_some());
             of.add("swarm_volume_move_failed", "Whether the last move failed.", !volume.error.is_empty());
             of.add("swarm_volume_stale_copies", "Copies that moves left on other nodes.", volume.stale.len());
+        }
+    }
+
+    fn backups(&self, of: &mut Labelled) {
+        for subject in swarm_core::backup::subjects(&self.view).values() {
+            let Some(record) = subject.record(&self.view) else { continue };
+            let mut of = of.with(&[("target", &record.target), ("volume", &record.volume)]);
+            let has_problem = subject.target.paused || subject.problem(&self.view, self.now).is_some();
+            of.add("swarm_backup_failing", "Whether backups fail, are overdue or are paused.", has_problem);
+            of.add(
+                "swarm_backup_freeze_seconds",
+                "How long the last good backup froze containers.",
+                record.frozen.as_secs_f64(),
+            );
+            if let Some(time) = record.backup.succeeded {
+                of.add("swarm_backup_last_success_timestamp_seconds", "When the last good backup started.", time);
+            }
+            if let Some(time) = record.verification.succeeded {
+                of.add(
+                    "swarm_backup_last_verified_timestamp_seconds",
+                    "When the last good verification started.",
+                    time,
+                );
+            }
         }
     }
 

@@ -12,7 +12,7 @@ use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::IntoResponse as _;
-use swarm_core::control::volume::register;
+use swarm_core::control::volume::{adopt, register};
 use swarm_core::store::{Txn, View};
 use swarm_core::{NodeId, feature};
 
@@ -61,8 +61,14 @@ pub async fn import(mut call: Call, name: &str) -> Outcome {
     volumes_of(&call.ports, node)?.import(name, archive).await?;
     // The data is in place, and must not be left unrecorded.
     call.has_committed = true.into();
+    let stamp = super::cluster::stamp_on(&call, &view, node, name).await.ok();
     let recorded = decide_and_submit(&call, |view, now| {
         check_holder(view, name, node)?;
+        // The import stands in for a recorded copy that was lost.
+        let current = view.volume_by_name(name).and_then(|volume| volume.current.as_ref());
+        if let Some(stamp) = stamp.as_ref().filter(|stamp| current.is_some_and(|it| it.check(Some(stamp)).is_err())) {
+            return Ok(adopt(view, name, node, stamp, now)?);
+        }
         if view.volume_by_name(name).is_some() || !feature::active(view) {
             return Ok(Txn::default());
         }

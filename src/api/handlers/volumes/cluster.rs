@@ -1,6 +1,6 @@
-//! `/cluster-volumes`, beyond the Engine API: which node holds each named volume, and moving and releasing them.
+//! `/cluster-volumes`, beyond the Engine API: which node holds each named volume, and moving, adopting and releasing them.
 
-use crate::backend::{Failure, Inventory};
+use crate::backend::{Failure, Inventory, VolumeCopy};
 use crate::handlers::services::decide_and_submit;
 use crate::peer::fan_out;
 use crate::peer::volumes::volumes_of;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use swarm_core::control::volume as control;
-use swarm_core::model::{MovePhase, NodeState, Volume};
+use swarm_core::model::{CopyContent, CopyMismatch, CopyOrigin, CopyStamp, CurrentCopy, MovePhase, NodeState, Volume};
 use swarm_core::store::View;
 use swarm_core::volume_move::plan;
 use swarm_core::{NodeId, VolumeId, feature, volume};
@@ -35,7 +35,7 @@ pub fn write(view: &View, volume: &Volume) -> Value {
             MovePhase::Copy => "copy",
             MovePhase::Cutover => "cutover",
         };
-        json!({ "NodeID": moving.to.to_string(), "Node": view.node_name(moving.to), "Phase": phase })
+        json!({ "NodeID": moving.to.to_string(), "Node": view.node_name(moving.to), "Phase": phase, "Snapshot": moving.restore.as_ref().map(|it| &it.snapshot) })
     });
     let users = volume::users(view, &volume.name).filter(|task| task.is_wanted());
     let bound = users.filter(|task| volume::claims(view, task).iter().any(|claim| claim.id == volume.id));
@@ -46,6 +46,7 @@ pub fn write(view: &View, volume: &Volume) -> Value {
         "Tasks": bound.map(|task| task.id.to_string()).collect::<Vec<_>>(),
         "Move": moving,
         "Error": volume.error,
+        "Generation": volume.current.as_ref().map(|current| current.generation),
     })
 }
 
@@ -105,11 +106,26 @@ fn copies(
     let others: Vec<NodeId> = others.map(|(node, _)| *node).collect();
     let write = |node: NodeId| {
         let copy = inventories.get(&node).map(|inventory| inventory.copies.get(name));
+        let stamp = copy.flatten().and_then(|copy| Some(&copy.held.as_ref()?.stamp));
+        let check =
+            |volume: &Volume| Some(volume.current.as_ref().filter(|_| volume.moving.is_none())?.check(Some(stamp?)));
+        let is_newer = |volume: &Volume| {
+            let is_ahead = |(current, stamp): (&CurrentCopy, &CopyStamp)| {
+                stamp.origin == CopyOrigin::Local && stamp.generation > current.generation
+            };
+            matches!(check(volume), Some(Ok(_))) && volume.current.as_ref().zip(stamp).is_some_and(is_ahead)
+        };
         let state = match (record, copy) {
             (_, None) => "unreachable",
             (_, Some(None)) => "missing",
             (None, Some(Some(_))) => "not placed",
-            (Some(volume), _) if volume.node == node => "current",
+            (Some(volume), _) if volume.node == node => match check(volume) {
+                None | Some(Ok(_)) => "current",
+                Some(Err(CopyMismatch::Older { .. } | CopyMismatch::HandedOver { .. })) => "outdated",
+                Some(Err(CopyMismatch::Unrelated)) => "replaced",
+                Some(Err(CopyMismatch::Missing)) => "missing",
+            },
+            (Some(volume), _) if volume.moving.is_none() && is_newer(volume) => "newer copy",
             (Some(volume), _) if volume.stale.contains(&node) => "old copy",
             (Some(_), _) => "separate copy",
         };
@@ -121,11 +137,13 @@ fn copies(
             "NodeID": node.to_string(),
             "Node": view.node_name(node),
             "State": state,
+            "Generation": stamp.map(|stamp| stamp.generation),
             "Size": copy.flatten().filter(|copy| copy.plain).map_or(json!(-1), |copy| json!(copy.size_bytes)),
             "Users": users,
         })
     };
     if let Some(volume) = record {
+        warnings.extend(swarm_core::copies::problem(view, volume).filter(|_| volume.moving.is_none()));
         let separate = others.iter().filter(|node| !volume.stale.contains(node)).map(|node| view.node_name(*node));
         let (separate, holder) = (separate.collect::<Vec<_>>().join(", "), view.node_name(volume.node));
         if !separate.is_empty() {
@@ -140,7 +158,10 @@ pub async fn inspect(call: Call, name: &str) -> Outcome {
     let view = call.view().await?;
     let volume = control::find(&view, name)?;
     let mut written = write(&view, volume);
-    if let Some(moving) = &volume.moving {
+    if let Some(moving) = volume.moving.as_ref().filter(|moving| moving.restore.is_some()) {
+        written["Move"]["Progress"] = crate::handlers::backup::targets::progress(&call, Some(moving.to), name).await;
+        written["Move"]["CopiedBytes"] = written["Move"]["Progress"]["DoneBytes"].as_u64().unwrap_or(0).into();
+    } else if let Some(moving) = &volume.moving {
         let staged = inventory(&call, moving.to, Some(name), false).await.map(|found| found.staged.get(name).copied());
         written["Move"]["CopiedBytes"] = staged.map_or(json!(-1), |bytes| json!(bytes.unwrap_or(0)));
     }
@@ -199,10 +220,11 @@ async fn check_room(call: &Call, view: &View, to: NodeId, sizes: &[(String, u64)
     for (name, _) in sizes {
         let found = inventory(call, to, Some(name), false).await.map_err(|why| format!("{node}: {why}"))?;
         let is_stale = view.volume_by_name(name).is_some_and(|volume| volume.stale.contains(&to));
-        if found.copies.contains_key(name) && !is_stale {
+        let has_data = |copy: &VolumeCopy| copy.held.as_ref().is_none_or(|held| held.content == CopyContent::Data);
+        if found.copies.get(name).is_some_and(has_data) && !is_stale {
             return Err(format!(
                 "{node} has a separate volume named {name}; export it if it is needed, then run \
-                 \"swarm volume rm {name}\" on {node}"
+                 \"swarm volume rm --node {node} {name}\""
             ));
         }
         if found.free_bytes < needed {
@@ -216,11 +238,55 @@ async fn check_room(call: &Call, view: &View, to: NodeId, sizes: &[(String, u64)
 /// Cancels the move of the volume and of those that move with it.
 pub async fn cancel_move(call: Call, name: &str) -> Outcome {
     decide_and_submit(&call, |view, now| {
+        let is_in_place = |it: &Volume| it.cutover().is_some_and(|to| to.to == it.node && !view.is_node_lost(it.node));
+        if is_in_place(control::find(view, name)?) {
+            let message =
+                format!("the restored copy of {name} is being put in place; the copy that it replaces is kept");
+            return Err(ApiError::new(StatusCode::CONFLICT, message));
+        }
         let together = plan::moves(view).into_iter().find(|plan| plan.names.iter().any(|other| other == name));
         let names = together.map_or_else(|| vec![name.to_owned()], |plan| plan.names);
         Ok(plan::for_each(&names, |name| control::cancel_move(view, name, "cancelled by a user", now))?)
     })
     .await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+/// Makes the copy on `node` the current one.
+pub async fn adopt(call: Call, name: &str) -> Outcome {
+    let view = call.view().await?;
+    feature::require_level(&view, 3, "adopting a volume")?;
+    let node = lookup::node(&view, call.query.text("node"))?.id;
+    let stamp = stamp_on(&call, &view, node, name).await?;
+    decide_and_submit(&call, |view, now| Ok(control::adopt(view, name, node, &stamp, now)?)).await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+/// What the node has now, which its stored report may not show yet.
+pub(super) async fn stamp_on(call: &Call, view: &View, node: NodeId, name: &str) -> Result<CopyStamp, ApiError> {
+    let mut found = inventory(call, node, Some(name), false).await?;
+    let held = found.copies.remove(name).and_then(|copy| copy.held).map(|held| held.stamp);
+    held.ok_or_else(|| {
+        let node = view.node_name(node);
+        ApiError::not_found(format!("{node} has no local volume {name}; see \"swarm volume ls --cluster\""))
+    })
+}
+
+/// Deletes the copy on `node`, with the containers of ended tasks that used it.
+pub async fn remove_copy(call: Call, name: &str) -> Outcome {
+    let view = call.view().await?;
+    let node = lookup::node(&view, call.query.text("node"))?;
+    if feature::supported_by(node) < 3 {
+        let message = format!("node {} cannot remove volumes for a manager: upgrade it first", node.display_name());
+        return Err(ApiError::new(StatusCode::CONFLICT, message));
+    }
+    if view.volume_by_name(name).is_some_and(|volume| volume.moving.is_some()) {
+        return Err(ApiError::new(
+            StatusCode::CONFLICT,
+            format!("volume {name} is being moved; wait, or cancel the move"),
+        ));
+    }
+    volumes_of(&call.ports, node.id)?.remove(name).await?;
     empty(StatusCode::NO_CONTENT)
 }
 

@@ -22,8 +22,11 @@ fn accept(call: &mut Call) -> Result<Arc<dyn VolumeData>, Failure> {
     Ok(local)
 }
 
-fn arrival(call: &Call) -> Arrival {
-    Arrival { move_id: call.query.text("move").to_owned(), replace: call.query.flag("replace") }
+fn arrival(call: &Call) -> Result<Arrival, ApiError> {
+    let stamp = Some(call.query.text("stamp")).filter(|stamp| !stamp.is_empty()).map(serde_json::from_str);
+    let stamp = stamp.transpose().map_err(|error| ApiError::bad(format!("invalid stamp: {error}")))?;
+    let keep_as = Some(call.query.text("keepAs").to_owned()).filter(|name| !name.is_empty());
+    Ok(Arrival { move_id: call.query.text("move").to_owned(), replace: call.query.flag("replace"), stamp, keep_as })
 }
 
 fn stream(archive: Archive) -> Outcome {
@@ -48,6 +51,11 @@ pub async fn fetch_image(mut call: Call) -> Outcome {
     empty(StatusCode::NO_CONTENT)
 }
 
+pub async fn backup(mut call: Call) -> Outcome {
+    let operation = from_json(call.value().await?)?;
+    ok(to_json(&call.ports.local.backups()?.run(operation).await?)?)
+}
+
 pub async fn export(mut call: Call, name: &str) -> Outcome {
     let local = accept(&mut call)?;
     stream(local.export(name).await?)
@@ -61,7 +69,7 @@ pub async fn import(mut call: Call, name: &str) -> Outcome {
 
 pub async fn begin_pass(mut call: Call, name: &str) -> Outcome {
     let local = accept(&mut call)?;
-    match local.begin_pass(name, &arrival(&call)).await? {
+    match local.begin_pass(name, &arrival(&call)?).await? {
         Some(index) => stream(index),
         None => empty(StatusCode::NO_CONTENT),
     }
@@ -79,7 +87,18 @@ pub async fn receive(mut call: Call, name: &str) -> Outcome {
 
 pub async fn install(mut call: Call, name: &str) -> Outcome {
     let local = accept(&mut call)?;
-    local.install(name, &arrival(&call), call.query.text("ticket")).await?;
+    local.install(name, &arrival(&call)?, call.query.text("ticket")).await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+pub async fn seal(mut call: Call, name: &str) -> Outcome {
+    let local = accept(&mut call)?;
+    local.seal(name, from_json(call.value().await?)?).await?;
+    empty(StatusCode::NO_CONTENT)
+}
+
+pub async fn remove(mut call: Call, name: &str) -> Outcome {
+    accept(&mut call)?.remove(name).await?;
     empty(StatusCode::NO_CONTENT)
 }
 

@@ -144,6 +144,9 @@ fn cluster_of(event: &Event) -> Option<Arc<Cluster>> {
         | Object::Attachment(_)
         | Object::Certificate(_)
         | Object::Maintenance(_)
+        | Object::Disk(_)
+        | Object::BackupTarget(_)
+        | Object::Repository(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => None,

@@ -1,6 +1,10 @@
-//! `swarm backup create`, `swarm backup verify` and `swarm init --restore`. Encryption happens here, in the client.
+//! `swarm backup`, and backup files: `create`, `verify` and `swarm init --restore`. The client encrypts those.
 
 mod passphrase;
+pub(crate) mod recover;
+pub(crate) mod scheduled;
+pub(crate) mod target;
+mod watch;
 
 pub use passphrase::{PASSPHRASE_VARIABLE, PassphraseArgs};
 
@@ -19,7 +23,7 @@ use serde_json::Value;
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use swarm_core::WallTime;
+use swarm_core::{Sensitive, WallTime};
 
 const NOT_INCLUDED: &str = "Volumes and images are not included: back them up separately.\n";
 /// Enough of a file to recognise a backup by.
@@ -34,6 +38,41 @@ pub enum BackupCommand {
     Create(BackupArgs),
     /// Check that a backup is complete and can be restored; needs no daemon
     Verify(BackupArgs),
+    /// Manage the places that scheduled backups go to
+    #[command(subcommand)]
+    Target(target::TargetCommand),
+    /// List scheduled backups with their last good backup and verification
+    #[command(visible_alias = "list")]
+    Ls(target::FormatArgs),
+    /// Back up the cluster and all volumes of a target now
+    Run(RunArgs),
+    /// List a target's snapshots of the cluster's state
+    Snapshots(SnapshotsArgs),
+    /// Restore the volumes and cluster images that were lost with their nodes
+    Restore(RestoreArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct RunArgs {
+    /// Start the backups and do not wait
+    #[arg(short, long)]
+    detach: bool,
+    target: String,
+}
+
+#[derive(Debug, Args)]
+pub struct SnapshotsArgs {
+    #[command(flatten)]
+    format: target::FormatArgs,
+    target: String,
+}
+
+#[derive(Debug, Args)]
+pub struct RestoreArgs {
+    /// Restore the last snapshots up to this time [default: the latest]
+    #[arg(long, value_name = "TIME")]
+    at: Option<String>,
+    target: String,
 }
 
 #[derive(Debug, Args)]
@@ -48,8 +87,21 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<()> {
     let backup = match command {
         BackupCommand::Create(args) => create(context, &args).await?,
         BackupCommand::Verify(args) => checked(&args.file, &decrypt(&args.file, &args.passphrase)?)?,
+        BackupCommand::Target(command) => return target::run(context, command).await,
+        BackupCommand::Ls(args) => return scheduled::ls(&context.client().await?, &args).await,
+        BackupCommand::Run(args) => {
+            let path = format!("{}/run", target::path(&args.target));
+            return scheduled::run(&context.client().await?, &path, "Backup", args.detach).await;
+        }
+        BackupCommand::Snapshots(args) => {
+            let path = format!("{}/snapshots", target::path(&args.target));
+            return scheduled::snapshots(&context.client().await?, &path, &[], &args.format).await;
+        }
+        BackupCommand::Restore(args) => {
+            return recover::lost(&context.client().await?, &args.target, args.at.as_deref()).await;
+        }
     };
-    write_out(&summary(&backup));
+    write_out(&(summary(&backup) + NOT_INCLUDED));
     Ok(())
 }
 
@@ -108,8 +160,13 @@ fn decrypt(path: &Path, passphrase: &PassphraseArgs) -> Result<Vec<u8>> {
         return Err(unusable(path, EnvelopeError::TooLarge));
     }
     let file = read(path, FILE_BYTES_MAX as u64 + 1)?;
-    let salt = salt_of(&file).map_err(|error| unusable(path, error))?;
-    let key = FileKey::derive(passphrase.existing()?.expose(), salt);
+    // Before the passphrase is asked for.
+    salt_of(&file).map_err(|error| unusable(path, error))?;
+    open(path, file, &passphrase.existing()?)
+}
+
+fn open(path: &Path, file: Vec<u8>, passphrase: &Sensitive<Vec<u8>>) -> Result<Vec<u8>> {
+    let key = salt_of(&file).and_then(|salt| FileKey::derive(passphrase.expose(), salt));
     key.and_then(|key| key.open(file)).map_err(|error| unusable(path, error))
 }
 
@@ -135,7 +192,7 @@ fn summary(backup: &Backup) -> String {
     ];
     let counts = counts.map(|(count, kind)| format!("{count} {kind}{}", if count == 1 { "" } else { "s" }));
     format!(
-        "Cluster:   {cluster}\nTaken:     {} at Raft index {} by swarm {}\nContents:  {}\n{NOT_INCLUDED}",
+        "Cluster:   {cluster}\nTaken:     {} at Raft index {} by swarm {}\nContents:  {}\n",
         local_rfc3339(backup.created.0 / 1000),
         view.index(),
         escape::line(&backup.version),
@@ -154,11 +211,23 @@ pub async fn restore(
     let state = decrypt(path, passphrase)?;
     let backup = checked(path, &state)?;
     let client = autostart::connect_or_start(context.endpoint.clone()).await?;
+    let is_locked = restore_state(&client, &backup, state, query, NOT_INCLUDED).await?;
+    for target in backup.store.view().backup_targets() {
+        let name = &target.name;
+        write_out(&format!(
+            "Backups to {name} are paused; \"swarm backup target update --resume {name}\" resumes them.\n"
+        ));
+    }
+    Ok((client, is_locked))
+}
+
+/// Returns whether managers are locked. `note` follows the backup's summary.
+async fn restore_state(client: &Client, backup: &Backup, state: Vec<u8>, query: Query<'_>, note: &str) -> Result<bool> {
     let answer = client.post_bytes("/swarm/restore", query, state).await.map_err(hint_upgrade)?;
     let answer: Value = serde_json::from_slice(&answer)
         .map_err(|error| CliError::usage(format!("the cluster was restored, but the report is not JSON: {error}")))?;
-    write_out(&format!("{}\n{}\n", summary(&backup), report(&answer)));
-    Ok((client, backup.store.view().cluster().is_some_and(|cluster| cluster.spec.autolock)))
+    write_out(&format!("{}{note}\n{}\n", summary(backup), report(&answer)));
+    Ok(backup.store.view().cluster().is_some_and(|cluster| cluster.spec.autolock))
 }
 
 fn report(answer: &Value) -> String {

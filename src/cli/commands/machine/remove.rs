@@ -10,14 +10,16 @@ use crate::client::{Client, segment};
 use crate::commands::volume::cluster::held_by;
 use crate::commands::{drain, node};
 use crate::error::{CliError, Result};
-use crate::json::{flag, int, object, set, text};
+use crate::json::{flag, int, list, object, set, text, texts};
 use crate::output::prompt::confirm;
 use clap::Args;
+use serde_json::Value;
 use std::time::{Duration, Instant};
 
 /// The only directory that `--delete-data` empties. A configured one may hold other files too.
 const DATA_DIR: &str = "/var/lib/swarm";
 const DEMOTION_TIMEOUT: Duration = Duration::from_secs(60);
+const IMAGE_COPY_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Args)]
@@ -130,6 +132,28 @@ async fn check_no_volumes(client: &Client, id: &str) -> Result<()> {
     ))
 }
 
+/// The drain makes the leader copy the node's cluster images to other nodes.
+async fn wait_for_images(machine: &Machine, client: &Client, id: &str, progress: &Progress) -> Result<()> {
+    let began = Instant::now();
+    loop {
+        let node = client.get(&format!("/nodes/{}", segment(id))).await?;
+        let name =
+            [text(&node, "/Spec/Name"), text(&node, "/Description/Hostname")].into_iter().find(|it| !it.is_empty());
+        let is_last = |image: &Value| texts(image, "/Nodes") == Vec::from_iter(name);
+        let is_at_risk = |version: &&Value| {
+            (flag(version, "/InUse") || flag(version, "/Current")) && list(version, "/Images").iter().any(is_last)
+        };
+        let versions = client.list("/cluster-images", &[]).await?;
+        let Some(image) = versions.iter().find(is_at_risk).map(|version| text(version, "/Name")) else { return Ok(()) };
+        if began.elapsed() > IMAGE_COPY_TIMEOUT {
+            let message = format!("the host still has the only copy of image {image}");
+            return Err(CliError::hinted(message, "see \"swarm image ls --cluster\", and repeat this command"));
+        }
+        progress.set(&machine.name, &format!("copying image {image} to another node"));
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
 async fn take_out(
     machine: &Machine,
     cluster: &Cluster,
@@ -146,6 +170,7 @@ async fn take_out(
         let ready = async {
             drain::run(client, id, &facts.hostname, &args.drain, false).await?;
             check_no_volumes(client, id).await?;
+            wait_for_images(machine, client, id, progress).await?;
             demote(machine, client, id, progress).await
         };
         ready.await.inspect_err(|_| {

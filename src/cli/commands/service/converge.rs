@@ -50,10 +50,13 @@ async fn watch(client: &Client, id: &str, options: WaitOptions, asked: bool) -> 
     let board = (!options.quiet).then(|| RefCell::new(Board::new()));
     let report = Report::new(board.as_ref(), None);
     let stall = Stall::new(options.timeout, Instant::now());
-    let result = Watch::new(client, id, report, asked, &stall).run().await;
+    let mut watch = Watch::new(client, id, report, asked, &stall);
+    let result = watch.run().await;
+    let warnings = watch.warnings;
     if let Some(board) = board {
         board.into_inner().finish();
     }
+    warnings.iter().for_each(|warning| eprintln!("{warning}"));
     result
 }
 
@@ -81,7 +84,7 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
         (position, Watch { rollback: *asked, ..Watch::new(client, id, report, *asked || *kept, stall) })
     };
     let mut watches: Vec<(usize, Watch<'_>)> = (0..services.len()).map(watch).collect();
-    let mut failures = BTreeMap::new();
+    let (mut failures, mut warnings) = (BTreeMap::new(), BTreeSet::new());
     while !watches.is_empty() {
         let mut ended = BTreeSet::new();
         let nodes = node::alive(client).await;
@@ -91,6 +94,7 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
             let mut polled = poll::services(client, &ids).await.unwrap_or_default();
             for (position, watch) in batch {
                 let result = watch.step(polled.remove(watch.id).zip(nodes.as_ref().ok())).await;
+                warnings.append(&mut watch.warnings);
                 ended.extend((!matches!(result, Ok(false))).then_some(*position));
                 if let Err(error) = result {
                     failures.insert(*position, CliError::usage(format!("{}: {error}", services[*position].name)));
@@ -106,6 +110,7 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
     if let Some(board) = board {
         board.into_inner().finish();
     }
+    warnings.iter().for_each(|warning| eprintln!("{warning}"));
     tell(failures.into_values().collect())
 }
 
@@ -124,6 +129,8 @@ struct Watch<'a> {
     stall: &'a Stall,
     /// The error of the task that failed last.
     last_error: String,
+    /// Of its tasks; printed when the wait is over.
+    warnings: BTreeSet<String>,
 }
 
 /// How far a service is.
@@ -142,10 +149,21 @@ struct Progress {
 
 impl<'a> Watch<'a> {
     fn new(client: &'a Client, id: &'a str, report: Report<'a>, asked: bool, stall: &'a Stall) -> Self {
-        Self { client, id, report, asked, since: None, rollback: asked, failed: None, stall, last_error: String::new() }
+        Self {
+            client,
+            id,
+            report,
+            asked,
+            since: None,
+            rollback: asked,
+            failed: None,
+            stall,
+            last_error: String::new(),
+            warnings: BTreeSet::new(),
+        }
     }
 
-    async fn run(mut self) -> Result<()> {
+    async fn run(&mut self) -> Result<()> {
         while !self.step(None).await? {
             tokio::time::sleep(LOOK_PERIOD).await;
         }
@@ -309,6 +327,9 @@ impl<'a> Watch<'a> {
         let has_failed = |task: &&Value| matches!(text(task, "/Status/State"), "failed" | "rejected");
         let newest = all.iter().filter(has_failed).max_by_key(|task| text(task, "/Status/Timestamp"));
         self.last_error = newest.map(|task| text(task, "/Status/Err").to_owned()).unwrap_or_default();
+        let warnings = all.iter().flat_map(|task| crate::json::texts(task, "/Status/Warnings"));
+        self.warnings
+            .extend(warnings.map(|warning| format!("warning: service {}: {warning}", text(service, "/Spec/Name"))));
         progress(service, all, nodes)
     }
 }

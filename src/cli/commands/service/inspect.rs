@@ -282,6 +282,9 @@ impl Page<'_> {
                 self.line(name, &super::probes::words(probe));
             }
         }
+        for (name, probe) in object(self.service, "/Spec/Swarm/Endpoints").into_iter().flatten() {
+            self.line(&format!(" Endpoint {name}:\t"), &super::probes::words(probe));
+        }
         self.capabilities();
     }
 

@@ -1,9 +1,9 @@
-//! `swarm volume ls --cluster` and `swarm volume release`.
+//! `swarm volume ls --cluster`, `swarm volume adopt` and `swarm volume release`.
 
 use crate::client::filter;
 use crate::client::{Client, segment};
 use crate::commands::common::{ListArgs, natural};
-use crate::error::Result;
+use crate::error::{CliError, Result};
 use crate::json::{int, list, object, text, texts};
 use crate::output::prompt::confirm;
 use crate::output::table::{Table, write_out};
@@ -25,6 +25,15 @@ pub struct ReleaseArgs {
     force: bool,
     #[arg(value_name = "VOLUME")]
     name: String,
+}
+
+#[derive(Debug, Args)]
+pub struct AdoptArgs {
+    #[arg(value_name = "VOLUME")]
+    name: String,
+    /// The node whose copy to use
+    #[arg(value_name = "NODE")]
+    node: String,
 }
 
 /// The volumes that the store records on the node `id`.
@@ -51,6 +60,9 @@ fn row(volume: &Value, copy: &Value) -> Value {
     let (state, size) = (text(copy, "/State"), int(copy, "/Size"));
     let holds_it = text(copy, "/NodeID") == text(volume, "/NodeID");
     let status = match (object(volume, "/Move"), text(volume, "/Error")) {
+        (Some(_), _) if holds_it && !text(volume, "/Move/Snapshot").is_empty() => {
+            format!("{state}, being restored on {}", text(volume, "/Move/Node"))
+        }
         (Some(_), _) if holds_it => format!("{state}, moving to {}", text(volume, "/Move/Node")),
         (None, error) if holds_it && !error.is_empty() => format!("{state}, last move failed: {error}"),
         _ => state.to_owned(),
@@ -64,6 +76,25 @@ fn row(volume: &Value, copy: &Value) -> Value {
     })
 }
 
+pub async fn adopt(client: &Client, args: AdoptArgs) -> Result<()> {
+    let path = format!("/cluster-volumes/{}/adopt", segment(&args.name));
+    client.post(&path, &[("node", Some(args.node.as_str()))], None).await?;
+    write_out(&format!("{}\n", args.name));
+    Ok(())
+}
+
+/// What to ask before the copy on `node` is deleted.
+pub async fn removal_question(client: &Client, name: &str, node: &str) -> String {
+    let volume = client.get(&format!("/cluster-volumes/{}", segment(name))).await.unwrap_or_default();
+    let found = client.get(&format!("/nodes/{}", segment(node))).await.unwrap_or_default();
+    let note = match text(&volume, "/NodeID") {
+        "" => String::new(),
+        holder if holder == text(&found, "/ID") => "This is the copy that tasks use. ".to_owned(),
+        _ => format!("Tasks use the copy on {}. ", text(&volume, "/Node")),
+    };
+    format!("{note}Delete the data of volume {name} on {node}?")
+}
+
 pub async fn release(client: &Client, args: ReleaseArgs) -> Result<()> {
     let path = format!("/cluster-volumes/{}", segment(&args.name));
     let volume = client.get(&path).await?;
@@ -73,10 +104,11 @@ pub async fn release(client: &Client, args: ReleaseArgs) -> Result<()> {
         args.name,
         text(&volume, "/Node")
     );
-    if args.force || confirm(&question)? {
-        // Names the node that the user agreed to, in case the volume has moved meanwhile.
-        client.post(&format!("{path}/release"), &[("node", Some(text(&volume, "/NodeID")))], None).await?;
-        write_out(&format!("{}\n", args.name));
+    if !args.force && !confirm(&question)? {
+        return Err(CliError::hinted(format!("volume {} was not released", args.name), "answer y, or pass --force"));
     }
+    // Names the node that the user agreed to, in case the volume has moved meanwhile.
+    client.post(&format!("{path}/release"), &[("node", Some(text(&volume, "/NodeID")))], None).await?;
+    write_out(&format!("{}\n", args.name));
     Ok(())
 }

@@ -43,6 +43,8 @@ pub enum Input {
 pub enum Observation {
     /// Still preparing; words for people.
     Progress(String),
+    /// See [`TaskStatus::image_volumes`]. It comes before `Prepared`.
+    ImageVolumes(Vec<String>),
     /// Image, volumes, network and container are there. `health_checked`: it is running only when healthy.
     Prepared { container_id: String, health_checked: bool },
     /// It can't be made ready: the task is rejected.
@@ -56,6 +58,8 @@ pub enum Observation {
     Hooked { failed: Option<String> },
     /// A verdict of the health check, with the last output when it is bad.
     Health(Health, String),
+    /// A verdict of a named endpoint's probe.
+    Endpoint { name: String, passes: bool },
     /// A verdict of the readiness probe; while it is not ready, in words why.
     Readiness { ready: bool, words: String },
     /// The liveness probe failed often enough: in words how.
@@ -306,6 +310,7 @@ impl Worker {
                     self.report(wall, id, TaskState::Preparing, &words, String::new(), out);
                 }
             }
+            Observation::ImageVolumes(paths) => managed.status.image_volumes = paths,
             Observation::Prepared { container_id, health_checked } => {
                 managed.phase = Phase::Prepared;
                 managed.health_checked = health_checked;
@@ -343,6 +348,7 @@ impl Worker {
             Observation::Health(..) | Observation::Readiness { .. } | Observation::NotAlive(_)
                 if managed.status.pause != PauseState::Unpaused => {}
             Observation::Health(health, words) => self.health(now, wall, id, health, &words, out),
+            Observation::Endpoint { name, passes } => self.endpoint(wall, id, name, passes, out),
             Observation::Readiness { ready, words } => self.readiness(wall, id, ready, &words, out),
             Observation::NotAlive(words) => self.condemn(now, wall, id, format!("liveness probe failed: {words}"), out),
             Observation::Exited { code, oom_killed, error } => self.exited(wall, id, code, oom_killed, error, out),

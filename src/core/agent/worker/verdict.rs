@@ -109,6 +109,19 @@ impl Worker {
         }
     }
 
+    pub(super) fn endpoint(&mut self, wall: WallTime, id: TaskId, name: String, passes: bool, out: &mut Effects) {
+        let Some(managed) = self.tasks.get_mut(&id).filter(|managed| managed.phase == Phase::Running) else { return };
+        let passed = &mut managed.status.container.get_or_insert_default().endpoints;
+        match (passed.binary_search(&name), passes) {
+            (Err(at), true) => passed.insert(at, name),
+            (Ok(at), false) => drop(passed.remove(at)),
+            (Ok(_), true) | (Err(_), false) => return,
+        }
+        if managed.status.state == TaskState::Running {
+            self.running(wall, id, out);
+        }
+    }
+
     /// Stops what is not fit to run: first its traffic, then its container. The exit that follows is a failure for
     /// this reason.
     pub(super) fn condemn(&mut self, now: Mono, wall: WallTime, id: TaskId, reason: String, out: &mut Effects) {

@@ -53,6 +53,8 @@ fn spec(name: &str, replicas: u64, memory_bytes: i64) -> ServiceSpec {
         depends_on: Vec::new(),
         autoscale: None,
         schedule: None,
+        backups: Vec::new(),
+        min_available: None,
     }
 }
 

@@ -11,6 +11,7 @@ mod authorities;
 mod base36;
 mod gossip_keys;
 mod policy;
+mod readmission;
 mod single_use;
 mod standing;
 mod token;
@@ -23,6 +24,7 @@ pub use gossip_keys::{GOSSIP_KEYS_LEARNED, begin_gossip_rotation, continue_gossi
 pub use policy::{
     CertSpec, IssueRefusal, IssueRequest, KnownNode, Requester, may_issue, organizational_unit, role_of_unit,
 };
+pub use readmission::{LABEL_READMIT, end_readmission, is_readmitted};
 pub use single_use::{Admission, SINGLE_USE_LIFETIME_DEFAULT, admit_join, create_single_use_token};
 pub use standing::KnownManagers;
 pub use token::{CaDigest, JoinToken, TOKEN_PREFIX, TokenError, TokenSecret};

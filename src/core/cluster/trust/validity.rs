@@ -47,7 +47,7 @@ pub enum ValidityError {
     },
     /// Its last moment is past.
     #[error(
-        "the certificate expired {} s ago by this host's clock (check the clocks of both hosts; if they are right, the node must join again with a token)",
+        "the certificate expired {} s ago by this host's clock (check the clocks of both hosts; if they are right, run \"swarm node readmit\" for that node on a manager)",
         ago.as_secs()
     )]
     Expired {

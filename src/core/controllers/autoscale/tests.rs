@@ -51,6 +51,8 @@ fn service(replicas: u64, autoscale: Autoscale) -> Service {
         depends_on: Vec::new(),
         autoscale: Some(autoscale),
         schedule: None,
+        backups: Vec::new(),
+        min_available: None,
     };
     let txn = crate::control::create_service(&View::default(), spec, WEB, WallTime(0)).expect("valid");
     match txn.changes.into_iter().next() {

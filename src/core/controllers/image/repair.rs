@@ -1,4 +1,4 @@
-//! The controller that replaces the lost holders of cluster images, one image at a time.
+//! The controller that replaces the lost and retiring holders of cluster images, one image at a time.
 
 use super::copies;
 use super::replication::{Replication, Request};
@@ -33,11 +33,14 @@ impl Controller for Repair {
         if let Some((_, replication)) = &mut self.current {
             replication.input(now, view, input, effects);
             let Some((key, replication)) = self.current.take_if(|(_, it)| it.is_finished()) else { return };
+            // Retiring holders make a result good, but the image would be due again at once.
+            if replication.last_failure().is_some() {
+                self.retry_at.insert(key.clone(), now.mono + RETRY_DELAY);
+            }
             match replication.into_result() {
                 Ok(_) => effects.succeeded(),
                 Err(error) => {
                     tracing::warn!(image = key.0, id = key.1, %error, "a cluster image has too few copies");
-                    self.retry_at.insert(key, now.mono + RETRY_DELAY);
                 }
             }
         } else {
@@ -60,10 +63,8 @@ fn repairable(view: &View, now: Now) -> impl Iterator<Item = Key> {
     view.images().flat_map(move |record| {
         let versions = record.versions.iter();
         let versions = versions.filter(move |it| it.published || now.host.since(it.uploaded) > UPLOAD_TIME);
-        let short = versions.flat_map(|version| &version.platforms).filter(move |image| {
-            copies::is_short(view, image, now.leader)
-                && view.nodes().any(|node| copies::is_ready(view, node.id) && !image.holders.contains(&node.id))
-        });
+        let images = versions.flat_map(|version| &version.platforms);
+        let short = images.filter(move |image| copies::is_repairable(view, image, now.leader));
         short.map(|image| (record.name.clone(), image.id.clone()))
     })
 }

@@ -82,6 +82,11 @@ impl Replication {
         }
     }
 
+    /// Why the last attempt at a copy failed, whether or not enough others exist.
+    pub fn last_failure(&self) -> Option<&ReplicationError> {
+        self.last_failure.as_ref()
+    }
+
     /// Once finished: the number of confirmed copies. Too few are no error if there was no other node to try.
     pub fn into_result(self) -> Result<usize, ReplicationError> {
         self.last_failure.filter(|_| self.confirmed.len() < COPIES).map_or(Ok(self.confirmed.len()), Err)
@@ -150,13 +155,14 @@ impl Replication {
             // A read or a write has failed.
             _ => return Err(ReplicationError::Store { name }),
         }
-        Ok(self.ask_next_node(effects))
+        Ok(self.ask_next_node(replica, effects))
     }
 
-    fn ask_next_node(&mut self, effects: &mut Effects<Request>) -> State {
+    fn ask_next_node(&mut self, view: &View, effects: &mut Effects<Request>) -> State {
         let (node, state) = if let Some(holder) = self.holders.pop_front() {
             (holder, State::Confirming(holder))
-        } else if let Some(target) = self.targets.pop_front().filter(|_| self.confirmed.len() < COPIES) {
+        } else if let Some(target) = self.targets.pop_front().filter(|it| copies::is_useful(view, &self.confirmed, *it))
+        {
             (target, State::Adding { target, source: None })
         } else {
             return State::Finished;

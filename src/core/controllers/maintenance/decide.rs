@@ -1,5 +1,6 @@
 //! The leader's decision: the next transition of the active run.
 
+use super::forecast::Obstacle;
 use super::{Edit, Report, forecast, replicas, serving};
 use crate::consensus::MemberStatus;
 use crate::model::*;
@@ -260,7 +261,9 @@ fn is_follower(observed: Observed<'_>, node: &Node) -> Result<(), Blocked> {
 
 fn check_services(view: &View, run: &MaintenanceRun, node: &Node) -> Result<Vec<ServiceBaseline>, String> {
     let forecast = forecast(view, &NodeTable::of(view), node, run.spec.drain);
-    if let Some(obstacle) = forecast.obstacles.first().filter(|_| !run.spec.force) {
+    // A forced drain would still wait for the replicas, with the node half drained.
+    let stands = |obstacle: &&Obstacle| !run.spec.force || matches!(obstacle, Obstacle::MinAvailable { .. });
+    if let Some(obstacle) = forecast.obstacles.iter().find(stands) {
         return Err(obstacle.to_string());
     }
     match forecast.outages.iter().find(|(service, _)| !run.announced.contains(service)) {

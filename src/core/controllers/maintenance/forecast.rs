@@ -31,6 +31,8 @@ pub(crate) enum Obstacle {
     CannotReturn { service: String },
     #[error("service {service} is paused, so its tasks would not start again")]
     Paused { service: String },
+    #[error("service {service} would have fewer than its minimum of {minimum} replicas up")]
+    MinAvailable { service: String, minimum: u64, is_lasting: bool },
     #[error("volume {volume} is being moved")]
     VolumeMove { volume: String },
 }
@@ -38,7 +40,10 @@ pub(crate) enum Obstacle {
 impl Obstacle {
     /// Whether it takes an operator to remove it.
     pub fn is_lasting(&self) -> bool {
-        !matches!(self, Self::RunningJob { .. } | Self::VolumeMove { .. })
+        !matches!(
+            self,
+            Self::RunningJob { .. } | Self::VolumeMove { .. } | Self::MinAvailable { is_lasting: false, .. }
+        )
     }
 }
 
@@ -80,6 +85,14 @@ pub(crate) fn forecast(view: &View, table: &NodeTable, node: &Node, drain: bool)
         let count = |wanted: Fate| fates.iter().filter(|fate| **fate == wanted).count() as u64;
         let (elsewhere, total) = (others + count(Fate::Moves), others + count(Fate::Moves) + count(Fate::Waits));
         forecast.services.push(ServiceBaseline { service: service.id, elsewhere, total });
+        // Tasks that move are held back one by one, which needs one replica to spare unless they start first.
+        let least = if service.moves_start_first() { elsewhere } else { elsewhere.min(total.saturating_sub(1)) };
+        if let Some(minimum) =
+            service.spec.min_available.filter(|minimum| drain && !here.is_empty() && least < *minimum)
+        {
+            let is_lasting = service.wanted_replicas().is_some_and(|wanted| total >= wanted);
+            forecast.obstacles.push(Obstacle::MinAvailable { service: name.clone(), minimum, is_lasting });
+        }
 
         let Some(task) = here.first().filter(|_| drain && others == 0) else { continue };
         let host = node.display_name();

@@ -18,9 +18,10 @@ pub use decide::{Decision, Manager, Observed, POLL_INTERVAL, decide};
 pub(crate) use edit::Edit;
 pub(crate) use forecast::{Forecast, forecast};
 
+use crate::NodeId;
 use crate::model::*;
+use crate::plan::serving;
 use crate::store::View;
-use crate::{NodeId, ServiceId};
 
 /// The engine label of a node whose daemon has a maintenance command.
 pub const LABEL_COMMAND: &str = "swarm.maintenance-command";
@@ -85,13 +86,6 @@ pub fn keeps_serving(view: &View, task: &Task) -> bool {
             && serving(view, task.service).map(|other| other.id).max() == Some(task.id)
     };
     task.network_of.is_none() && (task.slot == 0 || baseline.elsewhere == 0 || baseline.total > 1 && is_last())
-}
-
-/// The service's tasks that take traffic.
-fn serving(view: &View, service: ServiceId) -> impl Iterator<Item = &Task> {
-    let is_ready = |id| view.node(id).is_some_and(|node| node.status.state == NodeState::Ready);
-    let tasks = view.tasks_of_service(service).map(|task| &**task);
-    tasks.filter(move |task| task.is_wanted() && task.is_up() && task.node.is_some_and(is_ready))
 }
 
 /// The number of slots that the tasks fill: a start-first update has two tasks in one.

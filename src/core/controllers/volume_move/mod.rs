@@ -9,4 +9,4 @@ pub mod reserver;
 mod tests;
 
 pub use guards::{Reservations, TicketError, TicketSlot};
-pub use protocol::{Arrival, Expected, Inventory, ListVersion, NeededImage, Pass, VolumeCopy};
+pub use protocol::{Arrival, Expected, Inventory, ListVersion, NeededImage, Pass, Seal, VolumeCopy};

@@ -6,19 +6,24 @@
 //! Late requests are harmless. A pass writes to a staging directory only. An install needs the
 //! [ticket](super::TicketSlot) of a last pass, and the store is read *after* the tickets were issued. If it still lists
 //! the move, the target's copy was not live at that moment, and whatever could make it live later expires the tickets.
+//! A late [seal](super::Seal) applies only to a source that no task has used since, and a cancellation voids it.
+//!
+//! A restore is a move whose passes read a snapshot. It needs nothing of the volume's node, which may be lost.
 
 use super::plan::{self, Move, RetryBudget};
-use super::{Arrival, Expected, Inventory, NeededImage, Pass};
+use super::{Arrival, Expected, Inventory, NeededImage, Pass, Seal};
+use crate::backup::Stage;
 use crate::control::{Refusal, volume as control};
 use crate::controller::{CallError, CallErrorKind, Controller, Effects, Input, Now, OpId, WriteOutcome};
 use crate::model::{Availability, MovePhase, NodeState};
 use crate::store::{Txn, View};
-use crate::{Mono, NodeId, volume};
+use crate::{Mono, NodeId, feature, volume};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 /// While tasks are stopping, when every wait adds to their downtime.
 const CUTOVER_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const REPORT_POLLS_MAX: u32 = 500;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug)]
@@ -43,11 +48,21 @@ pub enum Request {
         arrival: Arrival,
         last: bool,
     },
+    /// The pass of a restore. The first call downloads the snapshot, and each returns a new ticket.
+    Restore {
+        node: NodeId,
+        stage: Box<Stage>,
+    },
     Install {
         node: NodeId,
         name: String,
         arrival: Arrival,
         ticket: String,
+    },
+    Seal {
+        node: NodeId,
+        name: String,
+        seal: Seal,
     },
 }
 
@@ -137,6 +152,8 @@ struct Attempt {
     source_in_use: bool,
     /// By volume.
     tickets: BTreeMap<String, String>,
+    /// By volume, from the last inspection.
+    seals: BTreeMap<String, Seal>,
 }
 
 impl Attempt {
@@ -158,6 +175,10 @@ enum Step {
     AwaitStop,
     CopyLast,
     Install,
+    /// Until the target has reported its copy, the volume would be shown as missing there.
+    AwaitReport {
+        polls: u32,
+    },
     Finish,
 }
 
@@ -215,7 +236,10 @@ impl Job {
             Input::Written(..) => return Err(Interruption::Retry("its progress could not be committed".to_owned())),
             Input::Response(_, Ok(Response::Inspected { name, inventory })) => {
                 let source = attempt.view.node_name(self.plan.from);
-                attempt.source_in_use |= plan::check_source(&name, &source, &inventory).map_err(give_up)?.in_use;
+                let copy = plan::check_source(&name, &source, &inventory).map_err(give_up)?;
+                attempt.source_in_use |= copy.in_use;
+                let seal = self.plan.seal(&attempt.view, &name, copy).map_err(give_up)?;
+                attempt.seals.extend(seal.map(|seal| (name, seal)));
             }
             Input::Response(_, Ok(Response::Copied { name, pass })) => {
                 if let Some(cost) = attempt.costs.last_mut() {
@@ -236,15 +260,26 @@ impl Job {
     }
 
     fn step(&mut self, now: Now, replica: &View, effects: &mut Effects<Request>) -> Result<State, Interruption> {
-        let Attempt { steps, view, costs, source_in_use, tickets, .. } = &mut self.attempt;
+        let Attempt { steps, view, costs, source_in_use, tickets, seals, .. } = &mut self.attempt;
         let (plan, view) = (&self.plan, &*view);
         let &Move { from, to, ref names, .. } = plan;
         // The source also knows the containers that the store does not.
-        let inspections = names.iter().map(|name| Step::Call(Request::Inspect { node: from, name: name.clone() }));
+        let is_restore = plan.is_restore(view);
+        let inspections = names
+            .iter()
+            .filter(|_| !is_restore)
+            .map(|name| Step::Call(Request::Inspect { node: from, name: name.clone() }));
         let passes = |last: bool| {
-            names.iter().map(move |name| {
-                Step::Call(Request::Pass { from, to, name: name.clone(), arrival: plan.arrival(view, name), last })
-            })
+            let pass = |name: &String| match is_restore {
+                true => Ok(Request::Restore { node: to, stage: Box::new(plan.stage(view, name)?) }),
+                false => Ok(Request::Pass { from, to, name: name.clone(), arrival: plan.arrival(view, name), last }),
+            };
+            let passes: Result<Vec<Step>, Refusal> = names.iter().map(|name| pass(name).map(Step::Call)).collect();
+            passes.map(Vec::into_iter).map_err(|refusal| give_up(refusal.to_string()))
+        };
+        let delivered = |name: &str| match is_restore {
+            true => Some(plan.restored(view, name)),
+            false => seals.get(name).map(|seal| seal.stamp.delivered()),
         };
         let Some(step) = steps.pop_front() else {
             if self.cancellation.is_none() {
@@ -268,7 +303,8 @@ impl Job {
                 let expected = plan::expected(view).remove(&to).unwrap_or_default().read_from(view);
                 steps.push_back(Step::Call(Request::Expect { node: to, expected }));
                 if plan.phase(view) == Some(MovePhase::Copy) {
-                    let images = plan::images(view, names).into_iter();
+                    // A restore must not depend on a registry.
+                    let images = plan::images(view, names).into_iter().filter(|_| !is_restore);
                     steps.extend(images.map(|image| Step::Call(Request::FetchImage { node: to, image })));
                     steps.push_back(Step::CopyLive);
                 } else {
@@ -281,20 +317,28 @@ impl Job {
             }
             Step::CopyLive => {
                 costs.push(0);
-                steps.extend(passes(false).chain([Step::CopyLive]));
+                steps.extend(passes(false)?.chain([Step::CopyLive]));
             }
             // The write of an earlier attempt timed out and was applied after all.
             Step::StopTasks if plan.phase(view) == Some(MovePhase::Cutover) => steps.push_back(Step::AwaitStop),
             Step::StopTasks => {
                 check_nodes(plan, view)?;
-                plan::check_target(view, names, to).map_err(give_up)?;
+                if !is_restore {
+                    plan::check_target(view, names, to).map_err(give_up)?;
+                }
+                // Without a current copy in the record, the source would not be sealed.
+                let is_unreported = |name: &String| view.volume_by_name(name).is_some_and(|it| it.current.is_none());
+                let reports = view.disk(from).and(view.node(from)).is_some_and(|it| feature::supported_by(it) >= 3);
+                if reports && !is_restore && names.iter().any(is_unreported) {
+                    return Err(Interruption::Retry("the source has not reported its copy yet".to_owned()));
+                }
                 steps.push_back(Step::AwaitStop);
                 return commit(plan, effects, |name| control::begin_cutover(view, name, now.leader));
             }
             Step::AwaitStop => {
                 check_nodes(plan, replica)?;
                 *source_in_use = plan.phase(replica).ok_or(Interruption::Over)? != MovePhase::Cutover
-                    || !names.iter().all(|name| volume::is_idle(replica, name));
+                    || !names.iter().all(|name| volume::is_ready_for_cutover(replica, name));
                 if !*source_in_use {
                     steps.extend(inspections);
                 }
@@ -306,20 +350,33 @@ impl Job {
             }
             Step::CopyLast => {
                 tickets.clear();
-                steps.extend(passes(true).chain([Step::Read, Step::Install]));
+                steps.extend(passes(true)?.chain([Step::Read, Step::Install]));
             }
             Step::Install => {
                 // A target that is only restarting is retried; one that was drained would leave the tasks waiting.
-                if view.node(to).is_some_and(|node| node.spec.availability != Availability::Active) {
+                if from != to && view.node(to).is_some_and(|node| node.spec.availability != Availability::Active) {
                     return Err(give_up(format!("{} no longer takes tasks", view.node_name(to))));
                 }
                 for (name, ticket) in std::mem::take(tickets) {
-                    let arrival = plan.arrival(view, &name);
+                    let arrival = Arrival { stamp: delivered(&name), ..plan.arrival(view, &name) };
                     steps.push_back(Step::Call(Request::Install { node: to, name, arrival, ticket }));
                 }
-                steps.extend([Step::Read, Step::Finish]);
+                for (name, seal) in seals.clone() {
+                    steps.push_back(Step::Call(Request::Seal { node: from, name, seal }));
+                }
+                steps.extend([Step::AwaitReport { polls: REPORT_POLLS_MAX }, Step::Read, Step::Finish]);
             }
-            Step::Finish => return commit(plan, effects, |name| control::finish_move(view, name, now.leader)),
+            Step::AwaitReport { polls } => {
+                let reported = |name: &str| Some(replica.disk(to)?.copies.get(name)?.stamp.clone());
+                if polls > 0 && names.iter().any(|name| delivered(name).is_some_and(|it| reported(name) != Some(it))) {
+                    steps.push_front(Step::AwaitReport { polls: polls - 1 });
+                    return Ok(State::Ready(now.mono + CUTOVER_POLL_INTERVAL));
+                }
+            }
+            Step::Finish => {
+                let finish = |name: &str| control::finish_move_with(view, name, delivered(name).as_ref(), now.leader);
+                return commit(plan, effects, finish);
+            }
         }
         Ok(State::Ready(now.mono))
     }
@@ -360,7 +417,7 @@ fn commit(
 }
 
 fn check_nodes(plan: &Move, view: &View) -> Result<(), Interruption> {
-    for id in [plan.from, plan.to] {
+    for id in [plan.from, plan.to].into_iter().skip(usize::from(plan.is_restore(view))) {
         let node = view.node(id).ok_or_else(|| give_up(format!("node {id} was removed")))?;
         if node.status.state != NodeState::Ready {
             let obstacle = volume::obstacle(view, id).unwrap_or_default();

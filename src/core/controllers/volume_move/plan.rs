@@ -1,12 +1,15 @@
 //! The decisions of a move, as pure functions: what moves together, where to, when to stop the tasks, when to give up.
 
-use super::{Arrival, Expected, Inventory, NeededImage, Pass, VolumeCopy};
+use super::{Arrival, Expected, Inventory, NeededImage, Pass, Seal, VolumeCopy};
+use crate::backup::{Location, Stage};
 use crate::control::Refusal;
 use crate::distribution::Need;
-use crate::model::{MovePhase, NodeState, PullPolicy, Task, Volume};
+use crate::model::{
+    CopyOrigin, CopyStamp, Handover, MovePhase, NodeState, PullPolicy, Service, Task, Volume, VolumeMove,
+};
 use crate::scheduler::{self, NodeTable};
 use crate::store::{Change, Object, ObjectRef, Txn, View};
-use crate::{NodeId, WallTime, spec, volume};
+use crate::{NodeId, VolumeId, WallTime, copies, feature, spec, volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,12 +57,61 @@ impl Move {
         self.names.iter().map(phase).collect::<Option<Vec<_>>>()?.pop()
     }
 
+    fn id(&self) -> String {
+        VolumeMove { to: self.to, phase: MovePhase::Copy, started: self.started, restore: None }.id(self.from)
+    }
+
+    /// The seal for the source's `copy` of a volume. Fails if that is not the recorded copy. `None` if the record or one
+    /// of the nodes knows no stamps.
+    pub fn seal(&self, view: &View, name: &str, copy: &VolumeCopy) -> Result<Option<Seal>, String> {
+        let current = view.volume_by_name(name).and_then(|record| record.current.clone());
+        let knows_stamps = |id: NodeId| view.node(id).is_some_and(|node| feature::supported_by(node) >= 3);
+        let Some(mut current) = current.filter(|_| knows_stamps(self.from) && knows_stamps(self.to)) else {
+            return Ok(None);
+        };
+        // An earlier attempt may have sealed it.
+        current.cancelled.push(self.id());
+        let found = copy.held.as_ref().map(|held| &held.stamp);
+        let stamp =
+            current.check(found).map_err(|why| format!("volume {name} on {} {why}", view.node_name(self.from)))?;
+        let stamp = CopyStamp { handover: Some(Handover { move_id: self.id(), to: self.to }), ..stamp };
+        Ok(found.map(|found| Seal { stamp, lineage: found.lineage }))
+    }
+
+    /// Whether its data comes from backups.
+    pub fn is_restore(&self, view: &View) -> bool {
+        self.names.iter().any(|name| view.volume_by_name(name).is_some_and(|record| record.restore().is_some()))
+    }
+
+    /// The pass of a restore. Fails if its backup target was removed.
+    pub fn stage(&self, view: &View, name: &str) -> Result<Stage, Refusal> {
+        let source = crate::control::volume::find(view, name)?.restore();
+        let source = source.ok_or_else(|| Refusal::NotNow(format!("volume {name} is not being restored")))?;
+        let access = crate::backup::find_target(view, &source.target)?.access.clone();
+        let location = Location { access, volume: source.volume.clone() };
+        Ok(Stage { location, snapshot: source.snapshot.clone(), name: name.to_owned(), move_id: self.id() })
+    }
+
+    /// The stamp of a restored copy: a new lineage that supersedes the recorded one. It is the same in every attempt.
+    pub fn restored(&self, view: &View, name: &str) -> CopyStamp {
+        let parent = view.volume_by_name(name).and_then(|it| it.current.as_ref()).map_or(0, |current| current.lineage);
+        let lineage = VolumeId::of(&format!("{name} {}", self.id())).0 as u64;
+        CopyStamp { parent, generation: 1, ..CopyStamp::new(lineage, CopyOrigin::Move) }
+    }
+
     pub fn arrival(&self, view: &View, name: &str) -> Arrival {
         Arrival {
-            move_id: format!("{}-{}", self.from, self.started.0),
+            keep_as: self.is_restore(view).then(|| kept_name(name, self.started)),
+            move_id: self.id(),
+            stamp: None,
             replace: view.volume_by_name(name).is_some_and(|volume| volume.stale.contains(&self.to)),
         }
     }
+}
+
+/// The name under which a restore that started then keeps the copy that it replaces.
+pub fn kept_name(name: &str, started: WallTime) -> String {
+    format!("{name}-replaced-{}", started.0)
 }
 
 /// The volume, and all others on its node that a task or service mounts together with one of these. A task can run only
@@ -108,22 +160,32 @@ fn followers<'a>(view: &'a View, names: &[String]) -> Vec<&'a Arc<Task>> {
 
 /// The images of those tasks.
 pub fn images(view: &View, names: &[String]) -> Vec<NeededImage> {
-    let needs = followers(view, names).into_iter().map(|task| (Need::of(task), &task.spec.container));
-    let distinct: BTreeMap<_, _> =
-        needs.map(|(need, spec)| ((need.image, need.stack, need.restricted), spec)).collect();
-    let needed = distinct.into_iter().map(|((name, stack, restricted), container)| NeededImage {
+    let needed = followers(view, names).into_iter().map(|task| needed_image(task));
+    let distinct: BTreeMap<_, _> = needed.map(|it| ((it.name.clone(), it.stack.clone(), it.restricted), it)).collect();
+    distinct.into_values().collect()
+}
+
+/// The task's image, for a node that may not have it.
+pub fn needed_image(task: &Task) -> NeededImage {
+    let (Need { image: name, stack, restricted }, container) = (Need::of(task), &task.spec.container);
+    NeededImage {
         name,
         pull: container.pull_policy != PullPolicy::Never,
         auth: container.pull_auth.clone(),
         stack,
         restricted,
-    });
-    needed.collect()
+    }
+}
+
+/// The task with the placement that its replacement will have.
+fn replacement(view: &View, task: &Arc<Task>) -> Arc<Task> {
+    view.service(task.service).map_or_else(|| Arc::clone(task), |service| crate::plan::follower(service, task))
 }
 
 /// The nodes that could run the volumes' tasks now, those with the fewest tasks first.
 pub fn candidates(view: &View, names: &[String]) -> Vec<NodeId> {
-    let (mut table, tasks) = (NodeTable::of(view), followers(view, names));
+    let mut table = NodeTable::of(view);
+    let tasks: Vec<Arc<Task>> = followers(view, names).into_iter().map(|task| replacement(view, task)).collect();
     let mut nodes: Vec<_> =
         table.all().filter(|node| scheduler::takes_tasks(node)).map(|n| (n.tasks(), n.id())).collect();
     nodes.sort_unstable();
@@ -166,12 +228,9 @@ pub fn expected(view: &View) -> BTreeMap<NodeId, Expected> {
     let mut nodes: BTreeMap<NodeId, Expected> = BTreeMap::new();
     for volume in view.volumes() {
         let target = volume.moving.as_ref().map(|moving| moving.to);
-        let is_needed = target.is_some()
-            // The spec may name it by a template, for a slot that has been scaled away.
-            || view.service_by_name(&volume.owner).is_some()
-            || view.tasks_of_volume(volume.id).next().is_some()
-            || view.users(ObjectRef::Volume(volume.id)).next().is_some();
-        for node in volume.forks.values().copied().chain([volume.node]).chain(target).filter(|_| is_needed) {
+        let holders = volume.forks.values().copied().chain([volume.node]).chain(target);
+        let is_needed = copies::is_needed(view, volume);
+        for node in holders.chain(copies::worth_keeping(view, volume)).filter(|_| is_needed) {
             nodes.entry(node).or_default().reserved.insert(volume.name.clone());
         }
         if let Some(target) = target {
@@ -179,6 +238,20 @@ pub fn expected(view: &View) -> BTreeMap<NodeId, Expected> {
         }
         for node in &volume.stale {
             nodes.entry(*node).or_default();
+        }
+    }
+    for subject in crate::backup::subjects(view).values() {
+        let is_frozen = subject.owner.is_some_and(|(_, policy)| policy.mode == crate::model::BackupMode::Freeze);
+        if let Some(record) = view.volume_by_name(&subject.volume).filter(|_| is_frozen) {
+            nodes.entry(record.node).or_default().shadows.insert(record.name.clone());
+        }
+    }
+    // Data that a service will be bound to when its next task starts.
+    let binds = |service: &&Arc<Service>| volume::is_singleton(&service.spec) || service.wanted_replicas() == Some(0);
+    let named = view.services().filter(binds).flat_map(|service| spec::placed_sources(&service.spec.task.container));
+    for name in named.filter(|name| view.volume_by_name(name).is_none()) {
+        for (node, _) in copies::with_data(view, name) {
+            nodes.entry(node).or_default().reserved.insert(name.to_owned());
         }
     }
     nodes
@@ -210,6 +283,10 @@ impl RetryBudget {
     pub fn is_exhausted(&mut self, view: &View, plan: &Move, took: Duration) -> bool {
         // While the source is down, cancelling would not let the tasks run either.
         let source_is_up = view.node(plan.from).is_some_and(|node| node.status.state == NodeState::Ready);
+        // A restored copy may be in place already, and a cancellation would not take it back.
+        if plan.from == plan.to && plan.phase(view) == Some(MovePhase::Cutover) {
+            return false;
+        }
         self.count(source_is_up && plan.phase(view) == Some(MovePhase::Cutover), took)
     }
 

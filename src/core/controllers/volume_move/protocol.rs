@@ -1,5 +1,6 @@
 //! The messages about volumes that the leader and a node exchange.
 
+use crate::model::{CopyContent, CopyStamp, HeldCopy};
 use crate::store::View;
 use crate::{ClusterId, Sensitive, feature};
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,8 @@ pub struct VolumeCopy {
     pub in_use: bool,
     /// The names of such containers that belong to no task.
     pub standalone_users: Vec<String>,
+    /// `None` from earlier releases, and for a volume that is not plain.
+    pub held: Option<HeldCopy>,
 }
 
 /// The named volumes of a node.
@@ -37,6 +40,9 @@ pub struct Expected {
     pub reserved: BTreeSet<String>,
     /// Being moved to the node. Staged copies of all others are deleted.
     pub incoming: BTreeSet<String>,
+    /// Backed up from a shadow copy. Those of all others are deleted.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub shadows: BTreeSet<String>,
     /// From feature level 3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<ListVersion>,
@@ -80,6 +86,37 @@ pub struct Arrival {
     pub move_id: String,
     /// The store lists the target's volume of this name as a stale copy.
     pub replace: bool,
+    /// For the installed copy. `None` until the source is at rest, and for a record without a current copy.
+    #[serde(default)]
+    pub stamp: Option<CopyStamp>,
+    /// For a restore: any existing copy is replaced, and kept as a volume of this name.
+    #[serde(default)]
+    pub keep_as: Option<String>,
+}
+
+impl Arrival {
+    /// Whether the move may overwrite the target's `existing` copy.
+    pub fn may_replace(&self, existing: Option<&HeldCopy>) -> bool {
+        let is_newer = existing.zip(self.stamp.as_ref()).is_some_and(|(copy, new)| copy.stamp.supersedes(new));
+        self.keep_as.is_some()
+            || !is_newer && (self.replace || existing.is_some_and(|copy| copy.content != CopyContent::Data))
+    }
+}
+
+/// Marks the source of a move as an old copy, so that no task starts on it even if the store forgets the move.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Seal {
+    /// The source's stamp with its handover.
+    pub stamp: CopyStamp,
+    /// The lineage that the copy has on disk until then.
+    pub lineage: u64,
+}
+
+impl Seal {
+    /// Whether the copy with this stamp is the one that was moved. One that a task has used since is not.
+    pub fn applies_to(&self, found: &CopyStamp) -> bool {
+        [self.lineage, self.stamp.lineage].contains(&found.lineage) && found.generation == self.stamp.generation
+    }
 }
 
 /// The result of a pass.

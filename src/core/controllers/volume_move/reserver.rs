@@ -6,7 +6,7 @@
 use super::{Expected, Inventory, plan};
 use crate::control::volume::forget_stale;
 use crate::controller::{CallError, Controller, Effects, Input, Now, OpId};
-use crate::model::NodeState;
+use crate::model::{Node, NodeState};
 use crate::store::View;
 use crate::{Mono, NodeId, feature};
 use std::collections::BTreeMap;
@@ -107,7 +107,10 @@ impl Reserver {
     fn due(&self, now: Now, view: &View, effects: &mut Effects<SendList>) -> Vec<(NodeId, Option<Expected>)> {
         let mut lists = plan::expected(view);
         let ready = view.nodes().filter(|node| node.status.state == NodeState::Ready);
-        let idle = ready.filter(|node| !self.calls.contains_key(&node.id));
+        // After a recovery or a rejoin, a node keeps its earlier list until the store knows what it has.
+        let reports = |node: &Node| feature::level(view).min(feature::supported_by(node)) >= 3;
+        let is_known = |node: &Node| !reports(node) || view.disk(node.id).is_some_and(|disk| !disk.is_outdated);
+        let idle = ready.filter(|node| is_known(node) && !self.calls.contains_key(&node.id));
         let is_due = |(node, list): &(NodeId, Option<Expected>)| {
             let sent = self.sent.get(node);
             sent.is_none_or(|sent| sent.list != *list || sent.again.is_some_and(|at| effects.is_due(at, now)))

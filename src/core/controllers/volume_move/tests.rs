@@ -11,7 +11,7 @@ const SOURCE: NodeId = NodeId(1);
 const TARGET: NodeId = NodeId(2);
 
 fn moving<C: Controller + Default>(phase: MovePhase) -> Harness<C> {
-    let moving = Some(VolumeMove { to: TARGET, phase, started: WallTime(1) });
+    let moving = Some(VolumeMove { to: TARGET, phase, started: WallTime(1), restore: None });
     Harness::new(C::default(), [Volume { moving, ..Volume::new("data", SOURCE) }.into()])
 }
 

@@ -147,5 +147,20 @@ impl Names {
             entry.offer(rank, addresses.iter().copied());
             self.entry(network, &format!("tasks.{name}")).offer(Rank::Named, receiving.iter().copied());
         }
+        for named in &service.named {
+            let passing = members.iter().filter(|it| it.receives() && it.endpoint.passes.contains(&named.name));
+            let places = passing.flat_map(|member| &member.endpoint.attachments).filter(|at| at.network == network);
+            let vips: Vec<IpAddr> =
+                named.vips.iter().filter(|vip| vip.network == network).flat_map(|vip| vip.addrs()).collect();
+            self.reverse.extend(vips.iter().map(|vip| ((network, *vip), format!("{}.{}", named.name, service.name))));
+            let (rank, addresses) = if vips.is_empty() {
+                (Rank::Named, places.flat_map(|at| at.addrs()).collect())
+            } else {
+                (Rank::Vip, vips)
+            };
+            for name in std::iter::once(&service.name).chain(service.aliases.get(&network).into_iter().flatten()) {
+                self.entry(network, &format!("{}.{name}", named.name)).offer(rank, addresses.iter().copied());
+            }
+        }
     }
 }

@@ -40,6 +40,7 @@ fn service(name: &str, mode: EndpointMode, vips: &[(NetworkId, &str)], alias: &s
         policy: None,
         stack: String::new(),
         routing: Default::default(),
+        named: Vec::new(),
     }
 }
 
@@ -62,6 +63,7 @@ fn task(service: u128, name: &str, receives: bool, at: &[(NetworkId, &str)]) -> 
         hostname: String::new(),
         stopping: false,
         spec_version: 0,
+        passes: Vec::new(),
     }
 }
 
@@ -100,6 +102,17 @@ fn a_service_and_its_alias_answer_with_the_virtual_address() {
     for name in ["shop_web", "web", "WEB", "Shop_Web."] {
         assert_eq!(ask(name), Answer::Addresses { addresses: vec![ip("10.0.1.2")], ttl_seconds: TTL_VIP_SECONDS });
     }
+}
+
+#[test]
+fn a_named_endpoint_answers_with_its_own_address_or_with_the_tasks_that_pass() {
+    let mut state = state();
+    let named = |vips| vec![crate::model::NamedEndpoint { name: "primary".into(), vips }];
+    state.services[&ServiceId(1)].named = named(vec![VirtualIp { network: FRONT, addr: ip("10.0.1.3"), addr6: None }]);
+    state.services[&ServiceId(2)].named = named(Vec::new());
+    state.endpoints[&TaskId(8)].passes = vec!["primary".into()];
+    let ask = |name| addresses(Zones::new(&state).answer(&[FRONT], name, Question::A, 0));
+    assert_eq!([ask("primary.web"), ask("primary.shop_kv")], [["10.0.1.3"], ["10.0.1.8"]]);
 }
 
 #[test]

@@ -139,6 +139,7 @@ mod tests {
             hostname: String::new(),
             stopping: false,
             spec_version: 0,
+            passes: Vec::new(),
         };
         FabricState {
             endpoints: (0..).map(TaskId).zip(endpoints.iter().map(endpoint)).collect(),

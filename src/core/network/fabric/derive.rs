@@ -2,7 +2,8 @@
 
 use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, Routing};
 use crate::model::{
-    Attachment, Node, NodeState, PauseState, PublishMode, Service, ServiceSpec, Task, TaskState, stack_of,
+    Attachment, NamedEndpoint, Node, NodeState, PauseState, PublishMode, Service, ServiceSpec, Task, TaskState,
+    stack_of,
 };
 use crate::store::View;
 use crate::template::task::fill_hostname;
@@ -86,6 +87,10 @@ pub(super) fn visible_service(service: &Service, on: &impl Fn(NetworkId) -> bool
     let aliases: BTreeMap<NetworkId, Vec<String>> =
         targets.map(|target| (target.target, target.aliases.clone())).collect();
     let vips: Vec<_> = service.endpoint.vips.iter().filter(|vip| on(vip.network)).copied().collect();
+    let visible = |named: &NamedEndpoint| NamedEndpoint {
+        name: named.name.clone(),
+        vips: named.vips.iter().filter(|vip| on(vip.network)).copied().collect(),
+    };
     let ports = service.endpoint.ports.clone();
     // A policy holds for its tasks also on a network that the service has left and they have not yet.
     let has_policy = service.spec.endpoint.policy.is_some();
@@ -94,6 +99,7 @@ pub(super) fn visible_service(service: &Service, on: &impl Fn(NetworkId) -> bool
             name: service.spec.name.clone(),
             mode: service.endpoint.spec.mode,
             vips,
+            named: service.endpoint.named.iter().map(visible).collect(),
             aliases,
             ports,
             balance: service.spec.endpoint.balance,
@@ -159,6 +165,7 @@ pub(super) fn visible_endpoint(
         host_ports: task.host_ports.clone(),
         hostname: hostname.flatten().unwrap_or_default(),
         stopping: !task.is_wanted(),
+        passes: task.endpoints().to_vec(),
         spec_version: view.service(task.service).filter(|service| is_routed(service)).map_or(0, |_| task.spec_version),
     })
 }
@@ -183,6 +190,7 @@ pub(super) fn visible_container(
         hostname: String::new(),
         stopping: false,
         spec_version: 0,
+        passes: Vec::new(),
     })
 }
 

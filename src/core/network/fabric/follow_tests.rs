@@ -87,7 +87,8 @@ fn service(id: u8, on: u8, publishes: bool, routed: bool) -> Object {
     spec.endpoint.ports.clone_from(&ports);
     spec.endpoint.routes.extend(routed.then(|| Route::new(&format!("{id}.example"), 80)));
     let vips = vec![VirtualIp { network, addr: IpAddr::from([10, 0, on, 100 + id]), addr6: None }];
-    let endpoint = Endpoint { spec: spec.endpoint.clone(), ports, vips, pending_reason: String::new() };
+    let endpoint =
+        Endpoint { spec: spec.endpoint.clone(), ports, vips, pending_reason: String::new(), named: Vec::new() };
     Object::Service(Arc::new(Service { endpoint, ..Service::new(ServiceId(id.into()), spec) }))
 }
 

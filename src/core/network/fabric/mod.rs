@@ -109,6 +109,8 @@ pub struct FabricService {
     pub name: String,
     pub mode: EndpointMode,
     pub vips: Vec<VirtualIp>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub named: Vec<crate::model::NamedEndpoint>,
     /// Names it answers to besides its own, by network.
     pub aliases: BTreeMap<NetworkId, Vec<String>>,
     /// Published ports with their numbers; host-mode ones are in the endpoints.
@@ -146,6 +148,9 @@ pub struct FabricEndpoint {
     /// The task's, if its service has routes; otherwise 0.
     #[serde(default)]
     pub spec_version: u64,
+    /// The named endpoints of its service that lead to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub passes: Vec<String>,
 }
 
 /// Everything a node's network needs to know. A copy costs nothing, and comparing it costs what was changed since.

@@ -83,8 +83,18 @@ mod tests {
     fn state(receives: bool) -> FabricState {
         let (name, attachments, host_ports, hostname, stopping, spec_version) = Default::default();
         let (service, node) = (ServiceId(1), HOST);
-        let endpoint =
-            FabricEndpoint { service, node, name, attachments, receives, host_ports, hostname, stopping, spec_version };
+        let endpoint = FabricEndpoint {
+            service,
+            node,
+            name,
+            attachments,
+            receives,
+            host_ports,
+            hostname,
+            stopping,
+            spec_version,
+            passes: Vec::new(),
+        };
         FabricState { endpoints: [(TASK, endpoint)].into_iter().collect(), ..FabricState::default() }
     }
 

@@ -56,7 +56,7 @@ pub(super) struct Pools {
 impl Pools {
     /// Enters what a service holds, or with `false` takes the same out again. So do the next two.
     pub fn book_service(&mut self, service: &Service, comes: bool) {
-        for vip in &service.endpoint.vips {
+        for vip in service.endpoint.all_vips() {
             vip.addrs().for_each(|addr| self.book(vip.network, addr, (service.meta.created.index, true), comes));
         }
         for target in &service.spec.task.networks {

@@ -4,7 +4,9 @@ use super::books::Books;
 use super::pool::{Draw, not_ready};
 use super::ports::{PortTable, kept_while_waiting};
 use crate::NetworkId;
-use crate::model::{Endpoint, EndpointMode, NetworkDriver, NetworkTarget, PublishMode, Service, VirtualIp};
+use crate::model::{
+    Endpoint, EndpointMode, NamedEndpoint, NetworkDriver, NetworkTarget, PublishMode, Service, VirtualIp,
+};
 use crate::store::{Change, View};
 use std::sync::Arc;
 
@@ -64,6 +66,7 @@ pub(super) fn is_served(view: &View, service: &Service) -> bool {
     let endpoint = &service.endpoint;
     endpoint.spec == service.spec.endpoint
         && endpoint.pending_reason.is_empty()
+        && endpoint.named.iter().map(|it| &it.name).eq(service.spec.task.container.endpoints.iter().map(|it| &it.name))
         && vip_networks(view, service).is_ok_and(|networks| {
             networks.len() == endpoint.vips.len()
                 && networks.iter().zip(&endpoint.vips).all(|(network, vip)| *network == vip.network)
@@ -86,33 +89,38 @@ fn serve(view: &View, service: &Arc<Service>, pools: &mut Draw, ports: &mut Port
     if let Some(missing) = networks.iter().find(|id| view.network(**id).is_none_or(|n| n.allocation.is_none())) {
         return Err(not_ready(view, *missing));
     }
-    let mut vips: Vec<VirtualIp> = Vec::with_capacity(networks.len());
-    for network in networks {
-        let had = service.endpoint.vips.iter().find(|vip| vip.network == network);
-        let taken = match had {
-            Some(vip) => Ok((vip.addr, vip.addr6)),
-            None => pools.take(&NetworkTarget::on(network), None),
-        };
-        match taken {
-            Ok((addr, addr6)) => vips.push(VirtualIp { network, addr, addr6 }),
-            Err(reason) => {
-                give_back(service, pools, &vips);
-                return Err(reason);
-            }
-        }
+    let mut taken: Vec<VirtualIp> = Vec::new();
+    let served = addresses(view, service, &networks, pools, &mut taken)
+        .and_then(|endpoint| Ok(Endpoint { ports: ports.serve(service)?, ..endpoint }));
+    if served.is_err() {
+        taken.iter().for_each(|vip| pools.give_back(vip.network, vip.addrs()));
     }
-    match ports.serve(service) {
-        Ok(ports) => Ok(Endpoint { spec: service.spec.endpoint.clone(), ports, vips, pending_reason: String::new() }),
-        Err(reason) => {
-            give_back(service, pools, &vips);
-            Err(reason)
-        }
-    }
+    served
 }
 
-/// Gives back what was taken now; what the service had before it keeps.
-fn give_back(service: &Service, pools: &mut Draw, vips: &[VirtualIp]) {
-    for vip in vips.iter().filter(|vip| !service.endpoint.vips.contains(vip)) {
-        pools.give_back(vip.network, vip.addrs());
+/// The endpoint without its ports. It keeps the VIPs that it has, and adds those that it draws to `taken`.
+fn addresses(
+    view: &View,
+    service: &Service,
+    networks: &[NetworkId],
+    pools: &mut Draw,
+    taken: &mut Vec<VirtualIp>,
+) -> Result<Endpoint, Obstacle> {
+    let mut vip = |had: &[VirtualIp], network: NetworkId| -> Result<VirtualIp, Obstacle> {
+        if let Some(vip) = had.iter().find(|vip| vip.network == network) {
+            return Ok(*vip);
+        }
+        let (addr, addr6) = pools.take(&NetworkTarget::on(network), None)?;
+        taken.push(VirtualIp { network, addr, addr6 });
+        Ok(VirtualIp { network, addr, addr6 })
+    };
+    let vips = networks.iter().map(|network| vip(&service.endpoint.vips, *network)).collect::<Result<_, _>>()?;
+    let ingress = view.ingress_network().map(|network| network.id);
+    let mut named = Vec::new();
+    for name in service.spec.task.container.endpoints.iter().map(|endpoint| &endpoint.name) {
+        let had = service.endpoint.named.iter().find(|had| had.name == *name).map_or(&[][..], |had| &had.vips);
+        let vips = networks.iter().filter(|network| Some(**network) != ingress).map(|network| vip(had, *network));
+        named.push(NamedEndpoint { name: name.clone(), vips: vips.collect::<Result<_, _>>()? });
     }
+    Ok(Endpoint { spec: service.spec.endpoint.clone(), vips, named, ..Endpoint::default() })
 }

@@ -67,7 +67,8 @@ impl Touched {
         let nodes = delta.nodes.iter().flat_map(|node| node.both().map(|node| node.id));
         let of_containers = delta.attachments.iter().flat_map(|one| one.both().map(|one| one.node));
         let of_tasks = delta.tasks.iter().flat_map(|task| task.both().filter_map(|task| task.node));
-        let nodes = nodes.chain(of_tasks).chain(of_containers).collect();
+        let of_disks = delta.disks.iter().flat_map(|disk| disk.both().map(|disk| disk.node));
+        let nodes = nodes.chain(of_tasks).chain(of_containers).chain(of_disks).collect();
         Self { nodes, contents: !delta.secrets.is_empty() || !delta.configs.is_empty(), delta }
     }
 }

@@ -16,6 +16,7 @@ mod pacing;
 mod removals;
 mod reports;
 mod verdict;
+mod volumes;
 
 pub use assignments::{Assignments, NodeWork};
 use assignments::{SentTasks, Touched};
@@ -32,7 +33,7 @@ use verdict::Grace;
 pub use verdict::{SESSION_DEADLINE, TAKEOVER_GRACE, heartbeat_interval, overload_grace};
 
 use crate::fabric::{Fanout, Subscriber, Topology};
-use crate::model::{NodeDescription, NodeState, NodeStatus, TaskState, TaskStatus};
+use crate::model::{Copies, NodeDescription, NodeState, NodeStatus, TaskState, TaskStatus};
 use crate::store::{Change, View};
 use crate::{Mono, NodeId, TaskId, WallTime};
 use std::collections::{BTreeMap, BTreeSet};
@@ -89,6 +90,11 @@ pub enum Input {
         heard: Mono,
         sequence: u64,
         reports: Vec<(TaskId, TaskStatus)>,
+    },
+    /// All the volumes that the node has now.
+    Volumes {
+        session: SessionId,
+        copies: Copies,
     },
     /// The node's daemon is about to stop and will be back. Answered with [`Message::RestartAck`].
     Restarting {
@@ -185,6 +191,8 @@ struct Session {
     tasks: SentTasks,
     network: Subscriber,
     acks: Acks,
+    /// Its latest report.
+    volumes: Option<Copies>,
 }
 
 #[derive(Debug)]
@@ -369,6 +377,12 @@ impl Dispatch {
             Input::Reported { session, heard, sequence, reports } => {
                 self.reported(now, heard, session, sequence, reports);
             }
+            Input::Volumes { session, copies } => {
+                if let Some(open) = self.sessions.get_mut(&session) {
+                    open.volumes = Some(volumes::bounded(copies));
+                    self.dirty.insert(open.node);
+                }
+            }
             Input::Restarting { session } => {
                 if let Some(node) = self.sessions.get(&session).map(|open| open.node) {
                     self.presence(node).restarting = true;
@@ -456,8 +470,18 @@ impl Dispatch {
         let (mut tasks, (network, state)) = (SentTasks::new(node), Subscriber::new(node, &self.topology));
         out.sends.push((session, Message::Assign(tasks.whole(&self.view, state))));
         let (acks, overload_grace) = (Acks::default(), self.timeouts().overload_grace);
-        let open =
-            Session { node, source, last_heard: now, allowance, overload_grace, spared: false, tasks, network, acks };
+        let open = Session {
+            node,
+            source,
+            last_heard: now,
+            allowance,
+            overload_grace,
+            spared: false,
+            tasks,
+            network,
+            acks,
+            volumes: None,
+        };
         self.deadlines.watch(session, open.expires_at());
         self.sessions.insert(session, open);
     }
@@ -593,8 +617,17 @@ impl Dispatch {
     /// Node states and descriptions that differ from what is committed.
     fn node_changes(&mut self, now: Mono, wall: WallTime) -> Vec<Change> {
         let mut changes = Vec::new();
-        let timeouts = self.timeouts();
+        let (timeouts, mut volume_bytes) = (self.timeouts(), 0);
         for id in std::mem::take(&mut self.dirty) {
+            let reported = self.session_of(id).and_then(|session| self.sessions.get(&session)?.volumes.as_ref());
+            match reported.and_then(|copies| volumes::change(&self.view, id, copies)) {
+                Some(_) if volume_bytes >= volumes::BYTES_PER_TXN => drop(self.dirty.insert(id)),
+                Some((change, bytes)) => {
+                    volume_bytes += bytes;
+                    changes.push(change);
+                }
+                None => {}
+            }
             changes.extend(self.over(now, wall, id));
             self.deadlines.review(id);
             let (Some(node), Some(presence)) = (self.view.node(id), self.nodes.get_mut(&id)) else { continue };

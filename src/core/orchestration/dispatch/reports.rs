@@ -3,7 +3,7 @@
 use super::{Dispatch, REPORT_DELAY, SessionId};
 use crate::model::{Task, TaskState, TaskStatus};
 use crate::store::View;
-use crate::{Mono, TaskId};
+use crate::{Mono, TaskId, feature};
 
 impl Dispatch {
     pub(super) fn reported(
@@ -19,6 +19,9 @@ impl Dispatch {
         let node = open.node;
         for (task, mut status) in reports {
             status.bound();
+            if feature::level(&self.view) < 3 {
+                status.image_volumes.clear();
+            }
             // An agent speaks for the tasks of its own node only.
             let own = self.view.task(task).is_some_and(|known| known.node == Some(node));
             let newer = self.reports.get(&task).is_none_or(|pending| pending.state <= status.state);
@@ -39,7 +42,8 @@ pub(super) fn report_bytes(status: &TaskStatus) -> usize {
     let container = status.container.as_ref().map_or(0, |container| container.container_id.len());
     let pull_error = status.pulled.as_ref().map_or(0, |pulled| pulled.error.len());
     let ports: usize = status.host_ports.iter().map(|port| 64 + port.name.len()).sum();
-    200 + status.message.len() + status.err.len() + container + pull_error + ports
+    let paths: usize = status.image_volumes.iter().map(String::len).sum();
+    200 + status.message.len() + status.err.len() + container + pull_error + ports + paths
 }
 
 /// Requests or the next step of a rolling update are waiting for this report, so it does not wait for others.

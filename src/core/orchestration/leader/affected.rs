@@ -4,9 +4,9 @@
 //! each step with one that looks at every service, and say so when a rule is missing.
 
 use crate::dependency::network;
-use crate::model::{Network, Node, Task};
+use crate::model::{Disk, Network, Node, Task};
 use crate::store::{Changed, Delta, ObjectRef, View};
-use crate::{NodeId, ServiceId, TaskId, plan};
+use crate::{NodeId, ServiceId, TaskId, VolumeId, plan};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -41,6 +41,15 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
         services.extend(view.users(object).map(|service| service.id));
     }
     services
+}
+
+/// Volumes whose record may have to follow the disks after `delta`.
+pub(super) fn affected_records(delta: &Delta, view: &View) -> BTreeSet<VolumeId> {
+    let is_first_report = |disk: &Changed<Disk>| disk.old.as_ref().is_none_or(|old| old.is_outdated);
+    match delta.nodes.iter().any(matters) || delta.disks.iter().any(is_first_report) {
+        true => view.volumes().map(|volume| volume.id).collect(),
+        false => plan::touched_volumes(delta),
+    }
 }
 
 /// Services with tasks in the network of one that ended or is about to.

@@ -65,6 +65,8 @@ pub(super) fn bytes(change: &Change) -> usize {
         Change::Create(Object::Volume(volume)) | Change::Replace(Object::Volume(volume)) => {
             serde_json::to_vec(volume).map_or(TXN_BYTES_MAX, |record| record.len())
         }
+        Change::CopyDisowned { name, .. } => name.len(),
+        Change::NodeVolumes { .. } => TXN_BYTES_MAX,
         Change::Audit(records) => records.iter().map(crate::audit_log::Record::bytes).sum(),
         Change::TaskPull { pull, .. } => pull.image.len() + pull.auth.as_ref().map_or(0, |auth| auth.expose().len()),
         // The leader makes and replaces nothing else.
@@ -78,7 +80,7 @@ pub(super) fn bytes(change: &Change) -> usize {
             reason.len() + attachments.iter().flatten().map(attachment_bytes).sum::<usize>()
         }
         Change::ServiceEndpoint { endpoint, .. } => {
-            let entries = endpoint.spec.ports.len() + endpoint.ports.len() + endpoint.vips.len();
+            let entries = endpoint.spec.ports.len() + endpoint.ports.len() + endpoint.all_vips().count();
             let policy = serde_json::to_vec(&endpoint.spec.policy).map_or(TXN_BYTES_MAX, |policy| policy.len());
             endpoint.pending_reason.len() + policy + entries * ENTRY_BYTES
         }

@@ -6,7 +6,7 @@
 //! A service is looked at until there is nothing to do about it, and then not before something it depends
 //! on differs from what was looked at, or a time it named has come.
 
-use super::affected::affected;
+use super::affected::{affected, affected_records};
 use super::draft::Draft;
 use super::evening::Evening;
 use super::oversize::Oversize;
@@ -16,7 +16,7 @@ use crate::model::ContentId;
 use crate::plan::{self, Memo, Phase, ROUND_MOVES_MAX};
 use crate::scheduler::{self, Board};
 use crate::store::{Change, Delta, View};
-use crate::{NetworkId, ServiceId, WallTime, feature};
+use crate::{NetworkId, ServiceId, VolumeId, WallTime, feature};
 use rand::RngCore;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -43,6 +43,8 @@ pub struct Ledger {
     contents: BTreeSet<ContentId>,
     /// Names of stacks of which something went.
     stacks: BTreeSet<String>,
+    /// Volumes whose record may differ from the disks.
+    volumes: BTreeSet<VolumeId>,
     /// Services to look at.
     dirty: BTreeSet<ServiceId>,
     wakes: Wakes,
@@ -174,6 +176,7 @@ impl Ledger {
         self.board.follow(&delta, view);
         self.books.follow(&delta, view);
         self.dirty.extend(affected(&delta, view));
+        self.volumes.extend(affected_records(&delta, view));
         self.evening.follow(&delta);
         self.oversize.follow(&delta);
         let services = delta.services.iter().flat_map(|service| service.both().map(|service| service.id));
@@ -231,6 +234,11 @@ impl Ledger {
         if let Some(raise) = feature::raise(&draft.view) {
             draft.take(vec![vec![raise]]);
             return true;
+        }
+        let followed = plan::follow_disks(&draft.view, &mut self.volumes);
+        if !followed.is_empty() {
+            draft.take(followed.groups);
+            self.follow(&draft.view);
         }
         let mut is_raised = false;
         for service in self.turns() {

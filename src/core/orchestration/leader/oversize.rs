@@ -56,6 +56,8 @@ impl Subject {
             | Change::TaskSuperseded { .. }
             | Change::TaskRevived { .. }
             | Change::Audit(_)
+            | Change::NodeVolumes { .. }
+            | Change::CopyDisowned { .. }
             | Change::TaskPull { .. } => Self::Small,
         }
     }

@@ -7,6 +7,7 @@
 //! never writes the status of a task that a node has, unless that node is gone.
 
 mod absence;
+mod availability;
 mod backoff;
 mod canary;
 mod contents;
@@ -19,6 +20,7 @@ mod once;
 mod preflight;
 mod reap;
 mod rebalance;
+mod replace;
 mod replicated;
 mod restart;
 mod runs;
@@ -32,15 +34,17 @@ mod volumes;
 mod waits;
 
 pub use absence::{Stay, stay};
+pub use availability::{Allowance, held_back, serving};
 pub use canary::update_message;
 pub use contents::{reap_contents, released_contents};
 pub use evict::evict;
 pub use reap::{reap_attachments, reap_networks, reap_service, reap_strays};
+pub(crate) use rebalance::follower;
 pub use rebalance::{BUDGET_TIME, Budget, ROUND_MOVES_MAX, Shift, even_out, rebalance, rebalance_round};
 pub use slots::Memo;
 pub use stacks::{bereft_stacks, reap_stacks};
 pub use version::is_current;
-pub use volumes::{reap_volumes, touched_volumes};
+pub use volumes::{follow_disks, reap_volumes, touched_volumes};
 pub use waits::{service_reason, waiting_reason};
 
 use crate::model::{Service, ServiceMode};
@@ -175,7 +179,12 @@ fn run<R: RngCore>(view: &View, service: ServiceId, phase: Phase, now: WallTime,
 fn run_phase<R: RngCore>(view: &View, service: &Service, phase: Phase, now: WallTime, rng: &mut R, plan: &mut Plan) {
     match (phase, !service.removing) {
         (Phase::Contents, _) => contents::raise(view, service, plan),
-        (Phase::Volumes, _) => volumes::record(view, service, plan),
+        (Phase::Volumes, is_wanted) => {
+            volumes::record(view, service, plan);
+            if is_wanted && plan.is_empty() {
+                replace::release_lost(view, service, now, plan);
+            }
+        }
         (Phase::Reap, _) => reap::reap_service(view, service, now, plan),
         (_, false) => {}
         // Tasks that are lost are replaced all the same. Their nodes hold the replacements back.

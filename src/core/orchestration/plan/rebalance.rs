@@ -145,7 +145,7 @@ struct Movable<'a> {
 }
 
 /// `task` with what its service asks of a node now: it may be of an older spec, with another placement.
-fn follower(service: &Service, task: &Arc<Task>) -> Arc<Task> {
+pub(crate) fn follower(service: &Service, task: &Arc<Task>) -> Arc<Task> {
     if task.spec.placement == service.spec.task.placement {
         return Arc::clone(task);
     }
@@ -222,7 +222,7 @@ impl<'a> Census<'a> {
                 && task.is_up()
                 && stays_until_moved(view, service, task)
                 && is_current(view, service, task)
-                && volume::claims(view, task).is_empty()
+                && !volume::stays_with_data(view, task)
                 && !slot.tasks.iter().any(|task| was_vain(task, now))
             {
                 self.movable.entry(node).or_default().push(follower(service, task));

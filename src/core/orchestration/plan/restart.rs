@@ -2,6 +2,7 @@
 
 use super::Plan;
 use super::absence::{self, Stay};
+use super::availability::Allowance;
 use super::backoff;
 use super::job;
 use super::moves;
@@ -118,12 +119,12 @@ enum Loss {
 }
 
 pub(super) fn restart<R: RngCore>(view: &View, service: &Service, now: WallTime, rng: &mut R, plan: &mut Plan) {
-    let mut failures = Failures::of(service);
+    let (mut failures, mut allowance) = (Failures::of(service), Allowance::of(view, service));
     for (key, slot) in plan.slots(view, service).iter() {
         if plan.is_full() {
             return;
         }
-        restart_slot(view, service, *key, slot, now, rng, &mut failures, plan);
+        restart_slot(view, service, *key, slot, now, rng, &mut failures, &mut allowance, plan);
         if let Some(rollback) = failures.take_rollback() {
             plan.add(vec![rollback]);
             return;
@@ -140,6 +141,7 @@ fn restart_slot<R: RngCore>(
     now: WallTime,
     rng: &mut R,
     failures: &mut Failures,
+    allowance: &mut Allowance,
     plan: &mut Plan,
 ) {
     if job::is_done(slot) {
@@ -149,7 +151,12 @@ fn restart_slot<R: RngCore>(
     let mut lost: Vec<(Arc<Task>, Loss)> = Vec::new();
     let mut left: Vec<Arc<Task>> = Vec::new();
     for task in slot.wanted() {
-        let loss = loss(view, service, key, task);
+        let mut loss = loss(view, service, key, task);
+        // A cutover has already been allowed, and a task in another's network namespace has lost its network.
+        let is_optional = || task.network_of.is_none() && volume::in_cutover(view, task).is_none();
+        if loss == Some(Loss::Node(Ground::Leaving)) && is_optional() && !allowance.take([&**task]) {
+            loss = None;
+        }
         match (loss, loss.and_then(|loss| retry_due(view, service, task, loss, now))) {
             (Some(_), Some(due)) => {
                 plan.wake(due);

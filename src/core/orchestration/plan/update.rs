@@ -4,6 +4,7 @@
 //! read from the tasks each time. Only what tasks cannot tell is kept in the service's `UpdateStatus`.
 
 use super::Plan;
+use super::availability::Allowance;
 use super::canary;
 use super::given_up::{ended_for_good, left_behind};
 use super::moves;
@@ -256,14 +257,15 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// Those that lose nothing first, those without a place last, then by slot.
-    fn turn(&self) -> (u8, SlotKey) {
+    /// Those that lose nothing first, those without a place last, then by slot. A task behind a named endpoint, such
+    /// as a primary, goes after the others, so that it fails over once.
+    fn turn(&self) -> (u8, bool, SlotKey) {
         let placed = self.outdated.iter().any(|task| task.status.state >= TaskState::Assigned);
         let up = self.outdated.iter().any(|task| task.is_up());
         match (up, placed || self.outdated.is_empty()) {
-            (true, _) => (1, self.key),
-            (false, true) => (0, self.key),
-            (false, false) => (2, self.key),
+            (true, _) => (1, self.outdated.iter().any(|task| !task.endpoints().is_empty()), self.key),
+            (false, true) => (0, false, self.key),
+            (false, false) => (2, false, self.key),
         }
     }
 }
@@ -407,11 +409,15 @@ fn advance<R: RngCore>(
             pull => next.push((slot, pull)),
         }
     }
+    let mut allowance = Allowance::of(view, service);
     for (slot, pull) in next.into_iter().take(budget).filter(|(_, pull)| *pull != Pull::Pending) {
         if plan.is_full() {
             break;
         }
         let start_first = slot.starts_first(service, &config);
+        if !start_first && !allowance.take(slot.slot.wanted().map(|task| &**task)) {
+            continue;
+        }
         // Of an update that was overtaken two may be there: one is kept up.
         let keep = slot.outdated.iter().rev().find(|task| start_first && task.is_up()).map(|task| task.id);
         let stopped = slot.slot.wanted().filter(|task| Some(task.id) != keep);

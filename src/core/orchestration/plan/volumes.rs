@@ -5,7 +5,8 @@
 //! task that shows where the data is can be deleted.
 
 use super::Plan;
-use crate::model::{Service, Task, Volume};
+use crate::copies::{self, Discovery};
+use crate::model::{CurrentCopy, Service, Task, TaskState, Volume};
 use crate::store::{Change, Delta, ObjectRef, View};
 use crate::volume::{self, Claim};
 use crate::{NodeId, VolumeId, feature, spec};
@@ -22,6 +23,15 @@ pub(super) fn record(view: &View, service: &Service, plan: &mut Plan) {
             let is_released = view.released_volume(claim.id).is_some_and(|old| old.released.contains(&task.id));
             if may_have_data(view, task) && !is_released && written.insert(claim.id) {
                 plan.add(adopt(view, &claim).into_iter().collect());
+            }
+        }
+        if task.is_wanted() && task.status.state < TaskState::Assigned {
+            for mounted in spec::local_volumes(task) {
+                if let Some(Discovery::On(node)) = copies::discover(view, task, &mounted)
+                    && written.insert(mounted.id)
+                {
+                    plan.add(vec![discovered(view, service, &mounted, node)]);
+                }
             }
         }
         for id in abandoned(view, service, task).filter(|id| written.insert(*id)) {
@@ -50,11 +60,38 @@ fn adopt(view: &View, claim: &Claim) -> Option<Change> {
     let mut forks: BTreeMap<String, NodeId> =
         newest.filter_map(|task| Some((task.service_name.clone(), task.node?))).collect();
     forks.retain(|_, node| *node != home);
-    let record = Volume { owner, forks, ..Volume::new(&claim.name, home) }.into();
-    Some(match view.released_volume(claim.id) {
-        Some(_) => Change::Replace(record),
-        None => Change::Create(record),
-    })
+    Some(first_record(view, Volume { owner, forks, ..Volume::new(&claim.name, home) }))
+}
+
+/// The record of data that was on `node` before a task of `service` needed it.
+fn discovered(view: &View, service: &Service, mounted: &spec::LocalVolume<'_>, node: NodeId) -> Change {
+    let users = view.users(ObjectRef::Volume(mounted.id)).map(|user| &**user);
+    let owner = [service].into_iter().chain(users).find(|user| mounted.per_slot || volume::is_singleton(&user.spec));
+    let owner = owner.map(|owner| owner.spec.name.clone()).unwrap_or_default();
+    let current = view.copies(&mounted.name).find(|(at, _)| *at == node).map(|(_, copy)| CurrentCopy::of(&copy.stamp));
+    first_record(view, Volume { owner, current, ..Volume::new(&mounted.name, node) })
+}
+
+fn first_record(view: &View, record: Volume) -> Change {
+    match view.released_volume(record.id) {
+        Some(_) => Change::Replace(record.into()),
+        None => Change::Create(record.into()),
+    }
+}
+
+/// Brings the records of the volumes `due` up to date with the disks. Those that need nothing are no longer due.
+pub fn follow_disks(view: &View, due: &mut BTreeSet<VolumeId>) -> Plan {
+    let mut plan = Plan::default();
+    due.retain(|id| {
+        if plan.is_full() {
+            return true;
+        }
+        let changes = view.volume(*id).map(|record| copies::follow(view, record)).unwrap_or_default();
+        let is_due = !changes.is_empty();
+        plan.add(changes);
+        is_due
+    });
+    plan
 }
 
 /// Records that the task has outdated: its service opted out of placement and now writes to a copy on another node.
@@ -74,14 +111,22 @@ fn abandoned<'a>(view: &'a View, service: &'a Service, task: &'a Task) -> impl I
     })
 }
 
-/// Volumes of which a task or the record differs in `delta`.
+/// Volumes of which a task, a reported copy or the record differs in `delta`.
 pub fn touched_volumes(delta: &Delta) -> BTreeSet<VolumeId> {
     let tasks = delta.tasks.iter().filter_map(|task| task.both().next());
     let of_tasks = tasks.flat_map(|task| spec::local_volumes(task)).map(|mounted| mounted.id);
     let services = delta.services.iter().flat_map(|service| service.both());
     let of_services = services.flat_map(|service| spec::volume_ids(&service.spec.task.container));
     let records = delta.volumes.iter().flat_map(|volume| volume.both().map(|volume| volume.id));
-    of_tasks.chain(of_services).chain(records).collect()
+    let reported = delta.disks.iter().flat_map(|disk| {
+        let [old, new] = [&disk.old, &disk.new].map(Option::as_ref);
+        let differs = move |name: &&String| {
+            let [old, new] = [old, new].map(|disk| disk.map(|disk| (disk.is_outdated, disk.copies.get(*name))));
+            old != new
+        };
+        disk.both().flat_map(|disk| disk.copies.keys()).filter(differs).map(|name| VolumeId::of(name))
+    });
+    of_tasks.chain(of_services).chain(records).chain(reported).collect()
 }
 
 /// Deletes the records of released volumes whose former tasks are all gone.

@@ -140,6 +140,9 @@ pub fn service_reason(view: &View, service: &Service) -> Option<String> {
     if !service.endpoint.pending_reason.is_empty() {
         return Some(service.endpoint.pending_reason.clone());
     }
+    if let Some(reason) = super::availability::held_back(view, service) {
+        return Some(reason);
+    }
     if let Some(status) = &service.update_status {
         match status.state {
             UpdateState::Paused | UpdateState::RollbackPaused => return Some(status.message.clone()),

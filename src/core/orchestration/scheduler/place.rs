@@ -46,8 +46,8 @@ pub fn place(
     let mut homes = NewHomes::default();
     while is_whole && let Some(first) = waiting.next() {
         let claims = volume::claims(view, first);
-        if changes.len() < limit && (!claims.is_empty() || first.preferred_node.is_some()) {
-            let change = match narrowed(view, nodes, &homes, first, &claims) {
+        if changes.len() < limit && (homes.concerns(view, first, &claims) || first.preferred_node.is_some()) {
+            let change = match narrowed(view, nodes, &mut homes, first, &claims, now) {
                 Ok((task, context)) => {
                     let run = Run::of(view, nodes, stuck, &task, binpack, now);
                     Run { context, ..run }.place(nodes, stuck, resume, &task, room.as_mut())
@@ -86,21 +86,24 @@ pub fn place(
 fn narrowed(
     view: &View,
     nodes: &NodeTable,
-    homes: &NewHomes,
+    homes: &mut NewHomes,
     task: &Arc<Task>,
     claims: &[volume::Claim],
+    now: WallTime,
 ) -> Result<(Arc<Task>, String), String> {
     let bound = |task: &Task, node: NodeId| Arc::new(Task { node: Some(node), ..task.clone() });
     match homes.binding(view, task, claims) {
         Binding::Wait(reason) => Err(reason),
-        Binding::To(node, name) => {
-            Ok((bound(task, node), format!("waiting for volume {name} on {}: ", view.node_name(node))))
-        }
+        Binding::To(node, data) => Ok((bound(task, node), format!("waiting for {data} on {}: ", view.node_name(node)))),
         Binding::Free => {
             let task = with_sharers_constraints(view, task, claims);
             let is_open =
                 |node: &NodeId| task.node.is_none() && nodes.get(*node).is_some_and(|info| takes(info, &task));
-            let preferred = task.preferred_node.filter(is_open).map(|node| bound(&task, node));
+            let avoided = nodes.avoided(task.service, now);
+            let is_recorded = |node: NodeId| volume::stays_with_data(view, &bound(&task, node)) && claims.is_empty();
+            let with_data = homes.preferred(view, &task, claims);
+            let with_data = with_data.filter(|node| !avoided.contains(node) || is_recorded(*node));
+            let preferred = with_data.chain(task.preferred_node).find(is_open).map(|node| bound(&task, node));
             Ok((preferred.unwrap_or(task), String::new()))
         }
     }

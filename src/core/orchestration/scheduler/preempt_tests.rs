@@ -40,6 +40,8 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         depends_on: Vec::new(),
         autoscale: None,
         schedule: None,
+        backups: Vec::new(),
+        min_available: None,
     };
     Service {
         id: ServiceId(id),
@@ -58,6 +60,7 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         held: Vec::new(),
         token_images: Vec::new(),
         paused: None,
+        host_node: None,
         revision: 1,
         removing: false,
     }

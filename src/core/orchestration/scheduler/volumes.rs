@@ -1,36 +1,94 @@
 //! Placement by volumes: a task that is bound by a local named volume may only go to the node that has its data.
 
 use super::demand::fits;
-use crate::model::Task;
+use crate::copies::{self, Discovery};
+use crate::model::{CopyContent, CopyOrigin, HeldCopy, Task};
 use crate::store::{ObjectRef, View};
 use crate::volume::{self, Claim};
-use crate::{NodeId, VolumeId};
-use std::collections::BTreeMap;
+use crate::{NodeId, ServiceId, VolumeId};
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// What a task's volumes allow.
 pub(super) enum Binding {
     /// None of them has data yet: any node.
     Free,
-    /// Only this node, which has the data of the named volume.
+    /// Only this node, which has the data that the text names.
     To(NodeId, String),
     /// No node for now, for this reason.
     Wait(String),
 }
 
-/// The homes that volumes got earlier in the same pass, which the view does not show yet.
+/// What one pass has decided, which the view does not show yet.
 #[derive(Default)]
-pub(super) struct NewHomes(BTreeMap<VolumeId, NodeId>);
+pub(super) struct NewHomes {
+    homes: BTreeMap<VolumeId, NodeId>,
+    /// By service, the nodes that have data for it and no task of it, the best last.
+    vacant: BTreeMap<ServiceId, Vec<NodeId>>,
+    awaited: OnceCell<Option<NodeId>>,
+}
 
 impl NewHomes {
+    /// Whether data has a say in where the task goes.
+    pub fn concerns(&mut self, view: &View, task: &Task, claims: &[Claim]) -> bool {
+        if task.slot == 0 || task.spec.container.mounts.is_empty() {
+            return false;
+        }
+        !claims.is_empty()
+            || volume::host_node(view, task).is_some()
+            || !self.vacant.entry(task.service).or_insert_with(|| vacant_nodes(view, task)).is_empty()
+    }
+
+    /// The nodes to try first for a task that is not bound. Each is offered to one task of a service.
+    pub fn preferred(&mut self, view: &View, task: &Task, claims: &[Claim]) -> impl Iterator<Item = NodeId> {
+        // A volume that a user has created may have been filled since its node's last report.
+        let is_created = |copy: &HeldCopy| {
+            (copy.content, copy.stamp.origin, copy.disowned) == (CopyContent::Empty, CopyOrigin::Local, false)
+        };
+        let created = claims.iter().flat_map(|claim| view.copies(&claim.name)).filter(|(_, copy)| is_created(copy));
+        let created: Vec<NodeId> = created.map(|(node, _)| node).collect();
+        let mut vacant = self.vacant.get_mut(&task.service).filter(|_| claims.is_empty());
+        created.into_iter().chain(std::iter::from_fn(move || vacant.as_mut()?.pop()))
+    }
+
+    /// Why the disks do not let the task start yet.
+    fn doubt(&self, view: &View, task: &Task, claims: &[Claim]) -> Option<String> {
+        if let Some((claim, node)) = claims.first().and_then(|claim| Some((claim, self.awaited(view)?))) {
+            let node = view.node_name(node);
+            return Some(format!("waiting for volume {}: {node} has not reported its copies yet", claim.name));
+        }
+        let mut records = claims.iter().filter_map(|claim| view.volume(claim.id));
+        let problem = records.find_map(|record| match record.forks.contains_key(&task.service_name) {
+            true => None,
+            false => copies::problem(view, record),
+        });
+        problem.or_else(|| {
+            volume::placed_volumes(task).find_map(|mounted| match copies::discover(view, task, &mounted)? {
+                Discovery::On(node) => Some(volume::waiting_for(view, &mounted.name, node, "is being recorded")),
+                Discovery::Ambiguous(reason) => Some(reason),
+            })
+        })
+    }
+
+    fn awaited(&self, view: &View) -> Option<NodeId> {
+        *self.awaited.get_or_init(|| copies::awaited(view))
+    }
+
     pub fn binding(&self, view: &View, task: &Task, claims: &[Claim]) -> Binding {
         if let Some((name, moving)) = volume::in_cutover(view, task).and_then(|v| Some((&v.name, v.cutover()?))) {
             let to = view.node_name(moving.to);
             return Binding::Wait(format!("waiting for volume {name}, which is being moved to {to}"));
         }
-        let home = |claim: &Claim| volume::home(view, task, claim).or_else(|| self.0.get(&claim.id).copied());
+        if let Some(reason) = self.doubt(view, task, claims) {
+            return Binding::Wait(reason);
+        }
+        let home = |claim: &Claim| volume::home(view, task, claim).or_else(|| self.homes.get(&claim.id).copied());
         let mut homes = claims.iter().filter_map(|claim| Some((&claim.name, home(claim)?)));
-        let Some((name, node)) = homes.next() else { return Binding::Free };
+        let Some((name, node)) = homes.next() else {
+            let node = volume::host_node(view, task).filter(|_| task.node.is_none());
+            return node.map_or(Binding::Free, |node| Binding::To(node, "its host directory".to_owned()));
+        };
         if let Some((other, there)) = homes.find(|(_, there)| *there != node) {
             let (node, there) = (view.node_name(node), view.node_name(there));
             return Binding::Wait(format!(
@@ -45,13 +103,36 @@ impl NewHomes {
                 volume::waiting_for(view, name, node, obstacle)
             )),
             Some(obstacle) => Binding::Wait(volume::waiting_for(view, name, node, obstacle)),
-            None => Binding::To(node, name.clone()),
+            None => Binding::To(node, format!("volume {name}")),
         }
     }
 
     pub fn note(&mut self, claims: &[Claim], node: NodeId) {
-        self.0.extend(claims.iter().map(|claim| (claim.id, node)));
+        self.homes.extend(claims.iter().map(|claim| (claim.id, node)));
     }
+}
+
+/// The nodes that have data of the task's volumes and no replica of its service that stays. A recorded copy comes last.
+fn vacant_nodes(view: &View, task: &Task) -> Vec<NodeId> {
+    let (mut nodes, mut recorded) = (Vec::new(), Vec::new());
+    for mounted in volume::placed_volumes(task) {
+        let copies = copies::with_data(view, &mounted.name).filter(|(_, copy)| copy.stamp.handover.is_none());
+        nodes.extend(copies.map(|(node, _)| node));
+        let record = view.volume(mounted.id).filter(|record| copies::problem(view, record).is_none());
+        recorded.extend(record.map(|record| record.node));
+    }
+    nodes.sort_unstable();
+    nodes.dedup();
+    nodes.retain(|node| !recorded.contains(node));
+    nodes.extend(recorded.first());
+    if !nodes.is_empty() {
+        let wanted = || view.tasks_of_service(task.service).filter(|task| task.is_wanted());
+        let replaced: BTreeSet<u64> = wanted().filter(|task| task.node.is_none()).map(|task| task.slot).collect();
+        let staying = wanted().filter(|task| task.occupies_node() && !replaced.contains(&task.slot));
+        let occupied: BTreeSet<NodeId> = staying.filter_map(|task| task.node).collect();
+        nodes.retain(|node| !occupied.contains(node));
+    }
+    nodes
 }
 
 /// The task with the constraints of all services that share its volumes, since they will have to follow it. Unchanged

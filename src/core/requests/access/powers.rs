@@ -104,6 +104,7 @@ fn check_container(view: &View, scope: &Scope, container: &ContainerSpec) -> Res
         // Of the images that a node has every stack may run every one: so it is in Docker too.
         pull_policy: _,
         readiness: _,
+        endpoints: _,
         liveness: _,
         pull_auth: _,
     } = container;

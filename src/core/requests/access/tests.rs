@@ -240,6 +240,23 @@ fn a_stack_ships_logs_only_where_an_administrator_has_sent_them() {
     assert!(!allows(&store, "shop", &[given, ("syslog-tls-ca-cert", "/ca.pem")]));
 }
 
+#[test]
+fn a_stack_keeps_the_backups_that_an_administrator_has_set() {
+    let backed_up = |keep| {
+        let mut spec = service("shop_db", "shop");
+        let source = MountSource::volume("shop_data");
+        spec.task.container.mounts.push(Mount { target: "/data".into(), source, read_only: false });
+        spec.backups.push(BackupPolicy { keep, ..BackupPolicy::new("shop_data", "s3") });
+        spec
+    };
+    let (mut world, usual) = (World::new(), BackupPolicy::new("shop_data", "s3").keep);
+    assert!(check_new(&world, &scope(&["shop"]), backed_up(usual)).unwrap_err().contains("backup target"));
+    let given = crate::store::Object::Service(Service::new(ServiceId(51), backed_up(usual)).into());
+    world.store = Store::restore(world.index, [world.store.objects(), vec![given]].concat());
+    assert_eq!(check_new(&world, &scope(&["shop"]), backed_up(usual)), Ok(()));
+    assert!(check_new(&world, &scope(&["shop"]), backed_up(Retention { last: 1, ..usual })).is_err());
+}
+
 /// Past `control`, which may refuse for reasons of its own.
 fn check_new(world: &World, scope: &Scope, spec: ServiceSpec) -> Result<(), String> {
     let service = Service::new(ServiceId(50), spec);

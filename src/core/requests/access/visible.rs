@@ -31,6 +31,9 @@ pub(super) fn is_own(scope: &Scope, object: &Object) -> bool {
         | Object::Attachment(_)
         | Object::Certificate(_)
         | Object::Maintenance(_)
+        | Object::Disk(_)
+        | Object::BackupTarget(_)
+        | Object::Repository(_)
         | Object::Issuers(_)
         | Object::Volume(_) => false,
     }
@@ -64,7 +67,13 @@ pub fn visible(view: &View, scope: &Scope) -> View {
         Object::Image(image) => crate::image::is_usable(scope, image),
         // The API shows only their status.
         Object::Issuers(_) => true,
-        Object::Maintenance(_) => false,
+        // A deploy is checked against the targets. The API never shows them to a stack's token.
+        Object::BackupTarget(_) => true,
+        Object::Repository(repository) => {
+            let mut users = view.tasks_of_volume(crate::VolumeId::of(&repository.volume));
+            users.any(|task| view.service(task.service).is_some_and(|it| scope.has(stack_of_service(it))))
+        }
+        Object::Maintenance(_) | Object::Disk(_) => false,
         Object::Certificate(certificate) => {
             view.routes_of_host(&certificate.host).any(|(service, _)| scope.has(stack_of_service(service)))
         }

@@ -2,7 +2,7 @@
 
 use super::visible::{is_own, may_mount, may_use};
 use super::{Denied, Scope, powers};
-use crate::model::{Image, LABEL_NAMESPACE, Labels, ServiceSpec, TaskSpec, stack_of};
+use crate::model::{BackupPolicy, Image, LABEL_NAMESPACE, Labels, ServiceSpec, TaskSpec, stack_of};
 use crate::store::{Change, Object, ObjectRef, Store, Txn, View};
 
 /// Whether the caller may have this written. `view` is the whole state, not the part that the scope sees.
@@ -68,6 +68,8 @@ fn check_change(view: &View, scope: &Scope, change: &Change) -> Result<(), Denie
         | Change::FeatureLevel { .. }
         | Change::TaskSuperseded { .. }
         | Change::TaskRevived { .. }
+        | Change::NodeVolumes { .. }
+        | Change::CopyDisowned { .. }
         | Change::TaskPull { .. } => Err(scope.outside("internal manager state")),
     }
 }
@@ -85,6 +87,9 @@ fn name(object: &Object) -> String {
         Object::Attachment(attachment) => format!("container {}", attachment.name),
         Object::Image(image) => format!("cluster image {}", image.name),
         Object::Certificate(certificate) => format!("renewing the certificate of {}", certificate.host),
+        Object::BackupTarget(target) => format!("backup target {}", target.name),
+        Object::Repository(_) => "running a backup".to_owned(),
+        Object::Disk(_) => "a node's volume report".to_owned(),
         Object::Issuers(_) => "the cluster's ACME account".to_owned(),
         Object::Maintenance(_) => "node maintenance".to_owned(),
         Object::Volume(volume) => format!("volume {}", volume.name),
@@ -108,6 +113,20 @@ fn stays(scope: &Scope, kind: &str, name: &str, labels: &Labels) -> Result<(), D
 
 fn unlabelled(scope: &Scope, what: &str) -> Denied {
     Denied(format!("{} (according to its {LABEL_NAMESPACE} label)", scope.outside(what)))
+}
+
+/// With another retention or schedule, a token could have a volume's snapshots deleted.
+fn keeps_backups(view: &View, scope: &Scope, spec: &ServiceSpec) -> Result<(), Denied> {
+    let terms = |it: &BackupPolicy| (it.volume.clone(), it.target.clone(), it.schedule.clone(), it.keep);
+    let is_given = |policy: &&BackupPolicy| {
+        view.services().flat_map(|service| &service.spec.backups).any(|given| terms(given) == terms(policy))
+    };
+    match spec.backups.iter().find(|policy| !is_given(policy)) {
+        Some(new) => {
+            Err(scope.outside(&format!("setting the backup target, schedule or keep of volume {}", new.volume)))
+        }
+        None => Ok(()),
+    }
 }
 
 /// An object as it would be.
@@ -140,6 +159,7 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
             let before = view.service(service.id).map(|service| &service.spec.task);
             crate::image::check_access(view, scope, service)?;
             named_as_its_own(view, scope, &service.spec, before)?;
+            keeps_backups(view, scope, &service.spec)?;
             powers::check(view, scope, task, before)
         }
         Object::Network(network) if network.spec.ingress || network.spec.driver.is_exposed() => {
@@ -152,6 +172,9 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
         | Object::Attachment(_)
         | Object::Certificate(_)
         | Object::Maintenance(_)
+        | Object::Disk(_)
+        | Object::BackupTarget(_)
+        | Object::Repository(_)
         | Object::Issuers(_)
         | Object::Volume(_) => Err(scope.outside(&name(object))),
     }

@@ -5,9 +5,11 @@
 //! at once can't both be obeyed. Messages are worded as Docker's where clients match on them.
 
 mod access;
+pub mod backup;
 mod cluster;
 mod content;
 mod credentials;
+mod hazards;
 mod image_policy;
 pub mod maintenance;
 mod names;
@@ -27,6 +29,7 @@ pub use cluster::{KeyRotation, rotate_join_secrets, update_cluster};
 pub use content::{
     ContentWish, create_config, create_secret, remove_config, remove_secret, update_config, update_secret,
 };
+pub use hazards::{data_warnings, image_volume_warnings};
 pub use image_policy::change_image_policy;
 pub use names::fresh_service_name;
 pub use network::{

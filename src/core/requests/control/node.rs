@@ -2,10 +2,9 @@
 
 use super::{Refusal, check_version, txn};
 use crate::model::*;
-use crate::spec;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View, fits};
 use crate::trust::begin_gossip_rotation;
-use crate::{NodeId, Sensitive, WallTime};
+use crate::{NodeId, Sensitive, WallTime, copies, spec};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -75,6 +74,9 @@ pub fn only_manager(view: &View, id: NodeId, availability: Option<Availability>,
     let changed = changed.filter(|new| view.node(new.id).is_some_and(|old| old.spec != new.spec));
     let mut txn = super::maintenance::pause(view, "the cluster was recovered with --force-new-cluster", now);
     txn.changes.extend(changed.map(|node| Change::Replace(node.into())));
+    let records = view.volumes().filter(|volume| volume.moving.is_some() || !volume.stale.is_empty());
+    txn.changes.extend(records.map(|old| Change::Replace(copies::after_recovery(view, old, "a recovery").into())));
+    txn.changes.extend(copies::outdate_reports(view));
     txn
 }
 

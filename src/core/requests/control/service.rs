@@ -40,6 +40,10 @@ fn log_limits(spec: &ServiceSpec) -> Result<(), Refusal> {
 
 /// Not a rule of the store: managers of different releases may know different time zones.
 fn calendar(spec: &ServiceSpec) -> Result<(), Refusal> {
+    for policy in &spec.backups {
+        super::backup::check_schedules(policy)
+            .or_else(|error| invalid(format!("Swarm.Backups: volume {}: {error}", policy.volume)))?;
+    }
     spec.schedule.iter().try_for_each(Calendar::check).or_else(|error| invalid(format!("Swarm.Schedule: {error}")))
 }
 
@@ -189,7 +193,7 @@ fn changed_like(previous: &ServiceSpec, old: &ServiceSpec, new: &ServiceSpec) ->
             })*
         };
     }
-    carry!(labels, mode, update, rollback, endpoint, depends_on, autoscale);
+    carry!(labels, mode, update, rollback, endpoint, depends_on, autoscale, backups, min_available);
     spec
 }
 

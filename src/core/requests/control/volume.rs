@@ -1,4 +1,4 @@
-//! Volume records: register, move and release.
+//! Volume records: register, move, adopt and release.
 //!
 //! A move is `start_move`, `begin_cutover`, `finish_move`, or `cancel_move` at any point in between. Each transaction
 //! requires the version of the record it was decided on, so a step by an outdated leader is rejected.
@@ -6,7 +6,10 @@
 use super::{Refusal, txn};
 use crate::model::*;
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
-use crate::{NodeId, TaskId, VolumeId, WallTime, feature, volume};
+use crate::{NodeId, TaskId, VolumeId, WallTime, copies, feature, volume};
+
+/// The length of [`CurrentCopy::cancelled`].
+const CANCELLED_MAX: usize = 8;
 
 /// The record of the volume.
 pub fn find<'a>(view: &'a View, name: &str) -> Result<&'a Volume, Refusal> {
@@ -59,6 +62,9 @@ pub fn start_move(view: &View, name: &str, to: NodeId, now: WallTime) -> Result<
         let obstacle = volume::obstacle(view, old.node).unwrap_or_default();
         return cannot(format!("its data is on {source}, which {obstacle}"));
     }
+    if let Some(problem) = copies::problem(view, old).filter(|_| old.current.is_some()) {
+        return cannot(problem);
+    }
     if let Some(obstacle) = volume::obstacle(view, to) {
         return cannot(format!("that node {obstacle}"));
     }
@@ -68,7 +74,10 @@ pub fn start_move(view: &View, name: &str, to: NodeId, now: WallTime) -> Result<
     if let Some(why) = volume::users(view, name).find_map(|task| cannot_follow(view, task, old, to)) {
         return cannot(why);
     }
-    let moving = Some(VolumeMove { to, phase: MovePhase::Copy, started: now });
+    if let Some(service) = cannot_spare(view, name) {
+        return cannot(format!("service {service} would have fewer replicas up than its min-available"));
+    }
+    let moving = Some(VolumeMove { to, phase: MovePhase::Copy, started: now, restore: None });
     Ok(replace(Volume { moving, error: String::new(), ..old.clone() }, now))
 }
 
@@ -82,8 +91,26 @@ fn cannot_follow(view: &View, task: &Task, moved: &Volume, to: NodeId) -> Option
     if service.spec.task.restart.condition == RestartCondition::None && volume::is_live(task) {
         return Some(format!("service {name} has restart condition none and would not start again"));
     }
-    let fits = view.node(to).is_some_and(|node| crate::scheduler::fits(&service.spec.task.placement, node));
+    // A restore may go to a node that has yet to get its labels. The task then waits, and says why.
+    let is_restore = moved.node == to || view.is_node_lost(moved.node);
+    let fits =
+        is_restore || view.node(to).is_some_and(|node| crate::scheduler::fits(&service.spec.task.placement, node));
     (!fits).then(|| format!("that node does not meet the placement constraints of service {name}"))
+}
+
+/// Why the volume's tasks could not be stopped and started again on a restored copy on `to`.
+pub(super) fn cannot_restore(view: &View, record: &Volume, to: NodeId) -> Option<String> {
+    if let Some((service, _)) = record.forks.iter().find(|(_, node)| **node == to) {
+        return Some(format!("service {service} has a separate copy there"));
+    }
+    volume::users(view, &record.name).find_map(|task| cannot_follow(view, task, record, to))
+}
+
+/// A service whose minimum of available replicas keeps the volume's tasks from being stopped.
+fn cannot_spare<'a>(view: &'a View, name: &str) -> Option<&'a str> {
+    let mut services = volume::users(view, name).filter_map(|task| view.service(task.service));
+    let stopped = || volume::users(view, name).map(|task| &**task);
+    services.find(|service| !crate::plan::Allowance::of(view, service).take(stopped())).map(|it| it.spec.name.as_str())
 }
 
 /// The volume with its move, which must be in `phase`.
@@ -101,18 +128,31 @@ pub fn begin_cutover(view: &View, name: &str, now: WallTime) -> Result<Txn, Refu
     if let Some(why) = volume::users(view, name).find_map(|task| cannot_follow(view, task, old, moving.to)) {
         return not_now(why);
     }
+    if let Some(service) = cannot_spare(view, name).filter(|_| moving.restore.is_none()) {
+        return not_now(format!("service {service} would have fewer replicas up than its min-available"));
+    }
     Ok(replace(Volume { moving: Some(VolumeMove { phase: MovePhase::Cutover, ..moving.clone() }), ..old.clone() }, now))
 }
 
 /// Makes the target the volume's home. The caller has copied all data since `view` showed the volume idle.
 pub fn finish_move(view: &View, name: &str, now: WallTime) -> Result<Txn, Refusal> {
+    finish_move_with(view, name, None, now)
+}
+
+/// As [`finish_move`], of a move that has given the target's copy this stamp.
+pub fn finish_move_with(view: &View, name: &str, stamp: Option<&CopyStamp>, now: WallTime) -> Result<Txn, Refusal> {
     let (old, moving) = moving(view, name, MovePhase::Cutover)?;
-    if !volume::is_idle(view, name) {
+    if !volume::is_ready_for_cutover(view, name) {
         return not_now(format!("volume {name} is still in use on {}", view.node_name(old.node)));
     }
-    let stale = old.stale.iter().copied().filter(|node| *node != moving.to).chain([old.node]).collect();
-    let mut finish = replace(Volume { node: moving.to, stale, moving: None, ..old.clone() }, now);
+    // What a restore replaces is no old copy of the same data, so no move may overwrite it.
+    let stale = old.stale.iter().copied().filter(|node| *node != moving.to).chain([old.node]);
+    let stale = stale.filter(|_| moving.restore.is_none()).collect();
+    let current = stamp.map(CurrentCopy::of);
+    let mut finish = replace(Volume { node: moving.to, stale, moving: None, current, ..old.clone() }, now);
     finish.preconditions.push(Precondition::Present(ObjectRef::Node(moving.to)));
+    let replaced = view.copies(name).filter(|(node, _)| moving.restore.is_some() && *node != moving.to);
+    finish.changes.extend(replaced.map(|(node, copy)| copies::disown(node, name, copy)));
     Ok(finish)
 }
 
@@ -125,7 +165,12 @@ pub fn cancel_move(view: &View, name: &str, error: &str, now: WallTime) -> Resul
     let mut new = Volume { moving: None, error: error.to_owned(), ..old.clone() };
     TaskStatus::cut(&mut new.error);
     // The last pass may have put a complete copy in place.
-    new.stale.extend(old.cutover().map(|moving| moving.to).filter(|to| !old.stale.contains(to)));
+    let to = old.cutover().filter(|moving| moving.restore.is_none()).map(|moving| moving.to);
+    new.stale.extend(to.filter(|to| !old.stale.contains(to)));
+    if let Some((current, moving)) = new.current.as_mut().zip(old.cutover()) {
+        current.cancelled.insert(0, moving.id(old.node));
+        current.cancelled.truncate(CANCELLED_MAX);
+    }
     Ok(replace(new, now))
 }
 
@@ -136,7 +181,48 @@ pub fn forget_stale(view: &View, name: &str, node: NodeId, now: WallTime) -> Res
     Ok(replace(new, now))
 }
 
-/// Gives the data up: the volume's tasks may start on any node, with whatever that node has. No file is deleted.
+/// Makes the copy with this stamp on `node` the current one, whatever its age. All others become separate copies.
+pub fn adopt(view: &View, name: &str, node: NodeId, stamp: &CopyStamp, now: WallTime) -> Result<Txn, Refusal> {
+    feature::require_level(view, 3, "adopting a volume")?;
+    let old = view.volume_by_name(name);
+    if old.is_some_and(|old| old.moving.is_some()) {
+        return not_now(format!("cannot adopt volume {name}: it is being moved; cancel the move first"));
+    }
+    let is_elsewhere = |task: &Task| task.node.is_some_and(|at| at != node && !view.is_node_lost(at));
+    let is_bound = |task: &Task| volume::claims(view, task).iter().any(|claim| claim.name == name);
+    if let Some(task) =
+        volume::users(view, name).find(|task| volume::is_live(task) && is_elsewhere(task) && is_bound(task))
+    {
+        return not_now(format!(
+            "cannot adopt volume {name}: service {} uses the copy on {}; scale the service to 0 first",
+            task.service_name,
+            task.node.map(|node| view.node_name(node)).unwrap_or_default()
+        ));
+    }
+    let id = VolumeId::of(name);
+    let owner = view.users(ObjectRef::Volume(id)).find(|user| volume::is_singleton(&user.spec));
+    let owner = owner.map(|owner| owner.spec.name.clone()).unwrap_or_default();
+    let mut new = old.map_or_else(|| Volume { owner, ..Volume::new(name, node) }, |old| (**old).clone());
+    let replaced = new.current.as_ref().map_or(stamp.lineage, |current| current.lineage);
+    // A task may be about to carry the earlier adoption out.
+    let is_repeated = new.node == node
+        && new.current.as_ref().is_some_and(|it| it.adopted == stamp.lineage && it.check(Some(stamp)).is_ok());
+    if !is_repeated {
+        (new.node, new.current) = (node, Some(CurrentCopy::adopting(stamp, replaced, view.index())));
+    }
+    new.stale.clear();
+    new.forks.retain(|_, fork| *fork != node);
+    let mut adoption = match old.or(view.released_volume(id)) {
+        Some(old) => write(old, Change::Replace(new.into()), now),
+        None => txn(now, Vec::new(), vec![Change::Create(new.into())]),
+    };
+    adoption.preconditions.push(Precondition::Present(ObjectRef::Node(node)));
+    let others = view.copies(name).filter(|(at, _)| *at != node);
+    adoption.changes.extend(others.map(|(at, copy)| copies::disown(at, name, copy)));
+    Ok(adoption)
+}
+
+/// Gives the recorded copy and its old copies up: they no longer decide where tasks start. No file is deleted.
 pub fn release(view: &View, name: &str, now: WallTime) -> Result<Txn, Refusal> {
     feature::require(view, "releasing a volume")?;
     let old = find(view, name)?;
@@ -165,8 +251,16 @@ pub fn release(view: &View, name: &str, now: WallTime) -> Result<Txn, Refusal> {
         ));
     }
     let released: Vec<TaskId> = tasks().map(|task| task.id).collect();
-    Ok(match released.is_empty() {
+    let mut release = match released.is_empty() {
         true => write(old, Change::Delete(ObjectRef::Volume(old.id)), now),
         false => replace(Volume { meta: old.meta, released, ..Volume::new(name, old.node) }, now),
-    })
+    };
+    let is_given_up = |(node, copy): &(NodeId, &HeldCopy)| {
+        let is_from_move = copy.stamp.handover.is_some() || copy.stamp.origin == CopyOrigin::Move;
+        let is_related = old.current.as_ref().is_some_and(|current| current.lineage == copy.stamp.lineage);
+        *node == old.node || old.stale.contains(node) || is_related && is_from_move
+    };
+    let given_up = view.copies(name).filter(is_given_up);
+    release.changes.extend(given_up.map(|(node, copy)| copies::disown(node, name, copy)));
+    Ok(release)
 }

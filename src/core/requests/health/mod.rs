@@ -1,5 +1,6 @@
 //! Assesses a cluster for `swarm status`: quorum, and everything that needs an operator's attention.
 
+mod data;
 mod waiting;
 
 pub use waiting::{WAITING_REASONS, waiting_tasks};
@@ -7,7 +8,7 @@ pub use waiting::{WAITING_REASONS, waiting_tasks};
 use crate::certificate::{self, expires_in};
 use crate::dispatch::conditions::has_dead_ports;
 use crate::model::*;
-use crate::plan::{service_reason, waiting_reason};
+use crate::plan::{held_back, service_reason, serving, waiting_reason};
 use crate::store::View;
 use crate::trust::{BACKDATE, Validity};
 use crate::{NodeId, WallTime};
@@ -61,6 +62,9 @@ pub enum Kind {
     Certificate,
     Store,
     Maintenance,
+    Volume,
+    Image,
+    Backup,
 }
 
 impl Kind {
@@ -74,6 +78,9 @@ impl Kind {
             Self::Certificate => "certificate",
             Self::Store => "store",
             Self::Maintenance => "maintenance",
+            Self::Volume => "volume",
+            Self::Image => "image",
+            Self::Backup => "backup",
         }
     }
 }
@@ -126,6 +133,9 @@ pub fn assess(view: &View, confirmed: bool, measured: &Measurements, now: WallTi
     for node in view.nodes() {
         node_problems(node).into_iter().for_each(|message| report(Kind::Node, node.display_name(), message));
     }
+    data::problems(view).into_iter().for_each(|(kind, name, message)| report(kind, name, message));
+    let backups = crate::backup::status::problems(view, now);
+    backups.into_iter().for_each(|(name, message)| report(Kind::Backup, name, message));
     let (mut services, mut services_complete) = (0, 0);
     for service in view.services().filter(|service| !service.removing && !service.spec.mode.is_job()) {
         let (up, wanted) = replicas(view, service);
@@ -136,7 +146,9 @@ pub fn assess(view: &View, confirmed: bool, measured: &Measurements, now: WallTi
         services_complete += usize::from(up >= wanted);
         let problem = match up < wanted {
             true => Some(format!("{up}/{wanted} replicas: {}", reasons(view, service, now))),
-            false => paused_update(service),
+            false => {
+                paused_update(service).or_else(|| held_back(view, service)).or_else(|| dead_endpoint(view, service))
+            }
         };
         problem.into_iter().for_each(|message| report(Kind::Service, service.spec.name.clone(), message));
     }
@@ -231,6 +243,14 @@ fn reasons(view: &View, service: &Service, now: WallTime) -> String {
     }
     distinct.extend(failed);
     if distinct.is_empty() { "tasks are being created".to_owned() } else { distinct.join("; ") }
+}
+
+fn dead_endpoint(view: &View, service: &Service) -> Option<String> {
+    // A task of an earlier spec may not have the probe yet.
+    let probes = serving(view, service.id).flat_map(|task| &task.spec.container.endpoints);
+    let is_dead = |name: &&String| !serving(view, service.id).any(|task| task.endpoints().contains(name));
+    let name = probes.map(|probe| &probe.name).find(is_dead)?;
+    Some(format!("no task passes the probe of endpoint {name}, so connections to it are refused"))
 }
 
 fn paused_update(service: &Service) -> Option<String> {

@@ -161,6 +161,9 @@ impl Rehearsal {
                 | Object::Attachment(_)
                 | Object::Certificate(_)
                 | Object::Maintenance(_)
+                | Object::Disk(_)
+                | Object::BackupTarget(_)
+                | Object::Repository(_)
                 | Object::Issuers(_)
                 | Object::Image(_)
                 | Object::Volume(_) => None,
@@ -222,6 +225,7 @@ fn objects(before: &View, after: &View, events: &[Event]) -> Vec<Event> {
                 | ObjectRef::Attachment(_)
                 | ObjectRef::Certificate(_)
                 | ObjectRef::Maintenance
+                | ObjectRef::Disk(_)
                 | ObjectRef::Issuers
                 | ObjectRef::Image(_)
                 | ObjectRef::Volume(_)
@@ -254,6 +258,9 @@ fn is_going(object: &Object) -> bool {
         | Object::Attachment(_)
         | Object::Certificate(_)
         | Object::Maintenance(_)
+        | Object::Disk(_)
+        | Object::BackupTarget(_)
+        | Object::Repository(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => false,

@@ -92,6 +92,7 @@ pub fn restore(
             displaced.push(Displaced { task: task.name(), hostname: survivor.hostname.clone(), reason });
         }
     }
+    displaced.extend(interrupted(backup, survivors, now));
     let adopted = tasks.adopted.len();
     changes.extend(tasks.obsolete.iter().filter_map(|id| backup.task(*id)).flat_map(|task| ended(task, now)));
     for task in tasks.adopted {
@@ -99,6 +100,7 @@ pub fn restore(
         changes.extend([Change::Delete(ObjectRef::Task(task.id)), Change::Create(Object::Task(task))]);
     }
     changes.extend(volumes::update_records(backup, survivors));
+    changes.extend(crate::control::backup::pause_targets(backup));
     changes.extend(backup.services().filter_map(|service| crate::schedule::restored(service, now)));
 
     let mut store = Store::from_view(base.clone());
@@ -152,6 +154,25 @@ fn newer_tasks<'a>(backup: &View, survivors: &'a [Survivor]) -> Vec<(&'a Survivo
     newer
 }
 
+/// Tasks of later specs whose container was lost, as in a power cut. The lost cluster would have started them again.
+fn interrupted(backup: &View, survivors: &[Survivor], now: WallTime) -> Vec<Displaced> {
+    let all = survivors.iter().flat_map(|survivor| survivor.tasks.iter().map(move |task| (survivor, &**task)));
+    let mut all: Vec<_> = all.collect();
+    all.sort_by_key(|(_, task)| task.meta.created.index);
+    let newest: BTreeMap<_, _> = all.into_iter().map(|one| ((one.1.service, slot_of(one.1)), one)).collect();
+    let is_interrupted = |task: &Task| task.is_wanted() && !is_running(task) && is_newer(backup, task);
+    let displaced = |(survivor, task): (&Survivor, &Task)| {
+        let reason = as_in_backup(backup, survivor.node, task, now).err()?;
+        let is_lost = matches!(reason, Mismatch::UnknownNode | Mismatch::UnknownService | Mismatch::OtherSpec);
+        (is_lost && task.job_iteration.is_none()).then(|| Displaced {
+            task: task.name(),
+            hostname: survivor.hostname.clone(),
+            reason,
+        })
+    };
+    newest.into_values().filter(|(_, task)| is_interrupted(task)).filter_map(displaced).collect()
+}
+
 /// A replica: a numbered slot, or the node of a global task.
 type Slot = (u64, Option<NodeId>);
 type Address = (NetworkId, IpAddr);
@@ -198,7 +219,7 @@ impl<'a> Tasks<'a> {
                 tasks.occupy(task);
             }
         }
-        let vips = backup.services().flat_map(|service| &service.endpoint.vips);
+        let vips = backup.services().flat_map(|service| service.endpoint.all_vips());
         let vips = vips.flat_map(|vip| vip.addrs().map(|addr| (vip.network, addr)));
         let containers = backup.attachments().flat_map(|container| addresses(&container.addresses));
         tasks.holders.extend(vips.chain(containers).map(|address| (address, None)));

@@ -4,7 +4,7 @@ use super::{Survivor, is_newer};
 use crate::model::{Task, Volume};
 use crate::store::{Change, Object, View};
 use crate::volume::{claims, has_started};
-use crate::{NodeId, VolumeId, feature, spec};
+use crate::{NodeId, VolumeId, copies, feature, spec};
 use std::collections::BTreeMap;
 
 type Records = BTreeMap<VolumeId, Volume>;
@@ -18,9 +18,7 @@ pub(super) fn update_records(backup: &View, survivors: &[Survivor]) -> Vec<Chang
     let mut records = Records::new();
     // A move may have been completed since, also one back to an old copy: no copy may be overwritten on old knowledge.
     for volume in backup.volumes().filter(|volume| volume.moving.is_some() || !volume.stale.is_empty()) {
-        let to = volume.moving.as_ref().map(|moving| backup.node_name(moving.to));
-        let error = to.map(|to| format!("the move to {to} was cancelled by a restore")).unwrap_or_default();
-        records.insert(volume.id, Volume { moving: None, stale: Vec::new(), error, ..(**volume).clone() });
+        records.insert(volume.id, copies::after_recovery(backup, volume, "a restore"));
     }
     let known = survivors.iter().filter(|survivor| backup.node(survivor.node).is_some());
     let mut writers: Vec<_> = known.flat_map(|one| one.tasks.iter().map(move |task| (one.node, &**task))).collect();
@@ -34,7 +32,7 @@ pub(super) fn update_records(backup: &View, survivors: &[Survivor]) -> Vec<Chang
         Some(_) => Change::Replace(Object::Volume(record.into())),
         None => Change::Create(Object::Volume(record.into())),
     };
-    records.into_values().map(write).collect()
+    records.into_values().map(write).chain(copies::outdate_reports(backup)).collect()
 }
 
 /// Points the records of the volumes that the backup's service owns, and that `reported` really mounted, at `node`.

@@ -203,6 +203,9 @@ pub struct ContainerSpec {
     pub pull_policy: PullPolicy,
     /// Beyond the API: whether the task takes traffic.
     pub readiness: Option<Probe>,
+    /// Extension: each names the tasks that pass its probe. Sorted by name. Feature level 3.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub endpoints: Vec<super::EndpointProbe>,
     /// Beyond the API: whether the task is to be replaced.
     pub liveness: Option<Probe>,
     /// Credentials for the registry, base64 of the API's `AuthConfig`; never shown.

@@ -157,6 +157,26 @@ pub struct Endpoint {
     /// Same order as the spec's, published ports filled in.
     pub ports: Vec<PortConfig>,
     pub vips: Vec<VirtualIp>,
+    /// Feature level 3.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub named: Vec<NamedEndpoint>,
     /// Why something of the spec is not served yet, in words; empty when all is.
     pub pending_reason: String,
+}
+
+/// Named endpoints of one service.
+pub const ENDPOINTS_MAX: usize = 8;
+
+/// The addresses of an [`EndpointProbe`](super::EndpointProbe)'s tasks. It has no VIPs if its service has none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedEndpoint {
+    pub name: String,
+    pub vips: Vec<VirtualIp>,
+}
+
+impl Endpoint {
+    /// The service's own, and those of its named endpoints.
+    pub fn all_vips(&self) -> impl Iterator<Item = &VirtualIp> {
+        self.vips.iter().chain(self.named.iter().flat_map(|named| &named.vips))
+    }
 }

@@ -5,11 +5,13 @@
 
 pub mod access;
 pub mod attachment;
+pub mod backup;
 pub mod certificate;
 pub mod cluster;
 pub mod config;
 pub mod container;
 pub mod contents;
+pub mod disk;
 pub mod endpoint;
 pub mod generic;
 mod history;
@@ -36,11 +38,13 @@ pub mod volume;
 
 pub use access::*;
 pub use attachment::*;
+pub use backup::*;
 pub use certificate::*;
 pub use cluster::*;
 pub use config::*;
 pub use container::*;
 pub use contents::*;
+pub use disk::*;
 pub use endpoint::*;
 pub use generic::BadResource;
 pub use host::*;

@@ -102,6 +102,11 @@ pub struct NodeStatus {
     pub since: WallTime,
 }
 
+impl NodeStatus {
+    /// The message of a node that has left.
+    pub const LEFT: &str = "the node left the cluster";
+}
+
 /// Place of a manager in the Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaftMember {
@@ -133,6 +138,11 @@ impl Node {
             (_, Some(description)) if !description.hostname.is_empty() => description.hostname.clone(),
             _ => self.id.to_string(),
         }
+    }
+
+    /// Whether it has announced that it leaves the cluster.
+    pub fn has_left(&self) -> bool {
+        self.status.state == NodeState::Down && self.status.message == NodeStatus::LEFT
     }
 
     /// It is to be a worker, and the leader has not taken it out of the group of managers yet.

@@ -34,6 +34,20 @@ pub struct Probe {
     pub start_period: Duration,
 }
 
+/// The tasks that pass the probe are reached as `NAME.SERVICE`, such as a database's primary.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EndpointProbe {
+    pub name: String,
+    pub probe: Probe,
+}
+
+impl EndpointProbe {
+    /// The default times. They are short, because a failover waits for them.
+    pub fn defaults(action: ProbeAction) -> Probe {
+        Probe { interval: Duration::from_secs(1), timeout: Duration::from_secs(2), failures: 2, ..Probe::of(action) }
+    }
+}
+
 impl Probe {
     /// A probe with the default times.
     pub fn of(action: ProbeAction) -> Self {

@@ -298,6 +298,12 @@ pub struct ServiceSpec {
     pub autoscale: Option<Autoscale>,
     #[serde(default)]
     pub schedule: Option<Schedule>,
+    /// Feature level 3.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<super::BackupPolicy>,
+    /// Updates, drains and moves leave this many replicas up. Feature level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_available: Option<u64>,
 }
 
 /// API `UpdateStatus.State`.
@@ -428,6 +434,9 @@ pub struct Service {
     /// Since when its tasks are to be frozen. Only `Change::ServicePaused` changes it.
     #[serde(default)]
     pub paused: Option<WallTime>,
+    /// Where its one replica last ran with a writable host directory. Set by the store, from feature level 3.
+    #[serde(default)]
+    pub host_node: Option<crate::NodeId>,
     /// Removal was asked for: tasks are stopped, then the service goes.
     pub removing: bool,
 }
@@ -472,6 +481,8 @@ impl ServiceSpec {
             depends_on: Vec::new(),
             autoscale: None,
             schedule: None,
+            backups: Vec::new(),
+            min_available: None,
         }
     }
 
@@ -522,6 +533,7 @@ impl Service {
             held: Vec::new(),
             token_images: Vec::new(),
             paused: None,
+            host_node: None,
             removing: false,
         }
     }

@@ -4,7 +4,7 @@
 //! managers only, the status by the agent of its node only (by the leader while no node has it, and
 //! for a node that is gone).
 
-use super::{Labels, Meta, PortConfig, PullPolicy, ResourceNames, TaskSpec};
+use super::{CurrentCopy, Labels, Meta, PortConfig, PullPolicy, ResourceNames, TaskSpec};
 use crate::{NetworkId, NodeId, Sensitive, ServiceId, TaskId, WallTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -114,6 +114,9 @@ pub struct ContainerStatus {
     pub health: Health,
     /// Verdict of the readiness probe; `None` when there is no probe.
     pub ready: Option<bool>,
+    /// The named endpoints whose probe it passes, sorted. Feature level 3.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub endpoints: Vec<String>,
 }
 
 /// API `TaskStatus`.
@@ -134,6 +137,9 @@ pub struct TaskStatus {
     pub pulled: Option<PullResult>,
     #[serde(default)]
     pub pause: PauseState,
+    /// The image's `VOLUME` paths that got an anonymous volume. Feature level 3.
+    #[serde(default)]
+    pub image_volumes: Vec<String>,
 }
 
 /// A request to the node of a running task: pull the image of the task that is to replace it.
@@ -168,6 +174,7 @@ impl Default for TaskStatus {
             host_ports: Vec::new(),
             pulled: None,
             pause: PauseState::Unpaused,
+            image_volumes: Vec::new(),
         }
     }
 }
@@ -178,6 +185,8 @@ impl TaskStatus {
     pub const TEXT_BYTES_MAX: usize = 1024;
     /// A task has no more ports than its service; a status with more was not made by an agent of ours.
     pub const HOST_PORTS_MAX: usize = 1024;
+    const IMAGE_VOLUMES_MAX: usize = 8;
+    const PATH_BYTES_MAX: usize = 256;
 
     /// Cut to those sizes, whole characters: its agent does so before it reports, the leader before it writes.
     pub fn bound(&mut self) {
@@ -187,6 +196,12 @@ impl TaskStatus {
             Self::cut(text);
         }
         self.host_ports.truncate(Self::HOST_PORTS_MAX);
+        if let Some(container) = &mut self.container {
+            container.endpoints.truncate(super::ENDPOINTS_MAX);
+            container.endpoints.iter_mut().for_each(Self::cut);
+        }
+        self.image_volumes.retain(|path| path.len() <= Self::PATH_BYTES_MAX);
+        self.image_volumes.truncate(Self::IMAGE_VOLUMES_MAX);
     }
 
     /// Cuts one text to its size.
@@ -300,6 +315,9 @@ pub struct Task {
     /// Its service is paused. Set by the store.
     #[serde(default)]
     pub paused: bool,
+    /// The recorded volumes that it must find on its node, by name. Set by the store with the node, from feature level 3.
+    #[serde(default)]
+    pub volumes: BTreeMap<String, CurrentCopy>,
 }
 
 impl Task {
@@ -336,6 +354,7 @@ impl Task {
             restricted_image: false,
             wake_port: None,
             paused: false,
+            volumes: BTreeMap::new(),
         }
     }
 
@@ -356,6 +375,11 @@ impl Task {
         };
         let ready = container.and_then(|container| container.ready).unwrap_or(true);
         self.status.state == TaskState::Running && healthy && ready
+    }
+
+    /// The named endpoints whose probe it passes.
+    pub fn endpoints(&self) -> &[String] {
+        self.status.container.as_ref().map_or(&[], |container| &container.endpoints)
     }
 
     /// The readiness probe in force: the spec's, or else a connection to the [`Self::wake_port`].

@@ -1,6 +1,6 @@
 //! Volumes: which node holds the data of a local named volume. The data itself is never in the store.
 
-use super::Meta;
+use super::{CurrentCopy, Meta};
 use crate::{NodeId, TaskId, VolumeId, WallTime};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 pub const LABEL_PLACEMENT: &str = "swarm.placement";
 /// See [`LABEL_PLACEMENT`].
 pub const PLACEMENT_ANY: &str = "any";
+/// The volume binds its task, and is released by itself once its node is lost and other replicas are up.
+pub const PLACEMENT_REPLACEABLE: &str = "replaceable";
 
 /// How far a move is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +28,16 @@ pub struct VolumeMove {
     pub to: NodeId,
     pub phase: MovePhase,
     pub started: WallTime,
+    /// The data comes from a backup, and `to` may be the volume's own node. Feature level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<super::RestoreSource>,
+}
+
+impl VolumeMove {
+    /// Differs between any two moves of a volume. `from` is the source.
+    pub fn id(&self, from: NodeId) -> String {
+        format!("{from}-{}", self.started.0)
+    }
 }
 
 /// The stored record of a volume. It outlives the services that mount the volume.
@@ -50,6 +62,9 @@ pub struct Volume {
     /// Not empty once the data has been given up: the tasks that used it, which must not bind the volume again.
     /// The record then binds nothing, and is deleted with the last of these tasks.
     pub released: Vec<TaskId>,
+    /// Feature level 3. `None` until its node has reported the copy.
+    #[serde(default)]
+    pub current: Option<CurrentCopy>,
 }
 
 impl Volume {
@@ -66,6 +81,7 @@ impl Volume {
             moving: None,
             error: String::new(),
             released: Vec::new(),
+            current: None,
         }
     }
 
@@ -77,6 +93,11 @@ impl Volume {
     /// The move under way, if it has reached the phase in which no task may use the volume.
     pub fn cutover(&self) -> Option<&VolumeMove> {
         self.moving.as_ref().filter(|moving| moving.phase == MovePhase::Cutover)
+    }
+
+    /// What is being restored in its place.
+    pub fn restore(&self) -> Option<&super::RestoreSource> {
+        self.moving.as_ref()?.restore.as_ref()
     }
 }
 

@@ -1,8 +1,9 @@
 //! The local named volumes that a task mounts: those whose data is in a directory of one node.
 
 use crate::VolumeId;
-use crate::model::{ContainerSpec, LABEL_PLACEMENT, Mount, MountSource, PLACEMENT_ANY, Task};
+use crate::model::*;
 use crate::template::task::{fill_volume_name, is_template};
+use std::collections::BTreeMap;
 
 /// A local named volume of one task.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +43,16 @@ pub fn local_volumes<'a>(task: &'a Task) -> Vec<LocalVolume<'a>> {
     task.spec.container.mounts.iter().filter_map(source).filter_map(volume).collect()
 }
 
+/// The volumes whose stamp a task's start may change, by name: the recorded ones with the copy that the task expects,
+/// and the others that it can write to.
+pub fn stamped_volumes(task: &Task) -> BTreeMap<String, Option<CurrentCopy>> {
+    let is_writable = |one: &LocalVolume<'_>| {
+        task.spec.container.mounts.iter().any(|mount| !mount.read_only && source(mount) == Some(one.source))
+    };
+    let writable = local_volumes(task).into_iter().filter(is_writable).map(|one| (one.name, None));
+    writable.chain(task.volumes.iter().map(|(name, current)| (name.clone(), Some(current.clone())))).collect()
+}
+
 /// The names in the spec, templates included, of the local named volumes whose mounts do not opt out of placement.
 pub fn placed_sources(container: &ContainerSpec) -> impl Iterator<Item = &str> {
     container.mounts.iter().filter(|mount| !opts_out(mount)).filter_map(source)
@@ -55,6 +66,26 @@ pub fn volume_ids(container: &ContainerSpec) -> impl Iterator<Item = VolumeId> {
 /// Whether the container's mount of this name in the spec opts out of placement; `None` if it has no such mount.
 pub fn is_opted_out(container: &ContainerSpec, name: &str) -> Option<bool> {
     container.mounts.iter().find(|mount| source(mount) == Some(name)).map(opts_out)
+}
+
+/// Whether the service has exactly one task at a time, by design.
+pub fn is_singleton(spec: &ServiceSpec) -> bool {
+    match spec.mode {
+        ServiceMode::Replicated { replicas } => spec.autoscale.as_ref().map_or(replicas, |scale| scale.max) == 1,
+        ServiceMode::ReplicatedJob { total_completions, .. } => total_completions == 1,
+        ServiceMode::Global | ServiceMode::GlobalJob => false,
+    }
+}
+
+/// Whether the container writes to a directory of its host: through a bind mount, or a volume with the option `bind`.
+pub fn writes_host_directory(container: &ContainerSpec) -> bool {
+    container.mounts.iter().filter(|mount| !mount.read_only && !opts_out(mount)).any(|mount| match &mount.source {
+        MountSource::Bind { path, .. } => !is_docker_socket(path) && !is_node_socket(path),
+        MountSource::Volume { driver_options, .. } => {
+            driver_options.get("o").is_some_and(|options| options.split(',').any(|one| matches!(one, "bind" | "rbind")))
+        }
+        MountSource::Tmpfs { .. } => false,
+    })
 }
 
 fn opts_out(mount: &Mount) -> bool {

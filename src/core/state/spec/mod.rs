@@ -7,6 +7,7 @@
 
 mod acme;
 mod autoscale;
+mod backup;
 mod cluster;
 mod container;
 mod content;
@@ -34,13 +35,17 @@ mod templates;
 mod userns;
 mod volume;
 
+pub use backup::{backup_policy, backup_target, target_access};
 pub use cluster::cluster;
 pub use content::{config, secret};
 pub use dependencies::cycle;
 pub use host::host_access;
 pub use ignored::{ignored_in_cluster, ignored_in_network, ignored_in_service};
 pub(crate) use image::is_reference;
-pub use local_volumes::{LocalVolume, is_opted_out, local_volumes, placed_sources, volume_ids};
+pub use local_volumes::{
+    LocalVolume, is_opted_out, is_singleton, local_volumes, placed_sources, stamped_volumes, volume_ids,
+    writes_host_directory,
+};
 pub use log::{log_driver, log_values, unheeded_log_options};
 pub use mounts::{is_tmpfs_option, mounts};
 pub use network::{IPV6_MTU_MIN, PREDEFINED_NETWORKS, local_network, network, unheeded_bridge_name};
@@ -52,7 +57,7 @@ pub use service::service;
 pub use stack::stack_name;
 pub use templates::{config_of, secret_of};
 pub use userns::userns_excludes;
-pub use volume::volume_options;
+pub use volume::{volume_name, volume_options};
 
 use crate::model::{Labels, ServiceSpec, UpdateConfig, UpdateOrder};
 

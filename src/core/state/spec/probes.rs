@@ -1,7 +1,7 @@
 //! What holds of the readiness and liveness probes of a service.
 
 use super::{Refusal, invalid};
-use crate::model::{ContainerSpec, Probe, ProbeAction};
+use crate::model::{ContainerSpec, ENDPOINTS_MAX, EndpointProbe, Probe, ProbeAction};
 use std::time::Duration;
 
 /// Shortest interval: a node of hundreds of containers is to have time for something else.
@@ -25,6 +25,19 @@ pub(super) fn probes(container: &ContainerSpec) -> Result<(), Refusal> {
                 "Swarm.Liveness.Successes: must be 1, because a task that fails its liveness probe is replaced",
             );
         }
+    }
+    if container.endpoints.len() > ENDPOINTS_MAX {
+        return invalid(format!("Swarm.Endpoints: at most {ENDPOINTS_MAX} are allowed"));
+    }
+    for EndpointProbe { name, probe: check } in &container.endpoints {
+        let is_label = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-')) && name.len() <= 24;
+        if !is_label || !name.starts_with(|first: char| first.is_ascii_lowercase()) || name == "tasks" {
+            return invalid(format!(
+                "Swarm.Endpoints: {name:?} is not a valid name: use up to 24 of a-z, 0-9 and -, starting with a \
+                 letter, other than \"tasks\""
+            ));
+        }
+        probe(&format!("Swarm.Endpoints.{name}"), check)?;
     }
     Ok(())
 }

@@ -25,6 +25,10 @@ pub fn service(spec: &ServiceSpec) -> Result<(), Refusal> {
     labels("Labels", &spec.labels)?;
     mode(spec)?;
     super::autoscale::autoscale(spec)?;
+    super::backup::policies(spec)?;
+    if spec.min_available.is_some() && spec.mode.is_job() {
+        return invalid("Swarm.MinAvailable: a job has no replicas to keep available");
+    }
     restart(&spec.task.restart)?;
     dependencies(spec)?;
     at_most_one(spec)?;

@@ -23,6 +23,15 @@ pub fn volume_options(driver: &str, options: &BTreeMap<String, String>) -> Resul
     }
 }
 
+/// Checks the name of a local volume, which is also that of a directory.
+pub fn volume_name(name: &str) -> Result<(), super::Refusal> {
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-'));
+    if is_plain && name.len() <= 255 && name.starts_with(|first: char| first.is_ascii_alphanumeric()) {
+        return Ok(());
+    }
+    super::invalid(format!("{name:?} is not a valid volume name: use letters, digits, _, . and -"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

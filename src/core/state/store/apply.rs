@@ -1,7 +1,7 @@
 //! How one change alters a view.
 
 use super::index::{get, name_of, put, references, remove, service_of};
-use super::{Change, Conflict, Event, Object, ObjectRef, Precondition, View};
+use super::{Change, Conflict, Event, Object, ObjectRef, Precondition, View, volumes};
 use crate::constraint::Constraint;
 use crate::model::*;
 use crate::{ConfigId, NetworkId, NodeId, SecretId, ServiceId, Stamp, TaskId, feature};
@@ -52,6 +52,9 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
                     note_times(task, stamp);
                 }
             });
+            if let Some((service, node)) = volumes::new_host_node(view, *task) {
+                edit_service(view, stamp, service, events, |service| service.host_node = Some(node));
+            }
             Ok(())
         }
         Change::TaskDesired { task, desired } => {
@@ -90,6 +93,21 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             edit_task(view, stamp, *task, events, |task| task.pull = Some(Arc::clone(pull)));
             Ok(())
         }
+        Change::NodeVolumes { node, changed, gone } => match (view.node(*node), view.disk(*node)) {
+            (None, _) => Ok(()),
+            (Some(_), None) => create(view, stamp, &volumes::reported(view, *node, changed, gone).into(), events),
+            (Some(_), Some(_)) => {
+                let new = volumes::reported(view, *node, changed, gone);
+                edit_disk(view, stamp, *node, events, |disk| *disk = new);
+                Ok(())
+            }
+        },
+        Change::CopyDisowned { node, name, lineage } => {
+            edit_disk(view, stamp, *node, events, |disk| {
+                disk.copies.get_mut(name).into_iter().for_each(|copy| copy.disowned |= copy.stamp.lineage == *lineage);
+            });
+            Ok(())
+        }
         Change::Audit(records) => {
             let log = Arc::make_mut(&mut view.audit);
             records.iter().for_each(|record| log.append(record));
@@ -111,8 +129,10 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
             if node.is_some_and(|id| !takes(view, id, *task)) {
                 return Ok(());
             }
+            let expected = node.zip(view.task(*task)).map(|(node, task)| volumes::expected(view, task, node));
             edit_task(view, stamp, *task, events, |task| {
                 if task.status.state == TaskState::Pending && node.is_some() {
+                    task.volumes = expected.unwrap_or_default();
                     task.assigned_resources.clone_from(resources);
                 }
                 assign(task, stamp, *node, message, reason);
@@ -388,6 +408,7 @@ macro_rules! edit {
 
 edit!(edit_task, tasks, crate::TaskId, Task);
 edit!(edit_node, nodes, crate::NodeId, Node);
+edit!(edit_disk, disks, NodeId, Disk);
 edit!(edit_service, services, ServiceId, Service);
 edit!(edit_network, networks, NetworkId, Network);
 edit!(edit_secret, secrets, SecretId, Secret);
@@ -447,6 +468,9 @@ fn delete(view: &mut View, reference: ObjectRef, events: &mut Vec<Event>) -> Res
     check_unused(view, &object)?;
     remove(view, &object);
     events.push(Event::Removed(object));
+    if let ObjectRef::Node(id) = reference {
+        delete(view, ObjectRef::Disk(id), events)?;
+    }
     Ok(())
 }
 
@@ -468,6 +492,7 @@ fn stamped(object: &Object, old: Option<&Object>, meta: Meta) -> Object {
             if service.spec_written.index == 0 {
                 service.spec_written = meta.updated;
             }
+            service.host_node = service_of(old).map_or(service.host_node, |old| old.host_node);
             service.paused = service_of(old).map_or(service.paused, |old| old.paused);
             let old = service_of(old).and_then(|old| old.update_status.as_ref());
             if let Some(status) = &mut service.update_status {
@@ -483,6 +508,9 @@ fn stamped(object: &Object, old: Option<&Object>, meta: Meta) -> Object {
         Object::Attachment(o) => with_meta!(Attachment, o),
         Object::Image(o) => with_meta!(Image, o),
         Object::Volume(o) => with_meta!(Volume, o),
+        Object::Disk(o) => with_meta!(Disk, o),
+        Object::BackupTarget(o) => with_meta!(BackupTarget, o),
+        Object::Repository(o) => with_meta!(Repository, o),
         Object::Certificate(o) => with_meta!(Certificate, o),
         Object::Issuers(o) => with_meta!(Issuers, o),
         Object::Maintenance(o) => with_meta!(Maintenance, o),
@@ -523,6 +551,9 @@ fn check_references(view: &View, object: &Object) -> Result<(), Conflict> {
         | Object::Stack(_)
         | Object::Certificate(_)
         | Object::Maintenance(_)
+        | Object::Disk(_)
+        | Object::BackupTarget(_)
+        | Object::Repository(_)
         | Object::Issuers(_)
         | Object::Volume(_) => Ok(()),
     }

@@ -34,6 +34,7 @@ pub struct Delta {
     pub stacks: Vec<Changed<Stack>>,
     pub attachments: Vec<Changed<Attachment>>,
     pub volumes: Vec<Changed<Volume>>,
+    pub disks: Vec<Changed<Disk>>,
 }
 
 impl Delta {
@@ -52,6 +53,7 @@ impl Delta {
             stacks: changed(&old.stacks, &new.stacks),
             attachments: changed(&old.attachments, &new.attachments),
             volumes: changed(&old.volumes, &new.volumes),
+            disks: changed(&old.disks, &new.disks),
         }
     }
 }

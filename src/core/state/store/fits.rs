@@ -34,6 +34,9 @@ pub fn writes_spec(change: &Change) -> bool {
             | Object::Attachment(_)
             | Object::Certificate(_)
             | Object::Maintenance(_)
+            | Object::Disk(_)
+            | Object::BackupTarget(_)
+            | Object::Repository(_)
             | Object::Issuers(_)
             | Object::Image(_)
             | Object::Volume(_) => false,
@@ -61,6 +64,8 @@ pub fn writes_spec(change: &Change) -> bool {
         | Change::FeatureLevel { .. }
         | Change::TaskSuperseded { .. }
         | Change::TaskRevived { .. }
+        | Change::NodeVolumes { .. }
+        | Change::CopyDisowned { .. }
         | Change::TaskPull { .. }
         | Change::Audit(_)
         | Change::NetworkAllocated { .. } => false,
@@ -100,6 +105,9 @@ pub(super) fn change(view: &View, change: &Change, rules: u32) -> Result<(), Ref
             | Object::Attachment(_)
             | Object::Certificate(_)
             | Object::Maintenance(_)
+            | Object::Disk(_)
+            | Object::BackupTarget(_)
+            | Object::Repository(_)
             | Object::Issuers(_)
             | Object::Image(_)
             | Object::Volume(_) => Ok(()),
@@ -133,6 +141,21 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     }
     if spec.mode.is_job() && spec.task.restart.condition == RestartCondition::Any {
         feature::require(view, "a job with the restart condition \"any\"")?;
+    }
+    if spec.min_available.is_some() {
+        feature::require_level(view, 3, "Swarm.MinAvailable")?;
+    }
+    if !spec.task.container.endpoints.is_empty() {
+        feature::require_level(view, 3, "Swarm.Endpoints")?;
+    }
+    for policy in &spec.backups {
+        feature::require_level(view, 3, "Swarm.Backups")?;
+        if view.backup_target(crate::TargetId::of(&policy.target)).is_none() {
+            let target = &policy.target;
+            return invalid(format!(
+                "Swarm.Backups: no such backup target: {target}; create it with \"swarm backup target create\""
+            ));
+        }
     }
     if spec.schedule.is_some() {
         feature::require(view, "Swarm.Schedule")?;

@@ -6,7 +6,7 @@
 use super::view::Named;
 use super::{Object, ObjectRef, View};
 use crate::model::*;
-use crate::{NetworkId, TaskId, spec};
+use crate::{NetworkId, NodeId, TaskId, VolumeId, spec};
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,6 +25,9 @@ pub(super) fn get(view: &View, reference: ObjectRef) -> Option<Object> {
         ObjectRef::Attachment(id) => view.attachment(id).cloned().map(Object::Attachment),
         ObjectRef::Image(id) => view.image(id).cloned().map(Object::Image),
         ObjectRef::Volume(id) => view.volumes.get(&id).cloned().map(Object::Volume),
+        ObjectRef::Disk(id) => view.disk(id).cloned().map(Object::Disk),
+        ObjectRef::BackupTarget(id) => view.backup_target(id).cloned().map(Object::BackupTarget),
+        ObjectRef::Repository(id) => view.repository(id).cloned().map(Object::Repository),
         ObjectRef::Certificate(id) => view.certificate(id).cloned().map(Object::Certificate),
         ObjectRef::Issuers => view.issuers.clone().map(Object::Issuers),
         ObjectRef::Maintenance => view.maintenance.clone().map(Object::Maintenance),
@@ -46,6 +49,9 @@ pub(super) fn put(view: &mut View, object: Object, old: Option<&Object>) {
         Object::Attachment(o) => drop(view.attachments.insert(o.id, o)),
         Object::Image(o) => drop(view.images.insert(o.id, o)),
         Object::Volume(o) => drop(view.volumes.insert(o.id, o)),
+        Object::Disk(o) => drop(view.disks.insert(o.node, o)),
+        Object::BackupTarget(o) => drop(view.backup_targets.insert(o.id, o)),
+        Object::Repository(o) => drop(view.repositories.insert(o.id, o)),
         Object::Certificate(o) => drop(view.certificates.insert(o.id, o)),
         Object::Issuers(o) => view.issuers = Some(o),
         Object::Maintenance(o) => view.maintenance = Some(o),
@@ -67,6 +73,9 @@ pub(super) fn remove(view: &mut View, object: &Object) {
         Object::Attachment(o) => drop(view.attachments.remove(&o.id)),
         Object::Image(o) => drop(view.images.remove(&o.id)),
         Object::Volume(o) => drop(view.volumes.remove(&o.id)),
+        Object::Disk(o) => drop(view.disks.remove(&o.node)),
+        Object::BackupTarget(o) => drop(view.backup_targets.remove(&o.id)),
+        Object::Repository(o) => drop(view.repositories.remove(&o.id)),
         Object::Certificate(o) => drop(view.certificates.remove(&o.id)),
         Object::Issuers(_) => view.issuers = None,
         Object::Maintenance(_) => view.maintenance = None,
@@ -90,6 +99,9 @@ pub(super) fn name_of(object: &Object) -> Option<(Named, &'static str, &str, u12
         | Object::Attachment(_)
         | Object::Certificate(_)
         | Object::Maintenance(_)
+        | Object::Disk(_)
+        | Object::BackupTarget(_)
+        | Object::Repository(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => None,
@@ -135,6 +147,7 @@ fn reindex(view: &mut View, old: Option<&Object>, new: Option<&Object>) {
         reindex_task(view, was, is, id);
     }
     reindex_service(view, service_of(old), service_of(new));
+    reindex_disk(view, old, new);
     super::routes::reindex(view, service_of(old), service_of(new));
     let ingress = |object: Option<&Object>| network_of(object).filter(|n| n.spec.ingress).map(|n| n.id);
     if ingress(old) != ingress(new) {
@@ -167,6 +180,9 @@ as_kind!(
         | Image
         | Attachment
         | Volume
+        | Disk
+        | BackupTarget
+        | Repository
         | Certificate
         | Issuers
         | Maintenance
@@ -184,6 +200,9 @@ as_kind!(
         | Image
         | Attachment
         | Volume
+        | Disk
+        | BackupTarget
+        | Repository
         | Certificate
         | Issuers
         | Maintenance
@@ -201,6 +220,9 @@ as_kind!(
         | Image
         | Attachment
         | Volume
+        | Disk
+        | BackupTarget
+        | Repository
         | Certificate
         | Issuers
         | Maintenance
@@ -246,6 +268,17 @@ fn reindex_task(view: &mut View, old: Option<&Arc<Task>>, new: Option<&Arc<Task>
         was.into_iter().for_each(|network| shift(&mut view.tasks_by_network, Some(network), None, id));
         is.into_iter().for_each(|network| shift(&mut view.tasks_by_network, None, Some(network), id));
     }
+}
+
+fn reindex_disk(view: &mut View, old: Option<&Object>, new: Option<&Object>) {
+    let [old, new] = [old, new].map(|object| if let Some(Object::Disk(disk)) = object { Some(disk) } else { None });
+    let only_in = |disk: Option<&Arc<Disk>>, other: Option<&Arc<Disk>>| -> Vec<(VolumeId, NodeId)> {
+        let names = disk.into_iter().flat_map(|disk| disk.copies.keys().map(|name| (name, disk.node)));
+        let names = names.filter(|(name, _)| other.is_none_or(|other| !other.copies.contains_key(*name)));
+        names.map(|(name, node)| (VolumeId::of(name), node)).collect()
+    };
+    only_in(old, new).into_iter().for_each(|(id, node)| shift(&mut view.disks_by_volume, Some(id), None, node));
+    only_in(new, old).into_iter().for_each(|(id, node)| shift(&mut view.disks_by_volume, None, Some(id), node));
 }
 
 fn reindex_service(view: &mut View, old: Option<&Arc<Service>>, new: Option<&Arc<Service>>) {

@@ -14,6 +14,7 @@ mod index;
 mod routes;
 mod txn;
 mod view;
+mod volumes;
 
 pub use delta::{Changed, Delta, changed_tasks};
 pub use txn::{Change, Conflict, Object, ObjectRef, Precondition, Txn};
@@ -117,6 +118,9 @@ impl Store {
         all.extend(view.attachments().cloned().map(Object::Attachment));
         all.extend(view.images().cloned().map(Object::Image));
         all.extend(view.volumes.values().cloned().map(Object::Volume));
+        all.extend(view.disks().cloned().map(Object::Disk));
+        all.extend(view.backup_targets().cloned().map(Object::BackupTarget));
+        all.extend(view.repositories().cloned().map(Object::Repository));
         all.extend(view.issuers.iter().cloned().map(Object::Issuers));
         all.extend(view.maintenance.iter().cloned().map(Object::Maintenance));
         all.extend(view.certificates().cloned().map(Object::Certificate));
@@ -164,6 +168,24 @@ impl From<crate::model::Node> for Object {
 impl From<crate::model::Volume> for Object {
     fn from(volume: crate::model::Volume) -> Self {
         Object::Volume(Arc::new(volume))
+    }
+}
+
+impl From<crate::model::BackupTarget> for Object {
+    fn from(target: crate::model::BackupTarget) -> Self {
+        Object::BackupTarget(Arc::new(target))
+    }
+}
+
+impl From<crate::model::Repository> for Object {
+    fn from(repository: crate::model::Repository) -> Self {
+        Object::Repository(Arc::new(repository))
+    }
+}
+
+impl From<crate::model::Disk> for Object {
+    fn from(disk: crate::model::Disk) -> Self {
+        Object::Disk(Arc::new(disk))
     }
 }
 

@@ -28,6 +28,8 @@ fn service(id: u128, name: &str) -> Object {
             depends_on: Vec::new(),
             autoscale: None,
             schedule: None,
+            backups: Vec::new(),
+            min_available: None,
         },
     )))
 }

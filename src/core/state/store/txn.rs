@@ -2,7 +2,8 @@
 
 use crate::model::*;
 use crate::{
-    CertificateId, ConfigId, ImageNameId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId, VolumeId, WallTime,
+    CertificateId, ConfigId, ImageNameId, NetworkId, NodeId, RepositoryId, SecretId, ServiceId, StackId, TargetId,
+    TaskId, VolumeId, WallTime,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,6 +22,9 @@ pub enum Object {
     Attachment(Arc<Attachment>),
     Image(Arc<Image>),
     Volume(Arc<Volume>),
+    Disk(Arc<Disk>),
+    BackupTarget(Arc<BackupTarget>),
+    Repository(Arc<Repository>),
     Certificate(Arc<RouteCertificate>),
     Issuers(Arc<Issuers>),
     Maintenance(Arc<Maintenance>),
@@ -40,6 +44,9 @@ pub enum ObjectRef {
     Attachment(TaskId),
     Image(ImageNameId),
     Volume(VolumeId),
+    Disk(NodeId),
+    BackupTarget(TargetId),
+    Repository(RepositoryId),
     Certificate(CertificateId),
     Issuers,
     Maintenance,
@@ -60,6 +67,9 @@ impl ObjectRef {
             ObjectRef::Attachment(id) => ("container", id.to_string()),
             ObjectRef::Image(id) => ("cluster image", id.to_string()),
             ObjectRef::Volume(id) => ("volume", id.to_string()),
+            ObjectRef::BackupTarget(id) => ("backup target", id.to_string()),
+            ObjectRef::Repository(id) => ("backup repository", id.to_string()),
+            ObjectRef::Disk(id) => ("volume report", id.to_string()),
             ObjectRef::Certificate(id) => ("certificate", id.to_string()),
             ObjectRef::Issuers => ("issuers", String::new()),
             ObjectRef::Maintenance => ("maintenance run", String::new()),
@@ -82,6 +92,9 @@ impl Object {
             Object::Attachment(o) => ObjectRef::Attachment(o.id),
             Object::Image(o) => ObjectRef::Image(o.id),
             Object::Volume(o) => ObjectRef::Volume(o.id),
+            Object::Disk(o) => ObjectRef::Disk(o.node),
+            Object::BackupTarget(o) => ObjectRef::BackupTarget(o.id),
+            Object::Repository(o) => ObjectRef::Repository(o.id),
             Object::Certificate(o) => ObjectRef::Certificate(o.id),
             Object::Issuers(_) => ObjectRef::Issuers,
             Object::Maintenance(_) => ObjectRef::Maintenance,
@@ -102,6 +115,9 @@ impl Object {
             Object::Attachment(o) => o.meta,
             Object::Image(o) => o.meta,
             Object::Volume(o) => o.meta,
+            Object::Disk(o) => o.meta,
+            Object::BackupTarget(o) => o.meta,
+            Object::Repository(o) => o.meta,
             Object::Certificate(o) => o.meta,
             Object::Issuers(o) => o.meta,
             Object::Maintenance(o) => o.meta,
@@ -194,6 +210,10 @@ pub enum Change {
     ServicePaused { service: ServiceId, paused: bool },
     /// By the updater: sets [`Task::pull`].
     TaskPull { task: TaskId, pull: Arc<ImagePull> },
+    /// By the node, through the leader: its [`Disk`] differs by these copies, and is up to date.
+    NodeVolumes { node: NodeId, changed: Copies, gone: Vec<String> },
+    /// Sets [`HeldCopy::disowned`] for as long as the node's copy has this lineage.
+    CopyDisowned { node: NodeId, name: String, lineage: u64 },
     /// Appends to the audit log. It changes no object, and so causes no event.
     Audit(Vec<crate::audit_log::Record>),
 }

@@ -3,7 +3,10 @@
 use super::index::get;
 use super::{Object, ObjectRef};
 use crate::model::*;
-use crate::{CertificateId, ConfigId, ImageNameId, NetworkId, NodeId, SecretId, ServiceId, StackId, TaskId, VolumeId};
+use crate::{
+    CertificateId, ConfigId, ImageNameId, NetworkId, NodeId, RepositoryId, SecretId, ServiceId, StackId, TargetId,
+    TaskId, VolumeId,
+};
 use imbl::{OrdMap, OrdSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -33,6 +36,9 @@ pub struct View {
     pub(super) attachments: OrdMap<TaskId, Arc<Attachment>>,
     pub(super) images: OrdMap<ImageNameId, Arc<Image>>,
     pub(super) volumes: OrdMap<VolumeId, Arc<Volume>>,
+    pub(super) disks: OrdMap<NodeId, Arc<Disk>>,
+    pub(super) backup_targets: OrdMap<TargetId, Arc<BackupTarget>>,
+    pub(super) repositories: OrdMap<RepositoryId, Arc<Repository>>,
     pub(super) certificates: OrdMap<CertificateId, Arc<RouteCertificate>>,
     pub(super) issuers: Option<Arc<Issuers>>,
     pub(super) maintenance: Option<Arc<Maintenance>>,
@@ -44,6 +50,8 @@ pub struct View {
     pub(super) tasks_by_network: OrdMap<NetworkId, OrdSet<TaskId>>,
     /// Tasks, ended ones included, by the local named volumes they mount.
     pub(super) tasks_by_volume: OrdMap<VolumeId, OrdSet<TaskId>>,
+    /// Nodes by the volumes that they have reported.
+    pub(super) disks_by_volume: OrdMap<VolumeId, OrdSet<NodeId>>,
     /// Services that are not being removed, by what their specs name.
     pub(super) users: OrdMap<ObjectRef, OrdSet<ServiceId>>,
     /// By the ports they publish or are to publish.
@@ -79,6 +87,7 @@ impl View {
             self.names.clone(),
             tasks,
             self.tasks_by_volume.clone(),
+            self.disks_by_volume.clone(),
             self.users.clone(),
             self.services_by_port.clone(),
             self.global_services.clone(),
@@ -107,6 +116,15 @@ impl View {
     table!(image, images, ImageNameId, Image);
     table!(attachment, attachments, TaskId, Attachment);
     table!(certificate, certificates, CertificateId, RouteCertificate);
+    table!(disk, disks, NodeId, Disk);
+    table!(backup_target, backup_targets, TargetId, BackupTarget);
+    table!(repository, repositories, RepositoryId, Repository);
+
+    /// The reported copies of a volume, by node.
+    pub fn copies<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (NodeId, &'a HeldCopy)> {
+        let nodes = self.disks_by_volume.get(&VolumeId::of(name)).into_iter().flatten();
+        nodes.filter_map(move |node| Some((*node, self.disks.get(node)?.copies.get(name)?)))
+    }
 
     /// The audit log. A view that was narrowed to a scope has none.
     pub fn audit(&self) -> &crate::audit_log::Log {
@@ -312,6 +330,9 @@ impl View {
             ObjectRef::Attachment(id) => self.attachment(id).map(|o| o.meta),
             ObjectRef::Image(id) => self.image(id).map(|o| o.meta),
             ObjectRef::Volume(id) => self.volumes.get(&id).map(|o| o.meta),
+            ObjectRef::Disk(id) => self.disk(id).map(|o| o.meta),
+            ObjectRef::BackupTarget(id) => self.backup_target(id).map(|o| o.meta),
+            ObjectRef::Repository(id) => self.repository(id).map(|o| o.meta),
             ObjectRef::Certificate(id) => self.certificate(id).map(|o| o.meta),
             ObjectRef::Issuers => self.issuers().map(|o| o.meta),
             ObjectRef::Maintenance => self.maintenance().map(|o| o.meta),

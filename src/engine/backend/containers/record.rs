@@ -26,7 +26,10 @@ pub async fn record(engine: &LocalEngine, standalone: &Standalone, id: String) -
         Err(error) => (ContainerSpec::default(), Some(node::error::chain(&error))),
     };
     let created_ns = ns(engine.containers.created_at_ms(&id).unwrap_or(0));
-    let status = engine.containers.status(&id).await.ok();
+    let status = match engine.containers.is_being_created(&id) {
+        true => Some(Status::Created { pid: 0 }),
+        false => engine.containers.status(&id).await.ok(),
+    };
     let files = files(engine, &id, &spec);
     let mut record = described(id, spec);
     if record.name.is_empty() {

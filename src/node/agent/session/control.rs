@@ -6,6 +6,7 @@ use crate::maintenance::Steps;
 use std::net::SocketAddr;
 use std::time::Duration;
 use swarm_core::NodeId;
+use swarm_core::model::Copies;
 use tokio::sync::watch;
 
 /// Progress of announcing that the daemon stops and will be back.
@@ -28,6 +29,8 @@ pub struct SessionControl {
     pub(super) clock_offset_ms: watch::Sender<i64>,
     pub(super) certificates: Received,
     pub(super) maintenance: Steps,
+    /// `None` until the first scan.
+    pub(super) volumes: watch::Sender<Option<Copies>>,
     gossip: watch::Receiver<GossipView>,
 }
 
@@ -40,8 +43,14 @@ impl SessionControl {
             clock_offset_ms: watch::Sender::new(0),
             certificates,
             maintenance,
+            volumes: watch::Sender::new(None),
             gossip,
         }
+    }
+
+    /// Sets what this and every later session reports.
+    pub fn report_volumes(&self, copies: Copies) {
+        self.volumes.send_if_modified(|known| known.replace(copies.clone()) != Some(copies));
     }
 
     /// Announces a restart. Returns how far that got `within` the time.

@@ -10,6 +10,7 @@ mod unpack;
 mod view;
 
 use std::io::{self, Read};
+use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -171,7 +172,13 @@ impl Containers {
             }
             let plain = decompress(archive).map_err(|error| FilesError::Invalid(error.to_string()))?;
             let ids = spec.id_map();
-            ids.as_root(|| unpack::unpack(&root, &dest, plain, &options, owner, ids))
+            ids.as_root(|| unpack::unpack(&root, &dest, plain, &options, owner, ids))?;
+            // The archive may have entered a volume below the destination, which is on the root's file system.
+            for dir in [&dest[..], b""] {
+                let dir = root.open_dir(dir).map_err(failed)?;
+                nix::unistd::syncfs(dir.as_raw_fd()).map_err(|error| failed(error.into()))?;
+            }
+            Ok(())
         })
         .await
     }

@@ -3,6 +3,7 @@
 //! Everything is one `poll`; no call in here blocks, except writes to the log file. Bounded: clients, exec'd
 //! processes, bytes per client, bytes of pending input.
 
+mod freeze;
 mod requests;
 
 use std::collections::HashMap;
@@ -91,6 +92,8 @@ pub(super) struct Shim {
     orphans: HashMap<i32, i32>,
     exit: Option<Exit>,
     lease: Kept,
+    /// The client for which the container is frozen, and until when.
+    frozen: Option<(u64, Instant)>,
 }
 
 /// What a poll slot belongs to.
@@ -146,6 +149,7 @@ impl Shim {
             orphans: HashMap::new(),
             exit: None,
             lease: Kept::default(),
+            frozen: None,
         };
         // SAFETY: gives free heap pages back; creation used more than serving does.
         #[cfg(target_env = "gnu")]
@@ -173,7 +177,7 @@ impl Shim {
         // With something that may be late, it is looked for every second.
         let watched = self.lease.is_some() || !self.starting.is_empty() || self.clients.iter().any(Client::is_slow);
         let timeout = if watched && timeout_ms < 0 { 1_000 } else { timeout_ms };
-        poll(&mut fds, timeout);
+        poll(&mut fds, self.until_thaw(timeout));
         for (fd, slot) in fds.iter().zip(slots) {
             if fd.revents != 0 {
                 self.ready(slot, fd.revents);
@@ -191,6 +195,7 @@ impl Shim {
             }
         }
         self.clients.retain(|client| !client.is_finished());
+        self.thaw_if_due();
     }
 
     fn slots(&self) -> (Vec<libc::pollfd>, Vec<Slot>) {
@@ -283,9 +288,12 @@ impl Shim {
                             Output::Stdout => stdout,
                             Output::Stderr => stderr,
                         },
-                        Role::Asking | Role::Starting | Role::Waiting | Role::Executing { .. } | Role::Answered => {
-                            false
-                        }
+                        Role::Asking
+                        | Role::Starting
+                        | Role::Waiting
+                        | Role::Executing { .. }
+                        | Role::Freezing
+                        | Role::Answered => false,
                     };
                     if wanted {
                         client.stream(output.number(), &buffer[..count]);
@@ -505,7 +513,7 @@ impl Shim {
         for client in &mut self.clients {
             match client.role {
                 Role::Waiting => finish(client, &Response::Exited { exit: exit.clone() }),
-                Role::Attached { .. } | Role::Answered => client.role = Role::Answered,
+                Role::Attached { .. } | Role::Freezing | Role::Answered => client.role = Role::Answered,
                 Role::Starting | Role::Executing { .. } => refuse(client, 0, "the container has exited"),
                 // Closed without an answer: the daemon then reads the record, which says more.
                 Role::Asking => client.ended = true,

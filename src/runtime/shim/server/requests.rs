@@ -34,7 +34,7 @@ impl Shim {
         match client.role {
             Role::Asking => self.request(index),
             Role::Attached { stdin, keep_input_open, .. } => self.attached_input(index, stdin, keep_input_open),
-            Role::Starting | Role::Waiting | Role::Executing { .. } | Role::Answered => {}
+            Role::Starting | Role::Waiting | Role::Executing { .. } | Role::Freezing | Role::Answered => {}
         }
     }
 
@@ -92,6 +92,7 @@ impl Shim {
                     false => refuse(&mut self.clients[index], 0, "its lease has already expired"),
                 }
             }
+            Request::Freeze { limit_ms } => self.freeze(index, std::time::Duration::from_millis(limit_ms)),
             Request::Resize { rows, columns } => self.resize(index, rows, columns),
         }
     }

@@ -16,13 +16,17 @@ pub mod fuzzing;
 mod index;
 mod inode;
 mod receive;
+mod restore;
 mod send;
+mod shadow;
 mod staging;
 #[cfg(test)]
 mod tests;
 mod walk;
 
 pub use error::TransferError;
+pub use restore::{Restored, Scratch};
+pub use shadow::NewUsers;
 
 use super::watch::Watch;
 use super::{DATA, Volume, VolumeError, Volumes, check, failed};
@@ -42,7 +46,8 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use swarm_core::volume_move::{Expected, Reservations, TicketError, TicketSlot};
+use swarm_core::model::{CopyOrigin, CopyStamp};
+use swarm_core::volume_move::{Arrival, Expected, Reservations, TicketError, TicketSlot};
 
 /// The names of the volumes that pruning must keep, as JSON.
 const RESERVED: &str = "reserved.json";
@@ -58,6 +63,8 @@ pub struct Transfers {
     in_use: InUse,
     incoming: Mutex<BTreeMap<String, Arc<Incoming>>>,
     reserved: Mutex<Reservations>,
+    shadows: Mutex<BTreeMap<String, shadow::Stamps>>,
+    pinned_shadows: Mutex<BTreeSet<String>>,
 }
 
 /// A volume that is being moved here.
@@ -73,6 +80,8 @@ struct Stage {
     /// `None` when the content of the staging directory is unknown.
     index: Option<Index>,
     ready: TicketSlot<Ready>,
+    /// The restore whose complete copy is in the staging directory.
+    restored: Option<String>,
 }
 
 /// A complete, exact copy that waits to be installed.
@@ -97,11 +106,18 @@ impl Transfers {
         staging::delete_in_background(entries(&volumes.scratch_dir()));
         let dir = volumes.transfer_dir();
         let reserved = Reservations { names: read_json(&dir.join(RESERVED)), version: read_json(&dir.join(VERSION)) };
-        Self { volumes, in_use, incoming: Mutex::default(), reserved: Mutex::new(reserved) }
+        Self {
+            volumes,
+            in_use,
+            incoming: Mutex::default(),
+            reserved: Mutex::new(reserved),
+            shadows: Mutex::default(),
+            pinned_shadows: Mutex::default(),
+        }
     }
 
     /// On the target: the index of the staged copy, for [`Self::send`]. `None` if the move `move_id` has already
-    /// installed the volume. Fails if a volume of this name exists, unless it may be `replace`d.
+    /// installed the volume. Fails if a volume of this name has data, unless it may be `replace`d.
     pub fn begin_pass(&self, name: &str, move_id: &str, replace: bool) -> Result<Option<Archive>> {
         check(name)?;
         let incoming = self.incoming(name);
@@ -109,8 +125,11 @@ impl Transfers {
         if self.volumes.was_installed_by(name, move_id) {
             return self.volumes.sync_dir().map(|()| None);
         }
-        self.check_replaceable(name, replace)?;
+        let changing = self.volumes.changing.blocking_lock();
+        self.check_replaceable(name, &Arrival { move_id: move_id.to_owned(), replace, stamp: None, keep_as: None })?;
+        drop(changing);
         stage.ready.begin_pass();
+        stage.restored = None;
         let mut index = match stage.index.take() {
             Some(index) => index,
             None => {
@@ -179,6 +198,15 @@ impl Transfers {
 
     /// On the target: atomically and durably makes the staged copy the volume.
     pub fn install(&self, name: &str, move_id: &str, ticket: u128, replace: bool) -> Result<()> {
+        self.install_arrival(
+            name,
+            &Arrival { move_id: move_id.to_owned(), replace, stamp: None, keep_as: None },
+            ticket,
+        )
+    }
+
+    /// As [`Self::install`], with the arrival's stamp.
+    pub fn install_arrival(&self, name: &str, arrival: &Arrival, ticket: u128) -> Result<()> {
         check(name)?;
         let incoming = self.incoming(name);
         let mut stage = lock(&incoming.stage);
@@ -186,9 +214,11 @@ impl Transfers {
             TicketError::Superseded => TransferError::Superseded,
             TicketError::VolumeUsed => TransferError::InUse { name: name.to_owned() },
         })?;
-        stage.index = None;
+        (stage.index, stage.restored) = (None, None);
+        arrival.keep_as.as_deref().map(check).transpose()?;
         let staging = self.volumes.incoming_dir().join(name);
-        self.volumes.swap_in(&staging, &ready.volume, move_id, &ready.watch, || self.check_replaceable(name, replace))
+        let stamp = || self.check_replaceable(name, arrival).map(|()| arrival.stamp.clone());
+        self.volumes.swap_in(&staging, &ready.volume, &arrival.move_id, arrival.keep_as.as_deref(), &ready.watch, stamp)
     }
 
     /// Bytes received so far for each volume that has a staged copy.
@@ -225,6 +255,7 @@ impl Transfers {
         if !is_outdated {
             // Discarding comes first: it may free the space that the list needs.
             self.discard_staged_except(&list.incoming);
+            self.discard_shadows_except(&list.shadows);
         }
         self.update_reserved(list)
     }
@@ -261,7 +292,13 @@ impl Transfers {
         let imported = staging::open_data(&staging).and_then(|root| {
             archive::import(archive, root.try_clone().map_err(at(b""))?)?;
             syncfs(root.as_raw_fd()).map_err(at(b""))?;
-            self.volumes.swap_in(&staging, &volume, "", &watch, || self.check_importable(name).map(drop))
+            self.volumes.swap_in(&staging, &volume, "", None, &watch, || {
+                let filled = self.check_importable(name)?.and_then(|_| self.volumes.held(name));
+                Ok(filled.map(|copy| match copy.stamp.origin {
+                    CopyOrigin::Image => CopyStamp { origin: CopyOrigin::Local, ..copy.stamp },
+                    CopyOrigin::Local | CopyOrigin::Move => copy.stamp,
+                }))
+            })
         });
         imported.map(|()| existing.is_none()).inspect_err(|_| staging::delete(&staging))
     }
@@ -315,9 +352,11 @@ impl Transfers {
         self.check_unused(&volume).map(|()| Some(volume))
     }
 
-    fn check_replaceable(&self, name: &str, replace: bool) -> Result<()> {
+    fn check_replaceable(&self, name: &str, arrival: &Arrival) -> Result<()> {
         match self.swappable(name)? {
-            Some(volume) if !replace => Err(TransferError::Exists { name: volume.name }),
+            Some(volume) if !arrival.may_replace(self.volumes.held(name).as_ref()) => {
+                Err(TransferError::Exists { name: volume.name })
+            }
             Some(_) | None => Ok(()),
         }
     }
@@ -351,7 +390,7 @@ fn write_json<T: Serialize + DeserializeOwned + Default + PartialEq>(dir: &Path,
         return Ok(());
     }
     let json = serde_json::to_vec(value).map_err(io::Error::from).map_err(failed("write", &path))?;
-    let write = |()| fsutil::replace(&path, &temporary, &json, fsutil::DEFAULT_MODE, Fsync::File);
+    let write = |()| fsutil::replace(&path, &temporary, &json, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory);
     Ok(std::fs::create_dir_all(dir).and_then(write).map_err(failed("write", &path))?)
 }
 

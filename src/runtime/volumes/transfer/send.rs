@@ -76,7 +76,7 @@ impl Pass<'_> {
         }
         let file = inode.reader().map_err(at(path))?;
         // No pass follows the last one, so it does not wait for writeback.
-        let stamp = (!self.last && self.has_settled(inode) && track_mapped_writes(&file)).then_some(stamp);
+        let stamp = (!self.last && has_settled(inode, self.settle) && track_mapped_writes(&file)).then_some(stamp);
         let attributes = inode.attributes().map_err(at(path))?;
         write_entry(out, path, Entry::File { attributes, size: inode.size(), stamp })?;
         read_chunks(&file, inode.size(), path, buffer, |chunk, bytes| {
@@ -88,19 +88,19 @@ impl Pass<'_> {
         })?;
         write_frame(out, &Record::End)
     }
-
-    fn has_settled(&self, inode: &Inode) -> bool {
-        let ctime = Duration::new(inode.stat.st_ctime.cast_unsigned(), inode.stat.st_ctime_nsec as u32);
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        now.checked_sub(ctime).is_some_and(|age| age >= self.settle)
-    }
 }
 
 fn write_entry(out: &mut impl Write, path: &[u8], entry: Entry) -> Result<()> {
     write_frame(out, &Record::Entry(split(path).1.to_vec(), entry))
 }
 
-fn stamp(inode: &Inode) -> u128 {
+pub(super) fn has_settled(inode: &Inode, settle: Duration) -> bool {
+    let ctime = Duration::new(inode.stat.st_ctime.cast_unsigned(), inode.stat.st_ctime_nsec as u32);
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    now.checked_sub(ctime).is_some_and(|age| age >= settle)
+}
+
+pub(super) fn stamp(inode: &Inode) -> u128 {
     let stat = &inode.stat;
     let identity = (*SALT, stat.st_dev, stat.st_ino, stat.st_size, stat.st_mode, stat.st_uid, stat.st_gid);
     let times = (stat.st_mtime, stat.st_mtime_nsec, stat.st_ctime, stat.st_ctime_nsec);
@@ -108,7 +108,7 @@ fn stamp(inode: &Inode) -> u128 {
 }
 
 /// Makes the next store through any shared mapping of the file update its ctime. False if that is not possible.
-fn track_mapped_writes(file: &File) -> bool {
+pub(super) fn track_mapped_writes(file: &File) -> bool {
     let known = [EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC, BTRFS_SUPER_MAGIC];
     let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
     fstatfs(file).is_ok_and(|found| known.contains(&found.filesystem_type()))

@@ -7,13 +7,14 @@ use super::error::{Result, TransferError};
 use crate::image::layer::in_root::open_host_dir;
 use crate::image::tree::remove_path;
 use crate::volumes::watch::Watch;
-use crate::volumes::{DATA, META, Volume, Volumes, failed};
+use crate::volumes::{DATA, META, Volume, Volumes, failed, stamps};
 use nix::fcntl::{RenameFlags, renameat2};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use swarm_core::model::{CopyOrigin, CopyStamp};
 
 /// Not a valid volume name, so it cannot clash with one.
 const TRANSFER: &str = ".transfer";
@@ -41,15 +42,17 @@ impl Volumes {
         self.read(name).is_ok() && fs::read(self.dir.join(name).join(MOVE_ID)).is_ok_and(|id| id == move_id.as_bytes())
     }
 
-    /// Makes `staging`, whose data is already on disk, the volume. What was the volume before is deleted.
-    /// `may_replace` runs while no volume can be created or removed.
+    /// Makes `staging`, whose data is already on disk, the volume. What was the volume before is deleted, or
+    /// becomes the volume `keep_as`.
+    /// `may_replace` runs while no volume can be created or removed, and returns the new volume's stamp if it is known.
     pub(super) fn swap_in(
         &self,
         staging: &Path,
         volume: &Volume,
         move_id: &str,
+        keep_as: Option<&str>,
         watch: &Watch,
-        may_replace: impl FnOnce() -> Result<()>,
+        may_replace: impl FnOnce() -> Result<Option<CopyStamp>>,
     ) -> Result<()> {
         let meta = serde_json::to_vec(volume).map_err(io::Error::from);
         meta.and_then(|meta| write_synced(&staging.join(META), &meta))
@@ -58,15 +61,38 @@ impl Volumes {
             .map_err(failed("write", staging))?;
         let place = self.dir.join(&volume.name);
         let changing = self.changing.blocking_lock();
-        may_replace()?;
+        let stamp = may_replace()?;
+        // One of an earlier attempt.
+        let _ = fs::remove_file(staging.join(stamps::STAMP));
+        stamp.as_ref().map_or(Ok(()), |stamp| stamps::write(staging, stamp)).map_err(failed("write", staging))?;
         let exists = place.try_exists().map_err(failed("read", &place))?;
+        let kept = keep_as.filter(|_| exists).map(|name| self.dir.join(name));
+        // The exchange then leaves the old copy where no crash can lose it.
+        if let Some((name, kept)) = keep_as.zip(kept.as_ref()) {
+            if self.was_installed_by(name, move_id) {
+                self.discard(kept);
+            }
+            let moved = renameat2(None, staging, None, kept, RenameFlags::RENAME_NOREPLACE);
+            moved.map_err(io::Error::from).map_err(failed("create", kept))?;
+        }
+        let staging = kept.as_deref().unwrap_or(staging);
         let flags = if exists { RenameFlags::RENAME_EXCHANGE } else { RenameFlags::RENAME_NOREPLACE };
         let swapped = self.watches.unless_used(watch, || renameat2(None, staging, None, &place, flags));
+        match &kept {
+            // Its stamp describes it as a copy of the other volume.
+            Some(kept) if swapped == Some(Ok(())) => drop(fs::remove_file(kept.join(stamps::STAMP))),
+            Some(kept) => self.discard(kept),
+            None => {}
+        }
         let swapped = swapped.ok_or_else(|| TransferError::InUse { name: volume.name.clone() })?;
         swapped.map_err(io::Error::from).map_err(failed("replace", &place))?;
+        match stamp {
+            Some(_) => self.stamp_changed(&volume.name),
+            None => drop(self.first_stamp(volume, CopyOrigin::Local)),
+        }
         drop(changing);
         self.sync_dir()?;
-        if exists {
+        if exists && kept.is_none() {
             self.discard(staging);
         }
         Ok(())

@@ -17,7 +17,7 @@ export interface Cluster extends Row {
 }
 
 export interface Problem extends Row {
-  Kind: "quorum" | "manager" | "node" | "service" | "certificate" | "store";
+  Kind: "quorum" | "manager" | "node" | "volume" | "image" | "service" | "backup" | "certificate" | "store";
   Name: string;
   Message: string;
 }

@@ -3,7 +3,17 @@ import type { Problem, Task } from "../api/types";
 import { groupBy, sortBy } from "./list";
 import { hasFailed, isWaiting, taskReason } from "./status";
 
-const URGENCY: Problem["Kind"][] = ["quorum", "manager", "node", "service", "certificate", "store"];
+const URGENCY: Problem["Kind"][] = [
+  "quorum",
+  "manager",
+  "node",
+  "volume",
+  "image",
+  "service",
+  "backup",
+  "certificate",
+  "store",
+];
 
 export function byUrgency(problems: readonly Problem[]): Problem[] {
   return sortBy(

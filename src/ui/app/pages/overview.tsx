@@ -183,11 +183,18 @@ function TaskItem({ task, size, icon }: TaskGroup & { icon: LucideIcon }) {
   );
 }
 
-const ICONS = { quorum: Vote, manager: Server, node: Server, service: Boxes, certificate: FileBadge, store: Database };
+const ICONS: Partial<Record<Problem["Kind"], LucideIcon>> = {
+  quorum: Vote,
+  manager: Server,
+  node: Server,
+  service: Boxes,
+  certificate: FileBadge,
+  store: Database,
+};
 
 function look({ Kind }: Problem): { icon: LucideIcon; tone: Tone } {
   return {
-    icon: (ICONS as Partial<typeof ICONS>)[Kind] ?? TriangleAlert,
+    icon: ICONS[Kind] ?? TriangleAlert,
     tone: Kind === "certificate" || Kind === "store" ? "warn" : "bad",
   };
 }

@@ -12,6 +12,7 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
 use crate::harness::images::script;
+use crate::harness::power::Disks;
 use crate::harness::{Cluster, Probe as _, tool};
 use checks::Writer;
 use round::Round;
@@ -19,8 +20,8 @@ use round::Round;
 const HOSTS: u8 = 5;
 /// Hosts 1 to this are managers, the others workers.
 const MANAGERS: u8 = 3;
-/// Each host's data directory is a tmpfs of this size, so that it can be filled.
-const DISK: &str = "size=512m";
+/// Of each host's file system, small enough to be filled.
+const DISK_BYTES: u64 = 512 << 20;
 /// How long the cluster may take to recover once a fault is over.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(120);
 const DATABASE: &str = "shop_db";
@@ -50,10 +51,11 @@ fn parameter(name: &str, default: u64) -> u64 {
 
 #[test]
 fn postgresql_keeps_every_acknowledged_row() {
-    prereq::require!("postgres");
+    prereq::require!("postgres", "mkfs.ext4", "xfs_io");
     let seed = parameter("SWARM_CHAOS_SEED", 1);
     let duration = Duration::from_secs(parameter("SWARM_CHAOS_SECONDS", 120));
     println!("seed {seed} for {duration:?}");
+    let disks = Disks::create("chaos", HOSTS, DISK_BYTES);
     let cluster = start_cluster();
     let baseline = checks::baseline(&cluster);
     let servers = checks::watch_servers(&cluster.name);
@@ -66,7 +68,7 @@ fn postgresql_keeps_every_acknowledged_row() {
         let round = Round::draw(&mut random);
         rounds += 1;
         println!("seed {seed}, round {rounds} at {:.0?}: {round:?}", started.elapsed());
-        round.play(&cluster);
+        round.play(&cluster, &disks);
         writer.assert_no_row_lost();
     }
     cluster.wait_running(1, "shop_web", 3, RECOVERY_LIMIT);
@@ -81,17 +83,8 @@ fn postgresql_keeps_every_acknowledged_row() {
 }
 
 fn start_cluster() -> Cluster {
-    for host in 1..=HOSTS {
-        Cluster::limit_disk("chaos", host, DISK);
-    }
     let cluster = Cluster::apart("chaos", HOSTS);
-    let first = cluster.host(1).address.to_string();
-    cluster.swarm(1, &["init", "--advertise-addr", &first]);
-    for host in &cluster.hosts[1..] {
-        let role = if host.index <= MANAGERS { "manager" } else { "worker" };
-        let (token, address) = (cluster.swarm(1, &["join-token", "-q", role]), host.address.to_string());
-        cluster.swarm(host.index, &["join", "--advertise-addr", &address, "--token", token.trim(), &first]);
-    }
+    cluster.form(HOSTS, MANAGERS);
     let archive = cluster.dir.path().join("postgres.tar").display().to_string();
     script("demo-images.sh", &["postgres", &tool("postgres").display().to_string(), &archive]);
     for host in &cluster.hosts {

@@ -11,6 +11,7 @@ use rand::Rng;
 use rand::seq::IndexedRandom as _;
 
 use super::{DATABASE, HOSTS, MANAGERS, RECOVERY_LIMIT, VOLUME};
+use crate::harness::power::Disks;
 use crate::harness::{Cluster, Probe as _, wait_for, wait_until};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +30,13 @@ pub enum Fault {
     Stop,
     Partition,
     FullDisk,
+    PowerCut,
+    /// A power cut of all hosts.
+    Blackout,
+    /// The host leaves the cluster, and joins it again as a new node.
+    Rejoin,
+    /// The other managers are stopped, one forces a new cluster, and they are promoted again.
+    ForcedRecovery,
 }
 
 /// The host that a fault hits.
@@ -61,7 +69,10 @@ impl Round {
         let victims = [Victim::Database, Victim::Database, Victim::Leader, Victim::Other];
         Self {
             operation: [ForceUpdate, Drain, DrainAndMove, Move].choose(random).copied().filter(|_| operates),
-            fault: [Pause, Kill, Stop, Partition, FullDisk].choose(random).copied().filter(|_| fails),
+            fault: [Pause, Kill, Stop, Partition, FullDisk, PowerCut, PowerCut, Blackout, Rejoin, ForcedRecovery]
+                .choose(random)
+                .copied()
+                .filter(|_| fails),
             victim: *victims.choose(random).expect("not empty"),
             other: random.random_range(1..HOSTS),
             delay: Duration::from_millis(random.random_range(0..2_000)),
@@ -70,7 +81,7 @@ impl Round {
     }
 
     /// Plays the round on a healthy cluster, and undoes the fault and the drain.
-    pub fn play(&self, cluster: &Cluster) {
+    pub fn play(&self, cluster: &Cluster, disks: &Disks) {
         let node = cluster.wait_running(1, DATABASE, 1, RECOVERY_LIMIT).remove(0).node;
         let database = (1..=HOSTS).find(|host| cluster.node_id(*host) == node).expect("the task is on a host");
         let other = (database - 1 + self.other) % HOSTS + 1;
@@ -91,9 +102,10 @@ impl Round {
         });
         if let Some(fault) = self.fault {
             std::thread::sleep(self.delay);
-            fault.inject(cluster, victim);
+            let former = cluster.node_id(victim);
+            fault.inject(cluster, disks, victim, manager);
             std::thread::sleep(self.length);
-            fault.repair(cluster, victim);
+            fault.repair(cluster, disks, victim, manager, &former);
         }
         if let Some(mut command) = command {
             let status = wait_for("the command exits", RECOVERY_LIMIT, || command.try_wait().expect("our child"));
@@ -105,7 +117,15 @@ impl Round {
         }
         wait_until("every node is ready and the database's node is active", RECOVERY_LIMIT, || {
             cluster.nodes(manager).is_some_and(|nodes| nodes.iter().all(|node| node.state == "ready"))
-                && cluster.try_swarm(manager, &["node", "update", "--availability", "active", &node]).status.success()
+                && cluster
+                    .try_swarm(manager, &["node", "update", "--availability", "active", &cluster.node_id(database)])
+                    .status
+                    .success()
+        });
+        wait_until("all managers vote", RECOVERY_LIMIT, || {
+            let status = cluster.try_api(manager, "GET", "/swarm/status", None);
+            status.is_ok_and(|status| status.status == 200 && status.json()["Managers"]["Reachable"] == MANAGERS)
+                && (1..=MANAGERS).all(|host| is_manager(cluster, host))
         });
         // The leader goes on with a move whose command has failed.
         wait_until("no move is in progress", RECOVERY_LIMIT, || {
@@ -131,8 +151,22 @@ impl Operation {
 }
 
 impl Fault {
-    fn inject(self, cluster: &Cluster, host: u8) {
+    /// `manager` is another host than `host`.
+    fn inject(self, cluster: &Cluster, disks: &Disks, host: u8, manager: u8) {
         match self {
+            Self::PowerCut => disks.cut_power(cluster, &[host]),
+            Self::Blackout => disks.cut_power(cluster, &Vec::from_iter(1..=HOSTS)),
+            Self::Rejoin => {
+                if host <= MANAGERS {
+                    cluster.swarm(manager, &["node", "demote", &cluster.node_id(host)]);
+                    wait_until("it is a worker", RECOVERY_LIMIT, || !is_manager(cluster, host));
+                }
+                cluster.swarm(host, &["leave", "--force"]);
+            }
+            Self::ForcedRecovery => {
+                (1..=MANAGERS).filter(|other| *other != manager).for_each(|other| cluster.kill_with_data_path(other));
+                cluster.swarm(manager, &["init", "--force-new-cluster"]);
+            }
             Self::Pause => {
                 cluster.signal_daemon(host, Signal::SIGSTOP);
                 cluster.signal_data_path(host, Signal::SIGSTOP);
@@ -150,8 +184,24 @@ impl Fault {
         }
     }
 
-    fn repair(self, cluster: &Cluster, host: u8) {
+    /// `former` is the ID that the host's node had before the fault.
+    fn repair(self, cluster: &Cluster, disks: &Disks, host: u8, manager: u8, former: &str) {
         match self {
+            Self::PowerCut => disks.power_on(cluster, host),
+            Self::Blackout => (1..=HOSTS).for_each(|host| disks.power_on(cluster, host)),
+            Self::Rejoin => {
+                cluster.join(host, manager, if host <= MANAGERS { "manager" } else { "worker" });
+                wait_until("the former node is removed", RECOVERY_LIMIT, || {
+                    cluster.try_swarm(manager, &["node", "rm", former]).status.success()
+                });
+            }
+            Self::ForcedRecovery => {
+                for other in (1..=MANAGERS).filter(|other| *other != manager) {
+                    cluster.dev(&["start", &other.to_string()]);
+                    wait_until("it is a worker", RECOVERY_LIMIT, || !is_manager(cluster, other));
+                    cluster.swarm(manager, &["node", "promote", &cluster.node_id(other)]);
+                }
+            }
             Self::Pause => {
                 cluster.signal_data_path(host, Signal::SIGCONT);
                 cluster.signal_daemon(host, Signal::SIGCONT);
@@ -165,4 +215,8 @@ impl Fault {
 
 fn filler(cluster: &Cluster, host: u8) -> PathBuf {
     cluster.host(host).data.join("filler")
+}
+
+fn is_manager(cluster: &Cluster, host: u8) -> bool {
+    cluster.try_api(host, "GET", "/info", None).is_ok_and(|info| info.json()["Swarm"]["ControlAvailable"] == true)
 }

@@ -1,5 +1,6 @@
 mod absence;
 mod addresses;
+mod availability;
 mod canary;
 mod clocks;
 mod contents;
@@ -7,6 +8,7 @@ mod depends;
 mod driver;
 mod feature;
 mod golden;
+mod hazards;
 mod history;
 mod incremental;
 mod job;

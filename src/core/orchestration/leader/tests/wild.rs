@@ -312,6 +312,8 @@ impl Wild {
             }),
             schedule: None,
             name: self.text(&["web", "shop_web"]),
+            backups: Vec::new(),
+            min_available: None,
         }
     }
 }

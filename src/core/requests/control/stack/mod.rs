@@ -141,6 +141,8 @@ impl Deployment {
             ObjectRef::Secret(_) | ObjectRef::Config(_) => self.contents.push(txn),
             ObjectRef::Cluster
             | ObjectRef::Node(_)
+            | ObjectRef::BackupTarget(_)
+            | ObjectRef::Repository(_)
             | ObjectRef::Service(_)
             | ObjectRef::Task(_)
             | ObjectRef::Network(_)
@@ -148,6 +150,7 @@ impl Deployment {
             | ObjectRef::Attachment(_)
             | ObjectRef::Certificate(_)
             | ObjectRef::Maintenance
+            | ObjectRef::Disk(_)
             | ObjectRef::Issuers
             | ObjectRef::Image(_)
             | ObjectRef::Volume(_) => self.rest.push(txn),
@@ -267,6 +270,13 @@ impl Deployment {
 
     /// Makes or changes services. One may take what another gives up, such as a port: their order does not matter.
     pub fn services(&mut self, wanted: Vec<ServiceSpec>, id: &mut dyn FnMut() -> u128) -> Result<(), Refused> {
+        let view = self.view();
+        let mut left = history::services(&view, &self.name);
+        left.retain(|old| wanted.iter().all(|spec| spec.name != old.spec.name));
+        for spec in wanted.iter().filter(|spec| view.service_by_name(&spec.name).is_none()) {
+            super::hazards::check_rename(spec, &left)
+                .map_err(|refusal| of("create", "service", &spec.name, refusal))?;
+        }
         self.release_ports(&wanted.iter().collect::<Vec<_>>());
         self.in_any_order(wanted, &mut |deployment, spec| deployment.service(spec, ServiceId(id())))
     }
@@ -468,6 +478,9 @@ fn bytes(txn: &Txn) -> usize {
             | Object::Attachment(_)
             | Object::Certificate(_)
             | Object::Maintenance(_)
+            | Object::Disk(_)
+            | Object::BackupTarget(_)
+            | Object::Repository(_)
             | Object::Issuers(_) => 0,
         },
         Change::SecretSpec { spec, .. } => spec.data.expose().len(),

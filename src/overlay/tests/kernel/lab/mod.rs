@@ -320,6 +320,7 @@ impl Lab {
             policy: None,
             stack: String::new(),
             routing: Default::default(),
+            named: Vec::new(),
         };
         self.state.services.insert(ServiceId(id), service);
     }
@@ -336,6 +337,7 @@ impl Lab {
             hostname: String::new(),
             stopping: false,
             spec_version: 0,
+            passes: Vec::new(),
         };
         self.state.endpoints.insert(TaskId(task), endpoint);
     }

@@ -3,6 +3,7 @@
 mod archives;
 mod installs;
 mod passes;
+mod shadows;
 
 use super::inode::Attributes;
 use super::walk::{Step, walk};

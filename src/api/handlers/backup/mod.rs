@@ -1,6 +1,9 @@
 //! `/swarm/backup` and `/swarm/restore`, beyond the Engine API. Both carry the plaintext of a backup, which the client
 //! encrypts. Neither is in the access table, so both need full access.
 
+pub mod restore;
+pub mod targets;
+
 use crate::backend::{RestoreRequest, SwarmState};
 use crate::json::parse_availability;
 use crate::server::error::ApiError;

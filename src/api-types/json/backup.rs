@@ -1,0 +1,157 @@
+//! The JSON of backup policies, targets, repositories and snapshots.
+
+use super::container::nanos;
+use super::fields::Fields;
+use super::object::Object;
+use super::time::rfc3339_ms;
+use crate::error::ApiError;
+use serde_json::{Value, json};
+use swarm_core::backup::Subject;
+use swarm_core::backup::snapshot::Snapshot;
+use swarm_core::model::{BackupMode, BackupPolicy, BackupTarget, Duty, Repository, Retention, TargetAccess};
+use swarm_core::store::View;
+use swarm_core::{Sensitive, WallTime};
+
+type Read<T> = Result<T, ApiError>;
+
+const KEEP: [&str; 6] = ["Last", "Hourly", "Daily", "Weekly", "Monthly", "Yearly"];
+
+fn read_keep(object: &mut Object) -> Read<Option<Retention>> {
+    let Some(mut keep) = object.object("Keep")? else { return Ok(None) };
+    let mut counts = [0; 6];
+    for (count, name) in counts.iter_mut().zip(KEEP) {
+        *count = keep.number(name, "a count")?;
+    }
+    keep.finish().map(|()| Some(Retention::of(counts)))
+}
+
+fn write_keep(keep: Retention) -> Fields {
+    KEEP.into_iter().zip(keep.counts()).fold(Fields::new(), |fields, (name, (_, count))| fields.filled(name, count))
+}
+
+pub(super) fn read_policy(mut object: Object) -> Read<BackupPolicy> {
+    let default = BackupPolicy::new(&object.string("Volume")?, &object.string("Target")?);
+    let policy = BackupPolicy {
+        schedule: object.opt_string("Schedule")?.unwrap_or(default.schedule),
+        timezone: object.string("Timezone")?,
+        keep: read_keep(&mut object)?.unwrap_or(default.keep),
+        mode: object.word("Mode", &BackupMode::NAMES)?,
+        command: object.exec_strings("Command")?,
+        before: object.exec_strings("Before")?,
+        after: object.exec_strings("After")?,
+        max_freeze: object.duration("MaxFreeze")?.unwrap_or(default.max_freeze),
+        timeout: object.duration("Timeout")?.unwrap_or(default.timeout),
+        verify: object.exec_strings("Verify")?,
+        verify_schedule: object.opt_string("VerifySchedule")?.unwrap_or(default.verify_schedule),
+        ..default
+    };
+    object.finish().map(|()| policy)
+}
+
+fn mode_name(policy: &BackupPolicy) -> &'static str {
+    BackupMode::NAMES.iter().find(|(_, mode)| *mode == policy.mode).map_or("", |(name, _)| name)
+}
+
+pub(super) fn write_policy(policy: &BackupPolicy) -> Value {
+    Fields::new()
+        .set("Volume", policy.volume.as_str())
+        .set("Target", policy.target.as_str())
+        .set("Schedule", policy.schedule.as_str())
+        .filled("Timezone", policy.timezone.as_str())
+        .set("Keep", write_keep(policy.keep))
+        .set("Mode", mode_name(policy))
+        .filled("Command", policy.command.clone())
+        .filled("Before", policy.before.clone())
+        .filled("After", policy.after.clone())
+        .set("MaxFreeze", nanos(policy.max_freeze))
+        .set("Timeout", nanos(policy.timeout))
+        .filled("Verify", policy.verify.clone())
+        .set("VerifySchedule", policy.verify_schedule.as_str())
+        .into()
+}
+
+/// Sets the fields that `object` has.
+pub fn merge_target_access(object: &mut Object, old: TargetAccess) -> Read<TargetAccess> {
+    let address = |text: String| {
+        let text = if text.len() > 1 { text.trim_end_matches('/') } else { &text };
+        text.to_owned()
+    };
+    Ok(TargetAccess {
+        address: object.opt_string("Address")?.map_or(old.address, address),
+        passphrase: object.opt_string("Passphrase")?.map_or(old.passphrase, Sensitive::new),
+        access_key: object.opt_string("AccessKey")?.unwrap_or(old.access_key),
+        secret_key: object.opt_string("SecretKey")?.map_or(old.secret_key, Sensitive::new),
+        region: object.opt_string("Region")?.unwrap_or(old.region),
+        ca: object.opt_string("CA")?.unwrap_or(old.ca),
+        image: object.opt_string("Image")?.unwrap_or(old.image),
+    })
+}
+
+/// Sets the fields that `object` has.
+pub fn merge_backup_target(mut object: Object, old: BackupTarget) -> Read<BackupTarget> {
+    let target = BackupTarget {
+        access: merge_target_access(&mut object, old.access)?,
+        schedule: object.opt_string("Schedule")?.unwrap_or(old.schedule),
+        keep: read_keep(&mut object)?.unwrap_or(old.keep),
+        paused: object.opt_bool("Paused")?.unwrap_or(old.paused),
+        ..old
+    };
+    object.finish().map(|()| target)
+}
+
+/// Without the passphrase and the keys.
+pub fn write_backup_target(target: &BackupTarget) -> Value {
+    Fields::new()
+        .set("Name", target.name.as_str())
+        .set("Address", target.access.address.as_str())
+        .set("Region", target.access.region.as_str())
+        .set("Image", target.access.image())
+        .set("Schedule", target.schedule.as_str())
+        .set("Keep", write_keep(target.keep))
+        .set("Paused", target.paused)
+        .into()
+}
+
+/// API `Backup`: one repository and how it is doing.
+pub fn write_backup(view: &View, subject: &Subject<'_>, now: WallTime) -> Value {
+    let unrecorded = Repository::new(&subject.target.name, &subject.volume);
+    let record = subject.record(view).unwrap_or(&unrecorded);
+    let attempts = |duty: Duty| {
+        let attempts = record.attempts(duty);
+        json!({
+            "LastSuccess": attempts.succeeded.map(rfc3339_ms),
+            "LastAttempt": attempts.last.map(rfc3339_ms),
+            "Next": subject.due(view, duty, now).map(rfc3339_ms),
+            "Error": attempts.error,
+            "Requested": attempts.requested,
+            "Served": attempts.served,
+        })
+    };
+    json!({
+        "Target": subject.target.name,
+        "Volume": subject.volume,
+        "Service": subject.owner.map(|(service, _)| service.spec.name.as_str()),
+        "Mode": subject.owner.map(|(_, policy)| mode_name(policy)),
+        "Paused": subject.target.paused,
+        "Snapshot": record.snapshot,
+        "Frozen": nanos(record.frozen),
+        "Backup": attempts(Duty::Backup),
+        "Verification": subject.calendar(Duty::Verification).map(|_| attempts(Duty::Verification)),
+        "Retention": attempts(Duty::Retention),
+        "Check": attempts(Duty::Check),
+        "Problem": subject.problem(view, now).unwrap_or_default(),
+    })
+}
+
+pub fn write_snapshot(snapshot: &Snapshot) -> Value {
+    json!({
+        "ID": snapshot.id,
+        "Time": rfc3339_ms(snapshot.time),
+        "Size": snapshot.size_bytes,
+        "Content": match snapshot.target() {
+            Some(_) => "cluster",
+            None if snapshot.is_dump() => "dump",
+            None => "files",
+        },
+    })
+}

@@ -1,0 +1,62 @@
+//! The executor of scheduled backups.
+
+use super::on;
+use crate::Ports;
+use crate::backend::{Failure, FileContent};
+use crate::peer::images::images_of;
+use crate::peer::volumes::{run_backup, snapshots};
+use swarm_core::backup::plan::Request;
+use swarm_core::backup::snapshot::{image_tag, state_tags};
+use swarm_core::backup::{Location, Reply, Saved};
+use swarm_core::controller::CallError;
+use swarm_core::model::PlatformImage;
+use swarm_core::{ClusterId, NodeId};
+
+/// The executor of [`Runner`](swarm_core::backup::runner::Runner).
+pub async fn run(ports: Ports, request: Request) -> Result<Saved, CallError> {
+    let own = ports.cluster.status().node.unwrap_or(NodeId(0));
+    match request {
+        Request::Run(node, operation) => match on(node.unwrap_or(own), run_backup(&ports, node, operation)).await? {
+            Reply::Saved(saved) => Ok(saved),
+            _ => Ok(Saved::default()),
+        },
+        Request::SaveCluster { target, access, cluster, images } => {
+            on(own, save_cluster(&ports, Location { access, volume: String::new() }, cluster, &target, &images)).await
+        }
+    }
+}
+
+/// The state is saved even if an image could not be, and the backup then counts as failed.
+async fn save_cluster(
+    ports: &Ports,
+    location: Location,
+    cluster: ClusterId,
+    target: &str,
+    images: &[(String, PlatformImage)],
+) -> Result<Saved, Failure> {
+    // First, so that it is not much newer than the list of its images.
+    let state = FileContent::State(ports.cluster.backup().await?);
+    let (stored, mut failure) = (snapshots(ports, location.clone()).await?, None);
+    for (name, image) in images.iter().filter(|(_, image)| stored.iter().all(|one| one.image() != Some(&image.id))) {
+        if let Err(error) = save_image(ports, &location, image).await {
+            failure.get_or_insert(Failure::Internal(format!("cluster image {name} was not saved: {error}")));
+        }
+    }
+    let tags = state_tags(cluster, target, images.iter().map(|(_, image)| image.id.as_str()));
+    let snapshot = ports.local.backups()?.save_file(location, state, tags).await?;
+    failure.map_or(Ok(Saved { snapshots: vec![snapshot], ..Saved::default() }), Err)
+}
+
+async fn save_image(ports: &Ports, location: &Location, image: &PlatformImage) -> Result<(), Failure> {
+    let mut failure = Failure::NotFound("no node has a copy".to_owned());
+    for holder in &image.holders {
+        match async { images_of(ports, *holder)?.export(&image.id, Vec::new()).await }.await {
+            Ok(archive) => {
+                let (content, tags) = (FileContent::Image(archive), vec![image_tag(&image.id)]);
+                return ports.local.backups()?.save_file(location.clone(), content, tags).await.map(drop);
+            }
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
+}

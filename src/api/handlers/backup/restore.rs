@@ -1,0 +1,248 @@
+//! Listing snapshots, and restoring volumes, cluster images and the cluster's state from them.
+
+use crate::backend::{ImageIntake, SwarmState};
+use crate::executors::{images, unfenced};
+use crate::handlers::services::decide_and_submit;
+use crate::json::{merge_target_access, parse_moment_ns, rfc3339_ms, write_snapshot};
+use crate::peer::volumes::snapshots;
+use crate::server::error::ApiError;
+use crate::server::lookup;
+use crate::server::request::{Call, Outcome, ok};
+use axum::body::Body;
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse as _;
+use serde_json::{Value, json};
+use swarm_core::backup::snapshot::{IMAGE_FILE, STATE_FILE, Snapshot, latest};
+use swarm_core::backup::{Location, find_target, recovery, subjects};
+use swarm_core::control::backup::start_restore;
+use swarm_core::image::replication::Replication;
+use swarm_core::model::{BackupTarget, PlatformImage, RestoreSource, TargetAccess};
+use swarm_core::store::View;
+use swarm_core::volume_move::plan::kept_name;
+use swarm_core::{NodeId, WallTime, copies, image, spec};
+
+fn conflict(message: String) -> ApiError {
+    ApiError::new(StatusCode::CONFLICT, message)
+}
+
+fn moment(call: &Call) -> Result<Option<WallTime>, ApiError> {
+    Ok(parse_moment_ns("at", call.query.text("at"), call.ports.cluster.now())?.map(|ns| WallTime(ns / 1_000_000)))
+}
+
+/// The target that the request names, else the one that the volume is backed up to, else the only one.
+fn target_of<'a>(call: &Call, view: &'a View, volume: &str) -> Result<&'a BackupTarget, ApiError> {
+    spec::volume_name(volume)?;
+    let own: Vec<_> = subjects(view).into_values().filter(|it| it.volume == volume).map(|it| it.target).collect();
+    let all: Vec<_> = view.backup_targets().map(|target| &**target).collect();
+    match (call.query.text("target"), &own[..], &all[..]) {
+        ("", [only], _) | ("", [], [only]) => Ok(only),
+        ("", _, []) => Err(ApiError::not_found("the cluster has no backup target; see \"swarm backup target create\"")),
+        ("", ..) => Err(ApiError::bad("the cluster has several backup targets; choose one with --target")),
+        (name, ..) => Ok(find_target(view, name)?),
+    }
+}
+
+fn location(target: &BackupTarget, volume: &str) -> Location {
+    Location { access: target.access.clone(), volume: volume.to_owned() }
+}
+
+/// `GET /cluster-volumes/{name}/snapshots`, oldest first.
+pub async fn list_of_volume(call: Call, name: &str) -> Outcome {
+    let view = call.view().await?;
+    let found = snapshots(&call.ports, location(target_of(&call, &view, name)?, name)).await?;
+    if found.is_empty() && subjects(&view).values().all(|subject| subject.volume != name) {
+        return Err(ApiError::not_found(format!("volume {name} has no snapshots and no x-backup")));
+    }
+    ok(found.iter().map(write_snapshot).collect::<Vec<_>>())
+}
+
+/// `GET /backup-targets/{name}/snapshots`: those of the cluster's state.
+pub async fn list_of_cluster(call: Call, name: &str) -> Outcome {
+    let found = snapshots(&call.ports, location(find_target(&call.view().await?, name)?, "")).await?;
+    ok(found.iter().filter(|one| one.image().is_none()).map(write_snapshot).collect::<Vec<_>>())
+}
+
+/// The snapshot whose ID starts with the request's `snapshot`, or else the last one up to its `at`.
+async fn choose(call: &Call, location: Location) -> Result<Snapshot, ApiError> {
+    let what =
+        if location.volume.is_empty() { "the cluster".to_owned() } else { format!("volume {}", location.volume) };
+    let (at, id, address) = (moment(call)?, call.query.text("snapshot"), location.access.address.clone());
+    let mut found = snapshots(&call.ports, location).await?;
+    found.retain(|snapshot| snapshot.id.starts_with(id));
+    if !id.is_empty() && found.len() != 1 {
+        return Err(ApiError::not_found(format!(
+            "{} snapshots of {what} have an ID that starts with {id}",
+            found.len()
+        )));
+    }
+    latest(&found, at).cloned().ok_or_else(|| {
+        let oldest = found.iter().find(|one| one.image().is_none()).map(|one| rfc3339_ms(one.time));
+        let detail = oldest.map(|time| format!(" up to that time; the oldest is of {time}")).unwrap_or_default();
+        ApiError::not_found(format!("{address} has no snapshot of {what}{detail}"))
+    })
+}
+
+/// `POST /cluster-volumes/restore`: starts to restore the volumes `name`, or one of them under the name `as`.
+pub async fn volumes(call: Call) -> Outcome {
+    let (view, mut names, renamed) = (call.view().await?, call.query.all("name"), call.query.text("as"));
+    names.sort();
+    names.dedup();
+    if names.is_empty() || names.len() > 1 && !(renamed.is_empty() && call.query.text("snapshot").is_empty()) {
+        return Err(ApiError::bad("name one volume, or several without --as and --snapshot"));
+    }
+    let mut chosen = Vec::new();
+    for volume in &names {
+        let (target, name) = (target_of(&call, &view, volume)?, if renamed.is_empty() { volume } else { renamed });
+        spec::volume_name(name)?;
+        let exists = view.volume_by_name(name).is_some() || swarm_core::copies::with_data(&view, name).next().is_some();
+        if name != volume && exists {
+            return Err(conflict(format!("volume {name} exists already; choose another name for --as, or remove it")));
+        }
+        let snapshot = choose(&call, location(target, volume)).await?;
+        if snapshot.is_dump() && name == volume {
+            return Err(conflict(dump_remedy(volume)));
+        }
+        chosen.push(Chosen::new(name, target, volume, snapshot));
+    }
+    let node = Some(call.query.text("node")).filter(|node| !node.is_empty());
+    let node = node.map(|node| lookup::node(&view, node).map(|node| node.id)).transpose()?;
+    ok(start(&call, &chosen, node).await?)
+}
+
+fn dump_remedy(volume: &str) -> String {
+    format!(
+        "the backup of volume {volume} is the output of its command; run \"swarm volume restore --as {volume}-dump \
+         {volume}\" first, then \"swarm volume release {volume}\" if its disk is lost, and load the file dump from there"
+    )
+}
+
+struct Chosen {
+    name: String,
+    source: RestoreSource,
+    snapshot: Snapshot,
+}
+
+impl Chosen {
+    fn new(name: &str, target: &BackupTarget, volume: &str, snapshot: Snapshot) -> Self {
+        let source =
+            RestoreSource { target: target.name.clone(), volume: volume.to_owned(), snapshot: snapshot.id.clone() };
+        Self { name: name.to_owned(), source, snapshot }
+    }
+}
+
+/// Returns what is being restored.
+async fn start(call: &Call, chosen: &[Chosen], node: Option<NodeId>) -> Result<Vec<Value>, ApiError> {
+    let (view, started) = (call.view().await?, call.ports.cluster.now());
+    let names: Vec<String> = chosen.iter().map(|one| one.name.clone()).collect();
+    let to = node.or_else(|| recovery::destination(&view, &names)).or(call.ports.cluster.status().node);
+    let to = to.ok_or_else(|| ApiError::unavailable("this node has left the swarm"))?;
+    let volumes: Vec<_> = chosen.iter().map(|one| (one.name.clone(), one.source.clone())).collect();
+    decide_and_submit(call, |view, _| Ok(start_restore(view, &volumes, to, started)?)).await?;
+    let write = |one: &Chosen| {
+        let has_copy = view
+            .copies(&one.name)
+            .any(|(node, copy)| node == to && copy.content != swarm_core::model::CopyContent::Removed);
+        let holder = view.volume_by_name(&one.name).map(|record| record.node).filter(|node| *node != to);
+        json!({
+            "Name": one.name,
+            "NodeID": to.to_string(),
+            "Node": view.node_name(to),
+            "Snapshot": write_snapshot(&one.snapshot),
+            "KeptAs": has_copy.then(|| kept_name(&one.name, started)),
+            "KeptOn": holder.filter(|node| !view.is_node_lost(*node)).map(|node| view.node_name(node)),
+        })
+    };
+    Ok(chosen.iter().map(write).collect())
+}
+
+/// `POST /backup-targets/{name}/restore`: brings back the cluster images that no node holds, and starts to restore the
+/// volumes that are lost. What cannot be restored is listed, and does not hold up the rest.
+pub async fn everything(call: Call, name: &str) -> Outcome {
+    let view = call.view().await?;
+    let target = find_target(&view, name)?;
+    if let Some(node) = copies::awaited(&view) {
+        let node = view.node_name(node);
+        return Err(ApiError::unavailable(format!("waiting until {node} has reported its volumes or is down")));
+    }
+    let (mut loaded, mut started, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+    let lost = recovery::lost_images(&view);
+    let stored = if lost.is_empty() { Vec::new() } else { snapshots(&call.ports, location(target, "")).await? };
+    for (name, image) in lost {
+        match load_image(&call, target, &stored, &name, &image).await {
+            Ok(()) => loaded.push(name),
+            Err(error) => errors.push(format!("cluster image {name} was not restored: {}", error.message)),
+        }
+    }
+    let groups = recovery::lost_volumes(&view, target.id);
+    for names in &groups {
+        let restore = async {
+            let mut chosen = Vec::new();
+            for name in names {
+                let snapshot = choose(&call, location(target, name)).await?;
+                if snapshot.is_dump() {
+                    return Err(conflict(dump_remedy(name)));
+                }
+                chosen.push(Chosen::new(name, target, name, snapshot));
+            }
+            start(&call, &chosen, None).await
+        };
+        match restore.await {
+            Ok(volumes) => started.extend(volumes),
+            Err(error) => errors.push(error.message),
+        }
+    }
+    let left = view.volumes().filter(|it| copies::is_needed(&view, it) && recovery::is_lost(&view, it));
+    let left = left.map(|record| &record.name).filter(|name| !groups.iter().any(|group| group.contains(name)));
+    let warning = |volume: &String| {
+        format!(
+            "volume {volume} is lost and is not backed up to {name}; \"swarm volume release {volume}\" starts its tasks without it"
+        )
+    };
+    ok(
+        json!({ "Images": loaded, "Volumes": started, "Errors": errors, "Warnings": left.map(warning).collect::<Vec<_>>() }),
+    )
+}
+
+/// Makes this manager a holder of the image, and copies it on from there.
+async fn load_image(
+    call: &Call,
+    target: &BackupTarget,
+    stored: &[Snapshot],
+    name: &str,
+    image: &PlatformImage,
+) -> Result<(), ApiError> {
+    let snapshot = stored.iter().find(|one| one.image() == Some(&image.id));
+    let snapshot = snapshot.ok_or_else(|| ApiError::not_found("it is not in the backup; upload it again"))?;
+    let archive = call.ports.local.backups()?.read_file(location(target, ""), snapshot.id.clone(), IMAGE_FILE).await?;
+    let intake = ImageIntake { name: name.to_owned(), id: Some(image.id.clone()), reusable: None };
+    call.ports.local.image_data()?.receive(intake, archive).await?;
+    let own = call.ports.cluster.status().node;
+    let add = |holders: &mut Vec<NodeId>| holders.extend(own.filter(|own| !holders.contains(own)));
+    decide_and_submit(call, |view, now| Ok(image::set_holders(view, name, &image.id, &add, now))).await?;
+    // One copy is enough to go on with, and the leader adds what is missing.
+    drop(unfenced::run(Replication::new(name, &image.id), &call.unscoped, images::replicate).await);
+    Ok(())
+}
+
+/// `POST /swarm/backup/fetch`: downloads the cluster's state from the target that the body describes, on a host that is
+/// in no cluster. The response is a backup file, encrypted with the target's passphrase.
+pub async fn fetch_state(mut call: Call) -> Outcome {
+    if call.ports.cluster.status().state != SwarmState::Inactive {
+        return Err(ApiError::unavailable(
+            "This node is already part of a swarm. Restore on a host that is not in a swarm; to finish a restore, run \
+             \"swarm backup restore TARGET\".",
+        ));
+    }
+    let mut body = call.object().await?;
+    let location = Location { access: merge_target_access(&mut body, TargetAccess::default())?, volume: String::new() };
+    body.finish()?;
+    spec::target_access(&location.access)?;
+    let snapshot = choose(&call, location.clone()).await?;
+    let file = call.ports.local.backups()?.read_file(location, snapshot.id.clone(), STATE_FILE).await?;
+    let headers = [
+        (CONTENT_TYPE.as_str(), "application/octet-stream"),
+        ("swarm-backup-target", snapshot.target().unwrap_or_default()),
+    ];
+    Ok((headers, Body::from_stream(file)).into_response())
+}

@@ -1,0 +1,195 @@
+//! Restoring from a backup target: `swarm volume restore`, `swarm backup restore` and `swarm init --restore-from`.
+
+use super::scheduled::seconds;
+use super::target::{self, AccessArgs};
+use super::watch::{Watch, describe};
+use super::{PassphraseArgs, check_private, checked, open, restore_state};
+use crate::Context;
+use crate::client::{Client, Query, autostart, segment};
+use crate::commands::common::tell;
+use crate::error::{CliError, Result};
+use crate::json::{list, set, text, texts};
+use crate::output::escape;
+use crate::output::table::write_out;
+use crate::units::parse_moment;
+use clap::Args;
+use serde_json::{Value, json};
+use std::path::Path;
+use swarm_core::Sensitive;
+use time::OffsetDateTime;
+
+#[derive(Debug, Args)]
+pub struct VolumeArgs {
+    /// Restore the last snapshot up to this time, such as 2h or 2026-01-02T13:00:00Z [default: the latest]
+    #[arg(long, value_name = "TIME")]
+    at: Option<String>,
+    /// Restore the snapshot with this ID
+    #[arg(long, value_name = "ID", conflicts_with = "at")]
+    snapshot: Option<String>,
+    /// Restore into the volume of this name, and leave the original alone
+    #[arg(long = "as", value_name = "NAME")]
+    renamed: Option<String>,
+    /// Node to restore on [default: the volume's node if it is up, else one that can run its tasks]
+    #[arg(long, value_name = "NODE")]
+    node: Option<String>,
+    /// Backup target to read [default: the volume's, else the only one]
+    #[arg(long, value_name = "NAME")]
+    target: Option<String>,
+    /// Start the restore and do not wait for it
+    #[arg(short, long)]
+    detach: bool,
+    #[arg(required = true, value_name = "VOLUME")]
+    names: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct ClusterArgs {
+    /// Restore the cluster, its images and its volumes from the backup target at this address
+    #[arg(long, value_name = "ADDRESS", conflicts_with = "restore")]
+    pub restore_from: Option<String>,
+    /// With --restore-from: use the last backups up to this time [default: the latest]
+    #[arg(long, value_name = "TIME", requires = "restore_from")]
+    at: Option<String>,
+    /// With --restore-from: leave backups paused, because the original cluster still writes to the target
+    #[arg(long, requires = "restore_from")]
+    trial: bool,
+    #[command(flatten)]
+    pub access: AccessArgs,
+}
+
+fn moment(at: Option<&str>) -> Result<Option<String>> {
+    at.map(|text| parse_moment(text, OffsetDateTime::now_utc())).transpose()
+}
+
+pub async fn volumes(client: &Client, args: VolumeArgs) -> Result<()> {
+    let at = moment(args.at.as_deref())?;
+    let options = [
+        ("at", &at),
+        ("snapshot", &args.snapshot),
+        ("as", &args.renamed),
+        ("node", &args.node),
+        ("target", &args.target),
+    ];
+    let names = args.names.iter().map(|name| ("name", Some(name.as_str())));
+    let query: Vec<_> = names.chain(options.map(|(key, value)| (key, value.as_deref()))).collect();
+    let started = client.post("/cluster-volumes/restore", &query, None).await?;
+    tell(if args.detach { Vec::new() } else { follow(client, list(&started, "")).await? })
+}
+
+/// Waits for restores to end, and returns the failures.
+async fn follow(client: &Client, started: &[Value]) -> Result<Vec<CliError>> {
+    let (mut watch, mut failures, mut pending) =
+        (Watch::new("swarm volume ls --cluster"), Vec::new(), started.to_vec());
+    while let Some(volume) = pending.pop() {
+        let (name, node) = (text(&volume, "/Name"), text(&volume, "/Node"));
+        let state = watch.poll(client.get(&format!("/cluster-volumes/{}", segment(name)))).await?;
+        match state.as_ref().map(|state| (state, text(state, "/Move/Phase"), text(state, "/Error"))) {
+            Some((_, "", "")) => {
+                watch.end(name, Some(&restored(&volume)));
+                continue;
+            }
+            Some((_, "", error)) => {
+                watch.end(name, None);
+                failures.push(CliError::usage(format!("volume {name} was not restored: {error}")));
+                continue;
+            }
+            Some((state, "copy", _)) => watch.progress(name, &describe(&state["Move"]["Progress"])),
+            Some(_) => watch.progress(name, &format!("stopping its tasks and putting the copy in place on {node}")),
+            None => {}
+        }
+        pending.insert(0, volume);
+    }
+    Ok(failures)
+}
+
+fn restored(volume: &Value) -> String {
+    let (node, id, time) =
+        (text(volume, "/Node"), text(volume, "/Snapshot/ID"), seconds(text(volume, "/Snapshot/Time")));
+    let kept = [("/KeptAs", "the replaced copy is now the volume"), ("/KeptOn", "the previous copy stays on")];
+    let kept = kept
+        .iter()
+        .filter(|(field, _)| !text(volume, field).is_empty())
+        .map(|(field, words)| format!("; {words} {}", text(volume, field)));
+    format!("restored on {node} from snapshot {id:.8} of {time}{}", kept.collect::<String>())
+}
+
+/// Restores the cluster images and volumes that are lost.
+pub async fn lost(client: &Client, name: &str, at: Option<&str>) -> Result<()> {
+    tell(restore_lost(client, name, moment(at)?.as_deref()).await?)
+}
+
+async fn restore_lost(client: &Client, name: &str, at: Option<&str>) -> Result<Vec<CliError>> {
+    let (path, query) = (format!("{}/restore", target::path(name)), [("at", at)]);
+    let mut watch = Watch::new("swarm status");
+    watch.progress(name, "looking for lost images and volumes");
+    let started = loop {
+        if let Some(started) = watch.poll(client.post(&path, &query, None)).await? {
+            break started;
+        }
+    };
+    let (images, volumes) = (texts(&started, "/Images"), list(&started, "/Volumes"));
+    watch.end(name, Some(&format!("cluster images restored: {}; volumes to restore: {}", images.len(), volumes.len())));
+    drop(watch);
+    let mut failures = follow(client, volumes).await?;
+    texts(&started, "/Warnings").iter().for_each(|warning| eprintln!("warning: {}", escape::line(warning)));
+    failures.extend(texts(&started, "/Errors").into_iter().map(CliError::usage));
+    Ok(failures)
+}
+
+/// Restores the state on this host. Returns what [`Recovery::finish`] needs for the rest.
+pub async fn state(
+    context: &Context,
+    address: &str,
+    args: &ClusterArgs,
+    passphrase: &PassphraseArgs,
+    query: Query<'_>,
+) -> Result<Recovery> {
+    check_private(context)?;
+    let (at, access) = (moment(args.at.as_deref())?, args.access.complete(address, &passphrase.existing()?)?);
+    let client = autostart::connect_or_start(context.endpoint.clone()).await?;
+    let (headers, file) = client.post_for_bytes("/swarm/backup/fetch", &[("at", at.as_deref())], &access).await?;
+    let target = headers.get("swarm-backup-target").and_then(|name| name.to_str().ok()).unwrap_or_default().to_owned();
+    let state =
+        open(Path::new(address), file.into(), &Sensitive::new(text(&access, "/Passphrase").as_bytes().to_vec()))?;
+    let backup = checked(Path::new(address), &state)?;
+    let is_locked = restore_state(&client, &backup, state, query, "").await?;
+    Ok(Recovery { client, is_locked, target, access, at, is_trial: args.trial })
+}
+
+/// A cluster whose state has been restored.
+pub struct Recovery {
+    pub client: Client,
+    pub is_locked: bool,
+    target: String,
+    access: Value,
+    at: Option<String>,
+    is_trial: bool,
+}
+
+impl Recovery {
+    /// Restores images and volumes, and resumes the backups.
+    pub async fn finish(mut self) -> Result<()> {
+        let (client, name) = (&self.client, &self.target);
+        let unfinished = |error: CliError| {
+            CliError::hinted(
+                error.to_string(),
+                format!("the cluster's state is restored; continue with \"swarm backup restore {name}\""),
+            )
+        };
+        // The bucket may have been copied to another address, or have new keys.
+        set(&mut self.access, "/Paused", true);
+        let (mut watch, update) = (Watch::new("swarm status"), format!("{}/update", target::path(name)));
+        while watch.poll(client.post(&update, &[], Some(&self.access))).await.map_err(unfinished)?.is_none() {}
+        drop(watch);
+        let failures = restore_lost(client, name, self.at.as_deref()).await.map_err(unfinished)?;
+        if self.is_trial {
+            write_out("Backups stay paused.\n");
+            return tell(failures);
+        }
+        for target in client.list("/backup-targets", &[]).await? {
+            let update = format!("{}/update", target::path(text(&target, "/Name")));
+            client.post(&update, &[], Some(&json!({ "Paused": false }))).await?;
+        }
+        tell(failures)
+    }
+}

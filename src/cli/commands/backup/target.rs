@@ -1,0 +1,234 @@
+//! `swarm backup target`, and the flags that say how to reach a target.
+
+use super::{PassphraseArgs, check_private, hint_upgrade};
+use crate::Context;
+use crate::client::segment;
+use crate::commands::common::each;
+use crate::error::{CliError, Result};
+use crate::json::{flag, object, set, set_some, text};
+use crate::output::table::{Output, Table, write_out};
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use std::path::PathBuf;
+use swarm_core::Sensitive;
+use swarm_core::model::Retention;
+
+const TARGETS: Table = Table {
+    headers: &[
+        ("Name", "NAME"),
+        ("Address", "ADDRESS"),
+        ("Schedule", "SCHEDULE"),
+        ("Keep", "KEEP"),
+        ("Image", "IMAGE"),
+        ("Status", "STATUS"),
+    ],
+    template: "{{.Name}}\t{{.Address}}\t{{.Schedule}}\t{{.Keep}}\t{{.Status}}",
+    quiet: "Name",
+    ..Table::OURS
+};
+
+#[derive(Debug, Subcommand)]
+pub enum TargetCommand {
+    /// Add a place for scheduled backups: an S3 bucket or a directory
+    ///
+    /// The keys for S3 are read from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Keep the passphrase outside the
+    /// cluster: nothing can be restored without it.
+    Create(CreateArgs),
+    /// List backup targets
+    #[command(visible_alias = "list")]
+    Ls(FormatArgs),
+    /// Change a backup target, or pause or resume its backups
+    Update(UpdateArgs),
+    /// Remove backup targets; their snapshots stay
+    #[command(visible_alias = "remove")]
+    Rm(RemoveArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct FormatArgs {
+    /// Output format: table, "table TEMPLATE", json, or a Go template
+    #[arg(long, value_name = "TEMPLATE")]
+    format: Option<String>,
+    /// Print only names or IDs
+    #[arg(short, long)]
+    quiet: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct AccessArgs {
+    /// S3 region [default: asked of the server]
+    #[arg(long, value_name = "REGION")]
+    region: Option<String>,
+    /// Trust the CAs in this PEM file for the S3 server
+    #[arg(long, value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+    /// Image that has restic 0.17 or later [default: restic/restic:0.18.1, by digest]
+    #[arg(long, value_name = "IMAGE")]
+    restic_image: Option<String>,
+}
+
+#[derive(Debug, Args)]
+struct ScheduleArgs {
+    /// When to back up the cluster's state and images, as a cron expression in UTC [default: @hourly]
+    #[arg(long, value_name = "CRON")]
+    schedule: Option<String>,
+    /// Which of those backups to keep [default: last=3,hourly=24,daily=14,weekly=8]
+    #[arg(long, value_name = "PERIOD=COUNT,...", value_parser = parse_keep)]
+    keep: Option<Value>,
+}
+
+#[derive(Debug, Args)]
+pub struct CreateArgs {
+    #[command(flatten)]
+    passphrase: PassphraseArgs,
+    #[command(flatten)]
+    access: AccessArgs,
+    #[command(flatten)]
+    schedule: ScheduleArgs,
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// s3:https://HOST/BUCKET[/PREFIX], or the absolute path of a directory that every node has mounted
+    address: String,
+}
+
+#[derive(Debug, Args)]
+pub struct UpdateArgs {
+    /// Move to another address; existing snapshots are not copied
+    #[arg(long)]
+    address: Option<String>,
+    /// Read new S3 keys from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+    #[arg(long)]
+    new_keys: bool,
+    #[command(flatten)]
+    access: AccessArgs,
+    #[command(flatten)]
+    schedule: ScheduleArgs,
+    /// Write nothing to the target until --resume
+    #[arg(long, conflicts_with = "resume")]
+    pause: bool,
+    /// Resume backups after --pause or a restore
+    #[arg(long)]
+    resume: bool,
+    #[arg(value_name = "NAME")]
+    name: String,
+}
+
+#[derive(Debug, Args)]
+pub struct RemoveArgs {
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<String>,
+}
+
+fn parse_keep(text: &str) -> std::result::Result<Value, String> {
+    let mut keep = json!({});
+    for part in text.split(',') {
+        let (period, count) = part.split_once('=').unwrap_or((part, ""));
+        let count = count.parse::<u32>().ok().filter(|_| Retention::NAMES.contains(&period));
+        let count =
+            count.ok_or_else(|| format!("use PERIOD=COUNT with the periods {}", Retention::NAMES.join(", ")))?;
+        keep[format!("{}{}", period[..1].to_uppercase(), &period[1..])] = count.into();
+    }
+    Ok(keep)
+}
+
+impl FormatArgs {
+    pub fn output(&self) -> Output<'_> {
+        Output { quiet: self.quiet, format: self.format.as_deref() }
+    }
+}
+
+impl AccessArgs {
+    pub fn is_given(&self) -> bool {
+        self.region.is_some() || self.ca_file.is_some() || self.restic_image.is_some()
+    }
+
+    /// The API's fields for the flags that were given.
+    fn request(&self) -> Result<Value> {
+        let read = |path: &PathBuf| std::fs::read_to_string(path).map_err(|error| CliError::file("read", path, &error));
+        let mut request = json!({});
+        set_some(&mut request, "/Region", self.region.clone());
+        set_some(&mut request, "/CA", self.ca_file.as_ref().map(read).transpose()?);
+        set_some(&mut request, "/Image", self.restic_image.clone());
+        Ok(request)
+    }
+
+    /// All that the daemon needs to reach the target.
+    pub fn complete(&self, address: &str, passphrase: &Sensitive<Vec<u8>>) -> Result<Value> {
+        let text = std::str::from_utf8(passphrase.expose());
+        let text = text.map_err(|_| CliError::usage("the passphrase of a backup target must be UTF-8 text"))?;
+        let mut request = self.request()?;
+        // What Windows editors put at the start of a file.
+        set(&mut request, "/Passphrase", text.trim_start_matches('\u{feff}'));
+        set(&mut request, "/Address", address);
+        if !address.starts_with('/') {
+            add_keys(&mut request);
+        }
+        Ok(request)
+    }
+}
+
+/// The daemon says so if one is missing.
+fn add_keys(request: &mut Value) {
+    for (field, variable) in [("/AccessKey", "AWS_ACCESS_KEY_ID"), ("/SecretKey", "AWS_SECRET_ACCESS_KEY")] {
+        set(request, field, std::env::var(variable).unwrap_or_default().trim());
+    }
+}
+
+impl ScheduleArgs {
+    fn apply(self, request: &mut Value) {
+        set_some(request, "/Schedule", self.schedule);
+        set_some(request, "/Keep", self.keep);
+    }
+}
+
+pub(super) fn path(name: &str) -> String {
+    format!("/backup-targets/{}", segment(name))
+}
+
+pub async fn run(context: &Context, command: TargetCommand) -> Result<()> {
+    let client = context.client().await?;
+    let (name, verb, request) = match command {
+        TargetCommand::Ls(args) => {
+            let targets = client.list("/backup-targets", &[]).await.map_err(hint_upgrade)?;
+            return TARGETS.print(&targets.into_iter().map(row).collect::<Vec<_>>(), &args.output());
+        }
+        TargetCommand::Rm(args) => {
+            return each(&args.names, async |name| client.delete(&path(&name), &[]).await.map(drop)).await;
+        }
+        TargetCommand::Create(args) => {
+            check_private(context)?;
+            let mut request = args.access.complete(&args.address, &args.passphrase.chosen()?)?;
+            args.schedule.apply(&mut request);
+            (args.name, "create", request)
+        }
+        TargetCommand::Update(args) => {
+            let mut request = args.access.request()?;
+            args.schedule.apply(&mut request);
+            set_some(&mut request, "/Address", args.address);
+            set_some(&mut request, "/Paused", (args.pause || args.resume).then_some(args.pause));
+            if args.new_keys {
+                check_private(context)?;
+                add_keys(&mut request);
+            }
+            (args.name, "update", request)
+        }
+    };
+    client.post(&format!("{}/{verb}", path(&name)), &[], Some(&request)).await?;
+    write_out(&format!("{name}\n"));
+    Ok(())
+}
+
+fn row(target: Value) -> Value {
+    let keep = object(&target, "/Keep")
+        .into_iter()
+        .flatten()
+        .map(|(period, count)| format!("{}={count}", period.to_lowercase()));
+    json!({
+        "Name": text(&target, "/Name"),
+        "Address": text(&target, "/Address"),
+        "Schedule": text(&target, "/Schedule"),
+        "Keep": keep.collect::<Vec<_>>().join(","),
+        "Image": text(&target, "/Image"),
+        "Status": if flag(&target, "/Paused") { "paused" } else { "active" },
+    })
+}

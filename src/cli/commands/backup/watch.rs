@@ -1,0 +1,88 @@
+//! Polls work that the leader carries out, and shows its progress.
+
+use crate::error::{CliError, Result};
+use crate::json::{int, text};
+use crate::output::escape;
+use crate::output::progress::Board;
+use crate::output::table::write_out;
+use crate::units::human_size;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long the managers may be unavailable, for an election or a restart, before the command stops waiting.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Between two lines of figures when they are not shown on a terminal.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(super) struct Watch {
+    board: Board,
+    /// The command that shows how the work has ended.
+    check: &'static str,
+    answered: Instant,
+    logged: BTreeMap<String, Instant>,
+    results: String,
+}
+
+impl Watch {
+    pub fn new(check: &'static str) -> Self {
+        Self { board: Board::new(), check, answered: Instant::now(), logged: BTreeMap::new(), results: String::new() }
+    }
+
+    /// Waits for a moment and sends the request. `None` during a short outage.
+    pub async fn poll<T>(&mut self, request: impl Future<Output = Result<T>>) -> Result<Option<T>> {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        match request.await {
+            Ok(response) => {
+                self.answered = Instant::now();
+                Ok(Some(response))
+            }
+            Err(
+                error @ (CliError::Daemon { status: 503, .. } | CliError::Connect { .. } | CliError::Broken { .. }),
+            ) => {
+                let hint = format!("the work continues once there is a leader; check it with \"{}\"", self.check);
+                if self.answered.elapsed() < OUTAGE_TIMEOUT {
+                    Ok(None)
+                } else {
+                    Err(CliError::hinted(error.to_string(), hint))
+                }
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    pub fn progress(&mut self, label: &str, state: &str) {
+        let (logged, line) =
+            (self.logged.entry(label.to_owned()).or_insert_with(Instant::now), format!("{label}: {state}"));
+        if logged.elapsed() < LOG_INTERVAL {
+            return self.board.set_words(label, &line);
+        }
+        *logged = Instant::now();
+        self.board.set(label, &line);
+    }
+
+    /// A result is written to standard output once all work has ended.
+    pub fn end(&mut self, label: &str, result: Option<&str>) {
+        self.board.set(label, &format!("{label}: {}", if result.is_some() { "done" } else { "failed" }));
+        self.results.extend(result.map(|result| escape::line(&format!("{label}: {result}")).to_string() + "\n"));
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        std::mem::replace(&mut self.board, Board::new()).finish();
+        write_out(&self.results);
+    }
+}
+
+/// The API's `Progress`, which is null before a node has begun.
+pub(super) fn describe(progress: &Value) -> String {
+    let (done, total) = (int(progress, "/DoneBytes"), int(progress, "/TotalBytes"));
+    match (text(progress, "/Phase"), done, total) {
+        ("", ..) => "waiting".to_owned(),
+        (phase, 0, 0) => phase.to_owned(),
+        (phase, _, 0) => format!("{phase}: {}", human_size(done, 3)),
+        (phase, ..) => format!("{phase}: {} of {}", human_size(done, 3), human_size(total, 3)),
+    }
+}

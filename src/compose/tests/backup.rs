@@ -1,0 +1,49 @@
+//! `x-backup`.
+
+use super::*;
+use swarm_core::model::{BackupMode, BackupPolicy, Retention};
+
+fn file(backup: &str) -> String {
+    format!(
+        "services:\n  db: {{image: db, volumes: ['data:/data']}}\n  viewer: {{image: db, volumes: ['data:/data:ro']}}\n\
+         volumes:\n  data: {{name: rows, x-backup: {backup}}}\n"
+    )
+}
+
+fn policies(text: &str) -> Vec<Vec<BackupPolicy>> {
+    loaded(&[text]).stack.services.iter().map(|service| service.spec.backups.clone()).collect()
+}
+
+#[test]
+fn the_policy_goes_to_the_service_that_writes_and_survives_the_canonical_form() {
+    let default = BackupPolicy::new("rows", "s3");
+    assert_eq!(policies(&file("s3")), [vec![default.clone()], vec![]]);
+    let text = file("{target: s3, command: [pg_dump, -Fc], verify: 'test -s /backup/dump', keep: {daily: 7}}");
+    let expected = BackupPolicy {
+        mode: BackupMode::Command,
+        command: ["pg_dump", "-Fc"].map(str::to_owned).into(),
+        verify: ["/bin/sh", "-ec", "test -s /backup/dump"].map(str::to_owned).into(),
+        keep: Retention { daily: 7, ..Retention::NONE },
+        ..default
+    };
+    assert_eq!(policies(&text)[0], [expected]);
+    assert_eq!(policies(&canonical(&[&text])), policies(&text));
+}
+
+#[test]
+fn a_policy_that_would_back_up_nothing_is_rejected() {
+    for (backup, words) in [
+        ("{schedule: '@daily'}", "a target is required"),
+        ("{}", "a target is required"),
+        ("{target: s3, schedule: often}", "expected 5 or 6 fields"),
+        ("{target: s3, keep: {daily: 0}}", "it would keep no snapshot"),
+        ("{target: s3, mode: command}", "needs a command"),
+        ("{target: s3, command: ''}", "needs a command"),
+        ("{target: s3, service: web}", "no service \"web\" mounts the volume"),
+        ("s3, x-placement: any", "no single copy"),
+    ] {
+        let errors = errors(&file(backup));
+        assert!(errors.iter().any(|error| error.contains(words)), "{backup}: {errors:?}");
+    }
+    assert!(warnings(&file("{target: s3, command: 'pg_dump | gzip'}"))[0].contains("a pipeline hides the failure"));
+}

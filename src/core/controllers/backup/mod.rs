@@ -1,0 +1,96 @@
+//! Scheduled backups of volumes and of the cluster. restic stores them; this decides what runs when and where.
+//!
+//! A restore is a [volume move](crate::volume_move) whose data comes from a snapshot.
+
+pub mod plan;
+mod protocol;
+pub mod recovery;
+pub mod runner;
+pub mod snapshot;
+pub mod status;
+#[cfg(test)]
+mod tests;
+
+pub use protocol::{Location, Operation, Progress, Reply, Save, Saved, Stage, Verify};
+
+use crate::model::{BackupPolicy, BackupTarget, Repository, Service, Task};
+use crate::spec::{self, Refusal};
+use crate::store::View;
+use crate::{RepositoryId, TargetId, template};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What one repository is for: the cluster, or a volume.
+#[derive(Clone, Debug)]
+pub struct Subject<'a> {
+    pub target: &'a BackupTarget,
+    /// Empty for the cluster.
+    pub volume: String,
+    /// The service that asks for the volume's backup.
+    pub owner: Option<(&'a Service, &'a BackupPolicy)>,
+}
+
+/// The target of this name.
+pub fn find_target<'a>(view: &'a View, name: &str) -> Result<&'a Arc<BackupTarget>, Refusal> {
+    view.backup_target(TargetId::of(name)).ok_or_else(|| {
+        Refusal::NotFound(format!("no such backup target: {name}; create it with \"swarm backup target create\""))
+    })
+}
+
+/// All that is to be backed up. Of several services that ask for one volume, the one that owns it counts.
+pub fn subjects(view: &View) -> BTreeMap<RepositoryId, Subject<'_>> {
+    let of_cluster = |target| Subject { target, volume: String::new(), owner: None };
+    let mut all: BTreeMap<_, _> =
+        view.backup_targets().map(|target| (RepositoryId::of(&target.name, ""), of_cluster(&**target))).collect();
+    if all.is_empty() {
+        return all;
+    }
+    for service in view.services().filter(|service| !service.removing) {
+        for policy in &service.spec.backups {
+            let Ok(target) = find_target(view, &policy.target) else { continue };
+            for volume in names(view, service, policy) {
+                let id = RepositoryId::of(&target.name, &volume);
+                let is_owner = view.volume_by_name(&volume).is_some_and(|record| record.owner == service.spec.name);
+                if is_owner || !all.contains_key(&id) {
+                    all.insert(id, Subject { target, volume, owner: Some((service, policy)) });
+                }
+            }
+        }
+    }
+    all
+}
+
+/// The volumes that a policy stands for: one for each slot if its name is a template, and none before the first task,
+/// which a scheduled job may not have for days.
+fn names(view: &View, service: &Service, policy: &BackupPolicy) -> Vec<String> {
+    if !template::task::is_template(&policy.volume) {
+        let is_used =
+            view.volume_by_name(&policy.volume).is_some() || view.tasks_of_service(service.id).next().is_some();
+        return is_used.then(|| policy.volume.clone()).into_iter().collect();
+    }
+    let mounted = view.tasks_of_service(service.id).flat_map(|task| spec::local_volumes(task));
+    mounted.filter(|one| one.source == policy.volume).map(|one| one.name).collect()
+}
+
+impl<'a> Subject<'a> {
+    pub fn id(&self) -> RepositoryId {
+        RepositoryId::of(&self.target.name, &self.volume)
+    }
+
+    pub fn record(&self, view: &'a View) -> Option<&'a Repository> {
+        view.repository(self.id()).map(|record| &**record)
+    }
+
+    pub fn location(&self) -> Location {
+        Location { access: self.target.access.clone(), volume: self.volume.clone() }
+    }
+
+    /// The newest task of the owner that mounts the volume, preferably one that runs.
+    pub fn task(&self, view: &'a View) -> Option<&'a Task> {
+        let (service, _) = self.owner?;
+        let home = view.volume_by_name(&self.volume).map(|record| record.node);
+        let tasks = view.tasks_of_volume(crate::VolumeId::of(&self.volume)).filter(|task| task.service == service.id);
+        let tasks = tasks.filter(|task| task.node == home);
+        tasks.max_by_key(|task| (task.is_wanted() && task.is_up(), task.meta.created.index)).map(|task| &**task)
+    }
+}

@@ -1,0 +1,188 @@
+//! When each duty is due, and the request that carries it out.
+
+use super::{Operation, Save, Subject, Verify};
+use crate::image::Named;
+use crate::model::*;
+use crate::schedule::{CORRECTION_MIN, Calendar};
+use crate::store::View;
+use crate::volume_move::plan::needed_image;
+use crate::{ClusterId, NodeId, WallTime, copies, volume};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Lets a new service set up its data before the first backup.
+const FIRST_DELAY: Duration = Duration::from_secs(60);
+/// Doubles with each failure.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
+/// Between backups of the cluster that follow its changes.
+const CHANGE_INTERVAL: Duration = Duration::from_secs(300);
+const CHECK_INTERVAL: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// Work for the executor.
+#[derive(Clone, Debug)]
+pub enum Request {
+    /// `None`: on the leader.
+    Run(Option<NodeId>, Operation),
+    /// Stores the images that the target lacks, and then the state.
+    SaveCluster { target: String, access: TargetAccess, cluster: ClusterId, images: Vec<(String, PlatformImage)> },
+}
+
+/// Why a duty that is due does not start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// It passes by itself.
+    Wait,
+    /// Counts as a failed attempt.
+    Fail(String),
+}
+
+impl Subject<'_> {
+    /// The duty's schedule, if it has one.
+    pub fn calendar(&self, duty: Duty) -> Option<Calendar> {
+        let schedule = match (duty, self.owner) {
+            (Duty::Backup, None) => Schedule { cron: self.target.schedule.clone(), ..Schedule::default() },
+            (Duty::Backup, Some((_, policy))) => policy.schedule_of(&policy.schedule),
+            (Duty::Verification, Some((_, policy))) if !policy.verify.is_empty() => {
+                policy.schedule_of(&policy.verify_schedule)
+            }
+            (Duty::Verification | Duty::Retention | Duty::Check, _) => return None,
+        };
+        Calendar::of(&schedule).ok()
+    }
+
+    /// When the duty is next due. Due times that were missed give one attempt.
+    pub fn due(&self, view: &View, duty: Duty, now: WallTime) -> Option<WallTime> {
+        let record = self.record(view).filter(|_| !self.target.paused)?;
+        let attempts = record.attempts(duty);
+        if attempts.requested > attempts.served {
+            return Some(now);
+        }
+        let (first, calendar) = (record.meta.created.wall.min(now) + FIRST_DELAY, self.calendar(duty));
+        let has_backup = record.backup.succeeded.is_some();
+        let is_wanted = match duty {
+            Duty::Backup => true,
+            Duty::Verification => has_backup && calendar.is_some(),
+            Duty::Retention | Duty::Check => has_backup,
+        };
+        let scheduled = match (duty, attempts.last) {
+            _ if !is_wanted => return None,
+            // The clock was wrong then.
+            (_, Some(last)) if last.since(now) > CORRECTION_MIN => Some(now),
+            (Duty::Backup | Duty::Verification, None) => Some(first),
+            (Duty::Backup | Duty::Verification, Some(last)) => calendar?.next(last),
+            // Also after a failed backup, which a lower retention may help.
+            (Duty::Retention, last) => (last < record.backup.last).then_some(now),
+            (Duty::Check, last) => Some(last.unwrap_or(record.meta.created.wall) + CHECK_INTERVAL),
+        };
+        let delay = RETRY_DELAY.saturating_mul(1 << attempts.failures.saturating_sub(1).min(16)).min(RETRY_DELAY_MAX);
+        let again = match attempts.failures {
+            0 => (duty == Duty::Backup && self.is_outdated(view)).then_some(CHANGE_INTERVAL),
+            _ => Some(delay),
+        };
+        scheduled.into_iter().chain(attempts.last.zip(again).map(|(last, delay)| last + delay)).min()
+    }
+
+    /// Whether this is the cluster, and users have changed it since its last good backup.
+    pub fn is_outdated(&self, view: &View) -> bool {
+        let Some(record) = self.record(view).filter(|_| self.owner.is_none()) else { return false };
+        let services = view.services().map(|service| service.spec_written.index);
+        let secrets = view.secrets().map(|secret| secret.meta.version);
+        let configs = view.configs().map(|config| config.meta.version);
+        let images = view.images().map(|image| image.meta.version);
+        let certificates = view.certificates().map(|certificate| certificate.meta.created.index);
+        let volumes = view.volumes().map(|volume| volume.meta.created.index);
+        services
+            .chain(secrets)
+            .chain(configs)
+            .chain(images)
+            .chain(certificates)
+            .chain(volumes)
+            .any(|at| at > record.index)
+    }
+
+    /// The request for the duty. `together` are the volumes of a backup, this one among them.
+    pub fn request(&self, view: &View, duty: Duty, together: &[&Self]) -> Result<Request, Obstacle> {
+        let (location, cluster) = (self.location(), view.cluster().ok_or(Obstacle::Wait)?.id);
+        let node = self.owner.map(|_| self.copy(view)).transpose()?.map(|(node, _)| node);
+        let operation = match (duty, self.owner) {
+            (Duty::Check, _) => Operation::Check(location),
+            (Duty::Retention, owner) => {
+                Operation::Forget { location, cluster, keep: owner.map_or(self.target.keep, |(_, policy)| policy.keep) }
+            }
+            (Duty::Backup, None) => {
+                let (target, images) = (self.target.name.clone(), needed_images(view));
+                return Ok(Request::SaveCluster { target, access: location.access, cluster, images });
+            }
+            (Duty::Backup, Some((service, policy))) => {
+                let task = self.task(view).filter(|task| task.is_wanted() && task.is_up()).map(|task| task.id);
+                if task.is_none() && policy.mode == BackupMode::Command {
+                    return Err(Obstacle::Fail(format!("service {} has no task that is up", service.spec.name)));
+                }
+                let volumes = together.iter().map(|one| Ok((one.volume.clone(), one.copy(view)?.1)));
+                let volumes = volumes.collect::<Result<_, Obstacle>>()?;
+                Operation::Save(Box::new(Save {
+                    access: location.access,
+                    cluster,
+                    volumes,
+                    policy: policy.clone(),
+                    task,
+                }))
+            }
+            (Duty::Verification, owner) => {
+                let fail = |why: &str| Obstacle::Fail(why.to_owned());
+                let policy = owner.map(|(_, policy)| policy.clone()).filter(|policy| !policy.verify.is_empty());
+                let policy = policy.ok_or_else(|| fail("it has no verify command"))?;
+                let snapshot = self.record(view).map(|record| record.snapshot.clone()).filter(|id| !id.is_empty());
+                let snapshot = snapshot.ok_or_else(|| fail("it has no good backup yet"))?;
+                let task = self.task(view).ok_or_else(|| fail("no task uses the volume, so its image is not known"))?;
+                let image = needed_image(task);
+                Operation::Verify(Box::new(Verify { location, snapshot, policy, task: task.clone(), image }))
+            }
+        };
+        Ok(Request::Run(node, operation))
+    }
+
+    /// The node and the copy to back up. A copy that no task may start on must not become the latest snapshot.
+    fn copy(&self, view: &View) -> Result<(NodeId, CurrentCopy), Obstacle> {
+        let record = view.volume_by_name(&self.volume).ok_or_else(|| {
+            let why = "the volume has no single copy yet; it needs a service with one replica, or a name per slot";
+            Obstacle::Fail(why.to_owned())
+        })?;
+        if record.moving.is_some() {
+            return Err(Obstacle::Wait);
+        }
+        if view.is_node_lost(record.node) {
+            let obstacle = volume::obstacle(view, record.node).unwrap_or_default();
+            return Err(Obstacle::Fail(format!("{} {obstacle}", view.node_name(record.node))));
+        }
+        if let Some(problem) = copies::problem(view, record) {
+            return Err(Obstacle::Fail(problem));
+        }
+        if view.node(record.node).is_some_and(|node| node.status.state != NodeState::Ready) {
+            return Err(Obstacle::Wait);
+        }
+        let current = record.current.clone().ok_or_else(|| Obstacle::Fail("the volume has no data yet".to_owned()))?;
+        Ok((record.node, current))
+    }
+
+    /// Whether one freeze backs up both: a task mounts them together, and they go to the same target.
+    pub fn is_frozen_with(&self, view: &View, other: &Self) -> bool {
+        let freezes = |one: &Self| one.owner.is_some_and(|(_, policy)| policy.mode == BackupMode::Freeze);
+        let task = |one: &Self| one.task(view).map(|task| task.id);
+        let is_alike = freezes(self) && freezes(other) && self.target.id == other.target.id;
+        is_alike && task(self).is_some() && task(self) == task(other)
+    }
+}
+
+/// The cluster images that a name stands for or that something uses, each with a name.
+pub fn needed_images(view: &View) -> Vec<(String, PlatformImage)> {
+    let (named, mut images) = (Named::in_view(view), BTreeMap::new());
+    for record in view.images() {
+        let versions = record.versions.iter().filter(|it| it.digest == record.current || named.has_version(record, it));
+        for image in versions.flat_map(|version| &version.platforms) {
+            images.insert((&record.name, &image.id), (record.name.clone(), image.clone()));
+        }
+    }
+    images.into_values().collect()
+}

@@ -1,0 +1,101 @@
+//! What a manager asks of the node that runs restic. These types are sent between nodes as JSON.
+
+use super::snapshot::Snapshot;
+use crate::model::{BackupPolicy, CurrentCopy, Retention, TargetAccess, Task};
+use crate::volume_move::{NeededImage, Pass};
+use crate::{ClusterId, TaskId};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// A repository.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Location {
+    pub access: TargetAccess,
+    /// Empty for the cluster's repository.
+    pub volume: String,
+}
+
+impl Location {
+    /// Below the target's address.
+    pub fn path(&self) -> String {
+        if self.volume.is_empty() { "cluster".to_owned() } else { format!("volumes/{}", self.volume) }
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Operation {
+    /// Opens the cluster's repository, or creates it. The bucket or directory must exist.
+    Connect(TargetAccess),
+    List(Location),
+    Save(Box<Save>),
+    /// Removes those of the cluster's snapshots that are not kept.
+    Forget {
+        location: Location,
+        cluster: ClusterId,
+        keep: Retention,
+    },
+    Check(Location),
+    Verify(Box<Verify>),
+    Stage(Box<Stage>),
+    /// Of the operation that is under way for this volume.
+    Progress(String),
+}
+
+/// Backs up volumes. With the mode `freeze` they are all copied at one instant.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Save {
+    pub access: TargetAccess,
+    pub cluster: ClusterId,
+    /// Each with the copy that the node must have.
+    pub volumes: Vec<(String, CurrentCopy)>,
+    pub policy: BackupPolicy,
+    /// Whose container runs the commands; `None` if no task is up.
+    pub task: Option<TaskId>,
+}
+
+/// Restores the last good snapshot to a scratch directory, and runs a command on it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Verify {
+    pub location: Location,
+    pub snapshot: String,
+    pub policy: BackupPolicy,
+    /// Gives the command its user, environment, limits and mount point.
+    pub task: Task,
+    pub image: NeededImage,
+}
+
+/// Restores a snapshot as the staged copy of the move `move_id`, unless that is done. It is a move's pass.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Stage {
+    pub location: Location,
+    pub snapshot: String,
+    pub name: String,
+    pub move_id: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Reply {
+    Done,
+    /// Oldest first. A repository that does not exist has none.
+    Snapshots(Vec<Snapshot>),
+    Saved(Saved),
+    /// `None` if the move has already installed the volume.
+    Staged(Option<Pass>),
+    Progress(Option<Progress>),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Saved {
+    /// In the order of the request's volumes.
+    pub snapshots: Vec<String>,
+    pub frozen: Duration,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// Such as `uploading`.
+    pub phase: String,
+    /// Both are 0 while unknown.
+    pub done_bytes: u64,
+    pub total_bytes: u64,
+}

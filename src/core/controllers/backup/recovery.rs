@@ -1,0 +1,43 @@
+//! Chooses what to restore after hosts were lost, and where to.
+
+use super::subjects;
+use crate::image::copies::is_ready;
+use crate::model::{CopyMismatch, PlatformImage, Volume};
+use crate::store::View;
+use crate::volume_move::plan::{candidates, with_companions};
+use crate::{NodeId, TargetId, copies};
+use std::collections::BTreeSet;
+
+/// Whether the volume's data is out of reach: its node is lost or does not have it, and no other node does.
+pub fn is_lost(view: &View, record: &Volume) -> bool {
+    let own = view.disk(record.node).map(|disk| disk.copies.get(&record.name).map(|copy| &copy.stamp));
+    let verdict = own.zip(record.current.as_ref()).map(|(own, current)| current.check(own));
+    let is_gone = matches!(verdict, Some(Err(CopyMismatch::Missing | CopyMismatch::Unrelated)));
+    let is_elsewhere = || {
+        let mut others = copies::with_data(view, &record.name).filter(|(node, _)| !view.is_node_lost(*node));
+        others.any(|(_, copy)| record.current.as_ref().is_some_and(|it| it.check(Some(&copy.stamp)).is_ok()))
+    };
+    (view.is_node_lost(record.node) || is_gone) && record.moving.is_none() && !is_elsewhere()
+}
+
+/// The lost volumes that are backed up to `target`, grouped by those that must be on one node.
+pub fn lost_volumes(view: &View, target: TargetId) -> BTreeSet<Vec<String>> {
+    let all = subjects(view).into_values().filter(|subject| subject.target.id == target);
+    let records = all.filter_map(|subject| view.volume_by_name(&subject.volume)).filter(|it| is_lost(view, it));
+    let records: Vec<_> = records.collect();
+    let is_listed = |name: &String| records.iter().any(|record| record.name == *name);
+    records.iter().map(|record| with_companions(view, record).into_iter().filter(is_listed).collect()).collect()
+}
+
+/// The needed cluster images that no ready node holds.
+pub fn lost_images(view: &View) -> Vec<(String, PlatformImage)> {
+    let mut images = super::plan::needed_images(view);
+    images.retain(|(_, image)| !image.holders.iter().any(|node| is_ready(view, *node)));
+    images
+}
+
+/// Where volumes are restored by default: on their node if it is there, else on one that can run their tasks.
+pub fn destination(view: &View, names: &[String]) -> Option<NodeId> {
+    let homes = names.iter().filter_map(|name| view.volume_by_name(name)).map(|record| record.node);
+    homes.filter(|node| !view.is_node_lost(*node)).chain(candidates(view, names)).next()
+}

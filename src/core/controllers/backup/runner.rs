@@ -1,0 +1,194 @@
+//! The controller that runs each repository's duties and records how they end.
+//!
+//! Only ended attempts are stored, so a new leader repeats one that was interrupted. A late request adds a snapshot of
+//! a copy that its node has checked, or applies a retention that the user had set.
+
+use super::plan::{Obstacle, Request};
+use super::{Saved, Subject, subjects};
+use crate::controller::{CallError, Controller, Effects, Input, Now, OpId, WriteOutcome};
+use crate::model::{Duty, Repository, TaskStatus};
+use crate::store::{Change, ObjectRef, Precondition, Txn, View};
+use crate::{Mono, NodeId, RepositoryId, WallTime};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// Requests at a time on one node. Each takes about 100 MB and up to all cores.
+const PER_NODE_MAX: usize = 2;
+const CHANGES_MAX: usize = 256;
+/// The clock may be set meanwhile.
+const SLEEP_MAX: Duration = Duration::from_secs(60);
+
+/// One attempt at one repository.
+#[derive(Clone, Debug)]
+struct Attempt {
+    repository: RepositoryId,
+    duty: Duty,
+    started: WallTime,
+    index: u64,
+    /// The users' requests up to its start.
+    serves: u64,
+}
+
+/// A backup's snapshot and how long it froze containers, or the error.
+type Outcome = Result<(String, Duration), String>;
+
+#[derive(Debug)]
+struct Job {
+    node: Option<NodeId>,
+    attempts: Vec<Attempt>,
+}
+
+#[derive(Debug, Default)]
+pub struct Runner {
+    jobs: BTreeMap<OpId, Job>,
+    /// Kept until the store shows them.
+    ended: BTreeMap<RepositoryId, (Attempt, Outcome)>,
+    is_writing: bool,
+    write_at: Mono,
+}
+
+impl Controller for Runner {
+    const NAME: &'static str = "backups";
+    const INTERVAL: Duration = Duration::from_millis(500);
+    const CALLS_MAX: usize = 64;
+    type Request = Request;
+    type Response = Result<Saved, CallError>;
+
+    fn input(&mut self, now: Now, view: &View, input: Input<Self::Response>, effects: &mut Effects<Request>) {
+        match input {
+            Input::Response(op, result) => {
+                if result.is_ok() {
+                    effects.succeeded();
+                }
+                let attempts = self.jobs.remove(&op).map(|job| job.attempts).unwrap_or_default();
+                self.end(attempts, &result.map_err(|error| error.message));
+            }
+            Input::Written(_, outcome) => {
+                self.is_writing = false;
+                self.write_at =
+                    now.mono + if outcome == WriteOutcome::Applied { Duration::ZERO } else { Self::INTERVAL };
+            }
+            Input::Wake | Input::Read(..) => {}
+        }
+        let subjects = subjects(view);
+        self.ended.retain(|id, (attempt, _)| view.repository(*id).is_some_and(|record| !attempt.is_in(record)));
+        let is_unwanted = |attempt: &Attempt| {
+            // A restore would have to wait for it.
+            let is_restored = |name: &str| view.volume_by_name(name).is_some_and(|record| record.restore().is_some());
+            subjects.get(&attempt.repository).is_none_or(|it| it.target.paused || is_restored(&it.volume))
+        };
+        let unwanted = self.jobs.extract_if(.., |_, job| job.attempts.iter().any(is_unwanted));
+        unwanted.for_each(|(op, _)| effects.cancel(op));
+        self.start(now, view, &subjects, effects);
+        self.write(now, view, &subjects, effects);
+    }
+}
+
+impl Runner {
+    fn start(
+        &mut self,
+        now: Now,
+        view: &View,
+        subjects: &BTreeMap<RepositoryId, Subject<'_>>,
+        effects: &mut Effects<Request>,
+    ) {
+        let running = self.jobs.values().flat_map(|job| &job.attempts).map(|attempt| attempt.repository);
+        let mut busy: BTreeSet<RepositoryId> = running.chain(self.ended.keys().copied()).collect();
+        let idle = subjects.values().filter(|subject| !busy.contains(&subject.id()));
+        let duties = idle.flat_map(|subject| Duty::ALL.map(|duty| (duty, subject)));
+        let mut due: Vec<_> =
+            duties.filter_map(|(duty, it)| Some((duty, it.due(view, duty, now.leader)?, it))).collect();
+        due.sort_by_key(|(duty, at, _)| (*duty, *at));
+        for (duty, at, subject) in due {
+            if at > now.leader {
+                effects.wake_at(now.mono + at.since(now.leader).min(SLEEP_MAX));
+                continue;
+            }
+            let is_with = |other: &&Subject<'_>| {
+                other.id() == subject.id() || duty == Duty::Backup && subject.is_frozen_with(view, other)
+            };
+            let together: Vec<&Subject<'_>> = subjects.values().filter(is_with).collect();
+            let attempt = |one: &&Subject<'_>| {
+                let serves = one.record(view).filter(|record| !busy.contains(&record.id))?.attempts(duty).requested;
+                Some(Attempt { repository: one.id(), duty, started: now.leader, index: view.index(), serves })
+            };
+            let Some(attempts) = together.iter().map(attempt).collect::<Option<Vec<_>>>() else { continue };
+            match subject.request(view, duty, &together) {
+                Ok(request) => {
+                    let node = if let Request::Run(node, _) = &request { *node } else { None };
+                    if self.jobs.values().filter(|job| job.node == node).count() < PER_NODE_MAX {
+                        self.jobs.insert(effects.call(request), Job { node, attempts });
+                    }
+                }
+                Err(Obstacle::Fail(reason)) => self.end(attempts, &Err(reason)),
+                Err(Obstacle::Wait) => {}
+            }
+            busy.extend(together.iter().map(|one| one.id()));
+        }
+    }
+
+    fn end(&mut self, attempts: Vec<Attempt>, result: &Result<Saved, String>) {
+        for (at, attempt) in attempts.into_iter().enumerate() {
+            let own = |saved: Saved| (saved.snapshots.get(at).cloned().unwrap_or_default(), saved.frozen);
+            self.ended.insert(attempt.repository, (attempt, result.clone().map(own)));
+        }
+    }
+
+    /// Gives each subject a record and no more, and stores the results.
+    fn write(
+        &mut self,
+        now: Now,
+        view: &View,
+        subjects: &BTreeMap<RepositoryId, Subject<'_>>,
+        effects: &mut Effects<Request>,
+    ) {
+        if self.is_writing || !effects.is_due(self.write_at, now) {
+            return;
+        }
+        let missing = subjects.values().filter(|subject| subject.record(view).is_none());
+        let create = |it: &Subject<'_>| Change::Create(Repository::new(&it.target.name, &it.volume).into());
+        let mut txn = Txn { changes: missing.take(CHANGES_MAX).map(create).collect(), ..Txn::default() };
+        for record in view.repositories() {
+            let reference = ObjectRef::Repository(record.id);
+            let change = match self.ended.get(&record.id) {
+                _ if txn.changes.len() >= CHANGES_MAX => break,
+                _ if !subjects.contains_key(&record.id) => Change::Delete(reference),
+                Some((attempt, result)) => Change::Replace(attempt.recorded(record, result).into()),
+                None => continue,
+            };
+            txn.preconditions.push(Precondition::Version(reference, record.meta.version));
+            txn.changes.push(change);
+        }
+        if !txn.changes.is_empty() {
+            self.is_writing = true;
+            effects.write(txn);
+        }
+    }
+}
+
+impl Attempt {
+    fn is_in(&self, record: &Repository) -> bool {
+        let attempts = record.attempts(self.duty);
+        attempts.last == Some(self.started) && attempts.served == self.serves
+    }
+
+    fn recorded(&self, old: &Repository, result: &Outcome) -> Repository {
+        let mut new = old.clone();
+        let attempts = new.attempts_mut(self.duty);
+        (attempts.last, attempts.served) = (Some(self.started), self.serves);
+        match result {
+            Ok((snapshot, frozen)) => {
+                (attempts.succeeded, attempts.failures, attempts.error) = (Some(self.started), 0, String::new());
+                if self.duty == Duty::Backup {
+                    (new.index, new.snapshot, new.frozen) = (self.index, snapshot.clone(), *frozen);
+                }
+            }
+            Err(error) => {
+                tracing::warn!(target = old.target, volume = old.volume, error, "{} failed", self.duty.name());
+                (attempts.failures, attempts.error) = (attempts.failures.saturating_add(1), error.clone());
+                TaskStatus::cut(&mut attempts.error);
+            }
+        }
+        new
+    }
+}

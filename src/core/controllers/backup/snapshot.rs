@@ -1,0 +1,75 @@
+//! restic's snapshots, and what their tags say.
+//!
+//! Retention applies only to snapshots with the cluster's tag, so a new cluster never expires those of a lost one. An
+//! image is stored once, without that tag, and stays while a snapshot of some cluster's state needs it.
+
+use crate::{ClusterId, WallTime};
+use serde::{Deserialize, Serialize};
+
+/// The snapshot has the output of a command, in the file [`DUMP_FILE`].
+pub const DUMP: &str = "dump";
+pub const DUMP_FILE: &str = "dump";
+/// The files of the cluster's snapshots.
+pub const STATE_FILE: &str = "cluster.backup";
+pub const IMAGE_FILE: &str = "image.tar";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Snapshot {
+    pub id: String,
+    pub time: WallTime,
+    pub size_bytes: u64,
+    pub tags: Vec<String>,
+}
+
+pub fn cluster_tag(cluster: ClusterId) -> String {
+    format!("cluster={cluster}")
+}
+
+/// Of the snapshot that has this image.
+pub fn image_tag(id: &str) -> String {
+    format!("image={id}")
+}
+
+/// Of a snapshot of the state, which was written to the target of this name.
+pub fn state_tags<'a>(cluster: ClusterId, target: &str, images: impl Iterator<Item = &'a str>) -> Vec<String> {
+    [cluster_tag(cluster), format!("target={target}")]
+        .into_iter()
+        .chain(images.map(|id| format!("needs={id}")))
+        .collect()
+}
+
+impl Snapshot {
+    pub fn is_dump(&self) -> bool {
+        self.tags.iter().any(|tag| tag == DUMP)
+    }
+
+    /// The ID of the image that it has.
+    pub fn image(&self) -> Option<&str> {
+        self.values("image=").next()
+    }
+
+    /// For a snapshot of the state, the name that the cluster gave the target.
+    pub fn target(&self) -> Option<&str> {
+        self.values("target=").next()
+    }
+
+    fn values(&self, prefix: &'static str) -> impl Iterator<Item = &str> {
+        self.tags.iter().filter_map(move |tag| tag.strip_prefix(prefix))
+    }
+}
+
+/// The newest snapshot of a volume or of the state, up to the end of the second `at`.
+pub fn latest(snapshots: &[Snapshot], at: Option<WallTime>) -> Option<&Snapshot> {
+    let is_early = |one: &&Snapshot| at.is_none_or(|at| one.time.0.div_euclid(1000) <= at.0.div_euclid(1000));
+    snapshots.iter().filter(|one| one.image().is_none()).filter(is_early).max_by_key(|one| one.time)
+}
+
+/// The IDs of the snapshots whose image no snapshot of a state needs.
+pub fn unneeded_images(snapshots: &[Snapshot]) -> Vec<String> {
+    let needed: std::collections::BTreeSet<&str> = snapshots.iter().flat_map(|one| one.values("needs=")).collect();
+    snapshots
+        .iter()
+        .filter(|one| one.image().is_some_and(|id| !needed.contains(id)))
+        .map(|one| one.id.clone())
+        .collect()
+}

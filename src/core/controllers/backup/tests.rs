@@ -1,0 +1,164 @@
+use super::plan::Request;
+use super::runner::Runner;
+use super::snapshot::{self, Snapshot};
+use super::*;
+use crate::control::backup as control;
+use crate::controller::testing::Harness;
+use crate::controller::{CallError, CallErrorKind, Driver};
+use crate::model::*;
+use crate::store::{Change, Object, Txn};
+use crate::{ClusterId, NodeId, ServiceId, TaskId, WallTime};
+use std::time::Duration;
+
+const HOUR: u64 = 3600;
+
+/// Service `db` runs on node 1, with a policy for each of these volumes.
+struct Scene {
+    harness: Harness<Runner>,
+    /// What fails, by the start of its description.
+    failing: &'static str,
+}
+
+impl Scene {
+    fn new(volumes: &[&str], edit: impl Fn(&mut BackupPolicy)) -> Self {
+        let mut spec = ServiceSpec::new("db", ServiceMode::Replicated { replicas: 1 }, ContainerSpec::default());
+        let mut objects: Vec<Object> = vec![
+            BackupTarget { schedule: "@yearly".into(), ..BackupTarget::new("s3", TargetAccess::default()) }.into(),
+        ];
+        for name in volumes {
+            spec.task.container.mounts.push(Mount {
+                target: format!("/{name}"),
+                source: MountSource::volume(name),
+                read_only: false,
+            });
+            spec.backups.push(BackupPolicy { schedule: "@hourly".into(), ..BackupPolicy::new(name, "s3") });
+            let current = Some(CurrentCopy::of(&CopyStamp::new(7, CopyOrigin::Local)));
+            objects.push(Volume { current, owner: "db".into(), ..Volume::new(name, NodeId(1)) }.into());
+        }
+        spec.backups.iter_mut().for_each(edit);
+        let mut task = Task::new(TaskId(1), ServiceId(1), 1, spec.task.clone().into());
+        (task.node, task.status.state) = (Some(NodeId(1)), TaskState::Running);
+        objects.extend([Object::Service(Service::new(ServiceId(1), spec).into()), Object::Task(task.into())]);
+        Self { harness: Harness::new(Runner::default(), objects), failing: "nothing" }
+    }
+
+    /// The requests about volumes within this time, each with its minute.
+    fn run(&mut self, seconds: u64) -> Vec<String> {
+        let mut requests = Vec::new();
+        for _ in 0..seconds / 60 {
+            self.harness.now.leader = self.harness.now.leader + Duration::from_secs(60);
+            let (minute, failing) = (self.harness.now.leader.0 / 60_000, self.failing);
+            self.harness.driver.store_changed();
+            self.harness.run(60, |request| {
+                let (what, count) = match request {
+                    Request::Run(Some(NodeId(1)), Operation::Save(save)) => {
+                        let mut names: Vec<&str> = save.volumes.iter().map(|(name, _)| name.as_str()).collect();
+                        names.sort_unstable();
+                        (format!("save {}", names.join("+")), names.len())
+                    }
+                    Request::Run(Some(_), Operation::Forget { .. }) => ("forget".to_owned(), 0),
+                    Request::Run(Some(_), Operation::Verify(verify)) => (format!("verify {}", verify.snapshot), 0),
+                    _ => return Ok(Saved::default()),
+                };
+                requests.push(format!("{minute} {what}"));
+                match what.starts_with(failing) {
+                    true => Err(CallError { node: NodeId(1), kind: CallErrorKind::Failed, message: "full".into() }),
+                    false => Ok(Saved { snapshots: vec![format!("s{minute}"); count], ..Saved::default() }),
+                }
+            });
+        }
+        requests
+    }
+
+    fn saves(&mut self, seconds: u64) -> Vec<String> {
+        self.run(seconds).into_iter().filter(|request| request.contains("save")).collect()
+    }
+
+    fn problems(&self) -> Vec<String> {
+        let problems = status::problems(&self.harness.store.view(), self.harness.now.leader);
+        problems.into_iter().map(|(name, message)| format!("{name}: {message}")).collect()
+    }
+
+    fn change(&mut self, change: Change) {
+        self.harness.commit(&Txn { changes: vec![change], ..Txn::default() });
+    }
+}
+
+#[test]
+fn a_backup_runs_soon_and_then_on_its_schedule_whoever_leads() {
+    let mut scene = Scene::new(&["data"], |policy| policy.verify = vec!["true".into()]);
+    assert_eq!(scene.run(HOUR / 2), ["2 save data", "2 forget", "2 verify s2"]);
+    scene.harness.driver = Driver::new(Runner::default(), Some(1));
+    assert_eq!(scene.run(HOUR), ["60 save data", "60 forget"]);
+    assert_eq!(scene.problems(), [""; 0]);
+}
+
+#[test]
+fn a_failed_backup_is_reported_and_retried_ever_more_rarely() {
+    let mut scene = Scene::new(&["data"], |_| ());
+    scene.run(HOUR / 2);
+    scene.failing = "save";
+    assert_eq!(scene.saves(HOUR), ["60 save data", "61 save data", "63 save data", "67 save data", "75 save data"]);
+    assert_eq!(scene.problems(), ["data: the backup on s3 failed, and the last good one started 88 min ago: full"]);
+    scene.failing = "nothing";
+    scene.run(HOUR);
+    assert_eq!(scene.problems(), [""; 0]);
+}
+
+#[test]
+fn the_volumes_of_one_task_are_frozen_together() {
+    assert_eq!(Scene::new(&["data", "wal"], |_| ()).saves(HOUR / 2), ["2 save data+wal"]);
+    assert_eq!(Scene::new(&["data", "wal"], |policy| policy.mode = BackupMode::Live).saves(HOUR / 2).len(), 2);
+}
+
+#[test]
+fn a_copy_that_no_task_may_start_on_is_not_backed_up() {
+    let mut scene = Scene::new(&["data"], |_| ());
+    scene.change(Change::NodeVolumes { node: NodeId(1), changed: Copies::new(), gone: Vec::new() });
+    assert_eq!(scene.run(HOUR), [""; 0]);
+    assert!(scene.problems()[0].contains("none has succeeded yet: volume data on"), "{:?}", scene.problems());
+}
+
+#[test]
+fn a_paused_target_gets_nothing_and_a_request_runs_once() {
+    let mut scene = Scene::new(&["data"], |_| ());
+    scene.run(HOUR / 2);
+    let view = scene.harness.store.view();
+    let request = |view: &View| {
+        control::request(view, &subjects(view).into_values().collect::<Vec<_>>(), Duty::Backup, WallTime(0))
+    };
+    scene.harness.commit(&request(&view).unwrap());
+    assert_eq!(scene.saves(600), ["31 save data"]);
+    control::pause_targets(&view).for_each(|change| scene.change(change));
+    assert_eq!(scene.run(2 * HOUR), [""; 0]);
+    assert!(scene.problems()[0].starts_with("s3: paused") && request(&scene.harness.store.view()).is_err());
+}
+
+#[test]
+fn a_backup_that_never_ends_is_overdue() {
+    let mut scene = Scene::new(&["data"], |_| ());
+    scene.run(HOUR / 2);
+    scene.harness.now.leader = WallTime(0) + Duration::from_secs(3 * HOUR);
+    assert_eq!(scene.problems(), ["data: the backup on s3 is overdue; the last good one started 2 h ago"]);
+}
+
+#[test]
+fn an_image_stays_while_a_snapshot_of_a_state_needs_it() {
+    let one = |id: &str, time, tags| Snapshot { id: id.into(), time: WallTime(time), size_bytes: 0, tags };
+    let state = |id, time, image| one(id, time, snapshot::state_tags(ClusterId(1), "s3", [image].into_iter()));
+    let image = |id: &str| one(id, 9000, vec![snapshot::image_tag(id)]);
+    let all = [state("old", 1500, "a"), state("new", 3000, "b"), image("a"), image("b"), image("c")];
+    assert_eq!(snapshot::unneeded_images(&all), ["c"]);
+    let latest = |at: Option<i64>| snapshot::latest(&all, at.map(WallTime)).map(|found| found.id.as_str());
+    assert_eq!([latest(None), latest(Some(1000)), latest(Some(999))], [Some("new"), Some("old"), None]);
+}
+
+#[test]
+fn a_volume_that_no_task_has_used_is_not_a_failure() {
+    let mut scene = Scene::new(&["data"], |_| ());
+    scene.change(Change::Delete(crate::store::ObjectRef::Volume(crate::VolumeId::of("data"))));
+    scene.run(HOUR / 2);
+    assert!(scene.problems()[0].contains("no single copy"));
+    scene.change(Change::Delete(crate::store::ObjectRef::Task(TaskId(1))));
+    assert_eq!((scene.run(2 * HOUR), scene.problems()), (vec![], vec![]));
+}

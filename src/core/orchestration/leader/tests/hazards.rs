@@ -1,0 +1,96 @@
+//! Changes that endanger data are named, and host directories and existing data decide placement.
+
+use super::volumes::mount;
+use super::world::*;
+use crate::control::{create_service, data_warnings};
+use crate::model::*;
+use crate::store::Change;
+use crate::{NodeId, ServiceId};
+use std::time::Duration;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn mounting(name: &str, replicas: u64, mount: Mount) -> ServiceSpec {
+    let mut spec = replicated(name, "db:1", replicas);
+    spec.task.container.mounts = vec![mount];
+    spec
+}
+
+#[test]
+fn a_second_writer_separate_replicas_and_an_anonymous_volume_each_draw_a_warning() {
+    let mut world = World::upgraded(3);
+    world.create(mounting("db", 1, mount("data")));
+    world.settle();
+    let warnings = |spec| {
+        data_warnings(&world.view(), &[create_service(&world.view(), spec, ServiceId(99), world.now).unwrap()]).len()
+    };
+    assert_eq!(warnings(mounting("other", 1, mount("data"))), 1);
+    assert_eq!(warnings(mounting("other", 1, Mount { read_only: true, ..mount("data") })), 0);
+    assert_eq!(warnings(mounting("other", 2, mount("own"))), 1);
+    assert_eq!(warnings(mounting("other", 2, mount("own-{{.Task.Slot}}"))), 0);
+    assert_eq!(warnings(mounting("other", 1, mount(""))), 1);
+}
+
+#[test]
+fn a_single_replica_returns_to_its_host_directory_until_the_node_is_drained() {
+    let mut world = World::upgraded(3);
+    let source = MountSource::Bind { path: "/srv/db".into(), propagation: String::new(), create: false };
+    let db = world.create(mounting("db", 1, Mount { source, ..mount("data") }));
+    world.settle();
+    let home = world.only(db).node.unwrap();
+    let mut ballast = replicated("ballast", "ballast:1", 5);
+    ballast.task.placement.constraints = vec![format!("node.id=={home}")];
+    world.create(ballast);
+    world.update(db, |spec| spec.task.force_update += 1);
+    world.pass(MINUTE);
+    assert_eq!(world.only(db).node, Some(home));
+    world.edit_node(home.0, |node| node.spec.availability = Availability::Drain);
+    world.pass(MINUTE);
+    assert!(world.only(db).is_up() && world.only(db).node != Some(home));
+}
+
+#[test]
+fn data_on_two_nodes_keeps_a_task_waiting_and_data_on_one_draws_it_there() {
+    let place = |nodes: &[u128]| {
+        let mut world = World::upgraded(3);
+        for node in nodes {
+            let stamp = CopyStamp::new(*node as u64, CopyOrigin::Local);
+            let changed = [("data".to_owned(), HeldCopy { stamp, content: CopyContent::Data, disowned: false })].into();
+            world.change(vec![Change::NodeVolumes { node: NodeId(*node), changed, gone: Vec::new() }]);
+        }
+        let db = world.create(mounting("db", 1, mount("data")));
+        world.pass(MINUTE);
+        world.only(db).node
+    };
+    assert_eq!(
+        [place(&[1]), place(&[2]), place(&[3]), place(&[2, 3])],
+        [Some(NodeId(1)), Some(NodeId(2)), Some(NodeId(3)), None]
+    );
+}
+
+#[test]
+fn the_copy_that_an_adoption_replaces_is_safe_from_a_prune() {
+    let mut world = World::upgraded(2);
+    let stamp = |node: u128| CopyStamp::new(node as u64, CopyOrigin::Local);
+    for node in [1, 2] {
+        let changed =
+            [("data".to_owned(), HeldCopy { stamp: stamp(node), content: CopyContent::Data, disowned: false })].into();
+        world.change(vec![Change::NodeVolumes { node: NodeId(node), changed, gone: Vec::new() }]);
+    }
+    world.create(mounting("db", 1, mount("data")));
+    world.apply(&crate::control::volume::adopt(&world.view(), "data", NodeId(1), &stamp(1), world.now).unwrap());
+    assert!(crate::volume_move::plan::expected(&world.view())[&NodeId(2)].reserved.contains("data"));
+}
+
+#[test]
+fn the_end_of_a_volumes_backups_draws_a_warning() {
+    let (mut world, plain) = (World::upgraded(1), mounting("db", 1, mount("data")));
+    world.change(vec![Change::Create(BackupTarget::new("s3", TargetAccess::default()).into())]);
+    let db = world.create(ServiceSpec { backups: vec![BackupPolicy::new("data", "s3")], ..plain.clone() });
+    let new = Service { spec: plain.into(), ..Service::clone(&world.service(db)) };
+    let txn = crate::store::Txn {
+        changes: vec![Change::Replace(crate::store::Object::Service(new.into()))],
+        ..Default::default()
+    };
+    assert!(data_warnings(&world.view(), &[txn])[0].contains("volume data is no longer backed up"));
+}

@@ -1,0 +1,133 @@
+//! Backup targets, requests to run a duty now, and the start of a restore.
+
+use super::{Refusal, txn};
+use crate::backup::{Subject, find_target};
+use crate::model::*;
+use crate::schedule::{Calendar, ScheduleError};
+use crate::store::{Change, ObjectRef, Precondition, Txn, View};
+use crate::volume_move::plan::with_companions;
+use crate::{NodeId, VolumeId, WallTime, feature, spec, volume};
+
+const TARGETS_MAX: usize = 16;
+
+pub fn create_target(view: &View, target: BackupTarget, now: WallTime) -> Result<Txn, Refusal> {
+    feature::require_level(view, 3, "a backup target")?;
+    if view.backup_target(target.id).is_some() {
+        return Err(Refusal::Exists(format!("backup target {} already exists", target.name)));
+    }
+    if view.backup_targets().count() >= TARGETS_MAX {
+        return Err(Refusal::Invalid(format!("a cluster has at most {TARGETS_MAX} backup targets")));
+    }
+    check(view, &target)?;
+    Ok(txn(now, Vec::new(), vec![Change::Create(target.into())]))
+}
+
+/// `target` has the version that it was read at.
+pub fn update_target(view: &View, target: BackupTarget, now: WallTime) -> Result<Txn, Refusal> {
+    let old = find_target(view, &target.name)?;
+    check(view, &target)?;
+    // What the records say is not true of another address.
+    let records = view.repositories().filter(|it| it.target == old.name && old.access.address != target.access.address);
+    let mut changes: Vec<Change> = records.map(|record| Change::Delete(ObjectRef::Repository(record.id))).collect();
+    let unchanged = Precondition::Version(ObjectRef::BackupTarget(old.id), target.meta.version);
+    changes.push(Change::Replace(target.into()));
+    Ok(txn(now, vec![unchanged], changes))
+}
+
+fn check(view: &View, target: &BackupTarget) -> Result<(), Refusal> {
+    spec::backup_target(target)?;
+    let schedule = Schedule { cron: target.schedule.clone(), ..Schedule::default() };
+    Calendar::check(&schedule).map_err(|error| Refusal::Invalid(format!("backup target {}: {error}", target.name)))?;
+    // Each would apply its retention to the other's snapshots.
+    match view.backup_targets().find(|other| other.id != target.id && other.access.address == target.access.address) {
+        Some(other) => Err(Refusal::Exists(format!("backup target {} has the same address", other.name))),
+        None => Ok(()),
+    }
+}
+
+/// Not a rule of the store: managers of different releases may know different time zones.
+pub fn check_schedules(policy: &BackupPolicy) -> Result<(), ScheduleError> {
+    [&policy.schedule, &policy.verify_schedule]
+        .into_iter()
+        .try_for_each(|cron| Calendar::check(&policy.schedule_of(cron)))
+}
+
+/// Its snapshots stay.
+pub fn remove_target(view: &View, name: &str, now: WallTime) -> Result<Txn, Refusal> {
+    let target = find_target(view, name)?;
+    let uses = |service: &Service| !service.removing && service.spec.backups.iter().any(|it| it.target == name);
+    if let Some(service) = view.services().find(|service| uses(service)) {
+        let service = &service.spec.name;
+        return Err(Refusal::Exists(format!(
+            "backup target {name} is in use by service {service}; remove its x-backup first"
+        )));
+    }
+    Ok(txn(now, Vec::new(), vec![Change::Delete(ObjectRef::BackupTarget(target.id))]))
+}
+
+/// Makes the duty due for each subject.
+pub fn request(view: &View, subjects: &[Subject<'_>], duty: Duty, now: WallTime) -> Result<Txn, Refusal> {
+    let mut all = txn(now, Vec::new(), Vec::new());
+    for subject in subjects {
+        let name = &subject.target.name;
+        if subject.target.paused {
+            let resume = format!("swarm backup target update --resume {name}");
+            return Err(Refusal::NotNow(format!("backup target {name} is paused; run \"{resume}\"")));
+        }
+        let old = subject.record(view);
+        let mut new = old.cloned().unwrap_or_else(|| Repository::new(name, &subject.volume));
+        new.attempts_mut(duty).requested += 1;
+        all.preconditions.extend(old.map(|old| Precondition::Version(ObjectRef::Repository(old.id), old.meta.version)));
+        all.changes.push(if old.is_some() { Change::Replace(new.into()) } else { Change::Create(new.into()) });
+    }
+    Ok(all)
+}
+
+/// The changes that keep a restored cluster from writing to the targets of its original.
+pub fn pause_targets(view: &View) -> impl Iterator<Item = Change> {
+    view.backup_targets().map(|target| Change::Replace(BackupTarget { paused: true, ..(**target).clone() }.into()))
+}
+
+/// Begins to restore volumes, each given by its name and its source, on `to`. They are put in place together.
+pub fn start_restore(
+    view: &View,
+    volumes: &[(String, RestoreSource)],
+    to: NodeId,
+    now: WallTime,
+) -> Result<Txn, Refusal> {
+    feature::require_level(view, 3, "restoring a volume")?;
+    let mut all = txn(now, vec![Precondition::Present(ObjectRef::Node(to))], Vec::new());
+    for (name, source) in volumes {
+        let cannot =
+            |why: String| Refusal::NotNow(format!("cannot restore volume {name} on {}: {why}", view.node_name(to)));
+        let old = view.volume_by_name(name);
+        let mut new = old.map_or_else(|| Volume::new(name, to), |old| (**old).clone());
+        if new.moving.is_some() {
+            return Err(cannot("it is being moved or restored; wait, or cancel that".to_owned()));
+        }
+        // A volume is restored in place on a drained node too: its tasks still run there.
+        let is_in_place = old.is_some() && new.node == to && crate::image::copies::is_ready(view, to);
+        if let Some(obstacle) = volume::obstacle(view, to).filter(|_| !is_in_place) {
+            return Err(cannot(format!("that node {obstacle}")));
+        }
+        if let Some(why) = super::volume::cannot_restore(view, &new, to) {
+            return Err(cannot(why));
+        }
+        let is_left = |other: &String| volumes.iter().all(|(name, _)| name != other);
+        let is_here = |other: &String| view.volume_by_name(other).is_some_and(|it| !view.is_node_lost(it.node));
+        if let Some(other) = with_companions(view, &new).iter().find(|it| new.node != to && is_left(it) && is_here(it))
+        {
+            return Err(cannot(format!("its tasks also need volume {other}; restore both, or stay on their node")));
+        }
+        new.moving = Some(VolumeMove { to, phase: MovePhase::Copy, started: now, restore: Some(source.clone()) });
+        new.error.clear();
+        match old.or(view.released_volume(VolumeId::of(name))) {
+            Some(old) => {
+                all.preconditions.push(Precondition::Version(ObjectRef::Volume(old.id), old.meta.version));
+                all.changes.push(Change::Replace(new.into()));
+            }
+            None => all.changes.push(Change::Create(new.into())),
+        }
+    }
+    Ok(all)
+}

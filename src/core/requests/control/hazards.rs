@@ -1,0 +1,187 @@
+//! Finds what in a change of services endangers the data in their volumes.
+
+use super::Refusal;
+use crate::model::*;
+use crate::store::images::Parts;
+use crate::store::{Change, Object, ObjectRef, Store, Txn, View};
+use crate::template::task::is_template;
+use crate::{VolumeId, copies, spec};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Warnings about the hazards that `txns` add to `before`. Each names its service.
+pub fn data_warnings(before: &View, txns: &[Txn]) -> Vec<String> {
+    let written = txns.iter().flat_map(|txn| &txn.changes).filter_map(|change| {
+        let (Change::Create(Object::Service(new)) | Change::Replace(Object::Service(new))) = change else {
+            return None;
+        };
+        Some(new).filter(|new| !new.removing && !new.spec.task.container.mounts.is_empty())
+    });
+    let written: Vec<_> = written.collect();
+    let mut store = Store::from_view(before.clone());
+    let mut apply =
+        |txn: &Txn| store.apply(store.view().index() + 1, 0, &Txn { preconditions: Vec::new(), ..txn.clone() });
+    if written.is_empty() || txns.iter().any(|txn| apply(txn).is_err()) {
+        return Vec::new();
+    }
+    let (after, mut warnings) = (store.view(), Vec::new());
+    for new in written {
+        let old = before.service(new.id);
+        let known = old.map(|old| hazards(before, &old.spec)).unwrap_or_default();
+        let added = hazards(&after, &new.spec).into_iter().filter(|hazard| !known.contains(hazard));
+        let replaced = old.into_iter().flat_map(|old| replaced_volumes(before, &old.spec, &new.spec));
+        let is_ended = |policy: &&BackupPolicy| {
+            !after.services().flat_map(|service| &service.spec.backups).any(|other| other.volume == policy.volume)
+        };
+        let ended = old.into_iter().flat_map(|old| &old.spec.backups).filter(is_ended);
+        let ended = ended.map(|policy| format!("volume {} is no longer backed up; its snapshots stay", policy.volume));
+        warnings.extend(
+            added.chain(replaced).chain(ended).map(|hazard| format!("warning: service {}: {hazard}", new.spec.name)),
+        );
+    }
+    warnings
+}
+
+/// A warning for each `VOLUME` of the task's image that no mount covers, and whether it hides part of a mount.
+pub fn image_volume_warnings(task: &Task) -> impl Iterator<Item = (String, bool)> {
+    task.status.image_volumes.iter().filter(|_| task.job_iteration.is_none()).map(|path| {
+        let is_above = |mount: &&Mount| {
+            let keeps_data = !mount.read_only && !matches!(mount.source, MountSource::Tmpfs { .. });
+            keeps_data && std::path::Path::new(path).starts_with(clean_path(&mount.target))
+        };
+        let above = task.spec.container.mounts.iter().find(is_above);
+        let place = above.map(|mount| format!(", not to the mount at {},", mount.target)).unwrap_or_default();
+        let warning = format!(
+            "the image declares VOLUME {path}, so data there goes to an anonymous volume{place} and is lost with the \
+             task; mount a named volume at {path} to keep it"
+        );
+        (warning, above.is_some())
+    })
+}
+
+/// Rejects a service that takes over the volume of one that has left the stack's files and still runs. `left` are the
+/// stack's services that the deploy does not name.
+pub(super) fn check_rename(new: &ServiceSpec, left: &[Arc<Service>]) -> Result<(), Refusal> {
+    let image = |spec: &ServiceSpec| Parts::of(&spec.task.container.image).repository.to_owned();
+    for old in left.iter().map(|old| &*old.spec).filter(|old| is_server(old) && image(old) == image(new)) {
+        if let Some(data) = stores(new).find(|data| is_server(new) && stores(old).any(|other| other == *data)) {
+            return Err(Refusal::NotNow(format!(
+                "service {} is no longer in the stack's files but still writes to {data}, and two writers can corrupt \
+                 its data; if the service was renamed, deploy with --prune",
+                old.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The named volumes and host directories that the service writes to, and that another service could name as well.
+fn stores(spec: &ServiceSpec) -> impl Iterator<Item = String> {
+    let is_private = |name: &str| [".Service.", ".Task.ID", ".Task.Name"].iter().any(|field| name.contains(field));
+    spec.task.container.mounts.iter().filter(|mount| !mount.read_only).filter_map(move |mount| match &mount.source {
+        MountSource::Volume { name, .. } => (!name.is_empty() && !is_private(name)).then(|| format!("volume {name}")),
+        MountSource::Bind { path, .. } => (!is_docker_socket(path) && !is_node_socket(path)).then(|| path.clone()),
+        MountSource::Tmpfs { .. } => None,
+    })
+}
+
+/// Whether the service has tasks that keep running.
+fn is_server(spec: &ServiceSpec) -> bool {
+    !spec.mode.is_job() && tasks_at_once(spec) > 0
+}
+
+fn tasks_at_once(spec: &ServiceSpec) -> u64 {
+    match spec.mode {
+        ServiceMode::Replicated { replicas } => spec.autoscale.as_ref().map_or(replicas, |scale| scale.max),
+        ServiceMode::ReplicatedJob { total_completions, .. } => total_completions,
+        ServiceMode::Global | ServiceMode::GlobalJob => u64::MAX,
+    }
+}
+
+/// The mount's volume, if it is a local one with a fixed name that takes part in placement.
+fn shared_name<'a>(spec: &ServiceSpec, mount: &'a Mount) -> Option<&'a str> {
+    let MountSource::Volume { name, .. } = &mount.source else { return None };
+    let is_placed = spec::is_opted_out(&spec.task.container, name) == Some(false);
+    (is_placed && !is_template(name)).then_some(name)
+}
+
+fn written(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
+    spec.task.container.mounts.iter().filter(|mount| !mount.read_only).filter_map(|mount| shared_name(spec, mount))
+}
+
+fn hazards(view: &View, spec: &ServiceSpec) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for mount in &spec.task.container.mounts {
+        match (&mount.source, shared_name(spec, mount)) {
+            (_, Some(name)) => {
+                found.extend(replicas_hazard(view, spec, name, mount.read_only));
+                found.extend(second_writer(view, spec, name).filter(|_| !mount.read_only));
+            }
+            (MountSource::Volume { name, driver_options, .. }, None)
+                if name.is_empty() && driver_options.is_empty() =>
+            {
+                found.insert(format!(
+                    "{} is an anonymous volume, so its data is lost whenever a task is replaced; name the volume to keep it",
+                    mount.target
+                ));
+            }
+            (MountSource::Volume { .. } | MountSource::Bind { .. } | MountSource::Tmpfs { .. }, None) => {}
+        }
+    }
+    found
+}
+
+/// What several tasks of one service do with a volume. It follows [`crate::volume::claims`].
+fn replicas_hazard(view: &View, spec: &ServiceSpec, name: &str, read_only: bool) -> Option<String> {
+    if tasks_at_once(spec) < 2 {
+        return None;
+    }
+    let id = VolumeId::of(name);
+    let record = view.volume(id);
+    let is_provided =
+        || matches!(copies::with_data(view, name).collect::<Vec<_>>()[..], [(_, one)] if one.stamp.generation == 0);
+    let is_bound = record.map_or_else(is_provided, |record| record.owner != spec.name)
+        || view.users(ObjectRef::Volume(id)).any(|user| spec::is_singleton(&user.spec));
+    let per_slot = format!("to give each replica a volume of its own, name it {name}-{{{{.Task.Slot}}}}");
+    match (record, is_bound && !spec.mode.is_global()) {
+        (_, true) => (!read_only && !spec.mode.is_job()).then(|| {
+            format!(
+                "all replicas will write to the one directory of volume {name}, which corrupts a database; {per_slot}"
+            )
+        }),
+        (Some(record), false) => Some(format!(
+            "the data of volume {name} is on {}; tasks on other nodes get separate, empty volumes, and tasks on one node \
+             share a directory",
+            view.node_name(record.node)
+        )),
+        (None, false) => (!read_only && !spec.mode.is_global()).then(|| {
+            format!(
+                "volume {name} is not shared between nodes: tasks on different nodes get separate data, and tasks on \
+                 one node share a directory; {per_slot}"
+            )
+        }),
+    }
+}
+
+fn second_writer(view: &View, spec: &ServiceSpec, name: &str) -> Option<String> {
+    let writes = |other: &ServiceSpec| is_server(other) && written(other).any(|volume| volume == name);
+    let mut users = view.users(ObjectRef::Volume(VolumeId::of(name)));
+    let other = users.find(|user| is_server(spec) && user.spec.name != spec.name && writes(&user.spec))?;
+    Some(format!(
+        "service {} also writes to volume {name}, which corrupts a database; mount it read-only in one of them",
+        other.spec.name
+    ))
+}
+
+/// Mount targets whose volume has data and is replaced by one that has none.
+fn replaced_volumes(view: &View, old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
+    let has_data = |name: &str| view.volume_by_name(name).is_some() || copies::with_data(view, name).next().is_some();
+    let replaced = |was: &Mount| {
+        let name = shared_name(old, was).filter(|name| has_data(name))?;
+        let is = new.task.container.mounts.iter().find(|mount| clean_path(&mount.target) == clean_path(&was.target))?;
+        let MountSource::Volume { name: next, .. } = &is.source else { return None };
+        (next != name && !next.is_empty() && !has_data(next))
+            .then(|| format!("{} starts empty in volume {next}; its data stays in volume {name}", is.target))
+    };
+    old.task.container.mounts.iter().filter_map(replaced).collect()
+}

@@ -1,0 +1,144 @@
+//! Implements the API's port for backups on this host: restic runs in a helper container, on directories that are
+//! prepared here.
+
+mod helper;
+mod restic;
+mod restore;
+mod save;
+
+use super::on_own_thread;
+use crate::tasks::LocalEngine;
+use api::backend::{Answer, Archive, Backups, Failure, FileContent};
+use restic::Restic;
+use runtime::volumes::transfer::{TransferError, Transfers};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use swarm_core::backup::{Location, Operation, Progress, Reply};
+use tokio::sync::OwnedMutexGuard;
+
+/// Stays free on the volumes' file system, so that a backup does not take the space that a database needs.
+const RESERVE_BYTES: u64 = 256 << 20;
+
+#[derive(Clone)]
+pub struct BoundBackups {
+    engine: LocalEngine,
+    transfers: Arc<Transfers>,
+    /// By volume; the cluster's is under the empty name.
+    slots: Arc<Mutex<BTreeMap<String, Slot>>>,
+}
+
+#[derive(Default)]
+struct Slot {
+    lock: Arc<tokio::sync::Mutex<()>>,
+    progress: Option<Progress>,
+}
+
+/// The right to work on one volume's shadow copy and repositories. An earlier leader's request may still be ending.
+struct Turn {
+    backups: BoundBackups,
+    volume: String,
+    _guard: OwnedMutexGuard<()>,
+}
+
+impl Turn {
+    fn report(&self, phase: &str, done_bytes: u64, total_bytes: u64) {
+        self.backups.slots().entry(self.volume.clone()).or_default().progress =
+            Some(Progress { phase: phase.to_owned(), done_bytes, total_bytes });
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        self.backups.transfers.pin_shadow(&self.volume, false);
+        self.backups.slots().entry(self.volume.clone()).or_default().progress = None;
+    }
+}
+
+impl BoundBackups {
+    /// Must be called inside the daemon's runtime. Stops the helpers that an earlier daemon left.
+    pub fn new(engine: LocalEngine, transfers: Arc<Transfers>) -> Self {
+        helper::remove_leftovers(&engine);
+        Self { engine, transfers, slots: Arc::default() }
+    }
+
+    fn slots(&self) -> MutexGuard<'_, BTreeMap<String, Slot>> {
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn turn(&self, volume: &str) -> Arc<Turn> {
+        let lock = Arc::clone(&self.slots().entry(volume.to_owned()).or_default().lock);
+        let guard = lock.lock_owned().await;
+        self.transfers.pin_shadow(volume, true);
+        Arc::new(Turn { backups: self.clone(), volume: volume.to_owned(), _guard: guard })
+    }
+
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Transfers) -> Result<T, TransferError> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let transfers = Arc::clone(&self.transfers);
+        on_own_thread("backup", move || work(&transfers).map_err(super::volume_data::failure)).await
+    }
+
+    /// Fails unless `bytes` for `what` leave the reserve free.
+    fn check_space(&self, bytes: u64, what: &str) -> Result<(), Failure> {
+        let free = self.transfers.free_bytes().map_err(super::volume_data::failure)?;
+        if free >= bytes.saturating_add(RESERVE_BYTES) {
+            return Ok(());
+        }
+        let (needed, free) = (bytes.saturating_add(RESERVE_BYTES).div_ceil(1_000_000), free / 1_000_000);
+        Err(Failure::Internal(format!("{what} needs {needed} MB of free space on its node, which has {free} MB")))
+    }
+
+    async fn perform(&self, operation: Operation) -> Result<Reply, Failure> {
+        match operation {
+            Operation::Connect(access) => {
+                let _turn = self.turn("").await;
+                Restic::new(self, Location { access, volume: String::new() }).await?.connect().await?;
+            }
+            Operation::List(location) => {
+                return Ok(Reply::Snapshots(Restic::new(self, location).await?.snapshots().await?));
+            }
+            Operation::Forget { location, cluster, keep } => {
+                let _turn = self.turn(&location.volume).await;
+                Restic::new(self, location).await?.forget(cluster, keep).await?;
+            }
+            Operation::Check(location) => {
+                let _turn = self.turn(&location.volume).await;
+                Restic::new(self, location).await?.check().await?;
+            }
+            Operation::Save(save) => return self.save(&save).await.map(Reply::Saved),
+            Operation::Verify(verify) => within(verify.policy.timeout, self.verify(&verify)).await?,
+            Operation::Stage(stage) => return self.stage(&stage).await.map(Reply::Staged),
+            Operation::Progress(volume) => {
+                return Ok(Reply::Progress(self.slots().get(&volume).and_then(|slot| slot.progress.clone())));
+            }
+        }
+        Ok(Reply::Done)
+    }
+}
+
+async fn within<T>(timeout: Duration, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let late = |_| {
+        Failure::Internal(format!(
+            "it did not finish within its timeout of {}",
+            swarm_core::units::format_duration(timeout)
+        ))
+    };
+    tokio::time::timeout(timeout, work).await.map_err(late)?
+}
+
+impl Backups for BoundBackups {
+    fn run(&self, operation: Operation) -> Answer<'_, Reply> {
+        Box::pin(self.perform(operation))
+    }
+
+    fn save_file(&self, location: Location, content: FileContent, tags: Vec<String>) -> Answer<'_, String> {
+        Box::pin(self.save_content(location, content, tags))
+    }
+
+    fn read_file(&self, location: Location, snapshot: String, name: &'static str) -> Answer<'_, Archive> {
+        Box::pin(self.fetch_file(location, snapshot, name))
+    }
+}

@@ -1,0 +1,350 @@
+//! Runs restic's commands on one repository, and turns their output into results and errors.
+
+use super::helper::{self, Helper, bind};
+use super::{BoundBackups, Turn, within};
+use crate::backend::internal;
+use api::backend::Failure;
+use runtime::image::Image;
+use runtime::shim::Output;
+use runtime::spec::{ContainerSpec, Mount, Network, ProcessSpec};
+use serde_json::Value;
+use std::path::Path;
+use std::time::Duration;
+use swarm_core::backup::Location;
+use swarm_core::backup::snapshot::{Snapshot, cluster_tag, unneeded_images};
+use swarm_core::model::Retention;
+use swarm_core::volume_move::NeededImage;
+use swarm_core::{ClusterId, WallTime};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+/// The first that has `--retry-lock`, `restore --sparse` and the exit codes below.
+const VERSION_MIN: (u32, u32) = (0, 17);
+const NO_REPOSITORY: i32 = 10;
+const LOCKED: i32 = 11;
+const WRONG_PASSPHRASE: i32 = 12;
+
+/// For a command that reads only a few small files.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(120);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
+/// restic would retry a request for 15 minutes, even for a bucket that does not exist. These are the failed requests,
+/// without progress between them, after which a query and a transfer are stopped.
+const QUERY_RETRIES: usize = 2;
+const TRANSFER_RETRIES: usize = 12;
+
+/// Snapshots have one directory, `_data`, so that its owner and mode are in them.
+const WORK_DIR: &str = "/backup";
+const SECRETS_DIR: &str = "/run/secrets";
+const TARGET_DIR: &str = "/target";
+
+pub(super) struct Restic<'a> {
+    backups: &'a BoundBackups,
+    location: Location,
+    image: Image,
+}
+
+/// What a command said, and how it ended.
+#[derive(Debug, Default)]
+struct Report {
+    code: i32,
+    /// The last line of stdout, apart from progress.
+    result: String,
+    /// The first error about a file, and the last one of any kind.
+    file_error: String,
+    error: String,
+    retries: usize,
+    done_bytes: u64,
+    total_bytes: u64,
+}
+
+impl Report {
+    fn read(&mut self, stream: Output, line: &str) {
+        let message: Value =
+            if line.starts_with('{') { serde_json::from_str(line).unwrap_or_default() } else { Value::Null };
+        match (message["message_type"].as_str(), stream) {
+            (Some("status"), _) => {
+                let done = message["bytes_done"].as_u64().or(message["bytes_restored"].as_u64()).unwrap_or(0);
+                self.retries = if done > self.done_bytes { 0 } else { self.retries };
+                (self.done_bytes, self.total_bytes) = (done, message["total_bytes"].as_u64().unwrap_or(0));
+            }
+            (Some("error"), _) if self.file_error.is_empty() => {
+                self.file_error =
+                    message["error"]["message"].as_str().or(message["message"].as_str()).unwrap_or_default().to_owned();
+            }
+            (Some("exit_error"), _) => {
+                self.error = message["message"].as_str().and_then(|it| it.lines().next()).unwrap_or_default().to_owned()
+            }
+            (Some("error"), _) => {}
+            _ if line.is_empty() => {}
+            (_, Output::Stdout) => line.clone_into(&mut self.result),
+            (_, Output::Stderr) => match line.split_once("returned error, retrying after ") {
+                Some((_, rest)) => {
+                    self.retries += 1;
+                    rest.split_once(": ").map_or(rest, |(_, cause)| cause).clone_into(&mut self.error);
+                }
+                None if self.error.starts_with("Fatal: ") => {}
+                None => line.clone_into(&mut self.error),
+            },
+        }
+    }
+
+    fn json(&self) -> Value {
+        serde_json::from_str(&self.result).unwrap_or_default()
+    }
+}
+
+impl<'a> Restic<'a> {
+    pub async fn new(backups: &'a BoundBackups, location: Location) -> Result<Self, Failure> {
+        let access = &location.access;
+        if access.is_directory() && !Path::new(&access.address).is_dir() {
+            let message = format!("directory {} does not exist on this node; mount it on every node", access.address);
+            return Err(Failure::Invalid(message));
+        }
+        let needed = NeededImage {
+            name: access.image().to_owned(),
+            pull: true,
+            auth: None,
+            stack: String::new(),
+            restricted: false,
+        };
+        Ok(Self { backups, image: helper::image(&backups.engine, &needed).await?, location })
+    }
+
+    /// Checks restic's version, and opens or creates the repository.
+    pub async fn connect(&self) -> Result<(), Failure> {
+        let report = self.checked(self.query(&["version"]).await?)?;
+        let version = report.json()["version"].as_str().map(str::to_owned).unwrap_or(report.result);
+        let mut numbers = version.split('.').map(|number| number.parse::<u32>().ok());
+        if numbers.next().flatten().zip(numbers.next().flatten()) < Some(VERSION_MIN) {
+            let image = self.location.access.image();
+            return Err(Failure::Invalid(format!("image {image} must have restic 0.17 or later, and has {version}")));
+        }
+        match self.query(&["cat", "config", "--no-lock"]).await? {
+            report if report.code == NO_REPOSITORY => self.checked(self.query(&["init"]).await?).map(drop),
+            report => self.checked(report).map(drop),
+        }
+    }
+
+    /// Fails early if a backup could not be stored. Creates a volume's repository.
+    pub async fn prepare(&self) -> Result<(), Failure> {
+        match self.query(&["cat", "config", "--no-lock"]).await? {
+            report if report.code == NO_REPOSITORY => self.check_target().await?,
+            report => return self.checked(report).map(drop),
+        }
+        self.checked(self.query(&["init"]).await?).map(drop)
+    }
+
+    /// The cluster's repository shows that this is the target, and not the empty mount point of one.
+    async fn check_target(&self) -> Result<(), Failure> {
+        let location = Location { volume: String::new(), ..self.location.clone() };
+        let cluster = Self { backups: self.backups, location, image: self.image.clone() };
+        cluster.checked(cluster.query(&["cat", "config", "--no-lock"]).await?).map(drop)
+    }
+
+    /// Oldest first.
+    pub async fn snapshots(&self) -> Result<Vec<Snapshot>, Failure> {
+        let report = self.query(&["snapshots", "--no-lock"]).await?;
+        if report.code == NO_REPOSITORY {
+            return self.check_target().await.map(|()| Vec::new());
+        }
+        let listed = self.checked(report)?.json();
+        let snapshot = |one: &Value| {
+            let time = OffsetDateTime::parse(one["time"].as_str()?, &Rfc3339).ok()?;
+            Some(Snapshot {
+                id: one["id"].as_str()?.to_owned(),
+                time: WallTime(time.unix_timestamp() * 1000 + i64::from(time.millisecond())),
+                size_bytes: one["summary"]["total_bytes_processed"].as_u64().unwrap_or(0),
+                tags: serde_json::from_value(one["tags"].clone()).unwrap_or_default(),
+            })
+        };
+        let all = listed.as_array().and_then(|all| all.iter().map(snapshot).collect::<Option<Vec<_>>>());
+        let mut all = all.ok_or_else(|| Failure::Internal("cannot read restic's list of snapshots".to_owned()))?;
+        all.sort_by_key(|one| one.time);
+        Ok(all)
+    }
+
+    /// Stores `data` as it was at `time`, and returns the snapshot's ID.
+    pub async fn backup(
+        &self,
+        data: &Path,
+        tags: &[String],
+        time: OffsetDateTime,
+        turn: &Turn,
+    ) -> Result<String, Failure> {
+        let time = format!(
+            "{} {:02}:{:02}:{:02}.{:03}",
+            time.date(),
+            time.hour(),
+            time.minute(),
+            time.second(),
+            time.millisecond()
+        );
+        let mut args = vec!["backup", "--host", "swarm", "--time", &time];
+        args.extend(tags.iter().flat_map(|tag| ["--tag", tag]).chain(["_data"]));
+        let mount = bind(data, Path::new(WORK_DIR).join("_data"), true);
+        let report = self.transfer(&args, Some(mount), Some((turn, "uploading"))).await?;
+        let snapshot = report.json()["snapshot_id"].as_str().map(str::to_owned);
+        // restic saves a snapshot even though it could not read some files.
+        if let Some(incomplete) = snapshot.as_ref().filter(|_| report.code != 0) {
+            self.checked(self.transfer(&["forget", incomplete], None, None).await?)?;
+        }
+        self.checked(report)?;
+        snapshot.ok_or_else(|| Failure::Internal("restic did not report a snapshot".to_owned()))
+    }
+
+    /// Creates `_data` in `directory`. It takes no lock, so neither a full target nor a lost node's lock is in its way.
+    pub async fn restore(&self, snapshot: &str, directory: &Path, turn: &Turn) -> Result<(), Failure> {
+        let args = ["restore", "--no-lock", "--sparse", "--target", WORK_DIR, "--", snapshot];
+        self.checked(self.transfer(&args, Some(bind(directory, WORK_DIR, false)), Some((turn, "downloading"))).await?)
+            .map(drop)
+    }
+
+    pub async fn forget(&self, cluster: ClusterId, keep: Retention) -> Result<(), Failure> {
+        let (tag, counts) = (cluster_tag(cluster), keep.counts().map(|(name, count)| format!("--keep-{name}={count}")));
+        let counts: Vec<String> = counts.collect();
+        let args =
+            ["forget", "--prune", "--group-by", "", "--tag", &tag].into_iter().chain(counts.iter().map(String::as_str));
+        self.checked(self.transfer(&args.collect::<Vec<_>>(), None, None).await?)?;
+        let images =
+            if self.location.volume.is_empty() { unneeded_images(&self.snapshots().await?) } else { Vec::new() };
+        if !images.is_empty() {
+            let args: Vec<&str> = ["forget", "--prune"].into_iter().chain(images.iter().map(String::as_str)).collect();
+            self.checked(self.transfer(&args, None, None).await?)?;
+        }
+        Ok(())
+    }
+
+    pub async fn check(&self) -> Result<(), Failure> {
+        self.checked(self.transfer(&["check"], None, None).await?).map(drop)
+    }
+
+    async fn query(&self, args: &[&str]) -> Result<Report, Failure> {
+        within(QUERY_TIMEOUT, self.run(args, None, None, QUERY_RETRIES)).await
+    }
+
+    /// `unlock` removes only locks that nobody has renewed for 30 minutes.
+    async fn transfer(
+        &self,
+        args: &[&str],
+        mount: Option<Mount>,
+        progress: Option<(&Turn, &str)>,
+    ) -> Result<Report, Failure> {
+        let report = within(TRANSFER_TIMEOUT, self.run(args, mount.clone(), progress, TRANSFER_RETRIES)).await?;
+        if report.code != LOCKED {
+            return Ok(report);
+        }
+        self.checked(self.query(&["unlock"]).await?)?;
+        let waiting = [&["--retry-lock=1m"], args].concat();
+        within(TRANSFER_TIMEOUT, self.run(&waiting, mount, progress, TRANSFER_RETRIES)).await
+    }
+
+    fn checked(&self, report: Report) -> Result<Report, Failure> {
+        let address = &self.location.access.address;
+        let cause = [&report.file_error, &report.error].into_iter().find(|text| !text.is_empty());
+        let cause =
+            cause.map_or_else(|| format!("restic exited with {}", report.code), |text| text.replace("Fatal: ", ""));
+        Err(match report.code {
+            0 => return Ok(report),
+            NO_REPOSITORY => {
+                Failure::Invalid(format!("{address} has no backups; check the address, and that it is mounted"))
+            }
+            WRONG_PASSPHRASE => Failure::Invalid(format!("wrong passphrase for the backups in {address}")),
+            LOCKED => Failure::Conflict(format!(
+                "{address}/{} is locked by another restic; the lock of one that was killed expires after 30 minutes",
+                self.location.path()
+            )),
+            _ => Failure::Internal(format!("{address}: {cause}")),
+        })
+    }
+
+    async fn run(
+        &self,
+        args: &[&str],
+        mount: Option<Mount>,
+        progress: Option<(&Turn, &str)>,
+        retries: usize,
+    ) -> Result<Report, Failure> {
+        let mut helper = Helper::new(&self.backups.engine);
+        let mut spec = self.container(&helper, args)?;
+        spec.mounts.extend(mount);
+        helper.start(spec, &self.image, self.location.access.image()).await?;
+        let mut report = Report::default();
+        while let Some((stream, line)) = helper.line().await? {
+            report.read(stream, &line);
+            if let Some((turn, phase)) = progress {
+                turn.report(phase, report.done_bytes, report.total_bytes);
+            }
+            if report.retries >= retries {
+                return Ok(Report { code: 1, ..report });
+            }
+        }
+        Ok(Report { code: helper.finish().await?, ..report })
+    }
+
+    /// It is on the host's network. Its secrets are files in memory, because `inspect` shows the environment.
+    fn container(&self, helper: &Helper, args: &[&str]) -> Result<ContainerSpec, Failure> {
+        let access = &self.location.access;
+        let keys = format!(
+            "[default]\naws_access_key_id = {}\naws_secret_access_key = {}\n",
+            access.access_key,
+            access.secret_key.expose()
+        );
+        let files = [("passphrase", access.passphrase.expose().as_str()), ("keys", &keys), ("ca.pem", &access.ca)];
+        let cache = self.backups.transfers.cache_dir().map_err(|error| internal(&error))?;
+        let mut mounts = vec![
+            bind(helper.secrets(&files).map_err(|error| internal(&error))?, SECRETS_DIR, true),
+            bind(cache, "/cache", false),
+        ];
+        mounts.extend(access.is_directory().then(|| bind(&access.address, TARGET_DIR, false)));
+        let of_host = ["/etc/resolv.conf", "/etc/hosts"].into_iter().filter(|path| Path::new(path).exists());
+        mounts.extend(of_host.map(|path| bind(path, path, true)));
+        let base = if access.is_directory() { TARGET_DIR } else { access.address.trim_end_matches('/') };
+        let mut env = vec![
+            format!("RESTIC_REPOSITORY={base}/{}", self.location.path()),
+            format!("RESTIC_PASSWORD_FILE={SECRETS_DIR}/passphrase"),
+            format!("AWS_SHARED_CREDENTIALS_FILE={SECRETS_DIR}/keys"),
+            format!("AWS_DEFAULT_REGION={}", access.region),
+        ];
+        env.extend(["RESTIC_CACHE_DIR=/cache", "TMPDIR=/cache", "RESTIC_PROGRESS_FPS=2", "TZ=UTC"].map(str::to_owned));
+        env.extend((!access.ca.is_empty()).then(|| format!("RESTIC_CACERT={SECRETS_DIR}/ca.pem")));
+        let process = ProcessSpec {
+            args: ["restic", "--json", "--cleanup-cache"].iter().chain(args).map(|arg| (*arg).to_owned()).collect(),
+            env: crate::tasks::spec::environment(&self.image.config.env, &env, "swarm"),
+            cwd: WORK_DIR.to_owned(),
+            ..ProcessSpec::default()
+        };
+        Ok(ContainerSpec {
+            process,
+            mounts,
+            network: Network::Host,
+            no_new_privileges: true,
+            ..ContainerSpec::default()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retries_count_until_there_is_progress_and_keep_their_cause() {
+        let mut report = Report::default();
+        let retry = "Stat(<config/>) returned error, retrying after 1.45s: Stat: The specified bucket does not exist";
+        let status = |done: u64| format!(r#"{{"message_type":"status","total_bytes":9,"bytes_done":{done}}}"#);
+        report.read(Output::Stdout, &status(4));
+        report.read(Output::Stderr, retry);
+        report.read(Output::Stdout, &status(4));
+        assert_eq!((report.retries, report.error.as_str()), (1, "Stat: The specified bucket does not exist"));
+        report.read(Output::Stdout, &status(5));
+        assert_eq!((report.retries, report.done_bytes, report.total_bytes), (0, 5, 9));
+    }
+
+    #[test]
+    fn a_fatal_error_is_read_from_json_and_from_text() {
+        let (mut json, mut text) = (Report::default(), Report::default());
+        json.read(Output::Stderr, r#"{"message_type":"exit_error","code":1,"message":"Fatal: no space\nIs there"}"#);
+        ["a warning", "Fatal: no space", "Is there"].into_iter().for_each(|line| text.read(Output::Stderr, line));
+        assert_eq!([json.error, text.error], ["Fatal: no space"; 2]);
+    }
+}

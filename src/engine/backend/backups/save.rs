@@ -1,0 +1,339 @@
+//! Gets a consistent copy of volumes, or a file of the cluster, and uploads it.
+
+use super::helper::is_helper;
+use super::restic::Restic;
+use super::{BoundBackups, Turn, within};
+use crate::backend::volume_data::live_users;
+use crate::backend::{internal, on_own_thread, usage};
+use crate::tasks::container_id;
+use api::backend::{Failure, FileContent};
+use backup::envelope::FileKey;
+use futures_util::TryStreamExt as _;
+use runtime::container::{ExecStreams, Frozen, Status};
+use runtime::spec::ProcessSpec;
+use runtime::volumes::transfer::Scratch;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use swarm_core::backup::snapshot::{DUMP, DUMP_FILE, IMAGE_FILE, STATE_FILE, cluster_tag};
+use swarm_core::backup::{Location, Save, Saved};
+use swarm_core::model::{BackupMode, CopyContent};
+use swarm_core::units::format_duration;
+use time::OffsetDateTime;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio_util::io::StreamReader;
+
+const SPOOL_BYTES: usize = 256 << 10;
+/// Of a failed command's stderr.
+const ERROR_BYTES: usize = 512;
+const AFTER_TIMEOUT: Duration = Duration::from_secs(300);
+/// For the shim to notice that it may thaw.
+const THAW_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Directories to upload, in the order of the request's volumes.
+struct Captured {
+    directories: Vec<PathBuf>,
+    time: OffsetDateTime,
+    frozen: Duration,
+    _dump: Option<Scratch>,
+}
+
+impl BoundBackups {
+    pub(super) async fn save(&self, save: &Save) -> Result<Saved, Failure> {
+        let (policy, mut turns, mut repositories) = (&save.policy, Vec::new(), Vec::new());
+        for name in save.volumes.iter().map(|(name, _)| name).collect::<BTreeSet<_>>() {
+            turns.push(self.turn(name).await);
+        }
+        turns.iter().for_each(|turn| turn.report("connecting", 0, 0));
+        for (name, _) in &save.volumes {
+            let restic = Restic::new(self, Location { access: save.access.clone(), volume: name.clone() }).await?;
+            restic.prepare().await?;
+            repositories.push(restic);
+        }
+        let began = Instant::now();
+        let left = || policy.timeout.saturating_sub(Duration::from_secs(began.elapsed().as_secs()));
+        // `after` undoes what `before` did, so it also runs after a failure, and when the request is dropped.
+        let after = After(Some((self.clone(), save.clone())));
+        let captured = within(left(), async {
+            self.hook(save, "before", &policy.before).await?;
+            self.capture(save, &turns).await
+        });
+        let captured = captured.await?;
+        let after = if policy.mode == BackupMode::Live { after } else { after.run().await? };
+        let tags = [cluster_tag(save.cluster)]
+            .into_iter()
+            .chain((policy.mode == BackupMode::Command).then(|| DUMP.to_owned()));
+        let (tags, mut snapshots): (Vec<String>, Vec<String>) = (tags.collect(), Vec::new());
+        for ((restic, directory), (name, _)) in repositories.iter().zip(&captured.directories).zip(&save.volumes) {
+            let Some(turn) = turns.iter().find(|turn| turn.volume == *name) else { continue };
+            snapshots.push(within(left(), restic.backup(directory, &tags, captured.time, turn)).await?);
+        }
+        after.run().await?;
+        Ok(Saved { snapshots, frozen: captured.frozen })
+    }
+
+    async fn capture(&self, save: &Save, turns: &[Arc<Turn>]) -> Result<Captured, Failure> {
+        let (mut time, mut frozen, mut dump) = (OffsetDateTime::now_utc(), Duration::ZERO, None);
+        let mut directories = self.current_copies(save).await?;
+        match save.policy.mode {
+            BackupMode::Live => {}
+            BackupMode::Command => {
+                let scratch = self.on_disk(|transfers| transfers.scratch()).await?;
+                let file = scratch.data().join(DUMP_FILE);
+                self.execute(
+                    save,
+                    "the backup command",
+                    &save.policy.command,
+                    turns.first().map(|turn| (&*file, &**turn)),
+                )
+                .await?;
+                directories = vec![dump.insert(scratch).data()];
+            }
+            BackupMode::Freeze => {
+                turns.iter().for_each(|turn| turn.report("copying", 0, 0));
+                let shadows: Vec<PathBuf> =
+                    save.volumes.iter().map(|(name, _)| self.transfers.shadow_path(name)).collect();
+                self.check_shadow_space(directories.clone(), shadows.clone()).await?;
+                // The second update takes in what was written during the first, which may have been long.
+                for _ in 0..2 {
+                    self.update_shadows(turns).await?;
+                }
+                (time, frozen) = self.copy_frozen(save, &directories, turns).await?;
+                directories = shadows;
+            }
+        }
+        // A restore or a move may have taken the volume's place meanwhile.
+        self.current_copies(save).await?;
+        Ok(Captured { directories, time, frozen, _dump: dump })
+    }
+
+    /// The volumes' directories. Fails unless each is the copy that the cluster has recorded.
+    async fn current_copies(&self, save: &Save) -> Result<Vec<PathBuf>, Failure> {
+        let (volumes, mut directories) = (&self.engine.volumes, Vec::new());
+        for (name, current) in &save.volumes {
+            let held = volumes.copy(name).await.map_err(|error| internal(&error))?;
+            let stamp = held.as_ref().filter(|held| held.content != CopyContent::Removed).map(|held| &held.stamp);
+            current.check(stamp).map_err(|why| Failure::Conflict(format!("volume {name} on its node {why}")))?;
+            directories.push(volumes.inspect(name).await.map_err(|error| internal(&error))?.mountpoint);
+        }
+        Ok(directories)
+    }
+
+    async fn check_shadow_space(&self, volumes: Vec<PathBuf>, shadows: Vec<PathBuf>) -> Result<(), Failure> {
+        let size = |directories: &[PathBuf]| directories.iter().map(|it| usage::bytes(it).unsigned_abs()).sum::<u64>();
+        let needed = self.on_disk(move |transfers| {
+            Ok(if transfers.has_reflinks()? { 0 } else { size(&volumes).saturating_sub(size(&shadows)) })
+        });
+        self.check_space(needed.await?, "the mode freeze keeps a second copy of the volume, which")
+    }
+
+    async fn update_shadows(&self, turns: &[Arc<Turn>]) -> Result<(), Failure> {
+        // The thread keeps the turns, because it runs on if the request is dropped.
+        let turns = turns.to_vec();
+        self.on_disk(move |transfers| turns.iter().try_for_each(|turn| transfers.update_shadow(&turn.volume))).await
+    }
+
+    /// Updates the shadow copies while nothing writes to the volumes. Returns when that was, and how long containers
+    /// were frozen. A write that is in flight has not been acknowledged, so it may be in the copy or not, as in a crash.
+    async fn copy_frozen(
+        &self,
+        save: &Save,
+        directories: &[PathBuf],
+        turns: &[Arc<Turn>],
+    ) -> Result<(OffsetDateTime, Duration), Failure> {
+        let new_users: Vec<_> = turns.iter().map(|turn| self.transfers.watch_users(&turn.volume)).collect();
+        let (containers, limit, began) = (&self.engine.containers, save.policy.max_freeze, Instant::now());
+        let users = self.users(directories).await?;
+        let mut freeze = Freeze { backups: self.clone(), frozen: Vec::new() };
+        for (id, _) in users.iter().filter(|(_, is_running)| *is_running) {
+            let frozen = containers.freeze_for(id, limit).await;
+            freeze
+                .frozen
+                .push((id.clone(), frozen.map_err(|error| Failure::Conflict(format!("cannot freeze {error}")))?));
+            self.engine.tell("pause", id, &[]);
+        }
+        let time = OffsetDateTime::now_utc();
+        let limit_or_never = if freeze.frozen.is_empty() { save.policy.timeout } else { limit };
+        let copied = tokio::time::timeout(limit_or_never, self.update_shadows(turns)).await;
+        let is_alone = self
+            .users(directories)
+            .await?
+            .iter()
+            .all(|(id, is_running)| !is_running && users.iter().any(|(known, _)| known == id));
+        let is_intact = freeze.frozen.iter().all(|(_, frozen)| frozen.is_intact());
+        let frozen = if freeze.frozen.is_empty() { Duration::ZERO } else { began.elapsed() };
+        drop(freeze);
+        if frozen >= limit {
+            return Err(Failure::Conflict(format!(
+                "copying the changed files took longer than max_freeze ({}), so the service was thawed; raise \
+                 max_freeze, use the mode command, or keep the volume on a file system with reflinks",
+                format_duration(limit)
+            )));
+        }
+        copied.map_err(|error| internal(&error))??;
+        if !is_intact || !is_alone || new_users.iter().any(|users| users.exist()) {
+            return Err(Failure::Conflict("a container of the volume started or stopped during the copy".to_owned()));
+        }
+        Ok((time, frozen))
+    }
+
+    /// The containers that mount the directories and have not ended, each with whether its processes can run.
+    async fn users(&self, directories: &[PathBuf]) -> Result<BTreeSet<(String, bool)>, Failure> {
+        let (containers, mut users) = (&self.engine.containers, BTreeSet::new());
+        for directory in directories {
+            for id in live_users(containers, directory).await.map_err(|error| internal(&error))? {
+                let is_still =
+                    matches!(containers.status(&id).await, Ok(Status::Created { .. } | Status::Paused { .. }));
+                users.extend((!is_helper(&id)).then_some((id, !is_still)));
+            }
+        }
+        Ok(users)
+    }
+
+    /// Without a task that is up there is nothing to prepare.
+    async fn hook(&self, save: &Save, name: &str, command: &[String]) -> Result<(), Failure> {
+        match save.task.filter(|_| !command.is_empty()) {
+            Some(_) => self.execute(save, &format!("the {name} command"), command, None).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Runs a command in the task's container, with its stdout in a file or discarded. Dropped, it is killed.
+    async fn execute(
+        &self,
+        save: &Save,
+        what: &str,
+        command: &[String],
+        file: Option<(&Path, &Turn)>,
+    ) -> Result<(), Failure> {
+        let failed = |why: String| Failure::Internal(format!("{what} {why}"));
+        let not_run = |error: runtime::container::Error| failed(format!("did not run to its end: {error}"));
+        let (containers, id) = (&self.engine.containers, save.task.map(container_id).unwrap_or_default());
+        let process = containers.spec(&id).map_err(not_run)?.process;
+        let process = ProcessSpec { args: command.to_vec(), tty: false, ends_with_caller: true, ..process };
+        let mut handle = containers.exec(&id, &process).await.map_err(not_run)?;
+        let ExecStreams::Pipes { stdin, stdout, stderr } = &mut handle.streams else {
+            return Err(failed("has no pipes".to_owned()));
+        };
+        drop(stdin.take());
+        let (mut stdout, stderr) = stdout.take().zip(stderr.take()).ok_or_else(|| failed("has no pipes".to_owned()))?;
+        let output = async {
+            match file {
+                Some((file, turn)) => self.spool(stdout, file, turn, "dumping").await,
+                None => tokio::io::copy(&mut stdout, &mut tokio::io::sink()).await.map_err(|error| internal(&error)),
+            }
+        };
+        let (bytes, said) = tokio::try_join!(output, async { Ok(tail(stderr).await) })?;
+        match handle.wait().await.map_err(not_run)?.code {
+            0 if file.is_some() && bytes == 0 => Err(failed("wrote nothing to stdout".to_owned())),
+            0 => Ok(()),
+            code => Err(failed(format!("exited with {code}: {said}").trim_end_matches([':', ' ']).to_owned())),
+        }
+    }
+
+    /// Writes a stream to a file, and returns its size. restic gets only a complete one, so that no snapshot has a
+    /// truncated stream.
+    async fn spool(
+        &self,
+        mut input: impl AsyncRead + Unpin,
+        path: &Path,
+        turn: &Turn,
+        phase: &str,
+    ) -> Result<u64, Failure> {
+        let failed = |error: std::io::Error| Failure::Internal(format!("cannot stage the backup on its node: {error}"));
+        let (mut file, mut buffer, mut bytes) =
+            (tokio::fs::File::create(path).await.map_err(failed)?, vec![0; SPOOL_BYTES], 0);
+        while let count @ 1.. = input.read(&mut buffer).await.map_err(failed)? {
+            self.check_space(count as u64, "staging the backup")?;
+            file.write_all(&buffer[..count]).await.map_err(failed)?;
+            bytes += count as u64;
+            turn.report(phase, bytes, 0);
+        }
+        file.flush().await.map_err(failed).map(|()| bytes)
+    }
+
+    pub(super) async fn save_content(
+        &self,
+        location: Location,
+        content: FileContent,
+        tags: Vec<String>,
+    ) -> Result<String, Failure> {
+        let (turn, time) = (self.turn(&location.volume).await, OffsetDateTime::now_utc());
+        let scratch = self.on_disk(|transfers| transfers.scratch()).await?;
+        match content {
+            FileContent::State(state) => {
+                let (passphrase, path) = (location.access.passphrase.clone(), scratch.data().join(STATE_FILE));
+                let write = move || {
+                    let key = FileKey::derive(passphrase.expose().as_bytes(), rand::random());
+                    let sealed = key.and_then(|key| key.seal(state.into_inner())).map_err(|error| internal(&error))?;
+                    std::fs::write(path, sealed).map_err(|error| internal(&error))
+                };
+                on_own_thread("backup", write).await?;
+            }
+            FileContent::Image(archive) => {
+                let archive = StreamReader::new(archive.into_stream());
+                self.spool(archive, &scratch.data().join(IMAGE_FILE), &turn, "exporting an image").await?;
+            }
+        }
+        Restic::new(self, location).await?.backup(&scratch.data(), &tags, time, &turn).await
+    }
+}
+
+/// The last lines of a stream, on one line.
+async fn tail(mut stream: impl AsyncRead + Unpin) -> String {
+    let (mut kept, mut buffer) = (Vec::new(), [0; ERROR_BYTES]);
+    while let Ok(count @ 1..) = stream.read(&mut buffer).await {
+        kept.extend_from_slice(&buffer[..count]);
+        kept.drain(..kept.len().saturating_sub(ERROR_BYTES));
+    }
+    String::from_utf8_lossy(&kept).split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// The `after` command, which has yet to run.
+struct After(Option<(BoundBackups, Save)>);
+
+impl After {
+    async fn run(mut self) -> Result<Self, Failure> {
+        if let Some(running) = self.spawn() {
+            running.await.map_err(|error| internal(&error))??;
+        }
+        Ok(self)
+    }
+
+    fn spawn(&mut self) -> Option<tokio::task::JoinHandle<Result<(), Failure>>> {
+        let (backups, save) = self.0.take()?;
+        let hook = async move { within(AFTER_TIMEOUT, backups.hook(&save, "after", &save.policy.after)).await };
+        Some(tokio::runtime::Handle::try_current().ok()?.spawn(hook))
+    }
+}
+
+impl Drop for After {
+    fn drop(&mut self) {
+        self.spawn();
+    }
+}
+
+/// Frozen containers. Their probes wait for the event that follows the thaw.
+struct Freeze {
+    backups: BoundBackups,
+    frozen: Vec<(String, Frozen)>,
+}
+
+impl Drop for Freeze {
+    fn drop(&mut self) {
+        let (engine, ids) = (self.backups.engine.clone(), self.frozen.drain(..).map(|(id, _)| id).collect::<Vec<_>>());
+        let announce = async move {
+            let deadline = Instant::now() + THAW_TIMEOUT;
+            for id in ids {
+                while engine.containers.is_paused(&id) && Instant::now() < deadline {
+                    tokio::time::sleep(Duration::from_millis(2)).await;
+                }
+                engine.tell("unpause", &id, &[]);
+            }
+        };
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime.spawn(announce);
+        }
+    }
+}

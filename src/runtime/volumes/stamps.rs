@@ -1,0 +1,346 @@
+//! The [stamps](CopyStamp) of plain named volumes: `NAME/stamp.json`, and `.removed/NAME` after a removal.
+//!
+//! Everything but the async methods blocks. Stamps change only while [`Volumes::changing`] is locked.
+
+use super::{DATA, Result, Volume, VolumeError, Volumes, check, failed};
+use fsutil::Fsync;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+use swarm_core::model::{COPIES_MAX, Copies, CopyContent, CopyOrigin, CopyStamp, CurrentCopy, HeldCopy};
+use swarm_core::volume_move::Seal;
+use tokio::sync::watch;
+
+pub(super) const STAMP: &str = "stamp.json";
+/// Not a valid volume name, so it cannot clash with one.
+const REMOVED: &str = ".removed";
+/// Stamps of removed volumes that are kept.
+const REMOVED_MAX: usize = 1024;
+/// One sector, so that a stamp can be overwritten in place on a full disk.
+const STAMP_BYTES: usize = 512;
+const ANONYMOUS_LABEL: &str = "com.docker.volume.anonymous";
+
+#[derive(Serialize, Deserialize)]
+struct StampFile {
+    stamp: CopyStamp,
+    /// Of the data directory when the stamp was written.
+    root: Option<RootId>,
+}
+
+/// The inode number and, where the file system has it, the creation time.
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
+struct RootId(u64, Option<SystemTime>);
+
+impl RootId {
+    fn of(data: &Path) -> Option<Self> {
+        fs::metadata(data).ok().map(|meta| Self(meta.ino(), meta.created().ok()))
+    }
+}
+
+impl Volumes {
+    /// What this host has, for the managers. If there are too many volumes, the least used are left out.
+    pub async fn copies(&self) -> Result<Copies> {
+        let volumes = self.list().await?;
+        self.locked(move |this| {
+            let present = volumes.into_iter().map(|volume| volume.name);
+            let names = present.chain(this.removed().into_iter().map(|(_, name)| name));
+            let mut copies: Vec<_> = names.filter_map(|name| Some((this.held(&name)?, name))).collect();
+            copies.sort_by_key(|(copy, _)| (copy.content == CopyContent::Removed, u64::MAX - copy.stamp.generation));
+            Ok(copies.into_iter().take(COPIES_MAX).map(|(copy, name)| (name, copy)).collect())
+        })
+        .await
+    }
+
+    /// One of [`Self::copies`].
+    pub async fn copy(&self, name: &str) -> Result<Option<HeldCopy>> {
+        check(name)?;
+        let name = name.to_owned();
+        self.locked(move |this| Ok(this.held(&name))).await
+    }
+
+    /// Changes whenever this process has changed what [`Self::copies`] returns, or has found a reason to look.
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.changed.subscribe()
+    }
+
+    /// As [`Self::create`], for a task. If the task expects the `current` copy, nothing else is accepted or created.
+    pub async fn create_for_task(
+        &self,
+        name: &str,
+        labels: BTreeMap<String, String>,
+        options: BTreeMap<String, String>,
+        current: Option<&CurrentCopy>,
+    ) -> Result<Volume> {
+        let found = self.copy(name).await?;
+        self.verdict(name, found.as_ref(), current)?;
+        self.make(name, labels, options, None, CopyOrigin::Image).await
+    }
+
+    /// Checks the volume again, and durably raises its generation. Called just before a task's container starts.
+    pub async fn begin_use(&self, name: &str, current: Option<CurrentCopy>) -> Result<()> {
+        check(name)?;
+        let name = name.to_owned();
+        self.locked(move |this| {
+            let found = this.held(&name).filter(|copy| copy.content != CopyContent::Removed);
+            let stamp = this.verdict(&name, found.as_ref(), current.as_ref())?;
+            stamp.map_or(Ok(()), |stamp| this.set_stamp(&name, &stamp))
+        })
+        .await
+    }
+
+    /// Notes that a container that is no task may write to the volume.
+    pub async fn begin_other_use(&self, name: &str) -> Result<()> {
+        check(name)?;
+        let name = name.to_owned();
+        self.locked(move |this| match this.held(&name).filter(|copy| copy.stamp.origin == CopyOrigin::Image) {
+            Some(copy) => this.set_stamp(&name, &CopyStamp { origin: CopyOrigin::Local, ..copy.stamp }),
+            None => Ok(()),
+        })
+        .await
+    }
+
+    /// Durably marks the volume as handed over. May be called again.
+    pub async fn seal(&self, name: &str, seal: Seal) -> Result<()> {
+        check(name)?;
+        let name = name.to_owned();
+        self.locked(move |this| match this.held(&name).filter(|copy| copy.content != CopyContent::Removed) {
+            Some(copy) if seal.applies_to(&copy.stamp) => this.set_stamp(&name, &seal.stamp),
+            Some(_) => Err(VolumeError::UsedMeanwhile(name)),
+            None => Err(VolumeError::NotFound(name)),
+        })
+        .await
+    }
+
+    fn verdict(
+        &self,
+        name: &str,
+        found: Option<&HeldCopy>,
+        current: Option<&CurrentCopy>,
+    ) -> Result<Option<CopyStamp>> {
+        CopyStamp::at_start(found.map(|copy| &copy.stamp), current).map_err(|mismatch| {
+            // The leader does not know this, or it would not have assigned the task.
+            self.changed.send_replace(());
+            VolumeError::NotCurrent { name: name.to_owned(), mismatch }
+        })
+    }
+
+    async fn locked<T: Send + 'static>(&self, work: impl FnOnce(&Self) -> Result<T> + Send + 'static) -> Result<T> {
+        let (this, guard) = (self.clone(), self.changing.clone().lock_owned().await);
+        let done = tokio::task::spawn_blocking(move || {
+            let _guard = guard;
+            work(&this)
+        });
+        done.await.map_err(io::Error::other).map_err(failed("read", &self.dir))?
+    }
+
+    /// The copy under this name. A volume without a stamp, such as one of an earlier release, gets one.
+    pub(super) fn held(&self, name: &str) -> Option<HeldCopy> {
+        let held = |stamp: CopyStamp, content: CopyContent| Some(HeldCopy { stamp, content, disowned: false });
+        let (dir, removed) = (self.dir.join(name), self.dir.join(REMOVED).join(name));
+        let Ok(volume) = self.read_or_placeholder(name) else {
+            return held(read(&removed).filter(|_| !dir.exists())?.stamp, CopyContent::Removed);
+        };
+        if !volume.options.is_empty() || volume.owner.is_some() || volume.labels.contains_key(ANONYMOUS_LABEL) {
+            return None;
+        }
+        let is_empty = fs::read_dir(&volume.mountpoint).ok()?.next().is_none();
+        let content = if is_empty { CopyContent::Empty } else { CopyContent::Data };
+        let root = RootId::of(&volume.mountpoint);
+        match read(&dir.join(STAMP)) {
+            // The stamp is not about this directory, which may be the mount point of a disk that is not mounted.
+            Some(file) if is_empty && file.root.is_some() && file.root != root => {
+                held(derived(&volume, file.stamp.lineage), content)
+            }
+            Some(file) => held(file.stamp, content),
+            None => held(self.first_stamp(&volume, CopyOrigin::Local), content),
+        }
+    }
+
+    /// Stamps a volume that has no stamp. One that replaces a removed volume continues its lineage.
+    pub(super) fn first_stamp(&self, volume: &Volume, origin: CopyOrigin) -> CopyStamp {
+        let removed = read(&self.dir.join(REMOVED).join(&volume.name)).map(|file| file.stamp);
+        let stamp = match removed.filter(|stamp| stamp.handover.is_none()) {
+            Some(stamp) if stamp.origin == CopyOrigin::Move => stamp,
+            Some(stamp) => CopyStamp { origin, ..stamp },
+            None => CopyStamp { origin, ..derived(volume, 0) },
+        };
+        if let Err(error) = self.set_stamp(&volume.name, &stamp) {
+            tracing::debug!(volume = volume.name, %error, "failed to stamp a volume");
+        }
+        stamp
+    }
+
+    fn set_stamp(&self, name: &str, stamp: &CopyStamp) -> Result<()> {
+        let dir = self.dir.join(name);
+        write(&dir, stamp).map_err(failed("write", &dir.join(STAMP)))?;
+        self.stamp_changed(name);
+        Ok(())
+    }
+
+    /// The volume has a stamp of its own now.
+    pub(super) fn stamp_changed(&self, name: &str) {
+        let _ = fs::remove_file(self.dir.join(REMOVED).join(name));
+        self.changed.send_replace(());
+    }
+
+    /// Keeps the stamp of a volume that was removed on purpose. Without it, a recorded volume counts as lost.
+    pub(super) fn note_removal(&self, name: &str, stamp: CopyStamp) -> io::Result<()> {
+        let dir = self.dir.join(REMOVED);
+        let mut removed = self.removed();
+        removed.sort_by(|one, other| other.cmp(one));
+        removed.iter().skip(REMOVED_MAX - 1).try_for_each(|(_, name)| fs::remove_file(dir.join(name)))?;
+        fs::create_dir_all(&dir)?;
+        let json = serde_json::to_vec(&StampFile { stamp, root: None })?;
+        fsutil::replace(&dir.join(name), &dir.join(".new"), &json, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory)
+    }
+
+    /// When each was removed, and its name.
+    fn removed(&self) -> Vec<(SystemTime, String)> {
+        let entries = fs::read_dir(self.dir.join(REMOVED)).into_iter().flatten().flatten();
+        let one = |entry: fs::DirEntry| {
+            Some((entry.metadata().ok()?.modified().ok()?, entry.file_name().into_string().ok()?))
+        };
+        entries.filter_map(one).filter(|(_, name)| check(name).is_ok()).collect()
+    }
+}
+
+/// A new stamp. It is not random, so that it stays the same while it cannot be written.
+fn derived(volume: &Volume, salt: u64) -> CopyStamp {
+    let root = serde_json::to_string(&RootId::of(&volume.mountpoint)).unwrap_or_default();
+    let digest = Sha256::digest(format!("{} {} {root} {salt}", volume.name, volume.created_at));
+    CopyStamp::new(digest.iter().take(8).fold(0, |id, byte| id << 8 | u64::from(*byte)), CopyOrigin::Local)
+}
+
+fn read(path: &Path) -> Option<StampFile> {
+    serde_json::from_slice(&fs::read(path).ok()?).ok()
+}
+
+/// Durably stamps the volume, or the staged copy, in `dir`.
+pub(super) fn write(dir: &Path, stamp: &CopyStamp) -> io::Result<()> {
+    let path: PathBuf = dir.join(STAMP);
+    let json = serde_json::to_string(&StampFile { stamp: stamp.clone(), root: RootId::of(&dir.join(DATA)) })?;
+    let padded = format!("{json:width$}\n", width = STAMP_BYTES - 1).into_bytes();
+    let temporary = fsutil::temporary_for(&path);
+    match fsutil::replace(&path, &temporary, &padded, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory) {
+        // A volume must be movable off a full disk.
+        Err(error) if error.kind() == io::ErrorKind::StorageFull && path.exists() => {
+            let file = fs::File::options().write(true).open(&path)?;
+            file.write_all_at(&padded, 0).and_then(|()| file.sync_data())
+        }
+        result => result,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use swarm_core::NodeId;
+    use swarm_core::model::{CopyMismatch, Handover};
+
+    /// A host with the volume `db`, which a task has written to, and the record of that.
+    async fn used() -> (tempfile::TempDir, Volumes, CurrentCopy) {
+        let dir = tempfile::tempdir().unwrap();
+        let volumes = Volumes::open(dir.path()).await.unwrap();
+        start(&volumes, None).await.unwrap();
+        fs::write(dir.path().join("db/_data/rows"), "rows").unwrap();
+        let current = CurrentCopy::of(&volumes.copies().await.unwrap()["db"].stamp);
+        (dir, volumes, current)
+    }
+
+    async fn start(volumes: &Volumes, current: Option<&CurrentCopy>) -> std::result::Result<(), CopyMismatch> {
+        let started = async {
+            volumes.create_for_task("db", BTreeMap::new(), BTreeMap::new(), current).await?;
+            volumes.begin_use("db", current.cloned()).await
+        };
+        started.await.map_err(|error| match error {
+            VolumeError::NotCurrent { mismatch, .. } => mismatch,
+            other => panic!("{other}"),
+        })
+    }
+
+    #[tokio::test]
+    async fn a_lost_directory_is_not_created_again_and_works_when_it_is_back() {
+        for lost in ["db", "db/_data"] {
+            let (dir, volumes, current) = used().await;
+            let (path, aside) = (dir.path().join(lost), dir.path().join(".aside"));
+            fs::rename(&path, &aside).unwrap();
+            assert_eq!(start(&volumes, Some(&current)).await, Err(CopyMismatch::Missing), "{lost}");
+            assert!(!path.exists());
+            fs::rename(&aside, &path).unwrap();
+            start(&volumes, Some(&current)).await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn an_empty_directory_in_place_of_the_data_is_another_copy() {
+        let (dir, volumes, current) = used().await;
+        let (data, aside) = (dir.path().join("db/_data"), dir.path().join(".aside"));
+        fs::rename(&data, &aside).unwrap();
+        fs::create_dir(&data).unwrap();
+        assert_eq!(start(&volumes, Some(&current)).await, Err(CopyMismatch::Unrelated));
+        // As after a copy to a new disk.
+        fs::copy(aside.join("rows"), data.join("rows")).unwrap();
+        start(&volumes, Some(&current)).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_volume_that_a_user_creates_does_not_pass_for_the_lost_one() {
+        for lost in ["db", "db/_data"] {
+            let (dir, volumes, current) = used().await;
+            fs::remove_dir_all(dir.path().join(lost)).unwrap();
+            volumes.create("db", BTreeMap::new(), BTreeMap::new()).await.unwrap();
+            fs::write(dir.path().join("db/_data/other"), "").unwrap();
+            assert_eq!(start(&volumes, Some(&current)).await, Err(CopyMismatch::Unrelated), "{lost}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_volume_that_was_removed_on_purpose_starts_empty() {
+        let (dir, volumes, current) = used().await;
+        volumes.remove("db").await.unwrap();
+        assert_eq!(volumes.copies().await.unwrap()["db"].content, CopyContent::Removed);
+        start(&volumes, Some(&current)).await.unwrap();
+        // The removal excuses one creation, not a later loss.
+        fs::remove_dir_all(dir.path().join("db")).unwrap();
+        assert_eq!(start(&volumes, Some(&current)).await, Err(CopyMismatch::Missing));
+    }
+
+    #[tokio::test]
+    async fn a_sealed_copy_is_refused_even_after_its_removal() {
+        let (_dir, volumes, current) = used().await;
+        let handover = Some(Handover { move_id: "m".to_owned(), to: NodeId(2) });
+        let stamp = CopyStamp { handover, ..volumes.copy("db").await.unwrap().unwrap().stamp };
+        let seal = Seal { lineage: stamp.lineage, stamp };
+        volumes.seal("db", seal.clone()).await.unwrap();
+        volumes.seal("db", seal).await.unwrap();
+        let refused = Err(CopyMismatch::HandedOver { to: NodeId(2) });
+        assert_eq!(start(&volumes, Some(&current)).await, refused);
+        volumes.remove("db").await.unwrap();
+        assert_eq!(start(&volumes, Some(&current)).await, refused);
+    }
+
+    #[tokio::test]
+    async fn a_late_seal_does_not_apply_to_a_copy_that_was_used_again() {
+        let (_dir, volumes, current) = used().await;
+        let stamp = volumes.copy("db").await.unwrap().unwrap().stamp;
+        start(&volumes, Some(&current)).await.unwrap();
+        let sealed = volumes.seal("db", Seal { lineage: stamp.lineage, stamp }).await;
+        assert!(matches!(sealed, Err(VolumeError::UsedMeanwhile(_))), "{sealed:?}");
+    }
+
+    #[tokio::test]
+    async fn a_volume_of_an_earlier_release_gets_a_lasting_stamp() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir_all(dir.path().join("db/_data")).unwrap();
+        fs::write(dir.path().join("db/_data/rows"), "rows").unwrap();
+        fs::write(dir.path().join("db/volume.json"), r#"{"name":"db","labels":{},"options":{}}"#).unwrap();
+        let first = Volumes::open(dir.path()).await.unwrap().copies().await.unwrap();
+        assert_eq!((first["db"].content, first["db"].stamp.origin), (CopyContent::Data, CopyOrigin::Local));
+        assert_eq!(read(&dir.path().join("db").join(STAMP)).unwrap().stamp, first["db"].stamp);
+    }
+}

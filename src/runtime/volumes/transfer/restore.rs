@@ -1,0 +1,92 @@
+//! Scratch directories for backups, and staging a restored copy for [`Transfers::install_arrival`].
+
+use super::error::{Result, TransferError, at};
+use super::{Ready, Stage, Transfers, lock, mounts, staging};
+use crate::volumes::{DATA, Volume, Volumes, check, failed};
+use nix::unistd::syncfs;
+use std::os::fd::AsRawFd;
+use std::path::{Path, PathBuf};
+
+/// A private directory on the volumes' file system, with an empty data directory. It is deleted when dropped.
+pub struct Scratch {
+    volumes: Volumes,
+    path: PathBuf,
+}
+
+impl Scratch {
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub fn data(&self) -> PathBuf {
+        self.path.join(DATA)
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        if self.path.exists() {
+            self.volumes.discard(&self.path);
+        }
+    }
+}
+
+/// How far a restore has come on this host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Restored {
+    Nothing,
+    /// With a new ticket for the install.
+    Staged(u128),
+    Installed,
+}
+
+impl Transfers {
+    pub fn scratch(&self) -> Result<Scratch> {
+        let scratch = Scratch { volumes: self.volumes.clone(), path: self.volumes.new_scratch_path() };
+        staging::open_data(&scratch.path).map(|_| scratch)
+    }
+
+    /// A directory for restic's cache, which may be deleted at any time.
+    pub fn cache_dir(&self) -> Result<PathBuf> {
+        let dir = self.volumes.transfer_dir().join("cache");
+        Ok(std::fs::create_dir_all(&dir).map_err(failed("create", &dir)).map(|()| dir)?)
+    }
+
+    /// The state of the restore `move_id`. Fails if the volume's directory could not be replaced.
+    pub fn restored(&self, name: &str, move_id: &str) -> Result<Restored> {
+        check(name)?;
+        let incoming = self.incoming(name);
+        let mut stage = lock(&incoming.stage);
+        if self.volumes.was_installed_by(name, move_id) {
+            return self.volumes.sync_dir().map(|()| Restored::Installed);
+        }
+        let old = self.volumes.read(name).unwrap_or_else(|_| self.new_volume(name));
+        if !old.options.is_empty() || !mounts(&old)?.is_empty() {
+            return Err(TransferError::Mounted { name: old.name });
+        }
+        if stage.restored.as_deref() != Some(move_id) {
+            return Ok(Restored::Nothing);
+        }
+        let (ticket, volume) = (rand::random(), Volume { labels: old.labels, ..self.new_volume(name) });
+        stage.ready.begin_pass();
+        stage.ready.issue(ticket, Ready { volume, watch: self.volumes.watches.watch(name) });
+        Ok(Restored::Staged(ticket))
+    }
+
+    /// Syncs a complete copy, and makes it the staged copy of the restore `move_id`.
+    pub fn stage_restored(&self, name: &str, move_id: &str, copy: &Scratch) -> Result<()> {
+        check(name)?;
+        syncfs(staging::open_data(&copy.path)?.as_raw_fd()).map_err(at(b""))?;
+        let (incoming, place) = (self.incoming(name), self.volumes.incoming_dir().join(name));
+        let mut stage = lock(&incoming.stage);
+        *stage = Stage::default();
+        if place.exists() {
+            self.volumes.discard(&place);
+        }
+        let moved =
+            std::fs::create_dir_all(self.volumes.incoming_dir()).and_then(|()| std::fs::rename(&copy.path, &place));
+        moved.map_err(failed("create", &place))?;
+        stage.restored = Some(move_id.to_owned());
+        Ok(())
+    }
+}

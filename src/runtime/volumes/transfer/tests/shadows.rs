@@ -1,0 +1,77 @@
+//! Shadow copies, and restores that keep the copy they replace.
+
+use super::*;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+use std::os::unix::fs::MetadataExt;
+
+#[test]
+fn a_shadow_copy_has_everything_and_keeps_holes() {
+    let (host, outside) = (Host::new(), tempfile::tempdir().unwrap());
+    let data = host.create("db");
+    fill(&data, outside.path());
+    host.transfers.update_shadow("db").unwrap();
+    let shadow = host.transfers.shadow_path("db");
+    assert_eq!(describe(&shadow), describe(&data));
+    assert!(fs::metadata(shadow.join("sparse")).unwrap().blocks() < 1024);
+
+    host.transfers.pin_shadow("db", true);
+    host.transfers.apply_list(Expected::default()).unwrap();
+    assert!(shadow.exists());
+    host.transfers.pin_shadow("db", false);
+    host.transfers.apply_list(Expected::default()).unwrap();
+    assert!(!shadow.exists());
+}
+
+#[test]
+fn a_shadow_copy_follows_random_changes() {
+    let (mut host, mut random) = (Host::new(), StdRng::seed_from_u64(1));
+    let data = host.create("db");
+    for round in 0..150 {
+        for _ in 0..3 {
+            let [path, other] = [(); 2].map(|()| data.join(["a", "b", "c", "a/x", "b/x"][random.random_range(0..5)]));
+            let open = || File::options().write(true).create(true).truncate(false).open(&path);
+            // Many do not apply to what is there.
+            let _ = match random.random_range(0..8) {
+                0 => fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)),
+                1 => fs::create_dir(&path),
+                2 => fs::hard_link(&other, &path),
+                3 => fs::rename(&other, &path),
+                4 => symlink("/nowhere/at/all", &path),
+                5 => open().and_then(|file| file.set_len(random.random_range(0..200_000))),
+                _ => open().and_then(|file| file.write_all_at(&[round; 9], random.random_range(0..200_000))),
+            };
+        }
+        if round % 50 == 49 {
+            host = host.restart();
+        }
+        host.transfers.update_shadow("db").unwrap();
+        assert_eq!(describe(&host.transfers.shadow_path("db")), describe(&data), "round {round}");
+    }
+}
+
+#[test]
+fn a_restore_keeps_the_copy_that_it_replaces_and_a_late_one_replaces_nothing() {
+    let host = Host::new();
+    fs::write(host.create("db").join("row"), "old").unwrap();
+    let stage = |id: &str| {
+        let copy = host.transfers.scratch().unwrap();
+        fs::write(copy.data().join("row"), id).unwrap();
+        assert_eq!(host.transfers.restored("db", id).unwrap(), Restored::Nothing);
+        host.transfers.stage_restored("db", id, &copy).unwrap();
+        let Restored::Staged(ticket) = host.transfers.restored("db", id).unwrap() else { panic!("it is staged") };
+        (Arrival { move_id: id.into(), replace: false, stamp: None, keep_as: Some(format!("before-{id}")) }, ticket)
+    };
+    let row = |name: &str| fs::read_to_string(host.data(name).join("row")).unwrap();
+
+    let (arrival, ticket) = stage("first");
+    host.transfers.install_arrival("db", &arrival, ticket).unwrap();
+    assert_eq!([row("db"), row("before-first")], ["first", "old"]);
+    assert_eq!(host.transfers.restored("db", "first").unwrap(), Restored::Installed);
+    assert_eq!(host.volumes.read("db").unwrap().labels["team"], "shop");
+
+    let (arrival, ticket) = stage("late");
+    host.mount("db");
+    assert!(matches!(host.transfers.install_arrival("db", &arrival, ticket), Err(TransferError::InUse { .. })));
+    assert_eq!(row("db"), "first");
+}

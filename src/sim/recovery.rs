@@ -1,0 +1,224 @@
+//! Faults after which the store and the disks disagree: forced recovery, restore, rejoining and lost directories.
+//!
+//! A recovery gives up committed writes, so most invariants no longer hold. From the first of these faults on, a run
+//! checks those about data only, and converges when every record stands for the newest data.
+
+use crate::check::{Checks, DATA_FOLLOWS, ONE_WRITER};
+use crate::controllers::volumes::{LIVE_KEPT, NEWER_KEPT};
+use crate::disk::Disk;
+use crate::faults::Fault;
+use crate::host::address;
+use crate::net::HostId;
+use crate::record::Records;
+use crate::settings::SECOND;
+use crate::submit::For;
+use crate::table::Source;
+use crate::world::World;
+use rand::Rng;
+use rand::seq::{IndexedRandom, IteratorRandom};
+use std::collections::BTreeMap;
+use swarm_core::consensus::bootstrap_at;
+use swarm_core::model::*;
+use swarm_core::restore::{Survivor, restore};
+use swarm_core::store::{Change, Store, Txn, View};
+use swarm_core::{NodeId, Sensitive, control, copies};
+
+pub const RECORD_FOLLOWS: &str = "a volume's record comes to stand for its newest data";
+/// The invariants that outlast a recovery.
+pub const ABOUT_DATA: [&str; 6] =
+    [DATA_FOLLOWS, ONE_WRITER, NEWER_KEPT, LIVE_KEPT, RECORD_FOLLOWS, crate::script::SCRIPT_GOES_ON];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Method {
+    ForceNewCluster,
+    Restore,
+}
+
+#[derive(Debug, Default)]
+pub struct Recovery {
+    /// States that a recovery may go back to. None is from before a user has released or adopted a volume.
+    pub checkpoints: Vec<View>,
+    /// The new node of each host that is joining again.
+    joining: BTreeMap<NodeId, HostId>,
+}
+
+fn new_node(id: NodeId, host: HostId, role: NodeRole) -> Node {
+    Node {
+        id,
+        meta: Meta::default(),
+        spec: NodeSpec { role, ..NodeSpec::default() },
+        description: None,
+        status: NodeStatus { addr: Some(address(host)), ..NodeStatus::default() },
+        raft: None,
+        certificate_role: role,
+    }
+}
+
+impl Checks {
+    pub fn take_checkpoint(&mut self) {
+        let view = self.newest().clone();
+        self.recovery.checkpoints.push(view);
+    }
+}
+
+impl World {
+    /// Now and then one of this module's faults. Returns whether there was one.
+    pub fn disagreement(&mut self) -> bool {
+        self.complete_rejoins();
+        let host = self.rng.random_range(0..self.hosts.len());
+        let checkpoint = self.check.recovery.checkpoints.choose(&mut self.rng).cloned();
+        self.check.take_checkpoint();
+        match (self.draw(0, 16), checkpoint) {
+            (0..2, Some(view)) => self.recover(&view, Method::ForceNewCluster),
+            (2, Some(view)) => self.recover(&view, Method::Restore),
+            (3..5, _) => self.begin_rejoin(host),
+            (5..7, _) => {
+                let lasts = self.draw(SECOND, 15 * SECOND);
+                self.begin_fault(Fault::Directories(host), lasts);
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// The host restarts without the disk that has its volumes.
+    pub fn lose_directories(&mut self, host: HostId) {
+        self.check.only_data = true;
+        self.note(&format!("h{host} loses its volumes"));
+        self.crash_host(host);
+        self.check.disks.hide(host, true);
+        self.start_host(host);
+    }
+
+    pub fn return_directories(&mut self, host: HostId) {
+        self.check.disks.hide(host, false);
+        self.volumes_changed(host);
+    }
+
+    /// Asks for a new node for a host that is no manager.
+    pub fn begin_rejoin(&mut self, host: HostId) {
+        let Some(leader) = self.leader().filter(|_| self.hosts[host].certificate == NodeRole::Worker) else { return };
+        let id = NodeId::random(&mut self.rng);
+        self.check.only_data = true;
+        self.check.recovery.joining.insert(id, host);
+        self.check.knows(id, host);
+        let changes = vec![Change::Create(new_node(id, host, NodeRole::Worker).into())];
+        let txn = Txn { wall: self.wall(leader), changes, ..Txn::default() };
+        self.submit(leader, txn, Source::User, For::Nobody, 6 * SECOND);
+    }
+
+    /// The hosts whose new node is committed leave and join as that node. Returns whether none is left.
+    pub fn complete_rejoins(&mut self) -> bool {
+        for (id, host) in self.check.recovery.joining.clone() {
+            if self.check.newest().node(id).is_some() {
+                self.check.recovery.joining.remove(&id);
+                if self.hosts[host].certificate == NodeRole::Worker && !self.hosts[host].stays_down {
+                    self.change_node(host, id);
+                    self.start_host(host);
+                }
+            }
+        }
+        self.check.recovery.joining.is_empty()
+    }
+
+    /// Stops the host, which keeps nothing of its node but its volumes.
+    fn change_node(&mut self, host: HostId, id: NodeId) {
+        self.note(&format!("h{host} becomes node {id:.8}"));
+        self.crash_host(host);
+        self.nodes.remove(&std::mem::replace(&mut self.hosts[host].node, id));
+        self.nodes.insert(id, host);
+        self.check.knows(id, host);
+        self.hosts[host].records = Records::default();
+    }
+
+    /// All managers lose their state. One of them makes a new cluster of `old`.
+    pub fn recover(&mut self, old: &View, method: Method) {
+        let managers = old.nodes().filter(|node| node.raft.is_some()).filter_map(|node| self.nodes.get(&node.id));
+        let Some(host) = managers.copied().choose(&mut self.rng) else { return };
+        self.note(&format!("h{host} recovers the cluster as of {} by {method:?}", old.index()));
+        let lost: Vec<HostId> = (0..self.hosts.len()).filter(|it| self.hosts[*it].raft_id.is_some()).collect();
+        for manager in lost.iter().copied().chain([host]) {
+            self.crash_daemon(manager);
+            self.forget_manager(manager);
+        }
+        let store = self.recovered_store(old, host, method);
+        let (view, node, raft_id) = (store.view(), self.hosts[host].node, self.number() << 8 | 1);
+        self.check.go_back_to(&view, crate::manager::state_hash(&store));
+        let state = self.tables.pack(&store);
+        let here = &mut self.hosts[host];
+        (here.raft_id, here.joined, here.certificate) = (Some(raft_id), true, NodeRole::Manager);
+        here.disk = Disk::holding(bootstrap_at(view.index(), raft_id, node, state));
+        self.recall(node);
+        self.start_host(host);
+        lost.into_iter().for_each(|manager| self.start_daemon(manager));
+    }
+
+    /// Tells all hosts of the new manager. The daemon repeats that until each has a session.
+    fn recall(&mut self, manager: NodeId) {
+        for host in &mut self.hosts {
+            host.known.insert(manager);
+            host.daemon.iter_mut().for_each(|daemon| daemon.book.set_leader(manager));
+        }
+    }
+
+    fn recovered_store(&mut self, old: &View, host: HostId, method: Method) -> Store {
+        let now = self.wall(host);
+        if method == Method::ForceNewCluster {
+            let mut store = Store::from_view(old.clone());
+            let applied =
+                store.apply(old.index() + 1, 1, &control::only_manager(old, self.hosts[host].node, None, now));
+            assert!(applied.is_ok(), "a forced recovery: {applied:?}");
+            return store;
+        }
+        let id = NodeId::random(&mut self.rng);
+        self.change_node(host, id);
+        let responds = |other: &HostId| self.hosts[*other].daemon.is_some() && self.net.is_linked(host, *other);
+        let survivor = |other: HostId| {
+            let there = &self.hosts[other];
+            Survivor { node: there.node, hostname: format!("host{other}"), tasks: there.records.tasks() }
+        };
+        let survivors: Vec<Survivor> = (0..self.hosts.len()).filter(responds).map(survivor).collect();
+        match restore(old, new_node(id, host, NodeRole::Manager), &survivors, Sensitive::new([9; 32]), now) {
+            Ok(restored) => restored.store,
+            Err(conflict) => panic!("a restore: {conflict}"),
+        }
+    }
+
+    /// Why the cluster has not come to terms with its disks yet.
+    pub fn disagreements(&mut self) -> Vec<String> {
+        self.complete_rejoins();
+        if let Some(leader) = self.leader() {
+            self.recall(self.hosts[leader].node);
+        }
+        let view = self.check.newest().clone();
+        let is_member =
+            |host: &HostId| self.hosts[*host].daemon.is_some() && view.node(self.hosts[*host].node).is_some();
+        // Without a quorum nothing can be expected. A removed holder is mended by a user.
+        let managers = view.nodes().filter(|node| node.raft.is_some_and(|raft| raft.voter));
+        let (up, down): (Vec<_>, Vec<_>) = managers.partition(|node| self.nodes.get(&node.id).is_some_and(is_member));
+        if up.len() <= down.len() && !down.is_empty() {
+            return Vec::new();
+        }
+        let mut found: Vec<String> = crate::controllers::volumes::unsettled(&view).collect();
+        found.extend(copies::awaited(&view).map(|node| format!("node {node:.8} has not reported")));
+        for record in view.volumes().filter(|record| record.moving.is_none()) {
+            let holders = self.check.volumes.newest_holders(&record.name);
+            let is_right = self.nodes.get(&record.node).is_some_and(|host| holders.contains(host));
+            let problem = copies::problem(&view, record);
+            // Nobody can tell whether a holder that is down went on writing after it had delivered a copy.
+            let is_delivered = |host: &HostId| {
+                self.check.disks.copies(*host).get(&record.name).is_some_and(|it| it.stamp.origin == CopyOrigin::Move)
+            };
+            if view.is_node_lost(record.node) && holders.iter().all(is_delivered) {
+                continue;
+            }
+            if !holders.is_empty() && holders.iter().all(is_member) && (!is_right || problem.is_some()) {
+                found.push(format!(
+                    "{} is recorded on {:.8}, and on {holders:?}: {problem:?}",
+                    record.name, record.node
+                ));
+            }
+        }
+        found
+    }
+}

@@ -1,0 +1,56 @@
+// Scheduled backups: the age of the last good backup and verification of each volume, and of the cluster's state.
+import { Ago, Badge, Card, None, Table, type Column } from "../../components";
+import { useResource } from "../../state/resource";
+import { whyNot } from "../../state/session";
+
+interface Attempts {
+  LastSuccess: string | null;
+}
+
+interface Backup {
+  Target: string;
+  Volume: string;
+  Paused: boolean;
+  Problem: string;
+  Backup: Attempts;
+  Verification: Attempts | null;
+}
+
+const POLL_MS = 10_000;
+
+const nameOf = (backup: Backup) => backup.Volume || "(cluster)";
+
+function Age({ attempts }: { attempts: Attempts | null }) {
+  if (!attempts) return <None />;
+  return attempts.LastSuccess ? <Ago time={attempts.LastSuccess} /> : <>never</>;
+}
+
+function State({ backup }: { backup: Backup }) {
+  if (backup.Paused) return <Badge tone="warn">paused</Badge>;
+  if (backup.Problem) return <span title={backup.Problem}>{backup.Problem}</span>;
+  return backup.Backup.LastSuccess ? <Badge tone="ok">ok</Badge> : <Badge>waiting</Badge>;
+}
+
+const COLUMNS: Column<Backup>[] = [
+  { title: "Name", cell: nameOf },
+  { title: "Target", hide: "phone", cell: (backup) => backup.Target },
+  { title: "Last good backup", cell: (backup) => <Age attempts={backup.Backup} /> },
+  { title: "Last verified", hide: "phone", cell: (backup) => <Age attempts={backup.Verification} /> },
+  { title: "State", width: "36%", wrap: true, cell: (backup) => <State backup={backup} /> },
+];
+
+export function Backups() {
+  const { data } = useResource<Backup[]>(whyNot("cluster read") ? undefined : "/backups", { poll: POLL_MS });
+  if (!data?.length) return null;
+  return (
+    <Card title="Backups" flush>
+      <Table
+        label="Backups"
+        columns={COLUMNS}
+        rows={data}
+        rowKey={(backup) => `${backup.Target}/${backup.Volume}`}
+        rowHeight={56}
+      />
+    </Card>
+  );
+}
