@@ -263,11 +263,11 @@ impl World {
         job_settled(view, service, found);
         if let Some(replicas) = service.wanted_replicas() {
             let mut slots: BTreeSet<u64> = wanted.iter().map(|task| task.slot).collect();
-            // A task of an earlier version that forbids restarts leaves its slot empty until the update reaches it.
+            // A task of an earlier version that limits restarts can leave its slot empty until the update reaches it.
             let is_final = |task: &&Arc<Task>| {
                 task.spec_version != service.spec_version
                     && task.desired == TaskState::Shutdown
-                    && task.spec.restart.condition == RestartCondition::None
+                    && (task.spec.restart.condition == RestartCondition::None || task.spec.restart.max_attempts != 0)
             };
             if waits {
                 slots.extend(view.tasks_of_service(service.id).filter(is_final).map(|task| task.slot));

@@ -365,7 +365,10 @@ fn placed_where_allowed(view: &View, found: &mut Vec<String>) {
         let waits_its_turn = || {
             let slots = slots(view, service);
             let follows = |other: &&Arc<Task>| {
-                other.slot == task.slot && other.meta.created.index > task.meta.created.index && !other.is_up()
+                // A restart makes a task of the old spec that is younger than the update's.
+                let is_newer = other.meta.created.index > task.meta.created.index
+                    || other.origin == TaskOrigin::Update && other.spec_version != task.spec_version;
+                other.slot == task.slot && is_newer && !other.is_up()
             };
             let moving = slots.values().any(|slot| slot.iter().any(|task| is_moving(task, slot)));
             serves(task) && (moving || slots.values().flatten().any(|other| follows(&other)))

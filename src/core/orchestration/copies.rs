@@ -88,7 +88,13 @@ fn report(view: &View, node: NodeId) -> Option<&Arc<Disk>> {
 
 /// The copies that exist and were not given up.
 fn usable<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = Located<'a>> {
-    view.copies(name).filter(|(_, copy)| !copy.disowned && copy.content != CopyContent::Removed)
+    let host = move |node: NodeId| view.node(node).and_then(|node| node.status.addr).ok_or(node);
+    // A host that joins again reports as a new node what was given up under its former one.
+    let given_up: Vec<_> =
+        view.copies(name).filter(|(_, copy)| copy.disowned).map(|(node, copy)| (host(node), &copy.stamp)).collect();
+    view.copies(name).filter(move |(node, copy)| {
+        copy.content != CopyContent::Removed && !given_up.contains(&(host(*node), &copy.stamp))
+    })
 }
 
 /// Those of them that somebody has put data into.
@@ -210,8 +216,10 @@ pub fn worth_keeping(view: &View, record: &Volume) -> Vec<NodeId> {
         return view.copies(&record.name).map(|(node, _)| node).collect();
     }
     // What an adoption or a restore has replaced may have rows that no other copy has.
-    let is_replaced =
-        |(_, copy): &Located<'_>| copy.disowned && copy.content == CopyContent::Data && copy.stamp.handover.is_none();
+    let in_use: Vec<NodeId> = usable(view, &record.name).map(|(node, _)| node).collect();
+    let is_replaced = |(node, copy): &Located<'_>| {
+        !in_use.contains(node) && copy.content == CopyContent::Data && copy.stamp.handover.is_none()
+    };
     let replaced = view.copies(&record.name).filter(is_replaced);
     Survey::of(view, record).iter().flat_map(Survey::rivals).chain(replaced).map(|(node, _)| node).collect()
 }

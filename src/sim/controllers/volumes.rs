@@ -323,7 +323,7 @@ impl World {
                 (directory.pass, directory.ready) = Default::default();
             }
         }
-        disk.reservations.update(list);
+        disk.reservations.update(list, |name| disk.directories.get(name).is_none_or(|it| !it.is_hidden));
     }
 
     fn install(&mut self, host: HostId, name: &str, arrival: Arrival, ticket: &str) -> Result<(), CallErrorKind> {

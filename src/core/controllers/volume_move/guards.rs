@@ -59,11 +59,12 @@ impl Reservations {
     }
 
     /// An outdated list still adds reservations, because a forced recovery can set the Raft log's index back.
-    pub fn update(&mut self, list: Expected) {
-        if self.is_outdated(&list) {
-            self.names.extend(list.reserved);
-        } else {
-            *self = Self { names: list.reserved, version: list.version };
+    /// A volume that does not exist stays reserved: its disk may return, and the list was made without knowing of it.
+    pub fn update(&mut self, list: Expected, exists: impl Fn(&str) -> bool) {
+        if !self.is_outdated(&list) {
+            self.names.retain(|name| !exists(name));
+            self.version = list.version;
         }
+        self.names.extend(list.reserved);
     }
 }

@@ -107,9 +107,16 @@ fn a_late_list_releases_nothing() {
     let mut reservations = Reservations::default();
     for (cluster, index, name, reserved) in [(1, 5, "a", "a"), (1, 4, "b", "ab"), (1, 5, "a", "a"), (2, 1, "c", "c")] {
         let version = Some(ListVersion { cluster: ClusterId(cluster), index });
-        reservations.update(Expected { reserved: [name.into()].into(), version, ..Expected::default() });
+        reservations.update(Expected { reserved: [name.into()].into(), version, ..Expected::default() }, |_| true);
         assert_eq!(reservations.names.iter().cloned().collect::<String>(), reserved);
     }
+}
+
+#[test]
+fn a_volume_whose_disk_is_away_stays_reserved() {
+    let mut reservations = Reservations { names: ["away".into(), "here".into()].into(), version: None };
+    reservations.update(Expected::default(), |name| name == "here");
+    assert_eq!(reservations.names, ["away".into()].into());
 }
 
 #[test]

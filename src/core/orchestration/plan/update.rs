@@ -288,8 +288,9 @@ pub(super) fn update<R: RngCore>(view: &View, service: &Service, now: WallTime, 
     let held_back = service.canaries().is_some() && away.iter().any(|slot| slot.is_waiting);
     if dirty > 0 || held_back {
         let mut begun = begin(status.as_ref(), service, dirty, now);
-        // Canaries hold only an update that has a status, so that is stored before any slot is replaced.
-        if status.is_none() && config(service).canary > 0 {
+        // Canaries and a rollback's settings depend on the stored status, so that is stored before any slot is replaced.
+        let resumes_rollback = status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackCompleted);
+        if resumes_rollback || status.is_none() && config(service).canary > 0 {
             return plan.add(vec![Change::ServiceUpdateStatus { service: service.id, status: begun }]);
         }
         let reach = canary::reach(service, &mut begun, (&progress, &away), |slot| is_lost(view, slot.key), now, plan);

@@ -245,7 +245,7 @@ impl Transfers {
 
     /// Replaces the list of reserved volumes. If it cannot be stored, it still applies until the daemon exits.
     pub fn reserve(&self, names: BTreeSet<String>) -> Result<()> {
-        self.update_reserved(Expected { reserved: names, ..Expected::default() })
+        self.update_reserved(Expected { reserved: names, ..Expected::default() }, |_| true)
     }
 
     /// Applies the leader's list: discards the staged copies that are not wanted, and reserves volumes. A list that is
@@ -257,12 +257,12 @@ impl Transfers {
             self.discard_staged_except(&list.incoming);
             self.discard_shadows_except(&list.shadows);
         }
-        self.update_reserved(list)
+        self.update_reserved(list, |name| self.volumes.dir.join(name).exists())
     }
 
-    fn update_reserved(&self, list: Expected) -> Result<()> {
+    fn update_reserved(&self, list: Expected, exists: impl Fn(&str) -> bool) -> Result<()> {
         let mut reserved = lock(&self.reserved);
-        reserved.update(list);
+        reserved.update(list, exists);
         let dir = self.volumes.transfer_dir();
         write_json(&dir, RESERVED, &reserved.names)?;
         // With nothing reserved, a late list has nothing to release.

@@ -83,6 +83,28 @@ fn the_copy_that_an_adoption_replaces_is_safe_from_a_prune() {
 }
 
 #[test]
+fn a_copy_that_an_adoption_replaced_does_not_return_with_its_hosts_new_node() {
+    let mut world = World::upgraded(3);
+    let stamp = |generation| CopyStamp { generation, ..CopyStamp::new(7, CopyOrigin::Local) };
+    let report = |world: &mut World, node, generation| {
+        let copy = HeldCopy { stamp: stamp(generation), content: CopyContent::Data, disowned: false };
+        let changed = [("data".to_owned(), copy)].into();
+        world.change(vec![Change::NodeVolumes { node: NodeId(node), changed, gone: Vec::new() }]);
+    };
+    for (node, host) in [(1, 1), (2, 2), (3, 2)] {
+        world.edit_node(node, |node| node.status.addr = Some([10, 0, 0, host].into()));
+    }
+    report(&mut world, 1, 3);
+    report(&mut world, 2, 4);
+    world.create(mounting("db", 1, mount("data")));
+    world.apply(&crate::control::volume::adopt(&world.view(), "data", NodeId(1), &stamp(3), world.now).unwrap());
+    report(&mut world, 3, 4);
+    let view = world.view();
+    assert_eq!(crate::copies::with_data(&view, "data").map(|(node, _)| node).collect::<Vec<_>>(), [NodeId(1)]);
+    assert!(crate::volume_move::plan::expected(&view)[&NodeId(3)].reserved.contains("data"));
+}
+
+#[test]
 fn the_end_of_a_volumes_backups_draws_a_warning() {
     let (mut world, plain) = (World::upgraded(1), mounting("db", 1, mount("data")));
     world.change(vec![Change::Create(BackupTarget::new("s3", TargetAccess::default()).into())]);

@@ -171,3 +171,25 @@ fn what_failed_is_in_the_history_when_it_was_rolled_back_by_itself() {
     world.pass(60 * SECOND);
     assert_eq!(runs(&world, web), ["web:2", "web:2"]);
 }
+
+#[test]
+fn a_resumed_rollback_keeps_to_the_rollbacks_parallelism() {
+    let mut world = World::new(2);
+    let label = |node: &mut Node| drop(node.spec.labels.insert("zone".into(), "a".into()));
+    [1, 2].into_iter().for_each(|node| world.edit_node(node, label));
+    let mut spec = replicated("web", "web:1", 4);
+    spec.update = Some(UpdateConfig { parallelism: 0, order: UpdateOrder::StartFirst, ..UpdateConfig::default() });
+    spec.rollback = Some(UpdateConfig { parallelism: 1, ..UpdateConfig::default() });
+    let web = world.create(spec);
+    world.settle();
+    world.update(web, |spec| spec.task.placement.constraints = vec!["node.labels.zone==a".parse().unwrap()]);
+    world.pass(60 * SECOND);
+    world.update(web, |spec| spec.task.container.image = "web:2".into());
+    world.rollback(web);
+    world.pass(60 * SECOND);
+    let before: Vec<_> = world.running(web).iter().map(|task| task.id).collect();
+    world.edit_node(1, |node| node.spec.labels.clear());
+    world.lead();
+    assert_eq!(world.tasks(web).iter().filter(|task| !before.contains(&task.id) && task.is_wanted()).count(), 1);
+    assert_eq!(world.update_state(web).map(|(state, _)| state), Some(UpdateState::RollbackStarted));
+}

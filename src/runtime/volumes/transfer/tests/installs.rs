@@ -126,6 +126,7 @@ fn a_late_list_releases_and_discards_nothing_even_after_a_restart() {
     host.transfers.apply_list(Expected { reserved: ["v".to_owned()].into(), ..empty(5) }).unwrap();
     assert!(host.transfers.begin_pass("v", "move", false).unwrap().is_some());
     let host = host.restart();
+    std::fs::create_dir(host.transfers.volumes.dir.join("v")).unwrap();
     for (index, is_kept) in [(4, true), (6, false)] {
         host.transfers.apply_list(empty(index)).unwrap();
         assert_eq!((host.transfers.is_reserved("v"), host.transfers.staged().contains_key("v")), (is_kept, is_kept));
