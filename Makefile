@@ -114,7 +114,7 @@ test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator 
 
 test-release: ## run `make check test-all` and every long target; takes hours
 	$(MAKE) --keep-going check test-all test-upgrade test-long test-log-drivers test-timers test-optimized \
-	  test-docker test-buildx test-wan chaos fuzz test-vm test-vm-arm64
+	  test-ageing test-docker test-buildx test-wan chaos fuzz test-vm test-vm-arm64
 
 test-unit: test-ui test-doc ## run each crate's and the dashboard's tests, without the cluster tests
 	scripts/test.sh profile default
@@ -176,6 +176,12 @@ test-long: ## the long cluster tests: maintenance and upgrades under load, machi
 	scripts/setup.sh test
 	CI=true $(call ignored,long)
 
+.PHONY: test-ageing
+test-ageing: ## check that a node does not grow under health checks, restarts, deploys and aborted streams
+	scripts/setup.sh bench-metrics
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/ageing.py $(or $(BINARY),target/debug/swarm)
+
 .PHONY: test-log-drivers
 test-log-drivers: ## ship 100,000 lines to rsyslog and journald, which are stopped for 30 s in between
 	scripts/setup.sh test
@@ -197,7 +203,7 @@ release-fixture: ## write the data directory of the last release, which `make te
 	$(call ignored,cluster) --no-capture release::fixture::write_the_fixture
 
 # CI=true: without PostgreSQL this fails instead of being skipped.
-chaos: ## PostgreSQL on five hosts under random faults; SEED=n, DURATION=seconds
+chaos: ## PostgreSQL, then status and notifications, under random faults; SEED=n, DURATION=seconds
 	scripts/setup.sh test
 	CI=true SWARM_CHAOS_SEED=$(SEED) SWARM_CHAOS_SECONDS=$(DURATION) \
 	  $(CARGO) nextest run --locked --workspace --profile chaos --no-capture
@@ -295,6 +301,11 @@ bench-proxy: $(if $(BINARY),,build) ## compare the HTTP proxy with Caddy and Tra
 bench-metrics: $(if $(BINARY),,build) ## measure a scrape, the usage history and an idle node; EARLIER=PATH compares with another binary
 	scripts/setup.sh bench-metrics
 	$(AS_ROOT) python3 -B tests/bench/metrics.py $(or $(BINARY),$(SWARM)) $(EARLIER)
+
+.PHONY: bench-neighbours
+bench-neighbours: $(if $(BINARY),,build) ## measure an update beside 100,000 replicas, and the cost of large dry runs
+	scripts/setup.sh bench-metrics
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/neighbours.py $(or $(BINARY),$(SWARM))
 
 .PHONY: bench-backup
 bench-backup: $(if $(BINARY),,build) ## measure how long a backup freezes a busy database of 1 GB, on XFS and ext4

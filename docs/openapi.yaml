@@ -49,6 +49,94 @@ paths:
       responses:
         "200": {description: The cluster's health, schema: {$ref: "#/definitions/Status"}}
         default: {$ref: "#/responses/error"}
+  /swarm/status/mute:
+    post:
+      operationId: StatusMute
+      summary: "[Mutes](monitoring.md#muting) the problems of an object."
+      x-access: cluster write
+      parameters:
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/MuteRequest"}}
+      responses:
+        "200": {description: The IDs of the problems that it has now, schema: {type: object, properties: {Problems: {type: array, items: {type: string}}}}}
+        default: {$ref: "#/responses/error"}
+  /swarm/status/unmute:
+    post:
+      operationId: StatusUnmute
+      summary: Ends a mute.
+      x-access: cluster write
+      parameters:
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/MuteRequest"}}
+      responses:
+        "204": {description: Ended}
+        default: {$ref: "#/responses/error"}
+  /notifications:
+    get:
+      operationId: NotificationList
+      summary: Lists the [notification channels](monitoring.md#notifications), without their addresses.
+      x-access: cluster read
+      responses:
+        "200": {description: The channels, schema: {type: array, items: {$ref: "#/definitions/Channel"}}}
+        default: {$ref: "#/responses/error"}
+  /notifications/{id}/create:
+    post:
+      operationId: NotificationCreate
+      summary: Adds a channel.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/Channel"}}
+      responses:
+        "201": {description: "With the key of a webhook, if none was given", schema: {type: object, properties: {Secret: {type: string}}}}
+        default: {$ref: "#/responses/error"}
+  /notifications/{id}/test:
+    post:
+      operationId: NotificationTest
+      summary: Sends a test message from this manager.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "204": {description: The receiver has accepted it}
+        default: {$ref: "#/responses/error"}
+  /notifications/{id}:
+    delete:
+      operationId: NotificationDelete
+      summary: Removes a channel.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "204": {description: Removed}
+        default: {$ref: "#/responses/error"}
+  /quotas:
+    get:
+      operationId: QuotaList
+      summary: Lists the [quotas](security.md#quotas) of stacks.
+      x-access: stack read
+      responses:
+        "200": {description: The quotas, schema: {type: array, items: {$ref: "#/definitions/Quota"}}}
+        default: {$ref: "#/responses/error"}
+  /quotas/{id}/set:
+    post:
+      operationId: QuotaSet
+      summary: Changes the limits of a stack that the body has.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: body, in: body, required: true, schema: {$ref: "#/definitions/Quota"}}
+      responses:
+        "200": {description: Set, schema: {type: object, properties: {Warnings: {type: array, items: {type: string}}}}}
+        default: {$ref: "#/responses/error"}
+  /quotas/{id}:
+    delete:
+      operationId: QuotaDelete
+      summary: Removes a stack's quota.
+      x-access: full
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "204": {description: Removed}
+        default: {$ref: "#/responses/error"}
   /watch:
     get:
       operationId: Watch
@@ -614,6 +702,8 @@ paths:
         - {name: since, in: query, type: string}
         - {name: until, in: query, type: string}
         - {name: tail, in: query, type: string, description: The number of lines for each task}
+        - {name: grep, in: query, type: string, description: "A regular expression that lines must match; also for services and tasks"}
+        - {name: removedTasks, in: query, type: boolean, description: "Adds the kept logs of removed tasks; also for services"}
       responses:
         "200": {description: The logs, schema: {type: string, format: binary}}
         default: {$ref: "#/responses/error"}
@@ -758,6 +848,21 @@ paths:
       responses:
         "101": {description: The connection is now a WebSocket.}
         default: {$ref: "#/responses/error"}
+  /routes/logs:
+    get:
+      operationId: RouteLogs
+      summary: Returns the newest entries of all nodes' [access logs](internals/proxy.md#access-log).
+      x-access: stack read
+      parameters:
+        - {name: service, in: query, type: string, description: "Repeatable"}
+        - {name: host, in: query, type: string}
+        - {name: errors, in: query, type: boolean}
+        - {name: since, in: query, type: string}
+        - {name: until, in: query, type: string}
+        - {name: tail, in: query, type: integer, description: "1 to 10,000; the default is 100"}
+      responses:
+        "200": {description: "The entries, oldest first", schema: {type: object, properties: {Entries: {type: array, items: {type: object}}, Missing: {$ref: "#/definitions/MissingNodes"}}}}
+        default: {$ref: "#/responses/error"}
   /routes/ca:
     get:
       operationId: RouteCA
@@ -839,6 +944,16 @@ paths:
       parameters: [{$ref: "#/parameters/id"}]
       responses:
         "200": {description: The series, schema: {$ref: "#/definitions/UsageHistory"}}
+        default: {$ref: "#/responses/error"}
+  /services/{id}/traffic:
+    get:
+      operationId: ServiceTrafficHistory
+      summary: Returns the last hour of requests to a service's routes.
+      x-access: stack read
+      parameters:
+        - {$ref: "#/parameters/id"}
+      responses:
+        "200": {description: The series, schema: {$ref: "#/definitions/TrafficHistory"}}
         default: {$ref: "#/responses/error"}
   /tasks/{id}/usage:
     get:
@@ -1438,6 +1553,7 @@ definitions:
             Name: {type: string}
             Tasks: {type: integer}
             MemoryLimit: {type: integer, description: "The sum over its tasks, or 0 if one has no limit"}
+            Traffic: {type: object, description: "For a service with routes: Requests and Errors per second, and Latency in seconds"}
             Usage: {$ref: "#/definitions/Usage"}
       Containers:
         type: array
@@ -1496,14 +1612,64 @@ definitions:
       Services: {type: object, properties: {Total: {type: integer}, Complete: {type: integer}}}
       Store: {type: object, properties: {Bytes: {type: integer, format: int64}, QuotaBytes: {type: integer, format: int64}}}
       Maintenance: {$ref: "#/definitions/MaintenanceRun"}
-      Problems:
-        type: array
-        items:
-          type: object
-          properties:
-            Kind: {type: string, enum: [quorum, manager, maintenance, node, service, certificate, store, volume, image, backup]}
-            Name: {type: string}
-            Message: {type: string}
+      Problems: {type: array, items: {$ref: "#/definitions/Problem"}}
+      Muted: {type: array, items: {$ref: "#/definitions/Problem"}}
+      InProgress: {type: array, items: {$ref: "#/definitions/Problem"}, description: "What is expected for now, such as tasks that start"}
+      Mutes: {type: array, items: {type: object, properties: {Target: {type: string}, Until: {type: string}}}}
+  Problem:
+    type: object
+    properties:
+      ID: {type: string, description: KIND/NAME/CODE}
+      Kind: {type: string, enum: [quorum, manager, maintenance, node, service, certificate, store, volume, image, backup, route, stack, notification]}
+      Name: {type: string}
+      Stack: {type: string}
+      Severity: {type: string, enum: [unknown, warning, critical]}
+      Since: {type: string}
+      Message: {type: string}
+      Remedy: {type: string}
+      Recovering: {type: boolean, description: "The cause is gone, but not for long enough"}
+      MutedUntil: {type: string}
+  MuteRequest:
+    type: object
+    required: [Target]
+    properties:
+      Target: {type: string, description: "An object's name, KIND/NAME or a problem's ID"}
+      Duration: {type: integer, format: int64, description: "Nanoseconds; only to mute"}
+  Channel:
+    type: object
+    properties:
+      Type: {type: string, enum: [webhook, slack, discord, ntfy, alertmanager, email, heartbeat]}
+      Address: {type: string, description: Only in requests}
+      Secret: {type: string, description: Only in requests}
+      From: {type: string, description: Only in requests}
+      To: {type: array, items: {type: string}}
+      CriticalOnly: {type: boolean}
+      Deploys: {type: boolean}
+      Interval: {type: integer, format: int64, description: Nanoseconds between heartbeats}
+      Name: {type: string, readOnly: true}
+      CreatedAt: {type: string, readOnly: true}
+      Queued: {type: integer, readOnly: true}
+      FailingSince: {type: string, readOnly: true}
+      Error: {type: string, readOnly: true}
+  Quota:
+    type: object
+    description: 0 is no limit.
+    properties:
+      Tasks: {type: integer, format: int64}
+      NanoCPUs: {type: integer, format: int64}
+      MemoryBytes: {type: integer, format: int64}
+      Stack: {type: string, readOnly: true}
+      Used: {type: object, readOnly: true, description: "What the stack asks for, with the same three fields"}
+  TrafficHistory:
+    type: object
+    description: Requests and failed ones per second, and the mean latency in seconds.
+    properties:
+      Step: {type: integer, description: Seconds between entries}
+      Time: {type: array, items: {type: integer}, description: "Unix seconds, oldest first"}
+      Requests: {$ref: "#/definitions/UsageColumn"}
+      Errors: {$ref: "#/definitions/UsageColumn"}
+      Latency: {$ref: "#/definitions/UsageColumn"}
+      Missing: {$ref: "#/definitions/MissingNodes"}
   MaintenanceRequest:
     type: object
     properties:
@@ -1747,6 +1913,12 @@ definitions:
       Kind: {type: string}
       Name: {type: string}
       Message: {type: string}
+      Code: {type: string}
+      Severity: {type: string}
+      Since: {type: integer, description: Absent if it has only just been found}
+      Remedy: {type: string}
+      Recovering: {type: boolean}
+      MutedUntil: {type: integer}
   WatchNode:
     type: object
     properties:
@@ -1790,6 +1962,7 @@ definitions:
       Revision: {type: integer}
       SpecVersion: {type: integer}
       Up: {type: integer}
+      Restarts: {type: integer}
       Desired: {type: integer}
       Completed: {type: integer}
       Reason: {type: string}
@@ -2270,6 +2443,7 @@ definitions:
     properties:
       Spec: {$ref: "#/definitions/ServiceSpec"}
       Waiting: {type: string, description: Why its tasks do not start}
+      Failure: {type: string, description: Why it will not run unless something is changed}
       PausedAt: {type: string, format: date-time, description: Present while the service is paused}
       Contents: {type: array, items: {$ref: "#/definitions/ContentUse"}}
       ScheduleStatus:

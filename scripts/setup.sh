@@ -295,6 +295,7 @@ for part in "$@"; do
             # The command line as a client, a registry to pull from. The former is in docker.io in older releases.
             take_out docker docker-cli docker.io; take_out docker-registry docker-registry
             take_out prometheus prometheus; take_out promtool promtool prometheus; take_out etcd etcd-server
+            take_out prometheus-alertmanager prometheus-alertmanager; packages aiosmtpd=python3-aiosmtpd
             take_out etcdctl etcd-client; packages xfs_io=xfsprogs mkfs.ext4=e2fsprogs
             take_python patroni 'patroni[etcd3]==4.1.5' psycopg2-binary==2.9.10 || say "cannot install Patroni: its test will be skipped"
             take_conda weed seaweedfs=4 || say "cannot get SeaweedFS without micromamba: the tests of backups will be skipped"

@@ -171,7 +171,9 @@ groups:
           summary: "The certificate of {{ $labels.host }} cannot be issued or renewed."
           action: "swarm route ls"
       - alert: SwarmRouteCertificateExpiring
-        expr: swarm_route_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        expr: >-
+          swarm_route_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+          and on (job, host) swarm_route_certificate_problem == 1
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.host }} expires within a week."

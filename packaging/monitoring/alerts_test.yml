@@ -308,6 +308,10 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'swarm_route_certificate_expiry_timestamp_seconds{host="a.example",source="acme"}', values: 605100x9}
+      - {series: 'swarm_route_certificate_problem{host="a.example"}', values: 1x9}
+      # A certificate that is valid for six days, and is renewed in time.
+      - {series: 'swarm_route_certificate_expiry_timestamp_seconds{host="b.example",source="acme"}', values: 400000x9}
+      - {series: 'swarm_route_certificate_problem{host="b.example"}', values: 0x9}
     alert_rule_test:
       - {alertname: SwarmRouteCertificateExpiring, eval_time: 4m}
       - alertname: SwarmRouteCertificateExpiring

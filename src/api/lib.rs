@@ -8,6 +8,7 @@
 pub mod audit;
 pub mod backend;
 pub mod executors;
+pub mod faults;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 mod handlers;
@@ -53,6 +54,7 @@ struct Server {
     sessions: auth::Sessions,
     usage: Arc<handlers::usage::Monitor>,
     attempts: auth::Attempts,
+    limits: auth::Limits,
     page: browser::Page,
     shutdown: CancellationToken,
 }
@@ -94,6 +96,7 @@ pub async fn serve_with_page<L>(
         sessions,
         usage,
         attempts: auth::Attempts::default(),
+        limits: auth::Limits::default(),
         page,
         shutdown: shutdown.clone(),
     };

@@ -20,7 +20,8 @@ pub use agent::{standalone, worker};
 pub use base::{backoff, error, ids, platform, sensitive, time, units};
 pub use cluster::{consensus, membership, trust};
 pub use controllers::{
-    autoscale, backup, certificate, controller, distribution, image, maintenance, managers, volume_move,
+    autoscale, backup, certificate, controller, distribution, image, maintenance, managers, monitor, notify,
+    volume_move,
 };
 pub use invariants::audit;
 pub use network::{dns, fabric, route};

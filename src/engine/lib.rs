@@ -11,6 +11,7 @@
 pub mod backend;
 pub mod distribution;
 pub mod image_policy;
+mod notify;
 pub mod proxy;
 pub mod shipping;
 pub mod standalone;

@@ -2,7 +2,7 @@
 
 pub mod merge;
 
-use crate::agent::engine::{Engine, LogLine, LogQuery};
+use crate::agent::engine::{Engine, EngineError, LogLine, LogLines, LogQuery};
 use crate::transport::{Endpoint, Expect, LOGS, Peer, ServeGuard, Stream};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -10,7 +10,8 @@ use merge::{Followed, Source};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::{NodeId, TaskId};
+use swarm_core::logging::Pattern;
+use swarm_core::{NodeId, ServiceId, TaskId};
 use tokio::sync::mpsc;
 use wire::pb::logs::{LogRecord, LogStream, LogsEnd, LogsPresent, LogsReply, LogsRequest, logs_reply::Reply};
 use wire::{Message, Wire};
@@ -21,6 +22,8 @@ const TASKS_MAX: usize = 10_000;
 const DIAL: Duration = Duration::from_secs(3);
 /// How long a line waits for earlier ones of other tasks of this node.
 const HOLD_BACK: Duration = Duration::from_millis(20);
+/// How often a search without a match tells the manager that it goes on.
+const SEARCH_PULSE: Duration = Duration::from_secs(5);
 /// Records read ahead of a slow reader.
 const AHEAD: usize = 256;
 /// A longer line waits until the reader has taken all before it.
@@ -40,6 +43,7 @@ pub fn serve(endpoint: &Endpoint, engine: Arc<dyn Engine>) -> ServeGuard {
 async fn answer(engine: Arc<dyn Engine>, stream: Stream) {
     let (mut sender, mut receiver) = stream.split();
     let Ok(Some(frame)) = receiver.receive().await else { return };
+    let is_search = LogsRequest::decode(&*frame).is_ok_and(|request| !request.follow && !request.grep.is_empty());
     let mut lines = match gather(&*engine, &frame).await {
         Ok(lines) => lines,
         Err(words) => {
@@ -51,6 +55,8 @@ async fn answer(engine: Arc<dyn Engine>, stream: Stream) {
     loop {
         let next = tokio::select! {
             line = lines.next() => line,
+            // A search may go on for long without a match. Managers take the end of the past for a sign of life.
+            () = tokio::time::sleep(SEARCH_PULSE), if is_search => Some(Followed::Present),
             // The reader went away: a followed log would otherwise be read for ever.
             _ = receiver.receive() => return,
         };
@@ -85,16 +91,30 @@ async fn gather(engine: &dyn Engine, frame: &[u8]) -> Result<TaskLines, String> 
         tail: request.tail,
         since_ns: request.since,
         until_ns: request.until,
+        ..LogQuery::default()
     };
-    let mut all = Vec::new();
+    let mut logs = Vec::new();
     for task in &request.tasks {
         let task = TaskId::from_wire(task.clone()).map_err(|error| error.to_string())?;
         // A task that never had a container has no log: that is an empty one.
-        if let Ok(lines) = engine.logs(task, query.clone()).await {
-            let lines = lines.map(move |line| line.map(|line| line.map(|line| (task, line)).map_err(|error| error.0)));
-            all.push(Box::pin(lines) as TaskLines);
-        }
+        logs.extend(engine.logs(task, query.clone()).await.ok().map(|lines| (task, lines)));
     }
+    for service in request.kept_of.iter().take(TASKS_MAX) {
+        let service = ServiceId::from_wire(service.clone()).map_err(|error| error.to_string())?;
+        let mut kept = engine.kept_logs(service, query.clone()).await;
+        kept.retain(|(task, _)| logs.iter().all(|(other, _)| other != task));
+        logs.append(&mut kept);
+    }
+    let pattern = Pattern::parse(&request.grep)?;
+    let selected = |(task, lines): (TaskId, LogLines)| {
+        let pattern = pattern.clone();
+        let is_wanted = move |line: &Followed<Result<LogLine, _>>| {
+            std::future::ready(!matches!(line, Followed::Item(Ok(line)) if !pattern.matches(&line.data)))
+        };
+        let of_task = move |line: Result<LogLine, EngineError>| line.map(|line| (task, line)).map_err(|error| error.0);
+        Box::pin(lines.filter(is_wanted).map(move |line| line.map(of_task))) as TaskLines
+    };
+    let all: Vec<TaskLines> = logs.into_iter().map(selected).collect();
     let time = |line: &Result<TaskLine, String>| line.as_ref().ok().map(|(_, line)| line.time_ns);
     if !query.follow {
         return Ok(merge::by_time(all.into_iter().map(merge::items).collect(), time).map(Followed::Item).boxed());
@@ -108,7 +128,13 @@ async fn gather(engine: &dyn Engine, frame: &[u8]) -> Result<TaskLines, String> 
 
 fn record(task: TaskId, line: LogLine) -> Reply {
     let stream = if line.stderr { LogStream::Stderr } else { LogStream::Stdout };
-    Reply::Record(LogRecord { task: task.to_wire(), stream: stream as i32, timestamp: line.time_ns, data: line.data })
+    Reply::Record(LogRecord {
+        task: task.to_wire(),
+        stream: stream as i32,
+        timestamp: line.time_ns,
+        data: line.data,
+        service: line.kept_of.to_wire(),
+    })
 }
 
 fn reply(reply: Reply) -> Vec<u8> {
@@ -145,6 +171,8 @@ async fn ask(mut stream: Stream, tasks: &[TaskId], query: &LogQuery) -> Result<T
         since: query.since_ns,
         until: query.until_ns,
         mark: true,
+        kept_of: query.kept_of.iter().map(Wire::to_wire).collect(),
+        grep: query.grep.clone(),
     };
     stream.send(request.encode_to_vec()).await.map_err(|error| crate::error::chain(&error))?;
     let (lines, received) = mpsc::channel(AHEAD);
@@ -190,5 +218,6 @@ async fn read(stream: Stream, lines: mpsc::Sender<Followed<Result<TaskLine, Stri
 fn line(record: LogRecord) -> Result<TaskLine, String> {
     let stderr = record.stream() == LogStream::Stderr;
     let task = TaskId::from_wire(record.task).map_err(|error| error.to_string())?;
-    Ok((task, LogLine { stderr, time_ns: record.timestamp, data: record.data }))
+    let kept_of = Wire::from_wire(record.service).map_err(|error| error.to_string())?;
+    Ok((task, LogLine { stderr, time_ns: record.timestamp, data: record.data, kept_of }))
 }

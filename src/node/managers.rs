@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::dispatch::overload_grace;
@@ -47,6 +47,7 @@ impl ManagersWatch {
 pub struct Managers {
     known: Arc<watch::Sender<Known>>,
     cluster_size: Arc<AtomicUsize>,
+    is_removed: Arc<AtomicBool>,
 }
 
 impl Managers {
@@ -56,7 +57,17 @@ impl Managers {
         Self {
             known: Arc::new(watch::Sender::new(Known { addresses, ..Known::default() })),
             cluster_size: Arc::default(),
+            is_removed: Arc::default(),
         }
+    }
+
+    /// Whether a manager has said, since the last session, that this node was removed from the cluster.
+    pub fn is_removed(&self) -> bool {
+        self.is_removed.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_removed(&self, is_removed: bool) {
+        self.is_removed.store(is_removed, Ordering::Relaxed);
     }
 
     /// The number of nodes that share these managers.

@@ -219,7 +219,7 @@ fn finish(mut record: Record, head: &Parts, result: Result<Response<Source>, Rej
     if head.version != Version::HTTP_2 && (closes || *record.client.worker.state.draining.borrow()) {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
-    record.status = Some(response.status());
+    record.respond(response.status());
     response.map(|source| Download { source, record: Some(record) })
 }
 
@@ -237,7 +237,7 @@ fn switch(mut record: Record, head: &Parts, response: Response<Source>) -> Respo
     parts.headers.remove(header::CONTENT_LENGTH);
     parts.headers.insert(header::UPGRADE, protocol);
     parts.headers.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
-    record.status = Some(parts.status);
+    record.respond(parts.status);
     record.client.clone().upgrade.replace(Some(Box::new(Upgrade { backend, received, record })));
     Response::from_parts(parts, Download { source: Source::Fixed(Bytes::new()), record: None })
 }

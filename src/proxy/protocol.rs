@@ -88,8 +88,24 @@ pub struct Counters {
     pub requests: BTreeMap<String, u64>,
     /// Finished requests by service ID and status class, 1xx to 5xx.
     pub responses: BTreeMap<String, [u64; 5]>,
+    /// Of those, the ones whose client waited for a response and gave up, by service ID.
+    pub unanswered: BTreeMap<String, u64>,
+    /// By service ID.
+    pub latency: BTreeMap<String, Latency>,
     /// Requests that are held or in progress, WebSockets included, by service ID.
     pub active: BTreeMap<String, u64>,
     /// Requests in progress by task ID, including tasks that are no longer backends.
     pub open: BTreeMap<String, u64>,
+}
+
+/// The upper bounds of [`Latency::counts`].
+pub const LATENCY_BOUNDS_MS: [u64; 11] = [5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];
+
+/// A histogram of the times until the response's head.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Latency {
+    /// For each of [`LATENCY_BOUNDS_MS`], and one for longer times. They are not cumulative.
+    pub counts: Vec<u64>,
+    pub micros: u64,
 }

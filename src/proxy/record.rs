@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use hyper::header::{HeaderValue, USER_AGENT};
 use hyper::http::request::Parts;
@@ -12,12 +13,15 @@ use tokio::time::Instant;
 
 use crate::access_log::Entry;
 use crate::client::Client;
+use crate::protocol::LATENCY_BOUNDS_MS;
 use crate::rejection::Rejection;
 use crate::state::Lease;
 use crate::table::Route;
 
 /// nginx's status for a request that the client gave up before the response.
 const CLIENT_CLOSED: u16 = 499;
+/// A client that leaves sooner has changed its mind, which says nothing about the service.
+const UNANSWERED_AFTER: Duration = Duration::from_secs(1);
 /// Texts from the client are cut to this length in the log.
 const TEXT_BYTES: usize = 1024;
 
@@ -58,6 +62,16 @@ impl Record {
         }
     }
 
+    /// The response's head is ready.
+    pub fn respond(&mut self, status: StatusCode) {
+        if let (None, Some(route)) = (self.status.replace(status), &self.route) {
+            let micros = self.started.elapsed().as_micros() as u64;
+            route.service.latency[LATENCY_BOUNDS_MS.partition_point(|bound| bound * 1000 < micros)]
+                .fetch_add(1, Relaxed);
+            route.service.latency_micros.fetch_add(micros, Relaxed);
+        }
+    }
+
     /// Counts the request for the route's service, once however often it is routed.
     pub fn set_route(&mut self, route: Arc<Route>) {
         let previous = self.route.take();
@@ -84,13 +98,16 @@ impl Drop for Record {
             // A backend may send any status up to 999.
             route.service.responses[usize::from(status / 100).clamp(1, 5) - 1].fetch_add(1, Relaxed);
             route.service.active.fetch_sub(1, Relaxed);
+            if self.status.is_none() && self.started.elapsed() >= UNANSWERED_AFTER {
+                route.service.unanswered.fetch_add(1, Relaxed);
+            }
         }
         let Some(log) = &client.worker.log else { return };
         let user_agent = self.user_agent.as_ref().map(|value| String::from_utf8_lossy(value.as_bytes()));
         log.push(Entry {
             method: cut(self.method.as_str()),
             host: cut(&self.host),
-            path: cut(self.uri.path()),
+            path: &without_controls(cut(self.uri.path())),
             protocol: match self.version {
                 Version::HTTP_10 => "HTTP/1.0",
                 Version::HTTP_2 => "HTTP/2",
@@ -100,7 +117,7 @@ impl Drop for Record {
             duration_ms: self.started.elapsed().as_micros() as f64 / 1000.0,
             service: self.route.as_ref().map(|route| route.service_name.as_str()),
             task: self.lease.as_ref().map(|lease| lease.task().id.as_str()),
-            user_agent: user_agent.as_deref().map(cut),
+            user_agent: user_agent.as_deref().map(|text| without_controls(cut(text))).as_deref(),
             error: self.error.as_ref().map(|error| error.to_string().into()),
             ..entry(client, status)
         });
@@ -121,4 +138,9 @@ fn entry(client: &Client, status: u16) -> Entry<'_> {
 
 fn cut(text: &str) -> &str {
     &text[..text.floor_char_boundary(TEXT_BYTES)]
+}
+
+/// JSON leaves the C1 controls as they are, and a terminal takes U+009B for the start of an escape sequence.
+fn without_controls(text: &str) -> Cow<'_, str> {
+    if text.is_ascii() { text.into() } else { text.replace(|c| ('\u{80}'..='\u{9f}').contains(&c), "\u{fffd}").into() }
 }

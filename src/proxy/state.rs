@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 use crate::Limits;
-use crate::protocol::{self, Counters};
+use crate::protocol::{self, Counters, LATENCY_BOUNDS_MS, Latency};
 use crate::table::Table;
 use crate::tls::Certificates;
 
@@ -68,6 +68,9 @@ impl State {
         for (id, service) in &registry.services {
             counters.requests.insert(id.clone(), service.requests.load(Relaxed));
             counters.responses.insert(id.clone(), service.responses.each_ref().map(|count| count.load(Relaxed)));
+            counters.unanswered.insert(id.clone(), service.unanswered.load(Relaxed));
+            let counts = service.latency.iter().map(|count| count.load(Relaxed)).collect();
+            counters.latency.insert(id.clone(), Latency { counts, micros: service.latency_micros.load(Relaxed) });
             counters.active.insert(id.clone(), service.active.load(Relaxed));
         }
         for (task, _) in registry.tasks.values() {
@@ -115,6 +118,9 @@ impl Registry {
 pub(crate) struct Service {
     pub requests: AtomicU64,
     pub responses: [AtomicU64; 5],
+    pub unanswered: AtomicU64,
+    pub latency: [AtomicU64; LATENCY_BOUNDS_MS.len() + 1],
+    pub latency_micros: AtomicU64,
     pub active: AtomicU64,
     pub held: AtomicU64,
 }

@@ -499,6 +499,7 @@ fn summary(object: &Object) -> String {
         Object::Stack(o) => format!("stack:{}@{version}", o.name),
         Object::Certificate(o) => format!("certificate:{}@{version}", o.host),
         Object::Issuers(_) => format!("issuers@{version}"),
+        Object::Monitor(_) => format!("monitor@{version}"),
         Object::Maintenance(o) => format!("maintenance@{version} {:?} {:?}", o.run.state, o.run.step),
         Object::Attachment(o) => format!("container:{}@{version}", o.name),
         Object::BackupTarget(o) => format!("target:{}@{version}", o.name),

@@ -65,6 +65,7 @@ fn content_of(object: &Object) -> Option<(ContentId, u64, Written)> {
         | Object::Disk(_)
         | Object::BackupTarget(_)
         | Object::Repository(_)
+        | Object::Monitor(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => None,

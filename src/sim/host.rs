@@ -160,6 +160,8 @@ fn cluster(asks: Asks) -> Cluster {
         single_use_tokens: Vec::new(),
         sealed_unlock_key: Sensitive::default(),
         image_policy: Default::default(),
+        alerting: Default::default(),
+        quotas: Vec::new(),
         feature_level: if asks.volumes || asks.elected { feature::LEVEL } else { 0 },
     }
 }

@@ -169,6 +169,7 @@ fn object_hash(object: &Object) -> u64 {
         Object::Attachment(o) => (9, serde_json::to_vec(&**o)),
         Object::Image(o) => (20, serde_json::to_vec(&**o)),
         Object::Certificate(o) => (20, serde_json::to_vec(&**o)),
+        Object::Monitor(o) => (150, serde_json::to_vec(&**o)),
         Object::Issuers(o) => (21, serde_json::to_vec(&**o)),
         Object::Maintenance(o) => (110, serde_json::to_vec(&**o)),
         Object::Disk(o) => (140, serde_json::to_vec(&**o)),

@@ -30,6 +30,7 @@ mod image_policy;
 mod images;
 mod log;
 mod maintenance;
+mod monitor;
 mod objects;
 mod route;
 mod snapshot;

@@ -24,8 +24,8 @@ message!(GossipKey => pb::GossipKey { id, key });
 message!(AccessScope => pb::AccessScope { read_only, stacks });
 message!(AccessToken => pb::AccessToken { id, name, digest, created, expires; scope });
 message!(Cluster => pb::Cluster {
-    id, gossip_keys, access_tokens, single_use_tokens, sealed_unlock_key, ca_rotation, feature_level;
-    meta, spec, ca, worker_secret, manager_secret; image_policy
+    id, gossip_keys, access_tokens, single_use_tokens, sealed_unlock_key, ca_rotation, feature_level, quotas;
+    meta, spec, ca, worker_secret, manager_secret; image_policy, alerting
 });
 
 enumeration!(NodeRole => pb::NodeRole { Worker, Manager });
@@ -313,7 +313,7 @@ enumeration!(CopyContent => pb::CopyContent { Data, Empty, Removed });
 message!(Handover => pb::Handover { move_id, to });
 message!(CopyStamp => pb::CopyStamp { lineage, parent, generation, origin, handover });
 message!(HeldCopy => pb::HeldCopy { content, disowned; stamp });
-message!(Disk => pb::Disk { node, is_outdated, copies; meta });
+message!(Disk => pb::Disk { node, is_outdated, copies, owners; meta });
 
 message!(TargetAccess => pb::TargetAccess { address, passphrase, access_key, secret_key, region, ca, image });
 message!(Retention => pb::Retention { last, hourly, daily, weekly, monthly, yearly });

@@ -27,6 +27,7 @@ impl Wire for Object {
             Object::Repository(o) => Kind::Repository(o.to_wire()),
             Object::Certificate(o) => Kind::Certificate(o.to_wire()),
             Object::Issuers(o) => Kind::Issuers(o.to_wire()),
+            Object::Monitor(o) => Kind::Monitor(o.to_wire()),
             Object::Maintenance(o) => Kind::Maintenance(o.to_wire()),
         };
         pb::Object { object: Some(object) }
@@ -50,6 +51,7 @@ impl Wire for Object {
             Kind::Repository(o) => Object::Repository(Wire::from_wire(o)?),
             Kind::Certificate(o) => Object::Certificate(Wire::from_wire(o)?),
             Kind::Issuers(o) => Object::Issuers(Wire::from_wire(o)?),
+            Kind::Monitor(o) => Object::Monitor(Wire::from_wire(o)?),
             Kind::Maintenance(o) => Object::Maintenance(Wire::from_wire(o)?),
         })
     }
@@ -77,6 +79,7 @@ impl Wire for ObjectRef {
             ObjectRef::Repository(id) => (Kind::Repository, id.to_wire()),
             ObjectRef::Certificate(id) => (Kind::Certificate, id.to_wire()),
             ObjectRef::Issuers => (Kind::Issuers, Vec::new()),
+            ObjectRef::Monitor => (Kind::Monitor, Vec::new()),
             ObjectRef::Maintenance => (Kind::Maintenance, Vec::new()),
         };
         pb::ObjectRef { kind: kind as i32, id }
@@ -101,6 +104,7 @@ impl Wire for ObjectRef {
             Ok(Kind::Repository) => ObjectRef::Repository(Wire::from_wire(pb.id)?),
             Ok(Kind::Certificate) => ObjectRef::Certificate(Wire::from_wire(pb.id)?),
             Ok(Kind::Issuers) => ObjectRef::Issuers,
+            Ok(Kind::Monitor) => ObjectRef::Monitor,
             Ok(Kind::Maintenance) => ObjectRef::Maintenance,
             Ok(Kind::Unspecified) | Err(_) => return Err(unknown),
         })

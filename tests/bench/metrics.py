@@ -27,10 +27,24 @@ IDLE_SECONDS = 60
 class Node:
     """The only host of a `swarm dev` cluster. It runs a copy of the binary, so that it shares no pages with others."""
 
-    def __init__(self, name: str, binary: Path, work: Path, cleanup: ExitStack) -> None:
+    IMAGE = "bench-idle:1"
+
+    def __init__(self, name: str, binary: Path, work: Path, cleanup: ExitStack, *options: str) -> None:
         (work / name).mkdir()
         self.binary = Path(shutil.copy(binary, work / name / "swarm"))
-        run(self.binary, "dev", "up", "--name", name, "--nodes", "1", "--data-root", work / name / "data")
+        run(
+            self.binary,
+            "dev",
+            "up",
+            "--name",
+            name,
+            "--nodes",
+            "1",
+            "--data-root",
+            work / name / "data",
+            "--",
+            *options,
+        )
         cleanup.callback(run, self.binary, "dev", "down", "--name", name)
         host = json.loads(run(self.binary, "dev", "ls", "--name", name, "--format", "json"))
         self.socket: str = host["Socket"]
@@ -40,6 +54,11 @@ class Node:
 
     def swarm(self, *arguments: str | Path) -> str:
         return run(self.binary, "-H", f"unix://{self.socket}", *arguments)
+
+    def import_image(self, work: Path) -> None:
+        with tarfile.open(work / "busybox.tar", "w", dereference=True) as archive:
+            archive.add(shutil.which("busybox") or "/bin/busybox", "busybox")
+        self.swarm("image", "import", "--change", 'CMD ["/busybox", "sleep", "1d"]', work / "busybox.tar", self.IMAGE)
 
     def connect(self) -> socket.socket:
         connection = socket.socket(socket.AF_UNIX)
@@ -89,13 +108,11 @@ def measure_idle(node: Node, earlier: Node | None) -> list[list[str]]:
 
 
 def start_containers(node: Node, work: Path) -> None:
-    with tarfile.open(work / "busybox.tar", "w", dereference=True) as archive:
-        archive.add(shutil.which("busybox") or "/bin/busybox", "busybox")
-    node.swarm("image", "import", "--change", 'CMD ["/busybox", "sleep", "1d"]', work / "busybox.tar", "bench-idle:1")
+    node.import_image(work)
     node.swarm("network", "create", "--driver", "overlay", "bench")
     node.swarm(
         *("service", "create", "--detach", "--name", "idle", "--no-resolve-image", "--network", "bench"),
-        *("--replicas", str(CONTAINERS), "--stop-grace-period", "0s", "bench-idle:1"),
+        *("--replicas", str(CONTAINERS), "--stop-grace-period", "0s", Node.IMAGE),
     )
     wait_until("all containers run", lambda: len(json.loads(node.get("/containers/json"))) == CONTAINERS)
 

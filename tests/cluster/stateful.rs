@@ -74,7 +74,7 @@ fn a_missing_image_pauses_an_update_and_ends_the_wait_for_a_new_service() {
         "app:1",
         "/none",
     ]);
-    assert!(said.contains("no progress for 3s, 0 of 1 tasks are running") && said.contains("/none"), "{said}");
+    assert!(said.contains("the service cannot run") && said.contains("/none"), "{said}");
 }
 
 #[test]

@@ -34,6 +34,7 @@ const OURS: &[&str] = &[
     ".ContainerStatus.Ready",
     ".ContentVersion",
     ".Contents",
+    ".Failure",
     ".HostIP",
     ".Networks[].IPAMConfig",
     ".PausedAt",

@@ -218,7 +218,10 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("audit_log", &["feature", "spec", "store"]),
     ("autoscale", &["store"]),
     ("backoff", &[]),
-    ("backup", &["controller", "copies", "image", "schedule", "spec", "store", "template", "volume", "volume_move"]),
+    (
+        "backup",
+        &["controller", "copies", "image", "schedule", "spec", "store", "template", "volume", "volume_move", "units"],
+    ),
     ("certificate", &["controller", "spec", "store"]),
     ("consensus", &[]),
     ("constraint", &[]),
@@ -269,6 +272,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "schedule",
             "store",
             "trust",
+            "units",
         ],
     ),
     ("image", &["access", "controller", "feature", "maintenance", "spec", "store"]),
@@ -295,6 +299,8 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ("maintenance", &["consensus", "controller", "plan", "scheduler", "store", "volume"]),
     ("managers", &["consensus", "dispatch", "maintenance", "spec", "store", "units"]),
     ("membership", &[]),
+    ("monitor", &["controller", "feature", "health", "notify", "store", "trust"]),
+    ("notify", &["backoff", "controller", "health", "monitor", "store"]),
     (
         "plan",
         &[

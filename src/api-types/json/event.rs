@@ -24,6 +24,9 @@ pub struct Record {
     pub stack: Option<String>,
 }
 
+/// An attribute of the exec events that a health check causes.
+pub const HEALTH_CHECK: &str = "swarm.healthcheck";
+
 impl Record {
     /// Of what this node keeps.
     pub fn local(event: LocalEvent) -> Self {
@@ -85,6 +88,7 @@ pub fn describe(event: &Event, wall: WallTime) -> Option<Record> {
         | Object::Disk(_)
         | Object::BackupTarget(_)
         | Object::Repository(_)
+        | Object::Monitor(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => {
@@ -122,6 +126,7 @@ fn is_removing(object: &Object) -> bool {
         | Object::Disk(_)
         | Object::BackupTarget(_)
         | Object::Repository(_)
+        | Object::Monitor(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => false,

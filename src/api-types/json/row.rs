@@ -77,6 +77,7 @@ pub fn service(service: &Service, view: &View, now: WallTime, fields: Fields) ->
         .set("SpecVersion", service.spec_version)
         .set("Up", up)
         .set("Desired", desired)
+        .set("Restarts", swarm_core::health::restarts(view, service))
         .opt("Completed", completed)
         .opt("Reason", service_reason(view, service))
         .filled("Asleep", service.is_asleep())

@@ -45,6 +45,8 @@ const NAMED: &[(&str, &str, &str, Class)] = &[
     ("PUT", "volumes/*/archive", "volume.import", Class::Host),
     ("DELETE", "cluster-volumes/*/move", "volume.cancel-move", Class::Cluster),
     ("POST", "swarm/backup/fetch", "swarm.fetch-backup", Class::Access),
+    ("POST", "swarm/status/mute", "problem.mute", Class::Cluster),
+    ("POST", "swarm/status/unmute", "problem.unmute", Class::Cluster),
     ("POST", "swarm/join-tokens", "join-token.create", Class::Cluster),
     ("GET", "swarm/unlockkey", "swarm.unlock-key", Class::Cluster),
     ("POST", "networks/ping", "network.ping", Class::Access),

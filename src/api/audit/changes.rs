@@ -53,6 +53,7 @@ pub(super) fn describe(view: &View, change: &Change) -> Option<Changed> {
         | Object::Certificate(_)
         | Object::Disk(_)
         | Object::Repository(_)
+        | Object::Monitor(_)
         | Object::Issuers(_) => {
             return None;
         }

@@ -212,6 +212,7 @@ impl Entry {
             "image-policy.set" => {
                 (record.object, record.detail) = (without_password(text("Pattern")), text("Mode").to_owned());
             }
+            "problem.mute" | "problem.unmute" => text("Target").clone_into(&mut record.object),
             "join-token.create" => text("Role").clone_into(&mut record.detail),
             "registry.login" => record.object = without_password(text("serveraddress")),
             action if action.ends_with(".create") => {

@@ -109,6 +109,8 @@ impl Spool {
             tracing::warn!(%error, path = ?self.path, "cannot save undelivered audit records; keeping them in memory");
         }
         self.is_failing = result.is_err();
+        let fault = result.err().map(|error| format!("cannot save undelivered audit records: {error}"));
+        crate::faults::set("audit-log", fault, "check the disk of its data directory");
     }
 }
 

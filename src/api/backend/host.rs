@@ -1,9 +1,13 @@
 //! This host as a whole.
 
-use super::{Answer, LocalEvent, NodeCounters, NodeSample};
+use super::{AccessLogQuery, Answer, Failure, LocalEvent, NodeCounters, NodeSample};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use std::collections::BTreeMap;
+use swarm_core::ServiceId;
+use swarm_core::model::Channel;
+use swarm_core::monitor::Observation;
+use swarm_core::notify::Message;
 
 /// What `/info`, `/version` and the like tell of this host and daemon.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -73,6 +77,30 @@ pub trait Host: Send + Sync + 'static {
 
     /// Reads the counters of this node's data plane, within a few seconds.
     fn node_counters(&self) -> BoxFuture<'_, NodeCounters>;
+
+    /// This host's part of what the leader polls. It first deletes the logs that it keeps for the services in `forget`.
+    fn observe(&self, forget: Vec<ServiceId>) -> BoxFuture<'_, Observation> {
+        drop(forget);
+        Box::pin(std::future::ready(Observation::default()))
+    }
+
+    /// The newest entries of this node's access log that match, newest first.
+    fn access_log(&self, query: AccessLogQuery) -> Answer<'_, Vec<serde_json::Value>> {
+        drop(query);
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+
+    /// Checks the syntax of the channel's addresses and key.
+    fn check_channel(&self, channel: &Channel) -> Result<(), Failure> {
+        let _ = channel;
+        Ok(())
+    }
+
+    /// Sends a notification from this host. The error names no address.
+    fn notify(&self, message: Message) -> Answer<'_, ()> {
+        drop(message);
+        Box::pin(std::future::ready(Err(Failure::NotImplemented("sending notifications"))))
+    }
 
     /// Events of images, volumes and containers from now on.
     fn events(&self) -> BoxStream<'static, LocalEvent>;

@@ -25,6 +25,10 @@ pub struct LogOptions {
     pub until_ns: Option<i64>,
     /// The newest records of each task; `None` is all.
     pub tail: Option<u64>,
+    /// For tasks: only the records among those that match this [`Pattern`](swarm_core::logging::Pattern).
+    pub grep: String,
+    /// For services: also the logs that removed tasks have left.
+    pub kept: bool,
 }
 
 /// Where a container wrote.
@@ -56,3 +60,29 @@ pub struct LogRecord {
 
 /// Records in the order they come. An error ends the log of one node, not the stream.
 pub type LogRecords = BoxStream<'static, Result<LogRecord, Failure>>;
+
+/// Which entries of the proxy's access log. Times are written as in the log, and empty for no bound.
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
+pub struct AccessLogQuery {
+    /// Names of services, each with the time of its first entry that counts. `None`: every entry.
+    pub services: Option<std::collections::BTreeMap<String, String>>,
+    pub host: String,
+    /// Only those with a status of 5xx, or without a response.
+    pub errors: bool,
+    pub since: String,
+    pub until: String,
+    pub tail: usize,
+}
+
+impl AccessLogQuery {
+    pub fn matches(&self, entry: &serde_json::Value) -> bool {
+        let text = |key: &str| entry[key].as_str().unwrap_or_default();
+        let time = text("time");
+        entry["status"].as_u64().is_some_and(|status| !self.errors || status >= 499)
+            && self.services.as_ref().is_none_or(|all| all.get(text("service")).is_some_and(|first| *time >= **first))
+            && (self.host.is_empty() || text("host") == self.host)
+            && *time >= *self.since
+            && (self.until.is_empty() || *time <= *self.until)
+    }
+}

@@ -31,6 +31,8 @@ pub struct NodeSample {
     pub containers: Vec<ContainerSample>,
     /// No running container had to be left out.
     pub is_complete: bool,
+    /// `None` if the proxy did not respond.
+    pub routes: Option<Vec<RouteCounters>>,
 }
 
 /// A running or paused container.
@@ -183,7 +185,18 @@ pub struct RouteCounters {
     pub service_name: String,
     /// By status class, 1xx to 5xx.
     pub responses: [u64; 5],
+    /// Of those, the ones whose client waited for a response and gave up.
+    pub unanswered: u64,
+    pub latency: Latency,
     pub in_flight: u64,
+}
+
+/// A histogram of the times until the response's head.
+#[derive(Clone, Debug, Default)]
+pub struct Latency {
+    /// Upper bounds in seconds, the last one infinite, with counts that are not cumulative.
+    pub buckets: Vec<(f64, u64)>,
+    pub seconds: f64,
 }
 
 /// This node as a member of a cluster. Reading it contacts no other node.

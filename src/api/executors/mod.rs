@@ -2,6 +2,7 @@
 
 pub mod backups;
 pub mod images;
+pub mod monitor;
 pub(crate) mod unfenced;
 pub mod volumes;
 

@@ -11,11 +11,21 @@ use crate::json::{
 use crate::server::error::ApiError;
 use crate::server::lookup;
 use crate::server::request::{Call, Outcome, ok};
+use futures_util::future::OptionFuture;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use swarm_core::access::{self, Scope};
 use swarm_core::model::{ConfigSpec, SecretSpec};
 use swarm_core::rehearsal::{Action, Deed, Outlook, Place, Rehearsal, Rehearsed};
-use swarm_core::store::{self, Event, Txn, View};
+use swarm_core::store::{self, Event, Precondition, Txn, View};
 use swarm_core::{ConfigId, NetworkId, NodeId, SecretId, Sensitive, ServiceId, WallTime, control};
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+/// After this, a dry run reports what it has so far.
+const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Value of `dryRun` that asks for the objects alone: what becomes of their tasks is not played.
 const OBJECTS: &str = "objects";
@@ -32,7 +42,7 @@ pub async fn answer(call: &Call, view: &View, txn: &Txn) -> Outcome {
 
 /// As above, of several that are written one after the other, and with the image policy's warnings.
 pub async fn answer_with(call: &Call, view: &View, txns: &[Txn], warnings: Vec<String>) -> Outcome {
-    let mut change = Change::new(call, view);
+    let mut change = Change::new(call, view).await?;
     txns.iter().try_for_each(|txn| change.apply(txn))?;
     let report = match call.query.text("dryRun") {
         OBJECTS => json!({ "Objects": change.rehearsal.objects().iter().map(write_object).collect::<Vec<_>>() }),
@@ -43,7 +53,7 @@ pub async fn answer_with(call: &Call, view: &View, txns: &[Txn], warnings: Vec<S
 
 /// The body of a full dry run of `txns`.
 pub async fn report(call: &Call, view: &View, txns: &[Txn]) -> Result<Value, ApiError> {
-    let mut change = Change::new(call, view);
+    let mut change = Change::new(call, view).await?;
     txns.iter().try_for_each(|txn| change.apply(txn))?;
     change.play().await
 }
@@ -59,7 +69,7 @@ pub async fn several(mut call: Call) -> Outcome {
     let services = body.objects("Services")?;
     body.finish()?;
     let view = call.view().await?;
-    let mut change = Change::new(&call, &view);
+    let mut change = Change::new(&call, &view).await?;
     for name in removed {
         let view = change.rehearsal.view();
         let id = lookup::service(&view, &name)?.id;
@@ -84,15 +94,34 @@ fn with_warnings(mut report: Value, warnings: Vec<String>) -> Outcome {
 struct Change {
     rehearsal: Rehearsal,
     now: WallTime,
+    scope: Scope,
+    /// For a scoped token: the whole state with the change so far, against which a real write is checked.
+    whole: Option<Rehearsal>,
 }
 
 impl Change {
-    fn new(call: &Call, view: &View) -> Self {
+    async fn new(call: &Call, view: &View) -> Result<Self, ApiError> {
         let now = call.ports.cluster.now();
-        Self { rehearsal: Rehearsal::new(view, now, call.ports.cluster.random()), now }
+        let whole = match call.scope.is_everything() {
+            true => None,
+            false => Some(Rehearsal::new(&call.unscoped.cluster.read().await?, now, 0)),
+        };
+        Ok(Self {
+            rehearsal: Rehearsal::new(view, now, call.ports.cluster.random()),
+            now,
+            scope: call.scope.clone(),
+            whole,
+        })
     }
 
     fn apply(&mut self, txn: &Txn) -> Result<(), ApiError> {
+        if let Some(whole) = &mut self.whole {
+            access::check(&whole.view(), &self.scope, txn)?;
+            // Its log index differs from the scoped view's, so versions of what the change has written do too.
+            let preconditions =
+                txn.preconditions.iter().copied().filter(|it| matches!(it, Precondition::Rules(_))).collect();
+            whole.apply(&Txn { preconditions, ..txn.clone() }).map_err(SubmitError::Conflict)?;
+        }
         self.rehearsal.apply(txn).map_err(|conflict| SubmitError::Conflict(conflict).into())
     }
 
@@ -148,12 +177,33 @@ impl Change {
         self.apply(&txn).map(|()| txn)
     }
 
-    /// Plays it on a thread of its own: an update of a thousand tasks takes seconds.
+    /// Plays it on a thread of its own, until the end, the deadline, or until the client has gone.
     async fn play(self) -> Result<Value, ApiError> {
-        let rehearsal = self.rehearsal;
-        let told = tokio::task::spawn_blocking(move || write(&rehearsal.run())).await;
+        let busy = |_| ApiError::unavailable("this manager is busy with other dry runs: try again");
+        let turn = tokio::time::timeout(2 * DEADLINE, turn(&self.scope)).await.map_err(busy)?;
+        let (rehearsal, end, gone) = (self.rehearsal, Instant::now() + DEADLINE, CancellationToken::new());
+        let _cancel_on_drop = gone.clone().drop_guard();
+        let told = tokio::task::spawn_blocking(move || {
+            let _turn = turn;
+            write(&rehearsal.run_while(&|| !gone.is_cancelled() && Instant::now() < end))
+        });
+        let told = told.await;
         told.map_err(|error| ApiError::unavailable(format!("the dry run was aborted: {error}")))
     }
+}
+
+/// Waits until fewer than two dry runs are playing. Tokens with the same stacks have one of them at most.
+async fn turn(scope: &Scope) -> impl Send + 'static + use<> {
+    static PLAYING: Semaphore = Semaphore::const_new(2);
+    type Owners = BTreeMap<Vec<String>, Arc<tokio::sync::Mutex<()>>>;
+    static OWNERS: Mutex<Owners> = Mutex::new(BTreeMap::new());
+    let owner = scope.stacks().map(|stacks| {
+        let mut owners = OWNERS.lock().unwrap_or_else(PoisonError::into_inner);
+        owners.retain(|_, lock| Arc::strong_count(lock) > 1);
+        Arc::clone(owners.entry(stacks.iter().cloned().collect()).or_default())
+    });
+    let own = OptionFuture::from(owner.map(tokio::sync::Mutex::lock_owned)).await;
+    (own, PLAYING.acquire().await)
 }
 
 /// `Whole`: it was played to the end.
@@ -199,6 +249,7 @@ fn words(object: &store::Object) -> (&'static str, String, String) {
         store::Object::BackupTarget(target) => ("backup target", target.id.to_string(), target.name.clone()),
         store::Object::Repository(record) => ("backup repository", record.id.to_string(), record.volume.clone()),
         store::Object::Disk(disk) => ("volume report", disk.node.to_string(), String::new()),
+        store::Object::Monitor(_) => ("problems", String::new(), String::new()),
         store::Object::Issuers(_) => ("issuers", String::new(), String::new()),
         store::Object::Maintenance(_) => ("maintenance", String::new(), String::new()),
         store::Object::Volume(o) => ("volume", o.id.to_string(), o.name.clone()),
@@ -224,6 +275,7 @@ fn spec(object: &store::Object) -> Value {
         | store::Object::Disk(_)
         | store::Object::BackupTarget(_)
         | store::Object::Repository(_)
+        | store::Object::Monitor(_)
         | store::Object::Issuers(_)
         | store::Object::Image(_)
         | store::Object::Volume(_) => Value::Null,
@@ -246,6 +298,7 @@ fn data(object: &store::Object) -> &[u8] {
         | store::Object::Disk(_)
         | store::Object::BackupTarget(_)
         | store::Object::Repository(_)
+        | store::Object::Monitor(_)
         | store::Object::Issuers(_)
         | store::Object::Image(_)
         | store::Object::Volume(_) => &[],

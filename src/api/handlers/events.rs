@@ -31,6 +31,9 @@ use tokio_util::sync::CancellationToken;
 /// Clients that may wait to be let in at once.
 const SUBSCRIBE_QUEUE: usize = 64;
 
+/// Three for each health check.
+const HISTORY_CHECK_EVENTS: usize = 48;
+
 const FILTERS: [&str; 14] = [
     "config",
     "container",
@@ -97,13 +100,19 @@ struct Inputs {
 async fn run(mut inputs: OwnedMutexGuard<Inputs>) {
     let Inputs { cluster, watched, local, subscribers } = &mut *inputs;
     let mut live = broadcast::Sender::new(BEHIND_EVENTS_MAX);
-    let mut history = VecDeque::with_capacity(HISTORY_EVENTS);
+    // Health checks have a history of their own, or they would be all of it.
+    let mut histories: [VecDeque<Arc<Record>>; 2] = Default::default();
     let mut told = false;
     loop {
         let records = tokio::select! {
             subscriber = subscribers.recv() => {
                 let Some(subscriber) = subscriber else { return };
-                let history = history.iter().cloned().collect();
+                let [events, checks] = &histories;
+                let mut history: Vec<Arc<Record>> = events.iter().cloned().collect();
+                for check in checks {
+                    let at = history.iter().rposition(|other| other.time_ns <= check.time_ns).map_or(0, |at| at + 1);
+                    history.insert(at, Arc::clone(check));
+                }
                 // A client that went away meanwhile is no concern.
                 let _ = subscriber.send(Subscription { history, live: live.subscribe() });
                 continue;
@@ -119,7 +128,7 @@ async fn run(mut inputs: OwnedMutexGuard<Inputs>) {
                     told = false;
                     // Events are missing: clients must look for themselves, so their streams end.
                     live = broadcast::Sender::new(BEHIND_EVENTS_MAX);
-                    history.clear();
+                    histories = Default::default();
                     continue;
                 }
                 None => continue,
@@ -131,7 +140,9 @@ async fn run(mut inputs: OwnedMutexGuard<Inputs>) {
         };
         for record in records {
             let record = Arc::new(record);
-            if history.len() == HISTORY_EVENTS {
+            let is_check = record.attributes.contains_key(event::HEALTH_CHECK);
+            let history = &mut histories[usize::from(is_check)];
+            if history.len() == if is_check { HISTORY_CHECK_EVENTS } else { HISTORY_EVENTS } {
                 history.pop_front();
             }
             history.push_back(Arc::clone(&record));
@@ -281,8 +292,10 @@ impl Client {
             };
             let early = self.since_ns.is_some_and(|since| record.time_ns < since);
             let late = self.until_ns.is_some_and(|until| record.time_ns > until);
+            // Before the filters, which could otherwise be used to guess what is hidden.
+            let record = self.without_keys(record);
             if !early && !late && self.scope.has(record.stack.as_deref()) && passes(&self.filters, &record) {
-                return Some(Told::Event(self.without_keys(record)));
+                return Some(Told::Event(record));
             }
         }
     }
@@ -296,6 +309,10 @@ impl Client {
         }
         let mut record = (*record).clone();
         record.attributes.remove(EXEC_ID);
+        // Arguments often contain passwords. A caller who can run an exec there could read them anyway.
+        if self.scope.is_read_only() && record.action.contains(": ") {
+            record.action = record.action.splitn(3, ' ').take(2).collect::<Vec<_>>().join(" ");
+        }
         Arc::new(record)
     }
 }

@@ -4,7 +4,7 @@
 //! asked for afterwards. One task owns the records; requests hand it a closure to run on them.
 
 use crate::Server;
-use crate::backend::{ExecRequest, ExecSession, Failure};
+use crate::backend::{ContainerRecord, ExecRequest, ExecSession, Failure};
 use crate::detach::DetachKeys;
 use crate::handlers::containers;
 use crate::json::{Fields, Object};
@@ -19,11 +19,14 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use swarm_core::model::stack_of;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 /// Records kept; the oldest that ended makes room. Clients ask for an exit code within moments.
 const EXECS_MAX: usize = 1024;
+/// The part of them that one stack can take.
+const STACK_EXECS_MAX: usize = EXECS_MAX / 4;
 /// Requests that may wait for the records.
 const JOBS_QUEUE: usize = 64;
 
@@ -46,6 +49,7 @@ struct Record {
     /// Rises with each exec: tells the oldest.
     order: u64,
     container: String,
+    stack: Option<String>,
     request: ExecRequest,
     detach_keys: DetachKeys,
     progress: Progress,
@@ -77,6 +81,11 @@ impl Execs {
             }
         });
         Self { jobs }
+    }
+
+    pub async fn describe(&self, id: &str) -> Result<Value, ApiError> {
+        let key = id.to_owned();
+        self.with(move |records| records.get(&key).map(|record| write(&key, record))).await?
     }
 
     async fn with<T: Send + 'static>(
@@ -123,22 +132,38 @@ impl Execs {
 }
 
 impl Records {
-    fn add(&mut self, id: String, container: String, request: ExecRequest, keys: DetachKeys) -> Result<(), ApiError> {
+    fn add(
+        &mut self,
+        id: String,
+        container: &ContainerRecord,
+        request: ExecRequest,
+        keys: DetachKeys,
+    ) -> Result<(), ApiError> {
+        let (stack, container) = (stack_of(&container.labels).map(str::to_owned), container.id.clone());
+        let is_open = |record: &Record| !matches!(record.progress, Progress::Ended { .. });
+        let is_own = |record: &Record| stack.is_some() && record.stack == stack;
+        if self.by_id.values().filter(|record| is_own(record) && is_open(record)).count() >= STACK_EXECS_MAX {
+            let limit = format!("the containers of one stack have at most {STACK_EXECS_MAX} open execs on a host");
+            self.evict(&limit, |record| is_own(record) && record.progress == Progress::Made)?;
+        }
         if self.by_id.len() >= EXECS_MAX {
-            let ended = self.by_id.iter().filter(|(_, record)| matches!(record.progress, Progress::Ended { .. }));
-            let oldest = ended.min_by_key(|(_, record)| record.order).map(|(id, _)| id.clone());
-            let oldest = oldest.ok_or_else(|| {
-                ApiError::new(
-                    StatusCode::CONFLICT,
-                    format!("this host has reached its limit of {EXECS_MAX} open execs; end some first"),
-                )
-            })?;
-            self.by_id.remove(&oldest);
+            let limit = format!("this host has reached its limit of {EXECS_MAX} open execs");
+            self.evict(&limit, |record| !is_open(record))
+                .or_else(|_| self.evict(&limit, |it| it.progress == Progress::Made))?;
         }
         self.made += 1;
         let (order, progress) = (self.made, Progress::Made);
-        let record = Record { order, container, request, detach_keys: keys, progress, resize: None };
+        let record = Record { order, container, stack, request, detach_keys: keys, progress, resize: None };
         self.by_id.insert(id, record);
+        Ok(())
+    }
+
+    /// Drops the oldest record that `may_go`, or fails with the `limit`.
+    fn evict(&mut self, limit: &str, may_go: impl Fn(&Record) -> bool) -> Result<(), ApiError> {
+        let oldest = self.by_id.iter().filter(|(_, record)| may_go(record)).min_by_key(|(_, record)| record.order);
+        let oldest =
+            oldest.ok_or_else(|| ApiError::new(StatusCode::CONFLICT, format!("{limit}; end some first")))?.0.clone();
+        self.by_id.remove(&oldest);
         Ok(())
     }
 
@@ -175,14 +200,12 @@ pub async fn create(mut call: Call, server: &Server, container: &str) -> Outcome
     let key = id.clone();
     let action = format!("exec_create: {}", request.command.join(" "));
     call.ports.local.tell(&container.id, &action, &[("execID", id.clone())]);
-    server.execs.with(move |records| records.add(key, container.id, request, keys)).await??;
+    server.execs.with(move |records| records.add(key, &container, request, keys)).await??;
     created(Fields::new().set("Id", id))
 }
 
 pub async fn inspect(server: &Server, id: &str) -> Outcome {
-    let key = id.to_owned();
-    let written = server.execs.with(move |records| records.get(&key).map(|record| write(&key, record))).await??;
-    ok(written)
+    ok(server.execs.describe(id).await?)
 }
 
 fn write(id: &str, record: &Record) -> Value {

@@ -102,6 +102,16 @@ impl Elsewhere {
         Self { node, name, path: "/node-usage".to_owned() }
     }
 
+    /// What a node observes, for the leader's monitor.
+    pub fn observation(node: NodeId, name: String) -> Self {
+        Self { node, name, path: "/observation".to_owned() }
+    }
+
+    /// The access log of a node's proxy.
+    pub fn access_log(node: NodeId, name: String) -> Self {
+        Self { node, name, path: "/access-log".to_owned() }
+    }
+
     /// The executable of a node's daemon.
     pub fn binary(node: NodeId, name: String) -> Self {
         Self { node, name, path: "/binary".to_owned() }

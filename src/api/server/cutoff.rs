@@ -4,7 +4,7 @@
 //! dropped. One that writes is not: it sees its body fail or its commit rejected, and cleans up as after any error.
 //! [`super::socket`] then closes the connection.
 
-use super::auth::Access;
+use super::auth::{Access, Held};
 use super::error::ApiError;
 use super::request::{Call, Outcome};
 use super::routes::Route;
@@ -25,6 +25,7 @@ const FEEDS: [&str; 6] = ["audit", "events", "logs", "stats", "wait", "watch"];
 /// Runs `handler` under these rules. `daemon` is cancelled when the daemon stops.
 pub async fn run<F: Future<Output = Outcome>>(
     mut call: Call,
+    held: Arc<Held>,
     route: Option<&Route>,
     daemon: &CancellationToken,
     handler: impl FnOnce(Call) -> F,
@@ -46,7 +47,7 @@ pub async fn run<F: Future<Output = Outcome>>(
         response = response.map(|body| Body::new(Guarded::new(body, &end, is_feed)));
     }
     if has_token {
-        response.extensions_mut().insert(CloseAfter(end));
+        response.extensions_mut().insert(CloseAfter(end, held));
     }
     Ok(response)
 }

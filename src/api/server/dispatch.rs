@@ -64,7 +64,12 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>, audi
             (entry?, origin)
         }
         None => (
-            auth::Entry { server: server.clone(), scope: Scope::default(), identity: Default::default() },
+            auth::Entry {
+                server: server.clone(),
+                scope: Scope::default(),
+                identity: Default::default(),
+                held: Arc::default(),
+            },
             Origin::Manager,
         ),
     };
@@ -85,7 +90,10 @@ async fn answer(server: &Server, request: Request, caller: Option<&Caller>, audi
         upgrade: parts.extensions.remove::<hyper::upgrade::OnUpgrade>(),
         uri: parts.uri.clone(),
     };
-    cutoff::run(call, found.map(|(route, _)| route), daemon, |call| handle(call, server, method, &path, found)).await
+    cutoff::run(call, entry.held, found.map(|(route, _)| route), daemon, |call| {
+        handle(call, server, method, &path, found)
+    })
+    .await
 }
 
 /// Passes an admitted request to its handler, or to another node.
@@ -103,11 +111,16 @@ async fn handle(
     }
     auth::explain(&call, &call.unscoped, path).await?;
     auth::check_exec(&mut call, method, path).await?;
+    auth::hide_arguments(&mut call, path)?;
     let (route, name) = found.ok_or_else(ApiError::page_not_found)?;
     let name = name.join("/");
     let elsewhere = match route.proxy {
         Proxy::Container => peer::locate(&call, &name).await?,
-        Proxy::Exec => peer::locate_exec(&call, &name),
+        Proxy::Exec => {
+            let there = peer::locate_exec(&call, &name);
+            auth::check_exec_owner(&call, server, &name, there.as_ref()).await?;
+            there
+        }
         Proxy::Internal if origin != Origin::Manager => return Err(ApiError::page_not_found()),
         Proxy::Never | Proxy::FanOut | Proxy::Internal => None,
     };

@@ -56,6 +56,9 @@ pub fn options(query: &Query) -> Result<LogOptions, ApiError> {
         since_ns: parse_timestamp_ns("since", query.text("since"))?,
         until_ns: parse_timestamp_ns("until", query.text("until"))?,
         tail,
+        grep: query.text("grep").to_owned(),
+        // Docker's client fails on a task that it cannot inspect, so these must be asked for.
+        kept: query.flag("removedTasks"),
     })
 }
 

@@ -23,7 +23,6 @@ use std::sync::{Arc, Mutex};
 use swarm_core::Sensitive;
 use swarm_core::access::Scope;
 use swarm_core::fabric::FabricStatus;
-use swarm_core::model::LABEL_NAMESPACE;
 use swarm_core::store::{Txn, View};
 use tokio_util::sync::CancellationToken;
 
@@ -168,10 +167,13 @@ impl Call {
         Ok(containers)
     }
 
-    /// The volumes of this host, likewise: by the label that a stack's volumes are made with.
+    /// The volumes of this host, likewise: by their recorded owner.
     pub async fn volumes(&self) -> Result<Vec<VolumeRecord>, ApiError> {
         let mut volumes = self.ports.local.volumes().await?;
-        volumes.retain(|volume| self.scope.has(volume.labels.get(LABEL_NAMESPACE).map(String::as_str)));
+        if self.scope.stacks().is_some() {
+            let view = self.unscoped.cluster.known().unwrap_or_default();
+            volumes.retain(|volume| self.scope.has(view.volume_owner(&volume.name)));
+        }
         Ok(volumes)
     }
 

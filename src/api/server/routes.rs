@@ -10,9 +10,9 @@ use crate::Server;
 use crate::handlers::image_policy;
 use crate::handlers::{
     audit, backup, certificates, cluster_images, configs, containers, disk_usage, doctor, dry_run, events, exec,
-    images, maintenance, metrics, networks, nodes, plugins, rebalance, registry, routes, secrets, service_history,
-    services, session, stack_logs, stacks, status, swarm, system, tasks, tokens, unsupported, upgrade, usage, volumes,
-    watch,
+    images, maintenance, metrics, networks, nodes, notifications, plugins, quotas, rebalance, registry, route_logs,
+    routes, secrets, service_history, services, session, stack_logs, stacks, status, swarm, system, tasks, tokens,
+    unsupported, upgrade, usage, volumes, watch,
 };
 use futures_util::future::BoxFuture;
 use swarm_core::model::Duty;
@@ -85,6 +85,9 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "swarm/unlockkey"           Full,           Never     => swarm::unlock_key(call);
     POST   "swarm/unlock"              Full,           Never     => swarm::unlock(call);
     GET    "swarm/status"              Read(Cluster),  Never     => status::show(call);
+    POST   "swarm/status/mute"         Write(Cluster), Never     => status::mute(call);
+    POST   "swarm/status/unmute"       Write(Cluster), Never     => status::unmute(call);
+    POST   "observation"               Full,           Internal  => status::observation(call);
     GET    "routes/ca"                 Read(Stacks),   Never     => certificates::ca(call);
     POST   "routes/*/renew"            Write(Cluster), Never     => certificates::renew(call, name);
     POST   "swarm/doctor"              Full,           Never     => doctor::run(call);
@@ -103,6 +106,15 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     GET    "metrics/targets"           Read(Stacks),   Never     => metrics::targets(call);
     GET    "nodes/*/metrics"           Read(Stacks),   Never     => metrics::of_node(call, name);
     GET    "metrics/node"              Full,           Internal  => metrics::for_manager(call);
+
+    GET    "notifications"             Read(Cluster),  Never     => notifications::list(call);
+    POST   "notifications/*/create"    Full,           Never     => notifications::create(call, name);
+    POST   "notifications/*/test"      Full,           Never     => notifications::test(call, name);
+    DELETE "notifications/*"           Full,           Never     => notifications::remove(call, name);
+
+    GET    "quotas"                    Read(Stacks),   Never     => quotas::list(call);
+    POST   "quotas/*/set"              Full,           Never     => quotas::set(call, name);
+    DELETE "quotas/*"                  Full,           Never     => quotas::remove(call, name);
 
     GET    "tokens"                    Full,           Never     => tokens::list(call);
     POST   "tokens/create"             Full,           Never     => tokens::create(call);
@@ -158,10 +170,13 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     DELETE "stacks/*"                  Write(Stacks),  Never     => stacks::forget(call, name);
 
     GET    "routes"                    Read(Stacks),   Never     => routes::list(call);
+    GET    "routes/logs"               Read(Stacks),   Never     => route_logs::list(call);
+    POST   "access-log"                Full,           Internal  => route_logs::serve(call);
 
     GET    "usage"                     Read(Stacks),   Never     => usage::current(call, &server.usage);
     GET    "nodes/*/usage"             Read(Cluster),  Never     => usage::of_node(call, &server.usage, name);
     GET    "services/*/usage"          Read(Stacks),   Never     => usage::of_service(call, &server.usage, name);
+    GET    "services/*/traffic"        Read(Stacks),   Never     => usage::traffic(call, &server.usage, name);
     GET    "tasks/*/usage"             Read(Stacks),   Never     => usage::of_task(call, &server.usage, name);
     GET    "containers/*/usage"        Read(Stacks),   Container => usage::of_container(call, &server.usage, name);
     GET    "node-usage/*"              Full,           Internal  => usage::serve(call, &server.usage, name);
@@ -224,8 +239,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     // The container's node may be newer and know more routes than this one.
     ANY    "containers/*/**"           Full,           Container => unsupported::not_found();
 
-    // Half of an exec's id is random. It is given to its creator and, once it runs, shown in the inspection of its
-    // container: whoever can start one has created it.
+    // A stack's token reaches only the execs in its own containers.
     GET    "exec/*/json"               Write(Stacks),  Exec      => exec::inspect(server, name);
     POST   "exec/*/start"              Write(Stacks),  Exec      => exec::start(call, server, name);
     GET    "exec/*/ws"                 Write(Stacks),  Exec      => exec::websocket(call, server, name);

@@ -17,7 +17,7 @@ const GRACE: Duration = Duration::from_secs(1);
 
 /// A response extension: the connection is closed after this is cancelled.
 #[derive(Clone)]
-pub struct CloseAfter(pub CancellationToken);
+pub struct CloseAfter(pub CancellationToken, pub Arc<super::auth::Held>);
 
 /// Decides when a [`Socket`] fails.
 #[derive(Default)]
@@ -29,9 +29,11 @@ pub struct Closer {
 impl Closer {
     /// Replaces the previous condition, because the requests of one connection may have different tokens.
     pub fn set(&self, condition: Option<CloseAfter>) {
-        let timer = condition.map(|CloseAfter(end)| {
+        let timer = condition.map(|CloseAfter(end, held)| {
             let closed = self.closed.clone();
             AbortOnDropHandle::new(tokio::spawn(async move {
+                // The connection counts against the token's limits until its next response or its end.
+                let _held = held;
                 end.cancelled().await;
                 tokio::time::sleep(GRACE).await;
                 closed.cancel();

@@ -8,6 +8,7 @@ use axum::http::{Method, StatusCode};
 use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 use std::time::Duration;
+use swarm_core::model::{CopyContent, CopyOrigin, CopyStamp, Disk, HeldCopy};
 use tokio::time::timeout;
 
 const WITHIN: Duration = Duration::from_secs(20);
@@ -120,6 +121,12 @@ async fn a_stack_s_token_sees_the_stack_alone() {
         let labels = json!({ "com.docker.stack.namespace": stack });
         guarded.world.post("/volumes/create", json!({ "Name": name, "Labels": labels })).await;
     }
+    assert_eq!(guarded.get(&token, "/volumes").await.1["Volumes"][0], Value::Null, "a label makes no owner");
+    let node = guarded.world.cluster.view().nodes().next().unwrap().id;
+    let copy = HeldCopy { stamp: CopyStamp::new(1, CopyOrigin::Local), content: CopyContent::Data, disowned: false };
+    let (copies, owners) = ([("shop_data".into(), copy)].into(), [("shop_data".into(), "shop".into())].into());
+    let disk = Disk { node, meta: Default::default(), is_outdated: false, copies, owners };
+    guarded.world.cluster.apply(vec![swarm_core::store::Change::Create(disk.into())]);
     let volumes = guarded.get(&token, "/volumes").await.1;
     assert_eq!((&volumes["Volumes"][0]["Name"], &volumes["Volumes"][1]), (&json!("shop_data"), &Value::Null));
     let networks = guarded.names(&token, "/networks", "/Name").await;

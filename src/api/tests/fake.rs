@@ -169,6 +169,8 @@ impl FakeCluster {
             single_use_tokens: Vec::new(),
             sealed_unlock_key: Sensitive::default(),
             image_policy: Arc::default(),
+            alerting: Default::default(),
+            quotas: Vec::new(),
             feature_level: swarm_core::feature::LEVEL,
         };
         let platform = Platform { os: "linux".into(), architecture: "amd64".into() };
@@ -554,6 +556,8 @@ impl Host for FakeLocal {
                     service: container.service?,
                     service_name,
                     responses: [0, 1, 0, 0, 0],
+                    unanswered: 0,
+                    latency: Default::default(),
                     in_flight: 0,
                 })
             });

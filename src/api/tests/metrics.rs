@@ -87,7 +87,8 @@ async fn a_stack_token_sees_only_its_stack_until_it_is_removed() {
         let text = scrape(&two.manager, Some(&shop), path).await;
         assert!(text.contains("shop_web"), "{path}: {text}");
         for line in text.lines().filter(|line| !line.starts_with('#') && !line.contains("shop_web")) {
-            assert!(line.starts_with("swarm_cluster_quorum") || line.starts_with("swarm_tasks_waiting"), "{line}");
+            let totals = ["swarm_cluster_quorum", "swarm_tasks_waiting", "swarm_problems{"];
+            assert!(totals.iter().any(|name| line.starts_with(name)), "{line}");
         }
         assert!(!scrape(&two.manager, Some(&other), path).await.contains("web"), "{path}");
     }

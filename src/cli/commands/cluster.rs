@@ -42,6 +42,9 @@ pub enum SwarmCommand {
     Rebalance(rebalance::RebalanceArgs),
     /// Show cluster health; exit with 2 if something needs attention
     Status(status::StatusArgs),
+    /// Manage notifications of problems and deploys
+    #[command(subcommand)]
+    Notify(super::notify::NotifyCommand),
     /// Back up the cluster's state, or verify a backup
     #[command(subcommand)]
     Backup(backup::BackupCommand),
@@ -71,6 +74,7 @@ pub async fn run(context: &Context, command: SwarmCommand) -> Result<()> {
         SwarmCommand::UnlockKey(args) => unlock::key(context, args).await,
         SwarmCommand::Rebalance(args) => rebalance::run(context, args).await,
         SwarmCommand::Status(args) => status::run(context, args).await,
+        SwarmCommand::Notify(command) => super::notify::run(context, command).await,
         SwarmCommand::Backup(command) => backup::run(context, command).await,
     }
 }

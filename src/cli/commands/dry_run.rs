@@ -74,7 +74,7 @@ fn page(told: &Value) -> Result<String> {
         out += &ACTIONS.render(&rows, &Output::default())?;
     }
     if !flag(told, "/Whole") {
-        out += "more steps of the same kind follow\n";
+        out += "more steps of the same kind follow; the dry run stopped at its limit, so the counts are not final\n";
     }
     if out.is_empty() {
         return Ok("nothing would change\n".to_owned());

@@ -1,6 +1,6 @@
 //! Options of commands that print logs, and lines with their task in front.
 
-use crate::client::{Client, Query, segment};
+use crate::client::{ByteStream, Client, Query, segment};
 use crate::commands::tasks::{Names, slot};
 use crate::error::{CliError, Result};
 use crate::json::text;
@@ -40,6 +40,17 @@ impl LogOptions {
         until: Option<&str>,
         tty: bool,
     ) -> Result<Reader> {
+        Ok(Reader::new(self.stream(client, path, details, until, &[]).await?, tty))
+    }
+
+    async fn stream(
+        &self,
+        client: &Client,
+        path: &str,
+        details: bool,
+        until: Option<&str>,
+        more: Query<'_>,
+    ) -> Result<ByteStream> {
         let now = OffsetDateTime::now_utc();
         let since = self.since.as_deref().map(|text| parse_moment(text, now)).transpose()?;
         let until = until.map(|text| parse_moment(text, now)).transpose()?;
@@ -53,7 +64,7 @@ impl LogOptions {
             ("until", until.as_deref()),
             ("tail", Some(self.tail.as_str())),
         ];
-        Ok(Reader::new(client.bytes(path, query).await?, tty))
+        client.bytes(path, &[query, more].concat()).await
     }
 }
 
@@ -62,6 +73,12 @@ impl LogOptions {
 pub struct TaskLogOptions {
     #[command(flatten)]
     log: LogOptions,
+    /// Show only lines before this timestamp or relative time
+    #[arg(long, value_name = "TIME")]
+    until: Option<String>,
+    /// Show only lines that match this regular expression; the nodes apply it, after --tail
+    #[arg(long, value_name = "PATTERN")]
+    grep: Option<String>,
     /// Print lines without the task prefix
     #[arg(long)]
     raw: bool,
@@ -82,7 +99,10 @@ impl TaskLogOptions {
         if tty && !self.raw {
             return Err(CliError::usage("tty service logs only supported with --raw"));
         }
-        let mut reader = self.log.open(client, path, !self.raw || self.log.details, None, tty).await?;
+        // `--tail` counts for each task, and there may be many removed ones.
+        let more = [("grep", self.grep.as_deref()), ("removedTasks", (self.log.tail == "all").then_some("1"))];
+        let details = !self.raw || self.log.details;
+        let mut reader = Reader::new(self.log.stream(client, path, details, self.until.as_deref(), &more).await?, tty);
         let names = if self.no_resolve || self.raw { Names::default() } else { Names::fetch(client).await? };
         let width = slots.max(1).to_string().len();
         let mut lines = Lines { options: self, client, names, width, tasks: BTreeMap::new() };
@@ -132,8 +152,8 @@ impl Lines<'_> {
         let words: Vec<String> =
             line.details.iter().filter(|(key, _)| !own(key)).map(|(key, value)| format!("{key}={value}")).collect();
         if !options.raw {
-            let id = line.details.get("com.docker.swarm.task.id").map_or("", String::as_str).to_owned();
-            out.extend_from_slice(self.name(&id).await?.as_bytes());
+            let id = |kind| line.details.get(&format!("com.docker.swarm.{kind}.id")).map_or("", String::as_str);
+            out.extend_from_slice(self.name(id("task"), id("service"), id("node")).await?.as_bytes());
             out.extend_from_slice(b"    | ");
         }
         if options.log.details && !words.is_empty() {
@@ -143,19 +163,22 @@ impl Lines<'_> {
         Ok(Some(out))
     }
 
-    /// `web.1.abcdefghijkl@host1`.
-    async fn name(&mut self, id: &str) -> Result<String> {
+    /// `web.1.abcdefghijkl@host1`. A task that has been removed has no slot in it.
+    async fn name(&mut self, id: &str, service: &str, node: &str) -> Result<String> {
         if !self.tasks.contains_key(id) {
-            let task = self.client.get(&format!("/tasks/{}", segment(id))).await?;
+            let task = match self.client.get(&format!("/tasks/{}", segment(id))).await {
+                Err(error) if error.is_not_found() => Value::Null,
+                task => task?,
+            };
             self.tasks.insert(id.to_owned(), task);
         }
         let task = &self.tasks[id];
-        let mut name = self.names.task(task);
+        let mut name = if task.is_null() { self.names.service(service).to_owned() } else { self.names.task(task) };
         if !self.options.no_task_ids {
             name = format!("{name}.{}", if self.options.no_trunc { id } else { short_id(id) });
         }
         let padding = self.width.saturating_sub(slot(task).to_string().len());
-        let node = self.names.node(text(task, "/NodeID"));
+        let node = self.names.node(if task.is_null() { node } else { text(task, "/NodeID") });
         Ok(format!("{name}{}@{node}", " ".repeat(padding)))
     }
 }

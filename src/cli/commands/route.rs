@@ -49,6 +49,8 @@ pub enum RouteCommand {
     /// List HTTP routes with their backends, certificates and errors; filter by host, service, stack or tls
     #[command(visible_alias = "list")]
     Ls(ListArgs),
+    /// Show the requests that all nodes have served, merged by time
+    Logs(super::route_logs::LogsArgs),
     /// Print the root certificate of the CA for private host names
     Ca,
     /// Request a host name's certificate now, without waiting for the next retry
@@ -58,6 +60,7 @@ pub enum RouteCommand {
 pub async fn run(context: &Context, command: RouteCommand) -> Result<()> {
     match command {
         RouteCommand::Ls(args) => ls(&context.client().await?, &args).await,
+        RouteCommand::Logs(args) => super::route_logs::run(&context.client().await?, &args).await,
         RouteCommand::Ca => certificates::ca(context).await,
         RouteCommand::Renew(args) => certificates::renew(context, args).await,
     }

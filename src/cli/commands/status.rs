@@ -1,13 +1,16 @@
 //! `swarm status`: the health of the cluster on one screen, and in the exit code.
 
 use crate::Context;
+use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::json::{flag, int, list, text};
 use crate::output::escape;
 use crate::output::table::{Output, Table, write_out};
-use crate::units::binary_size;
-use clap::{Args, ValueEnum};
-use serde_json::Value;
+use crate::units::{binary_size, parse_time};
+use clap::{Args, Subcommand, ValueEnum};
+use serde_json::{Value, json};
+use swarm_core::units::rough_duration;
+use time::OffsetDateTime;
 
 /// The cluster answered, and something needs attention. 1 means that it could not be asked.
 const EXIT_ATTENTION: u8 = 2;
@@ -15,8 +18,8 @@ const EXIT_ATTENTION: u8 = 2;
 const SHOWN_MAX: usize = 10;
 
 const PROBLEMS: Table = Table {
-    headers: &[("Kind", "KIND"), ("Name", "NAME"), ("Message", "PROBLEM")],
-    template: "{{.Kind}}\t{{.Name}}\t{{.Message}}",
+    headers: &[("Severity", "SEVERITY"), ("Kind", "KIND"), ("Name", "NAME"), ("For", "FOR"), ("Message", "PROBLEM")],
+    template: "{{.Severity}}\t{{.Kind}}\t{{.Name}}\t{{.For}}\t{{.Message}}",
     quiet: "Name",
     ..Table::OURS
 };
@@ -28,14 +31,51 @@ enum Format {
 }
 
 #[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub struct StatusArgs {
+    #[command(subcommand)]
+    command: Option<StatusCommand>,
     /// Output format; json lists every problem
     #[arg(long, value_enum, default_value_t = Format::Text)]
     format: Format,
 }
 
+#[derive(Debug, Subcommand)]
+enum StatusCommand {
+    /// Silence problems for a time: they are not notified, and do not count for the exit code
+    Mute {
+        /// How long to mute, at most 90d
+        #[arg(long = "for", value_name = "DURATION", default_value = "1h", value_parser = super::token::lifetime)]
+        time: i64,
+        /// An object's name, KIND/NAME, or one problem's ID from "swarm status --format json"
+        target: String,
+    },
+    /// End a mute early
+    Unmute {
+        /// As it was given to mute
+        target: String,
+    },
+}
+
+async fn mute(client: &Client, command: StatusCommand) -> Result<()> {
+    let (path, target, request) = match command {
+        StatusCommand::Mute { time, target } => ("mute", target.clone(), json!({ "Target": target, "Duration": time })),
+        StatusCommand::Unmute { target } => ("unmute", target.clone(), json!({ "Target": target })),
+    };
+    let response = client.post(&format!("/swarm/status/{path}"), &[], Some(&request)).await?;
+    if response["Problems"].as_array().is_some_and(Vec::is_empty) {
+        eprintln!("{target} has no problem now; the mute applies to those that arise");
+    }
+    write_out(&format!("{}\n", escape::line(&target)));
+    Ok(())
+}
+
 pub async fn run(context: &Context, args: StatusArgs) -> Result<()> {
-    let status = context.client().await?.get("/swarm/status").await.map_err(super::backup::hint_upgrade)?;
+    let client = context.client().await?;
+    if let Some(command) = args.command {
+        return mute(&client, command).await;
+    }
+    let status = client.get("/swarm/status").await.map_err(super::backup::hint_upgrade)?;
     write_out(&match args.format {
         Format::Text => render(&status)?,
         Format::Json => format!("{status}\n"),
@@ -57,9 +97,10 @@ fn render(status: &Value) -> Result<String> {
         0 => String::new(),
         wanted => format!(" (elected, {wanted} wanted)"),
     };
+    let stale = if flag(status, "/Managers/Quorum") { "" } else { "unknown; last known: " };
     let mut out = format!(
-        "Managers:  {} of {} reachable{elected}, {quorum}\nNodes:     {} of {} ready\nServices:  {} of {} at their replica \
-         count\nStore:     {} of {}\n{}\n",
+        "Managers:  {} of {} reachable{elected}, {quorum}\nNodes:     {stale}{} of {} ready\nServices:  {stale}{} of {} at \
+         their replica count\nStore:     {} of {}\n{}\n",
         number("/Managers/Reachable"),
         number("/Managers/Total"),
         number("/Nodes/Ready"),
@@ -73,15 +114,54 @@ fn render(status: &Value) -> Result<String> {
     if status["Maintenance"].is_object() {
         out += &format!("In progress: {}\n\n", super::maintenance::summary(&status["Maintenance"]));
     }
+    let mut notes: Vec<String> = list(status, "/InProgress")
+        .iter()
+        .take(SHOWN_MAX)
+        .map(|one| format!("In progress: {}: {}", object(one), text(one, "/Message")))
+        .collect();
+    for mute in list(status, "/Mutes") {
+        notes.push(format!("Muted until {}: {}", text(mute, "/Until"), text(mute, "/Target")));
+    }
+    notes.extend(
+        list(status, "/Muted")
+            .iter()
+            .take(SHOWN_MAX)
+            .map(|one| format!("Muted: {}: {}", object(one), text(one, "/Message"))),
+    );
+    notes.extend((!notes.is_empty()).then(String::new));
+    out.extend(notes.iter().map(|note| format!("{}\n", escape::line(note))));
     let problems = list(status, "/Problems");
     if problems.is_empty() {
         return Ok(out + "Nothing needs attention.\n");
     }
     let kinds = problems.chunk_by(|one, next| one["Kind"] == next["Kind"]);
-    let shown: Vec<Value> = kinds.flat_map(|kind| kind.iter().take(SHOWN_MAX)).cloned().collect();
+    let shown: Vec<Value> = kinds.flat_map(|kind| kind.iter().take(SHOWN_MAX)).map(row).collect();
     out += &PROBLEMS.render(&shown, &Output { quiet: false, format: None })?;
     if shown.len() < problems.len() {
         out += &format!("and {} more; --format json lists all\n", problems.len() - shown.len());
     }
+    let open = shown.iter().filter(|one| !flag(one, "/Recovering") && !text(one, "/Remedy").is_empty());
+    let mut remedies: Vec<String> = open.map(|one| format!("{}: {}", object(one), text(one, "/Remedy"))).collect();
+    remedies.dedup();
+    if !remedies.is_empty() {
+        out += "\nWhat to do:\n";
+        out.extend(remedies.iter().map(|remedy| format!("  {}\n", escape::line(remedy))));
+    }
     Ok(out)
+}
+
+fn object(problem: &Value) -> String {
+    format!("{} {}", text(problem, "/Kind"), text(problem, "/Name"))
+}
+
+/// Managers of earlier releases send only the kind, the name and the message.
+fn row(problem: &Value) -> Value {
+    let mut row = problem.clone();
+    let lasted = parse_time(text(problem, "/Since")).map(|since| (OffsetDateTime::now_utc() - since).try_into());
+    row["For"] = lasted.map(|lasted| rough_duration(lasted.unwrap_or_default())).unwrap_or_default().into();
+    row["Severity"] = text(problem, "/Severity").into();
+    if flag(problem, "/Recovering") {
+        row["Message"] = format!("recovering; was: {}", text(problem, "/Message")).into();
+    }
+    row
 }

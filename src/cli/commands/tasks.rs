@@ -78,6 +78,10 @@ impl Names {
         self.nodes.get(id).map_or(id, String::as_str)
     }
 
+    pub fn service<'a>(&'a self, id: &'a str) -> &'a str {
+        self.services.get(id).map_or(id, String::as_str)
+    }
+
     /// `web.3`, or `web.NODE` for a task of a global service.
     pub fn task(&self, task: &Value) -> String {
         let service = text(task, "/ServiceID");

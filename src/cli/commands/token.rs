@@ -91,7 +91,7 @@ pub struct Names {
 }
 
 /// Nanoseconds. Days are no unit of Go's, and the usual one here.
-fn lifetime(text: &str) -> std::result::Result<i64, String> {
+pub(super) fn lifetime(text: &str) -> std::result::Result<i64, String> {
     let days = text.strip_suffix('d').and_then(|days| days.parse::<i64>().ok());
     let found = match days {
         Some(days) => days.checked_mul(24 * 3600 * 1_000_000_000).ok_or("the duration is too long")?,

@@ -30,7 +30,14 @@ const HEADERS: &[(&str, &str)] = &[
     ("BlockIO", "BLOCK I/O PER SEC"),
     ("DiskUsage", "DISK USAGE / SIZE"),
     ("DiskPerc", "DISK %"),
+    ("Requests", "REQ/S"),
+    ("ErrorPerc", "FAILED %"),
+    ("Latency", "LATENCY"),
 ];
+
+/// The default columns of services when some have routes.
+const WITH_TRAFFIC: &str = "{{.Name}}\t{{.Tasks}}\t{{.CPUPerc}}\t{{.MemUsage}}\t{{.MemPerc}}\t{{.NetIO}}\t{{.BlockIO}}\t\
+                            {{.Requests}}\t{{.ErrorPerc}}\t{{.Latency}}";
 
 #[derive(Debug, Args)]
 pub struct TopOptions {
@@ -163,6 +170,7 @@ fn render(usage: &Value, rows: Rows, options: &TopOptions) -> Result<String> {
     };
     entries.sort_by(|a, b| weight(b).total_cmp(&weight(a)).then_with(|| natural(text(a, "/Name"), text(b, "/Name"))));
     let cells: Vec<Value> = entries.iter().map(|entry| row(entry, rows, options.no_trunc)).collect();
+    let template = if entries.iter().any(|entry| entry["Traffic"].is_object()) { WITH_TRAFFIC } else { template };
     let table = Table { headers: HEADERS, template, ..Table::OURS };
     table.render(&cells, &Output { quiet: false, format: options.format.as_deref() })
 }
@@ -197,7 +205,17 @@ fn row(entry: &Value, rows: Rows, no_trunc: bool) -> Value {
             row["CPUs"] = int(entry, "/CPUs").to_string().into();
             row["Containers"] = int(entry, "/Containers").to_string().into();
         }
-        Rows::Services => row["Tasks"] = int(entry, "/Tasks").to_string().into(),
+        Rows::Services => {
+            row["Tasks"] = int(entry, "/Tasks").to_string().into();
+            let [requests, errors, latency] =
+                ["Requests", "Errors", "Latency"].map(|name| entry["Traffic"][name].as_f64());
+            let failed =
+                errors.zip(requests.filter(|requests| *requests > 0.0)).map(|(errors, all)| errors / all * 100.0);
+            let cell = |text: Option<String>| Value::from(text.unwrap_or_else(|| "--".to_owned()));
+            row["Requests"] = cell(requests.map(|requests| format!("{requests:.1}")));
+            row["ErrorPerc"] = cell(failed.map(|percent| format!("{percent:.1}%")));
+            row["Latency"] = cell(latency.map(|seconds| format!("{:.1}ms", seconds * 1e3)));
+        }
         Rows::Containers => {
             row["Node"] = text(entry, "/NodeName").into();
             let name = text(entry, "/Name").strip_suffix(&format!(".{}", text(entry, "/TaskID")));

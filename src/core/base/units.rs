@@ -76,6 +76,16 @@ fn fraction(value: u128, size: u128) -> String {
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
+/// In one unit, for people: `45 s`, `10 min`, `3 h`, `2 days`.
+pub fn rough_duration(time: Duration) -> String {
+    match time.as_secs() {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7200 => format!("{} min", seconds / 60),
+        seconds @ ..172_800 => format!("{} h", seconds / 3600),
+        seconds => format!("{} days", seconds / 86_400),
+    }
+}
+
 /// Parses `64m`, `1.5g`, `1024`, `10kb` or `1GiB` into bytes, rounding down. Units are powers of 1024.
 pub fn parse_size(text: &str) -> Option<i64> {
     let (number, unit) = split_size(text)?;

@@ -8,4 +8,6 @@ pub mod distribution;
 pub mod image;
 pub mod maintenance;
 pub mod managers;
+pub mod monitor;
+pub mod notify;
 pub mod volume_move;

@@ -293,7 +293,13 @@ pub fn outdate_reports(view: &View) -> impl Iterator<Item = Change> {
     view.nodes().filter(|_| feature::level(view) >= 3).map(|node| match view.disk(node.id) {
         Some(disk) => Change::Replace(Disk { is_outdated: true, ..(**disk).clone() }.into()),
         None => {
-            let disk = Disk { node: node.id, meta: Meta::default(), is_outdated: true, copies: Copies::new() };
+            let disk = Disk {
+                node: node.id,
+                meta: Meta::default(),
+                is_outdated: true,
+                copies: Copies::new(),
+                owners: Default::default(),
+            };
             Change::Create(disk.into())
         }
     })

@@ -6,11 +6,15 @@ use super::volume_data::BoundVolumeData;
 use super::{blocking, internal, usage};
 use crate::standalone::Standalone;
 use crate::tasks::LocalEngine;
-use api::backend::{Answer, DiskUsage, Host, HostInfo, LocalEvent, NodeCounters, NodeSample};
+use api::backend::{AccessLogQuery, Answer, DiskUsage, Failure, Host, HostInfo, LocalEvent, NodeCounters, NodeSample};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use std::sync::Arc;
+use swarm_core::ServiceId;
+use swarm_core::model::Channel;
+use swarm_core::monitor::Observation;
+use swarm_core::notify::Message;
 use tokio::sync::broadcast::error::RecvError;
 
 /// This host.
@@ -20,8 +24,8 @@ pub struct BoundLocal {
     pub(super) standalone: Standalone,
     pub(super) volume_data: Arc<BoundVolumeData>,
     pub(super) backups: super::backups::BoundBackups,
-    info: Arc<HostInfo>,
-    sampler: Arc<Sampler>,
+    pub(super) info: Arc<HostInfo>,
+    pub(super) sampler: Arc<Sampler>,
 }
 
 impl BoundLocal {
@@ -71,6 +75,23 @@ impl Host for BoundLocal {
 
     fn node_counters(&self) -> BoxFuture<'_, NodeCounters> {
         Box::pin(self.sampler.counters(self))
+    }
+
+    fn observe(&self, forget: Vec<ServiceId>) -> BoxFuture<'_, Observation> {
+        Box::pin(self.observation(forget))
+    }
+
+    fn access_log(&self, query: AccessLogQuery) -> Answer<'_, Vec<serde_json::Value>> {
+        let proxy = self.engine.net.proxy().clone();
+        Box::pin(blocking(move || proxy.access_log(&query).map_err(|error| internal(&error))))
+    }
+
+    fn check_channel(&self, channel: &Channel) -> Result<(), Failure> {
+        crate::notify::check(channel).map_err(Failure::Invalid)
+    }
+
+    fn notify(&self, message: Message) -> Answer<'_, ()> {
+        Box::pin(async move { crate::notify::send(&message, &self.info.hostname).await.map_err(Failure::Internal) })
     }
 
     fn events(&self) -> BoxStream<'static, LocalEvent> {

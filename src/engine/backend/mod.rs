@@ -8,6 +8,7 @@ mod images;
 mod local;
 mod metrics;
 mod networks;
+mod observe;
 mod usage;
 mod volume_data;
 mod volumes;

@@ -4,6 +4,7 @@
 //! namespace and passes them to it; the process itself runs in the namespace of the ingress network, where it reaches
 //! the tasks.
 
+mod access_log;
 mod control;
 mod listeners;
 mod process;
@@ -15,7 +16,7 @@ mod warnings;
 pub use process::{ProxyDirs, terminate};
 pub use sandbox::{COMMAND, main};
 
-use api::backend::RouteCounters;
+use api::backend::{AccessLogQuery, RouteCounters};
 use node::agent::engine::{EngineError, Requests};
 use node::certificates::Received;
 use std::collections::BTreeMap;
@@ -65,6 +66,7 @@ pub struct Proxy {
     requests: mpsc::Sender<Request>,
     status: watch::Receiver<Status>,
     wakes: broadcast::Sender<ServiceId>,
+    access_log: PathBuf,
 }
 
 impl Proxy {
@@ -74,8 +76,9 @@ impl Proxy {
         let (requests, requests_seen) = mpsc::channel(REQUESTS_MAX);
         let (report, status) = watch::channel(Status::default());
         let wakes = broadcast::Sender::new(WAKES_MAX);
+        let access_log = dirs.root.join(sandbox::ACCESS_LOG);
         tokio::spawn(Supervisor::new(dirs, report, wakes.clone()).run(inputs_seen, requests_seen));
-        Self { inputs, requests, status, wakes }
+        Self { inputs, requests, status, wakes, access_log }
     }
 
     /// Call once running containers have their published ports again, or the proxy could take one from them.
@@ -140,6 +143,11 @@ impl Proxy {
             counted.await.ok()
         });
         counted.await.ok().flatten()
+    }
+
+    /// The newest entries that match, newest first. It blocks on the disk.
+    pub(crate) fn access_log(&self, query: &AccessLogQuery) -> std::io::Result<Vec<serde_json::Value>> {
+        access_log::search(&self.access_log, query)
     }
 
     pub(crate) fn wakes(&self) -> broadcast::Receiver<ServiceId> {

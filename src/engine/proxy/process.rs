@@ -47,7 +47,7 @@ pub struct ProxyDirs {
     /// Sockets and locks, which only root can reach.
     pub(super) run: PathBuf,
     /// The proxy's root directory, which holds only its access log.
-    root: PathBuf,
+    pub(super) root: PathBuf,
 }
 
 impl ProxyDirs {

@@ -24,7 +24,7 @@ pub(super) const USER: u32 = 65_530;
 /// The kernel's default `fs.nr_open`.
 const OPEN_FILES_MAX: u64 = 1 << 20;
 /// In the proxy's root directory.
-const ACCESS_LOG: &str = "access.log";
+pub(super) const ACCESS_LOG: &str = "access.log";
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Runs the proxy process. `args` are the run directory, the root directory and the network namespace; the sockets

@@ -1,8 +1,9 @@
 //! The route table and the certificates in the proxy's terms.
 
 use super::Network;
-use api::backend::RouteCounters;
+use api::backend::{Latency, RouteCounters};
 use node::certificates::Served;
+use proxy::protocol::LATENCY_BOUNDS_MS;
 use proxy::protocol::{Backend, Certificate, Command, Counters, Route};
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::fabric::Catalog;
@@ -58,6 +59,16 @@ impl Table {
             service,
             service_name: route.service_name.clone(),
             responses: counters.responses.get(&route.service).copied().unwrap_or_default(),
+            unanswered: counters.unanswered.get(&route.service).copied().unwrap_or(0),
+            latency: counters.latency.get(&route.service).map_or_else(Latency::default, |latency| Latency {
+                buckets: LATENCY_BOUNDS_MS
+                    .iter()
+                    .map(|bound| *bound as f64 / 1e3)
+                    .chain([f64::INFINITY])
+                    .zip(latency.counts.clone())
+                    .collect(),
+                seconds: latency.micros as f64 / 1e6,
+            }),
             in_flight: counters.active.get(&route.service).copied().unwrap_or(0),
         });
         traffic.collect()

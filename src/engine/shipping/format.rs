@@ -137,6 +137,8 @@ impl Format {
                     }
                 };
                 let stamp = format!("{}T{clock}{}{zone}", time.date(), fraction.unwrap_or_default());
+                // Spaces separate the fields.
+                let tag = tag.replace(|c: char| !c.is_ascii_graphic(), "_");
                 format!("1 {stamp} {hostname} {tag} {pid} {tag} -")
             }
         };

@@ -54,6 +54,7 @@ impl LocalEngine {
             return probe::check(&self.containers, id, test, limit).await;
         };
         attributes.insert("execID".to_owned(), hex::encode(rand::random::<[u8; 32]>()));
+        attributes.insert(api::json::event::HEALTH_CHECK.to_owned(), "true".to_owned());
         for action in ["exec_create", "exec_start"] {
             self.events.tell("container", &format!("{action}: {}", command.join(" ")), id, attributes.clone());
         }

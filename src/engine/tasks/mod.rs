@@ -12,6 +12,7 @@ mod exit;
 mod hooks;
 pub(crate) mod host;
 mod image_policy;
+mod kept_logs;
 mod metadata;
 mod net;
 mod net_probe;
@@ -26,6 +27,7 @@ pub(crate) mod userns;
 
 pub use api_socket::OwnApi;
 pub use events::{Check, Checks, Event, Events, now_ns};
+pub use kept_logs::KeptLogs;
 pub use metadata::{NetworkNote, Notes};
 pub use net::{Net, NetSettings};
 pub use secrets::SecretFiles;
@@ -39,7 +41,7 @@ use node::agent::engine::{
 };
 use node::logs::merge::Followed;
 use runtime::Containers;
-use runtime::container::{Error, LogOptions, Status};
+use runtime::container::{Error, LogOptions, MarkedLogStream, Status};
 use runtime::image::ImageStore;
 use runtime::shim::{Exit, Output};
 use runtime::spec::ContainerSpec;
@@ -48,8 +50,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::TaskId;
 use swarm_core::model::{Copies, Health, ProbeAction, PublishMode, Task};
+use swarm_core::{ServiceId, TaskId};
 use tokio::sync::broadcast::error::RecvError;
 
 /// Label that names a task as people see it (as Docker's).
@@ -69,6 +71,7 @@ pub struct LocalEngine {
     pub events: Events,
     pub secrets: SecretFiles,
     pub shipping: crate::shipping::Shipping,
+    pub kept_logs: KeptLogs,
     /// For what must be gone after a reboot: contents of configs, files of the network.
     pub run_dir: PathBuf,
     pub own_api: OwnApi,
@@ -382,27 +385,53 @@ impl Engine for LocalEngine {
     fn logs(&self, task: TaskId, query: LogQuery) -> BoxFuture<'static, Result<LogLines, EngineError>> {
         let containers = self.containers.clone();
         Box::pin(async move {
-            let options = LogOptions {
-                follow: query.follow,
-                tail: query.tail.map(|lines| usize::try_from(lines).unwrap_or(usize::MAX)),
-                since_ns: query.since_ns.and_then(|at| u64::try_from(at).ok()),
-                until_ns: query.until_ns.and_then(|at| u64::try_from(at).ok()),
-                stdout: query.stdout,
-                stderr: query.stderr,
-            };
-            let lines = containers.marked_logs(&container_id(task), options).await.map_err(|error| line(&error))?;
-            let lines = lines.map(|entry| match entry {
-                Ok(Some(entry)) => Followed::Item(Ok(LogLine {
-                    stderr: entry.stream == Output::Stderr,
-                    time_ns: i64::try_from(entry.time_ns).unwrap_or(i64::MAX),
-                    data: entry.bytes,
-                })),
-                Ok(None) => Followed::Present,
-                Err(error) => Followed::Item(Err(line(&error))),
-            });
-            Ok(Box::pin(lines) as LogLines)
+            let lines = containers.marked_logs(&container_id(task), log_options(&query)).await;
+            Ok(log_lines(lines.map_err(|error| line(&error))?, None))
         })
     }
+
+    fn keep_log(&self, task: Arc<Task>) -> BoxFuture<'static, ()> {
+        let (containers, kept_logs, id) = (self.containers.clone(), self.kept_logs.clone(), task.id);
+        Box::pin(async move {
+            let keep = move || kept_logs.keep(&task, &containers.log_files(&container_id(id))).map_err(|it| line(&it));
+            if let Err(error) = blocking(keep).await {
+                tracing::warn!(task = %id, %error, "cannot keep the log of a removed task");
+            }
+        })
+    }
+
+    fn kept_logs(&self, service: ServiceId, query: LogQuery) -> BoxFuture<'static, Vec<(TaskId, LogLines)>> {
+        let kept_logs = self.kept_logs.clone();
+        Box::pin(async move {
+            let read =
+                |(task, dir)| (task, log_lines(Containers::copied_logs(dir, log_options(&query)), Some(service)));
+            blocking(move || Ok(kept_logs.of(service))).await.unwrap_or_default().into_iter().map(read).collect()
+        })
+    }
+}
+
+fn log_options(query: &LogQuery) -> LogOptions {
+    LogOptions {
+        follow: query.follow,
+        tail: query.tail.map(|lines| usize::try_from(lines).unwrap_or(usize::MAX)),
+        since_ns: query.since_ns.and_then(|at| u64::try_from(at).ok()),
+        until_ns: query.until_ns.and_then(|at| u64::try_from(at).ok()),
+        stdout: query.stdout,
+        stderr: query.stderr,
+    }
+}
+
+fn log_lines(lines: MarkedLogStream, kept_of: Option<ServiceId>) -> LogLines {
+    Box::pin(lines.map(move |entry| match entry {
+        Ok(Some(entry)) => Followed::Item(Ok(LogLine {
+            stderr: entry.stream == Output::Stderr,
+            time_ns: i64::try_from(entry.time_ns).unwrap_or(i64::MAX),
+            data: entry.bytes,
+            kept_of,
+        })),
+        Ok(None) => Followed::Present,
+        Err(error) => Followed::Item(Err(line(&error))),
+    }))
 }
 
 /// What stops the container's program.

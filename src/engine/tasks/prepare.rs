@@ -165,6 +165,8 @@ impl LocalEngine {
                 tracing::warn!(error = %node::error::chain(&error), "failed to remove the node's cgroup");
             }
         }
+        let kept_logs = self.kept_logs.clone();
+        let _ = blocking(move || Ok(kept_logs.forget(|_| true))).await;
         let secrets = self.secrets.clone();
         if let Err(error) = blocking(move || secrets.close().map_err(|error| line(&error))).await {
             tracing::warn!(%error, "failed to unmount the tmpfs for secrets");

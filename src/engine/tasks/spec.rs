@@ -7,7 +7,10 @@ use runtime::spec::{ContainerSpec, Mount, MountKind, ProcessSpec, Propagation, U
 use runtime::volumes::Volumes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use swarm_core::model::{ContainerSpec as TaskContainer, Mount as TaskMount, MountSource, Namespace, Task, clean_path};
+use swarm_core::model::{
+    ContainerSpec as TaskContainer, LABEL_NAMESPACE, Mount as TaskMount, MountSource, Namespace, Task, clean_path,
+    stack_of,
+};
 use swarm_core::spec::volume_options;
 
 /// The container's host name: as asked for, else the first 12 digits of its id; with the host's UTS namespace, or its
@@ -127,7 +130,10 @@ pub(crate) fn environment(image: &[String], own: &[String], hostname: &str) -> V
 
 fn labels(task: &Task, image: &Image) -> BTreeMap<String, String> {
     let mut labels = image.config.labels.clone();
+    // Events and logs go to a stack by this label, so an image does not decide it, nor a container of a stack's service.
+    labels.remove(LABEL_NAMESPACE);
     labels.extend(task.spec.container.labels.clone());
+    labels.extend(stack_of(&task.service_labels).map(|stack| (LABEL_NAMESPACE.to_owned(), stack.to_owned())));
     let node = task.node.map(|node| node.to_string()).unwrap_or_default();
     labels.extend([
         (TASK_LABEL.to_owned(), task.id.to_string()),

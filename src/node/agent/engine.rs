@@ -113,6 +113,8 @@ pub struct LogLine {
     /// Nanoseconds since 1970.
     pub time_ns: i64,
     pub data: bytes::Bytes,
+    /// The service, if its task has been removed.
+    pub kept_of: Option<ServiceId>,
 }
 
 /// Which lines.
@@ -124,6 +126,10 @@ pub struct LogQuery {
     pub tail: Option<u64>,
     pub since_ns: Option<i64>,
     pub until_ns: Option<i64>,
+    /// See [`Pattern`](swarm_core::logging::Pattern). The engine ignores this and `kept_of`.
+    pub grep: String,
+    /// Also the logs that removed tasks of these services have left.
+    pub kept_of: Vec<ServiceId>,
 }
 
 /// Lines of one task, oldest first.
@@ -179,6 +185,18 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Gives back what an ended task holds but its log and its writable layer: network and mounts.
     fn release(&self, task: TaskId) -> BoxFuture<'static, ()>;
+
+    /// Keeps the task's log beyond [`Self::clean`], within the limits of [`swarm_core::logging::kept`].
+    fn keep_log(&self, task: Arc<Task>) -> BoxFuture<'static, ()> {
+        drop(task);
+        Box::pin(std::future::ready(()))
+    }
+
+    /// The kept logs of the service's removed tasks. They are not followed.
+    fn kept_logs(&self, service: ServiceId, query: LogQuery) -> BoxFuture<'static, Vec<(TaskId, LogLines)>> {
+        let _ = (service, query);
+        Box::pin(std::future::ready(Vec::new()))
+    }
 
     /// Removes everything the task has here.
     fn clean(&self, task: TaskId) -> BoxFuture<'static, ()>;

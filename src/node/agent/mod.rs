@@ -8,6 +8,7 @@
 pub mod engine;
 mod loads;
 mod network;
+mod operations;
 pub mod probing;
 mod record;
 pub mod session;
@@ -23,12 +24,12 @@ use controller::Tasks;
 use engine::{Contents, Engine, EngineError, Fabric, Found, NotStarted, Prepared, Progress, Started};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use operations::Operations;
 use probing::{Subject, Turns};
 use session::{FromSession, Report, SessionWish};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use swarm_core::TaskId;
 use swarm_core::autoscale::Sampling;
 use swarm_core::dispatch::Assignments;
 use swarm_core::fabric::{Doubts, FabricState};
@@ -36,16 +37,14 @@ use swarm_core::model::{HealthConfig, Task, TaskStatus};
 use swarm_core::model::{PullPolicy, TaskOrigin, TaskState};
 use swarm_core::template::task::NodeFacts;
 use swarm_core::worker::{Command, Effects, Input, Observation, Worker, has_run};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use swarm_core::{ServiceId, TaskId};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 /// Observations of running operations that may wait for the agent.
 const OBSERVATIONS: usize = 1024;
-/// Preparations and starts at once: enough to keep two cores and a disk busy, few enough that the first
-/// container does not wait for the last.
-const OPERATIONS_AT_ONCE: usize = 8;
 /// Reports under way to the leader.
 const REPORTS: usize = 64;
 /// Readings and wake events under way to the leader. Both are repeated when they are dropped.
@@ -127,7 +126,7 @@ impl Agent {
             sampling: Sampling::default(),
             asked,
             observations,
-            operations: Arc::new(Semaphore::new(OPERATIONS_AT_ONCE)),
+            operations: Operations::default(),
             turns: Turns::new(),
             reports,
             unsent: BTreeMap::new(),
@@ -256,7 +255,7 @@ struct Shell {
     sampling: Sampling,
     asked: watch::Sender<loads::Asked>,
     observations: mpsc::Sender<Seen>,
-    operations: Arc<Semaphore>,
+    operations: Operations,
     turns: Turns,
     reports: mpsc::Sender<Report>,
     /// The newest status of each task that is not on its way yet.
@@ -304,7 +303,7 @@ impl Shell {
                 },
                 () = clock.sleep_until(wake), if wake.is_some() => self.input(Input::Tick),
             }
-            if self.worker.statuses().is_empty() && self.tasks.is_empty() {
+            if self.tasks.is_empty() && self.worker.statuses().is_empty() {
                 for done in self.clearing.drain(..) {
                     let _ = done.send(());
                 }
@@ -477,8 +476,12 @@ impl Shell {
             }
             Command::Clean(id) => {
                 let (engine, observations, gate) = (self.engine.clone(), self.observations.clone(), self.gate(id));
+                let ended = self.tasks.get(&id).map(|local| local.task.clone()).filter(|_| !self.leaving);
                 tokio::spawn(async move {
                     let alone = gate.lock().await;
+                    if let Some(task) = ended {
+                        engine.keep_log(task).await;
+                    }
                     engine.clean(id).await;
                     drop(alone);
                     let _ = observations.send(Seen::Worker(id, Observation::Cleaned)).await;
@@ -500,9 +503,8 @@ impl Shell {
             let fetched = fetch(&*engine, &task, Progress { words, given_up: given_up.clone() }).await;
             let _ = telling.await;
             let result = match fetched {
-                Ok(()) => match given_up.run_until_cancelled(operations.acquire()).await {
-                    Some(Ok(_permit)) => engine.prepare(task, contents).await,
-                    Some(Err(_)) => return,
+                Ok(()) => match given_up.run_until_cancelled(operations.acquire(task.service, false)).await {
+                    Some(_permit) => engine.prepare(task, contents).await,
                     None => Err(EngineError("the task was cancelled before it was prepared".to_owned())),
                 },
                 Err(error) => Err(error),
@@ -519,10 +521,11 @@ impl Shell {
         let (engine, observations, operations) =
             (self.engine.clone(), self.observations.clone(), self.operations.clone());
         let (gate, grace) = (self.gate(id), self.grace(id));
+        let service = self.tasks.get(&id).map_or(ServiceId(0), |local| local.task.service);
         let lease = self.worker.lease_of(id).map(|until| self.clock.boot_ms(until));
         tokio::spawn(async move {
             let alone = gate.lock().await;
-            let Ok(permit) = operations.acquire().await else { return };
+            let permit = operations.acquire(service, true).await;
             let leased = match lease {
                 Some(until) => engine.lease(id, until, grace).await,
                 None => Ok(()),
@@ -611,7 +614,7 @@ impl Shell {
         if hooked || thawed {
             self.probe(id, Duration::ZERO);
         }
-        if cleaned && !self.worker.statuses().iter().any(|(task, _)| *task == id) {
+        if cleaned && !self.worker.is_assigned(id) {
             self.tasks.remove(&id);
             self.unsent.remove(&id);
             if let Err(error) = self.records.remove(id) {

@@ -141,6 +141,7 @@ pub async fn run(
             Ok((leader, opened)) => {
                 let since = Instant::now();
                 tracing::info!(node = %leader, "connected to the leader");
+                managers.set_removed(false);
                 if inbox.send(FromSession::Opened).await.is_err() {
                     return;
                 }
@@ -166,6 +167,7 @@ pub async fn run(
             }
             Err(Failed { reason, removed }) => {
                 tracing::debug!(reason, "no session with a manager");
+                managers.set_removed(removed || managers.is_removed());
                 if removed && inbox.send(FromSession::Removed).await.is_err() {
                     return;
                 }

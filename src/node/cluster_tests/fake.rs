@@ -201,7 +201,7 @@ impl Engine for Shared {
 
     fn logs(&self, task: TaskId, _: LogQuery) -> BoxFuture<'static, Result<LogLines, EngineError>> {
         Box::pin(async move {
-            let line = LogLine { stderr: false, time_ns: 1, data: format!("hello from {task}").into() };
+            let line = LogLine { kept_of: None, stderr: false, time_ns: 1, data: format!("hello from {task}").into() };
             Ok(futures_util::stream::iter([Followed::Item(Ok(line))]).boxed())
         })
     }

@@ -26,7 +26,9 @@ impl Writer {
         let of_nodes = asked.buffered(HANDSHAKES_MAX).filter_map(std::future::ready).collect::<Vec<_>>();
         let (replicating, of_nodes) = tokio::join!(self.replicating(addresses), of_nodes);
         let certificates = ca_certificate(&view).into_iter().chain(of_nodes).collect();
-        Measurements { replicating, certificates, store_bytes: usage.used, quota_bytes: usage.limit }
+        let lost = self.leader_lost.borrow().and_then(|at| at.duration_since(std::time::UNIX_EPOCH).ok());
+        let leader_lost = lost.map(|since_epoch| WallTime(0) + since_epoch);
+        Measurements { replicating, certificates, store_bytes: usage.used, quota_bytes: usage.limit, leader_lost }
     }
 
     /// The certificate that the node presents in a handshake, for a protocol that nodes of every version serve.

@@ -134,6 +134,7 @@ impl Manager {
         let recall = recall::run(parts.recall_path, parts.endpoint.clone(), parts.addresses.clone(), feed.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(recall));
         let writer = Writer {
+            leader_lost: Default::default(),
             raft: RaftHandle::new(log.clone()),
             feed,
             endpoint: parts.endpoint.clone(),
@@ -249,6 +250,8 @@ async fn lead(parts: LeaderParts, current: CurrentTerm, stop: CancellationToken)
     loop {
         let state = *leadership.borrow_and_update();
         let (term, view) = (state.term, || parts.writer.feed.view());
+        let lost = parts.writer.leader_lost.borrow().unwrap_or_else(std::time::SystemTime::now);
+        parts.writer.leader_lost.send_replace(state.leader.is_none().then_some(lost));
         match (std::mem::replace(&mut last_leader, state.leader), state.leader) {
             (Some(old), None) => {
                 tracing::warn!(node = view().node_name(old), term, "lost the leader; no changes until one is elected");

@@ -69,6 +69,8 @@ pub struct Writer {
     pub feed: StoreFeed,
     pub endpoint: Endpoint,
     pub managers: Managers,
+    /// Since when this manager has known no leader.
+    pub(super) leader_lost: tokio::sync::watch::Sender<Option<std::time::SystemTime>>,
 }
 
 enum Attempt {

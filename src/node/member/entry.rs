@@ -87,6 +87,8 @@ impl Member {
             },
             feature_level: swarm_core::feature::LEVEL,
             image_policy: Default::default(),
+            alerting: Default::default(),
+            quotas: Vec::new(),
         };
         let state = MemberState {
             listen,

@@ -114,7 +114,8 @@ impl Hierarchy {
                 _ => {}
             }
         }
-        if mounts.is_empty() {
+        // VPN clients mount a v1 hierarchy of their own, such as net_cls, below the root of a v2 host.
+        if mounts.is_empty() || unified.as_ref().is_some_and(|root| root.as_os_str() == "/sys/fs/cgroup") {
             return unified.map(|root| Self::V2 { root });
         }
         others.extend(unified);
@@ -516,6 +517,13 @@ mod tests {
         let table = "30 23 0:26 / /sys/fs/cgroup rw,nosuid - cgroup2 cgroup2 rw,nsdelegate\n";
         let found = Hierarchy::from_mountinfo(table);
         assert_eq!(found, Some(Hierarchy::V2 { root: "/sys/fs/cgroup".into() }));
+    }
+
+    #[test]
+    fn a_v1_hierarchy_of_a_vpn_client_does_not_make_a_v2_host_v1() {
+        let table = "30 23 0:26 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n\
+                     31 30 0:27 / /sys/fs/cgroup/net_cls rw - cgroup net_cls rw,net_cls\n";
+        assert_eq!(Hierarchy::from_mountinfo(table), Some(Hierarchy::V2 { root: "/sys/fs/cgroup".into() }));
     }
 
     #[test]

@@ -78,18 +78,31 @@ impl Containers {
         // Before the first look, so that nothing written meanwhile is missed.
         let watch =
             options.follow.then(|| self.inner.watches.add(&dir)).transpose().map_err(io_error("watch", &dir))?;
-        let run_dir = self.run_dir(id);
-        let (sender, mut receiver) = mpsc::channel(1);
-        let mut reader = Reader::new(dir, run_dir, options, sender);
-        tokio::spawn(async move {
-            match reader.run(watch).await {
-                Ok(()) => reader.finish(),
-                Err(error) => reader.batch.push(Err(error)),
-            }
-            reader.flush().await;
-        });
-        Ok(Box::pin(stream::poll_fn(move |context| receiver.poll_recv(context)).flat_map(stream::iter)))
+        Ok(read(dir, self.run_dir(id), options, watch))
     }
+
+    /// The files of the container's log, oldest first.
+    pub fn log_files(&self, id: &str) -> Vec<PathBuf> {
+        check_id(id).map_or(Vec::new(), |()| log_files(&self.state_dir(id)))
+    }
+
+    /// Reads a directory into which [`Self::log_files`] have been copied. It is not followed.
+    pub fn copied_logs(dir: PathBuf, options: LogOptions) -> MarkedLogStream {
+        read(dir.clone(), dir, LogOptions { follow: false, ..options }, None)
+    }
+}
+
+fn read(dir: PathBuf, run_dir: PathBuf, options: LogOptions, watch: Option<Watch>) -> MarkedLogStream {
+    let (sender, mut receiver) = mpsc::channel(1);
+    let mut reader = Reader::new(dir, run_dir, options, sender);
+    tokio::spawn(async move {
+        match reader.run(watch).await {
+            Ok(()) => reader.finish(),
+            Err(error) => reader.batch.push(Err(error)),
+        }
+        reader.flush().await;
+    });
+    Box::pin(stream::poll_fn(move |context| receiver.poll_recv(context)).flat_map(stream::iter))
 }
 
 /// Items of a [`MarkedLogStream`]. They cross the channel in batches, because a wakeup costs more than a line.

@@ -79,6 +79,9 @@ pub struct DaemonArgs {
     /// Set an engine label on this node (repeatable)
     #[arg(long = "label", value_name = "KEY=VALUE")]
     pub labels: Vec<String>,
+    /// The most tasks that this node takes
+    #[arg(long, value_name = "N", default_value = "1000")]
+    pub max_tasks: std::num::NonZeroU32,
     /// Advertise a generic resource of this node, KIND=AMOUNT or KIND=NAME (repeatable)
     #[arg(long = "node-generic-resource", value_name = "KIND=VALUE")]
     pub generic_resources: Vec<String>,

@@ -1,7 +1,7 @@
 //! Starts the daemon's supervised tasks, and registers the leader duties whose executors are in `api`.
 
 use api::Ports;
-use api::executors::{backups, discard_binary, images, volumes};
+use api::executors::{backups, discard_binary, images, monitor, volumes};
 use engine::proxy::Proxy;
 use node::node::Node;
 use std::os::fd::AsFd as _;
@@ -9,6 +9,8 @@ use std::sync::Arc;
 use swarm_core::backup::runner::Runner;
 use swarm_core::image::{repair::Repair, survey::Survey};
 use swarm_core::maintenance::cleanup::UpgradeCleanup;
+use swarm_core::monitor::Monitor;
+use swarm_core::notify::Notifier;
 use swarm_core::volume_move::{mover::Mover, reserver::Reserver};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -36,6 +38,9 @@ impl Background<'_> {
         controllers.register(Repair::default, ports.clone(), images::replicate);
         controllers.register(Survey::default, ports.clone(), images::survey);
         controllers.register(UpgradeCleanup::default, ports.clone(), discard_binary);
+        controllers.register(Monitor::default, ports.clone(), monitor::poll);
+        controllers.register(Notifier::default, ports.clone(), monitor::deliver);
+        self.spawn("quorum-watchdog", ports.clone(), monitor::watch_quorum);
     }
 
     /// The proxy's supervisor starts before the node does. The next daemon takes over the running proxy.

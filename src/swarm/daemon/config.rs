@@ -68,6 +68,7 @@ struct File {
     image_gc_low_threshold: Option<u8>,
     image_gc_min_age: Option<String>,
     labels: Option<Vec<String>>,
+    max_tasks: Option<std::num::NonZeroU32>,
     node_generic_resources: Option<Vec<String>>,
     data_path_shards: Option<u8>,
     no_big_tso: Option<bool>,
@@ -116,6 +117,7 @@ pub(super) fn changes_that_need_a_restart(old: &DaemonArgs, new: &DaemonArgs) ->
         ("tls-san", old.tls.names != new.tls.names),
         ("metrics-addr", old.metrics_addr != new.metrics_addr),
         ("labels", old.labels != new.labels),
+        ("max-tasks", old.max_tasks != new.max_tasks),
         ("node-generic-resources", old.generic_resources != new.generic_resources),
         ("data-path-shards", old.data_path_shards != new.data_path_shards),
         ("no-big-tso", old.no_big_tso != new.no_big_tso),
@@ -152,6 +154,7 @@ fn merge(flags: &DaemonArgs, file: File) -> DaemonArgs {
     fill(flags, "image_gc_low_threshold", &mut args.image_gc_low_threshold, file.image_gc_low_threshold.map(Some));
     fill(flags, "image_gc_min_age", &mut args.image_gc_min_age, file.image_gc_min_age);
     fill(flags, "labels", &mut args.labels, file.labels);
+    fill(flags, "max_tasks", &mut args.max_tasks, file.max_tasks);
     fill(flags, "generic_resources", &mut args.generic_resources, file.node_generic_resources);
     fill(flags, "data_path_shards", &mut args.data_path_shards, file.data_path_shards.map(Some));
     fill(flags, "no_big_tso", &mut args.no_big_tso, file.no_big_tso);

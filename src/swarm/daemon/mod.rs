@@ -422,6 +422,7 @@ async fn start_engine(
         overlay::keys::Keys::open(&network).map_err(|error| line("cannot load the overlay network key", &error))?;
     let mut description = host::description(labels);
     args.add_generic_resources(&mut description.resources)?;
+    description.engine_labels.insert(swarm_core::model::LABEL_MAX_TASKS.to_owned(), args.max_tasks.to_string());
     description.wireguard_port = overlay::PORT_DEFAULT;
     let net = Net::new(
         NetSettings {
@@ -447,6 +448,7 @@ async fn start_engine(
             image_policy,
             distribution,
             shipping,
+            kept_logs: engine::tasks::KeptLogs::open(data.join("task-logs")),
             containers,
             volumes,
             net,

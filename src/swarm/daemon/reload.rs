@@ -24,9 +24,14 @@ impl Reloader {
 
     pub(super) async fn run(&mut self, images: ImageStore) {
         while self.hangups.recv().await.is_some() {
-            if let Err(error) = self.reload(&images) {
+            let error = self.reload(&images).err();
+            if let Some(error) = &error {
                 tracing::error!(error, "failed to reload the configuration; the previous settings stay in effect");
             }
+            // The error may quote a credential from the file.
+            let fault =
+                error.map(|_| "its configuration file is invalid, so the daemon would not start again".to_owned());
+            api::faults::set("configuration", fault, "see the daemon's log there, correct the file, and reload");
         }
     }
 

@@ -49,6 +49,12 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
          swarm machine add admin@host4",
     ),
     ("machine rm", "swarm machine rm --move-volumes admin@host4"),
+    (
+        "notify add",
+        "swarm notify add --deploys team https://hooks.slack.com/services/T000/B000/XXXX\n\
+         swarm notify add --from swarm@example.com --to ops@example.com mail smtps://USER:PASSWORD@mail.example.com\n\
+         swarm notify add --type heartbeat alive https://monitor.example.com/ping/XXXX",
+    ),
     ("backup create", "swarm backup create --passphrase-file backup.key cluster.backup"),
     (
         "image-policy set",

@@ -17,7 +17,7 @@ const GROUPS: Sections = &[
     ("Common commands", "init join status ui stack service node ps logs exec run"),
     (
         "Cluster",
-        "machine join-token leave update upgrade token image-policy backup ca unlock unlock-key rebalance events audit inspect",
+        "machine join-token leave update upgrade token image-policy backup notify ca unlock unlock-key rebalance events audit inspect",
     ),
     ("Services and stacks", "task route network volume secret config"),
     (

@@ -20,6 +20,12 @@ pub struct LogsRequest {
     /// Tell where the past ends of a log that is followed. Nodes that do not know this field never do.
     #[prost(bool, tag = "8")]
     pub mark: bool,
+    /// Also the logs that removed tasks of these services have left. Nodes of earlier releases keep none.
+    #[prost(bytes = "vec", repeated, tag = "9")]
+    pub kept_of: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Only lines that match this regular expression. Nodes of earlier releases ignore it.
+    #[prost(string, tag = "10")]
+    pub grep: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogRecord {
@@ -32,6 +38,9 @@ pub struct LogRecord {
     pub timestamp: i64,
     #[prost(bytes = "bytes", tag = "4")]
     pub data: ::prost::bytes::Bytes,
+    /// Of a log that a removed task has left.
+    #[prost(bytes = "vec", optional, tag = "5")]
+    pub service: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogsReply {

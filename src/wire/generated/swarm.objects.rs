@@ -180,6 +180,11 @@ pub struct Cluster {
     /// Feature level 2.
     #[prost(message, repeated, tag = "105")]
     pub single_use_tokens: ::prost::alloc::vec::Vec<SingleUseToken>,
+    /// Feature level 3.
+    #[prost(message, optional, tag = "150")]
+    pub alerting: ::core::option::Option<Alerting>,
+    #[prost(message, repeated, tag = "151")]
+    pub quotas: ::prost::alloc::vec::Vec<StackQuota>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSpec {
@@ -1571,6 +1576,11 @@ pub struct Disk {
         ::prost::alloc::string::String,
         HeldCopy,
     >,
+    #[prost(btree_map = "string, string", tag = "5")]
+    pub owners: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// Feature level 2.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2028,6 +2038,141 @@ pub struct RestoreSource {
     pub volume: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub snapshot: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Problem {
+    #[prost(enumeration = "ProblemKind", tag = "1")]
+    pub kind: i32,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub code: ::prost::alloc::string::String,
+    #[prost(enumeration = "Severity", tag = "4")]
+    pub severity: i32,
+    #[prost(int64, tag = "5")]
+    pub since: i64,
+    #[prost(string, tag = "6")]
+    pub message: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub remedy: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub stack: ::prost::alloc::string::String,
+    #[prost(string, tag = "9")]
+    pub group: ::prost::alloc::string::String,
+    #[prost(bool, tag = "10")]
+    pub is_observed: bool,
+    #[prost(bool, tag = "11")]
+    pub is_recovering: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Incident {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(int64, tag = "2")]
+    pub opened: i64,
+    #[prost(message, optional, tag = "3")]
+    pub first: ::core::option::Option<Problem>,
+    #[prost(message, repeated, tag = "4")]
+    pub problems: ::prost::alloc::vec::Vec<Problem>,
+    #[prost(bool, tag = "5")]
+    pub is_announced: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Notice {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(int64, tag = "2")]
+    pub time: i64,
+    #[prost(enumeration = "NoticeEvent", tag = "3")]
+    pub event: i32,
+    #[prost(uint64, tag = "4")]
+    pub incident: u64,
+    #[prost(string, tag = "5")]
+    pub title: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "6")]
+    pub problems: ::prost::alloc::vec::Vec<Problem>,
+    #[prost(uint64, tag = "7")]
+    pub omitted: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Delivery {
+    #[prost(string, tag = "1")]
+    pub channel: ::prost::alloc::string::String,
+    #[prost(int64, tag = "2")]
+    pub created: i64,
+    #[prost(uint64, optional, tag = "3")]
+    pub sent: ::core::option::Option<u64>,
+    #[prost(int64, optional, tag = "4")]
+    pub failing_since: ::core::option::Option<i64>,
+    #[prost(string, tag = "5")]
+    pub error: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MonitorRecord {
+    #[prost(message, optional, tag = "1")]
+    pub meta: ::core::option::Option<Meta>,
+    #[prost(message, repeated, tag = "2")]
+    pub incidents: ::prost::alloc::vec::Vec<Incident>,
+    #[prost(uint64, tag = "3")]
+    pub last_incident: u64,
+    #[prost(message, repeated, tag = "4")]
+    pub notices: ::prost::alloc::vec::Vec<Notice>,
+    #[prost(uint64, tag = "5")]
+    pub last_notice: u64,
+    #[prost(message, repeated, tag = "6")]
+    pub deliveries: ::prost::alloc::vec::Vec<Delivery>,
+    #[prost(uint64, tag = "7")]
+    pub deployed_index: u64,
+    #[prost(int64, tag = "8")]
+    pub deployed_time: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Channel {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(enumeration = "ChannelKind", tag = "2")]
+    pub kind: i32,
+    #[prost(string, tag = "3")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub secret: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub from: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "6")]
+    pub to: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "7")]
+    pub critical_only: bool,
+    #[prost(bool, tag = "8")]
+    pub deploys: bool,
+    #[prost(uint64, tag = "9")]
+    pub interval: u64,
+    #[prost(int64, tag = "10")]
+    pub created: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Mute {
+    #[prost(string, tag = "1")]
+    pub target: ::prost::alloc::string::String,
+    #[prost(int64, tag = "2")]
+    pub until: i64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Alerting {
+    #[prost(message, repeated, tag = "1")]
+    pub channels: ::prost::alloc::vec::Vec<Channel>,
+    #[prost(message, repeated, tag = "2")]
+    pub mutes: ::prost::alloc::vec::Vec<Mute>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StackQuota {
+    #[prost(string, tag = "1")]
+    pub stack: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub tasks: u64,
+    #[prost(uint64, tag = "3")]
+    pub nano_cpus: u64,
+    #[prost(uint64, tag = "4")]
+    pub memory_bytes: u64,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -3210,6 +3355,180 @@ impl BackupMode {
             "BACKUP_MODE_FREEZE" => Some(Self::Freeze),
             "BACKUP_MODE_COMMAND" => Some(Self::Command),
             "BACKUP_MODE_LIVE" => Some(Self::Live),
+            _ => None,
+        }
+    }
+}
+/// --- problems, notifications and quotas; feature level 3 ---
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ProblemKind {
+    Unspecified = 0,
+    Quorum = 1,
+    Manager = 2,
+    Maintenance = 3,
+    Node = 4,
+    Volume = 5,
+    Image = 6,
+    Backup = 7,
+    Service = 8,
+    Route = 9,
+    Stack = 10,
+    Certificate = 11,
+    Store = 12,
+    Notification = 13,
+}
+impl ProblemKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PROBLEM_KIND_UNSPECIFIED",
+            Self::Quorum => "PROBLEM_KIND_QUORUM",
+            Self::Manager => "PROBLEM_KIND_MANAGER",
+            Self::Maintenance => "PROBLEM_KIND_MAINTENANCE",
+            Self::Node => "PROBLEM_KIND_NODE",
+            Self::Volume => "PROBLEM_KIND_VOLUME",
+            Self::Image => "PROBLEM_KIND_IMAGE",
+            Self::Backup => "PROBLEM_KIND_BACKUP",
+            Self::Service => "PROBLEM_KIND_SERVICE",
+            Self::Route => "PROBLEM_KIND_ROUTE",
+            Self::Stack => "PROBLEM_KIND_STACK",
+            Self::Certificate => "PROBLEM_KIND_CERTIFICATE",
+            Self::Store => "PROBLEM_KIND_STORE",
+            Self::Notification => "PROBLEM_KIND_NOTIFICATION",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PROBLEM_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "PROBLEM_KIND_QUORUM" => Some(Self::Quorum),
+            "PROBLEM_KIND_MANAGER" => Some(Self::Manager),
+            "PROBLEM_KIND_MAINTENANCE" => Some(Self::Maintenance),
+            "PROBLEM_KIND_NODE" => Some(Self::Node),
+            "PROBLEM_KIND_VOLUME" => Some(Self::Volume),
+            "PROBLEM_KIND_IMAGE" => Some(Self::Image),
+            "PROBLEM_KIND_BACKUP" => Some(Self::Backup),
+            "PROBLEM_KIND_SERVICE" => Some(Self::Service),
+            "PROBLEM_KIND_ROUTE" => Some(Self::Route),
+            "PROBLEM_KIND_STACK" => Some(Self::Stack),
+            "PROBLEM_KIND_CERTIFICATE" => Some(Self::Certificate),
+            "PROBLEM_KIND_STORE" => Some(Self::Store),
+            "PROBLEM_KIND_NOTIFICATION" => Some(Self::Notification),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Severity {
+    Unspecified = 0,
+    Unknown = 1,
+    Warning = 2,
+    Critical = 3,
+}
+impl Severity {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SEVERITY_UNSPECIFIED",
+            Self::Unknown => "SEVERITY_UNKNOWN",
+            Self::Warning => "SEVERITY_WARNING",
+            Self::Critical => "SEVERITY_CRITICAL",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SEVERITY_UNSPECIFIED" => Some(Self::Unspecified),
+            "SEVERITY_UNKNOWN" => Some(Self::Unknown),
+            "SEVERITY_WARNING" => Some(Self::Warning),
+            "SEVERITY_CRITICAL" => Some(Self::Critical),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum NoticeEvent {
+    Unspecified = 0,
+    Opened = 1,
+    Resolved = 2,
+    Deployed = 3,
+    Test = 4,
+}
+impl NoticeEvent {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "NOTICE_EVENT_UNSPECIFIED",
+            Self::Opened => "NOTICE_EVENT_OPENED",
+            Self::Resolved => "NOTICE_EVENT_RESOLVED",
+            Self::Deployed => "NOTICE_EVENT_DEPLOYED",
+            Self::Test => "NOTICE_EVENT_TEST",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "NOTICE_EVENT_UNSPECIFIED" => Some(Self::Unspecified),
+            "NOTICE_EVENT_OPENED" => Some(Self::Opened),
+            "NOTICE_EVENT_RESOLVED" => Some(Self::Resolved),
+            "NOTICE_EVENT_DEPLOYED" => Some(Self::Deployed),
+            "NOTICE_EVENT_TEST" => Some(Self::Test),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ChannelKind {
+    Unspecified = 0,
+    Webhook = 1,
+    Slack = 2,
+    Discord = 3,
+    Ntfy = 4,
+    Alertmanager = 5,
+    Email = 6,
+    Heartbeat = 7,
+}
+impl ChannelKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "CHANNEL_KIND_UNSPECIFIED",
+            Self::Webhook => "CHANNEL_KIND_WEBHOOK",
+            Self::Slack => "CHANNEL_KIND_SLACK",
+            Self::Discord => "CHANNEL_KIND_DISCORD",
+            Self::Ntfy => "CHANNEL_KIND_NTFY",
+            Self::Alertmanager => "CHANNEL_KIND_ALERTMANAGER",
+            Self::Email => "CHANNEL_KIND_EMAIL",
+            Self::Heartbeat => "CHANNEL_KIND_HEARTBEAT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CHANNEL_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "CHANNEL_KIND_WEBHOOK" => Some(Self::Webhook),
+            "CHANNEL_KIND_SLACK" => Some(Self::Slack),
+            "CHANNEL_KIND_DISCORD" => Some(Self::Discord),
+            "CHANNEL_KIND_NTFY" => Some(Self::Ntfy),
+            "CHANNEL_KIND_ALERTMANAGER" => Some(Self::Alertmanager),
+            "CHANNEL_KIND_EMAIL" => Some(Self::Email),
+            "CHANNEL_KIND_HEARTBEAT" => Some(Self::Heartbeat),
             _ => None,
         }
     }

@@ -3,7 +3,7 @@
 pub struct Object {
     #[prost(
         oneof = "object::Object",
-        tags = "1, 2, 3, 4, 5, 6, 7, 12, 8, 14, 13, 20, 21, 110, 140, 141, 142"
+        tags = "1, 2, 3, 4, 5, 6, 7, 12, 8, 14, 13, 20, 21, 110, 140, 141, 142, 150"
     )]
     pub object: ::core::option::Option<object::Object>,
 }
@@ -48,6 +48,8 @@ pub mod object {
         BackupTarget(super::super::objects::BackupTarget),
         #[prost(message, tag = "142")]
         Repository(super::super::objects::Repository),
+        #[prost(message, tag = "150")]
+        Monitor(super::super::objects::MonitorRecord),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -465,6 +467,7 @@ pub enum ObjectKind {
     Disk = 140,
     BackupTarget = 141,
     Repository = 142,
+    Monitor = 150,
 }
 impl ObjectKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -491,6 +494,7 @@ impl ObjectKind {
             Self::Disk => "OBJECT_KIND_DISK",
             Self::BackupTarget => "OBJECT_KIND_BACKUP_TARGET",
             Self::Repository => "OBJECT_KIND_REPOSITORY",
+            Self::Monitor => "OBJECT_KIND_MONITOR",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -514,6 +518,7 @@ impl ObjectKind {
             "OBJECT_KIND_DISK" => Some(Self::Disk),
             "OBJECT_KIND_BACKUP_TARGET" => Some(Self::BackupTarget),
             "OBJECT_KIND_REPOSITORY" => Some(Self::Repository),
+            "OBJECT_KIND_MONITOR" => Some(Self::Monitor),
             _ => None,
         }
     }

@@ -313,6 +313,31 @@ fn stack(text: &str, service: &Service) -> Stack {
     Stack { id: StackId(5), meta: Meta::default(), name: text.into(), revisions }
 }
 
+fn monitor(text: &str, number: u64) -> MonitorRecord {
+    let (time, event) = (WallTime(7), NoticeEvent::Resolved);
+    let first = Problem::new(ProblemKind::Route, text, "errors", time, text.into(), text.into()).critical_if(true);
+    let problems = vec![Problem { is_observed: true, is_recovering: true, stack: text.into(), ..first.clone() }];
+    let delivery =
+        |sent| Delivery { channel: text.into(), created: time, sent, failing_since: Some(time), error: text.into() };
+    MonitorRecord {
+        incidents: vec![Incident { number, opened: time, first, problems: problems.clone(), is_announced: true }],
+        notices: vec![Notice { number, time, event, incident: 3, title: text.into(), problems, omitted: 4 }],
+        deliveries: vec![delivery(None), delivery(Some(0))],
+        last_notice: number,
+        ..MonitorRecord::default()
+    }
+}
+
+fn alerted(text: &str, number: u64) -> Cluster {
+    let channels = ChannelKind::ALL.map(|kind| Channel { to: vec![text.into()], ..Channel::new(text, kind, text) });
+    let mutes = vec![Mute { target: text.into(), until: WallTime(9) }];
+    Cluster {
+        alerting: Arc::new(Alerting { channels: channels.into(), mutes }),
+        quotas: vec![StackQuota { stack: text.into(), tasks: number, nano_cpus: 2, memory_bytes: 3 }],
+        ..Cluster::new(swarm_core::ClusterId(1), ClusterSpec::default(), ClusterCa::default())
+    }
+}
+
 fn stamp(index: u64) -> Stamp {
     Stamp { index, wall: WallTime(-1) }
 }
@@ -401,9 +426,18 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
             ..Volume::new(text, NodeId(1))
         })),
         Change::Create(
-            Disk { node: NodeId(1), meta: Meta::default(), is_outdated: true, copies: copies.clone() }.into(),
+            Disk {
+                node: NodeId(1),
+                meta: Meta::default(),
+                is_outdated: true,
+                copies: copies.clone(),
+                owners: [(text.into(), "shop".into())].into(),
+            }
+            .into(),
         ),
         Change::Delete(ObjectRef::Disk(NodeId(1))),
+        Change::Create(monitor(text, number).into()),
+        Change::Create(Object::Cluster(Arc::new(alerted(text, number)))),
         Change::Create(BackupTarget { paused: true, ..BackupTarget::new(text, access) }.into()),
         Change::Create(Repository { check: attempts, index: number, ..Repository::new(text, text) }.into()),
         Change::Delete(ObjectRef::BackupTarget(swarm_core::TargetId::of(text))),

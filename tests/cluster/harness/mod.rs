@@ -15,6 +15,7 @@ pub mod pebble;
 mod poll;
 pub mod power;
 pub mod probe;
+pub mod receiver;
 pub mod s3;
 pub mod terminal;
 pub mod witness;

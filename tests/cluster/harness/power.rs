@@ -59,7 +59,12 @@ impl Cluster {
     /// As [`Self::power_off`], and also ends the host's helper processes.
     pub fn halt(&self, index: u8) {
         self.power_off(index);
-        let is_inside = |pid: &u32| inode(&format!("/proc/{pid}/ns/net")) == Some(self.host(index).network);
+        // The proxy has a network namespace of its own.
+        let proxy = format!("swarm\0proxy\0{}", self.host(index).socket.with_file_name("").display());
+        let is_inside = |pid: &u32| {
+            inode(&format!("/proc/{pid}/ns/net")) == Some(self.host(index).network)
+                || std::fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.starts_with(proxy.as_bytes()))
+        };
         wait_until("the host's processes have ended", SOON, || {
             let left: Vec<u32> = pids().into_iter().filter(is_inside).collect();
             for pid in &left {

@@ -2,6 +2,7 @@
 
 use super::find_active;
 use crate::backend::ProcessRecord;
+use crate::server::auth::HIDE_ARGUMENTS;
 use crate::server::error::ApiError;
 use crate::server::request::{Call, Outcome, ok};
 use serde_json::json;
@@ -27,7 +28,11 @@ pub async fn top(call: Call, id: &str) -> Outcome {
     let args = call.query.text("ps_args").to_owned();
     let columns = columns(&args)?;
     let container = find_active(&call, id).await?;
-    let processes = call.ports.local.processes(&container.id).await?;
+    let mut processes = call.ports.local.processes(&container.id).await?;
+    // The manager sets this for a read-only token: the arguments of an exec often contain passwords.
+    if call.query.flag(HIDE_ARGUMENTS) {
+        processes.iter_mut().for_each(|process| process.arguments = vec![process.name.clone()]);
+    }
     let host = Host { now_ms: call.ports.cluster.now().0, memory_bytes: call.ports.local.info().await?.memory_bytes };
     let row = |process: &ProcessRecord| columns.iter().map(|column| (column.cell)(process, &host)).collect::<Vec<_>>();
     call.ports.local.tell(&container.id, "top", &[]);

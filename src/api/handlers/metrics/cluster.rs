@@ -34,12 +34,39 @@ impl Reading {
         let mut of = series.with(&[]);
         let help = "Whether a quorum has confirmed the cluster series. If not, they are the last known state.";
         of.add("swarm_cluster_quorum", help, self.is_confirmed);
+        self.problems(&mut of);
         self.services(&mut of);
         self.certificates(&mut of);
         self.volumes(&mut of);
         self.backups(&mut of);
         if !self.is_scoped {
             self.nodes(&mut of);
+        }
+    }
+
+    /// The leader's record, which has the problems that have lasted. A scrape then needs no measurements.
+    fn problems(&self, of: &mut Labelled) {
+        let recorded = self.view.monitor().into_iter().flat_map(|record| record.problems());
+        let lost = (!self.is_confirmed).then(|| health::no_quorum(self.now));
+        let mut counts =
+            BTreeMap::from([Severity::Unknown, Severity::Warning, Severity::Critical].map(|it| (it, 0_u64)));
+        for problem in recorded.chain(&lost).filter(|problem| health::exists(&self.view, problem)) {
+            let is_muted = self.view.cluster().is_some_and(|it| it.alerting.muted_until(problem, self.now).is_some());
+            let object = [("kind", problem.kind.as_str()), ("name", &problem.name), ("stack", &problem.stack)];
+            let state = [
+                ("code", &*problem.code),
+                ("severity", problem.severity.as_str()),
+                ("muted", if is_muted { "true" } else { "" }),
+            ];
+            of.with(&object).with(&state).add(
+                "swarm_problem_start_timestamp_seconds",
+                "When a problem began.",
+                problem.since,
+            );
+            *counts.entry(problem.severity).or_default() += u64::from(!is_muted);
+        }
+        for (severity, count) in counts {
+            of.with(&[("severity", severity.as_str())]).add("swarm_problems", "Problems that are not muted.", count);
         }
     }
 
@@ -83,7 +110,7 @@ impl Reading {
             of.add("swarm_service_tasks_running", "Replicas that run and are healthy and ready.", up);
         }
         let tasks = || self.view.tasks_of_service(service.id);
-        let restarts: u64 = tasks().filter(|task| task.is_wanted()).map(|task| task.restarts.total).sum();
+        let restarts = health::restarts(&self.view, service);
         of.add("swarm_service_restarts", "Restarts of the current replicas since their last update.", restarts);
         let failed = || tasks().filter(|task| matches!(task.status.state, TaskState::Failed | TaskState::Rejected));
         if let Some(ended) = failed().filter_map(|task| task.ended).max() {
@@ -98,6 +125,8 @@ impl Reading {
     fn certificates(&self, of: &mut Labelled) {
         let with_tls = self.view.routes().filter(|(_, route)| route.tls != RouteTls::Off);
         let hosts: BTreeMap<_, _> = with_tls.map(|(_, route)| (&route.host, &route.tls)).collect();
+        let troubled: Vec<String> =
+            certificate::problems(&self.view, self.now).into_iter().map(|(host, _)| host).collect();
         for (host, tls) in hosts {
             let Some(status) = certificate::status(&self.view, host, tls, self.now) else { continue };
             let mut of = of.with(&[("host", host), ("source", status.source)]);
@@ -106,6 +135,8 @@ impl Reading {
             if let Some(expires) = status.expires {
                 of.add("swarm_route_certificate_expiry_timestamp_seconds", "When the certificate expires.", expires);
             }
+            let help = "Whether \"swarm status\" reports the certificate. That allows for its lifetime.";
+            of.add("swarm_route_certificate_problem", help, troubled.contains(host));
         }
     }
 

@@ -138,6 +138,10 @@ fn routes(series: &mut Series, routes: &[RouteCounters]) {
     for (name, route) in by_name {
         let mut of = series.with(&[("service", name)]);
         of.add("swarm_route_requests_in_flight", "Requests that are held or in progress.", route.in_flight);
+        of.add("swarm_route_requests_unanswered_total", "Requests whose client waited and gave up.", route.unanswered);
+        if !route.latency.buckets.is_empty() {
+            of.histogram("swarm_route_response_seconds", "Time until the response's head.", &route.latency);
+        }
         for (code, count) in ["1xx", "2xx", "3xx", "4xx", "5xx"].into_iter().zip(route.responses) {
             of.with(&[("code", code)]).add("swarm_route_requests_total", "Finished requests by status class.", count);
         }

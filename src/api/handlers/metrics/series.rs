@@ -1,5 +1,6 @@
 //! Collects the samples of one scrape by family, and encodes them with prometheus-client.
 
+use crate::backend::Latency;
 use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
 use prometheus_client::collector::Collector;
@@ -70,10 +71,11 @@ values! {
 
 type Labels = Arc<[(&'static str, String)]>;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Family {
     help: &'static str,
     samples: Vec<(Labels, Value)>,
+    histograms: Vec<(Labels, Latency)>,
 }
 
 /// The series of one response. A family whose name ends in `_total` is a counter, and any other is a gauge.
@@ -113,9 +115,14 @@ impl Labelled<'_> {
         self.push(name, help, value.into());
     }
 
+    pub fn histogram(&mut self, name: &'static str, help: &'static str, latency: &Latency) {
+        let family = self.series.0.entry(name).or_insert(Family { help, ..Family::default() });
+        family.histograms.push((self.labels.clone(), latency.clone()));
+    }
+
     #[inline(never)]
     fn push(&mut self, name: &'static str, help: &'static str, value: Value) {
-        let family = self.series.0.entry(name).or_insert(Family { help, samples: Vec::new() });
+        let family = self.series.0.entry(name).or_insert(Family { help, ..Family::default() });
         family.samples.push((self.labels.clone(), value));
     }
 }
@@ -134,7 +141,14 @@ impl Collector for Series {
             // The encoder appends the suffix.
             let counter = name.strip_suffix("_total");
             let kind = if counter.is_some() { MetricType::Counter } else { MetricType::Gauge };
+            let kind = if family.histograms.is_empty() { kind } else { MetricType::Histogram };
             let mut encoder = encoder.encode_descriptor(counter.unwrap_or(name), family.help, None, kind)?;
+            for (labels, Latency { buckets, seconds }) in &family.histograms {
+                // The encoder writes the largest number as `+Inf`.
+                let buckets: Vec<_> = buckets.iter().map(|(bound, count)| (bound.min(f64::MAX), *count)).collect();
+                let count = buckets.iter().map(|(_, count)| count).sum();
+                encoder.encode_family(&&**labels)?.encode_histogram::<NoLabelSet>(*seconds, count, &buckets, None)?;
+            }
             for (labels, value) in &family.samples {
                 match &**labels {
                     [] => encode_value(&mut encoder, counter.is_some(), *value)?,

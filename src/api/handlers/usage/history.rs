@@ -22,6 +22,8 @@ pub enum Subject {
     Node,
     Service(u64),
     Container(u64),
+    /// The requests to a service through this node.
+    Routes(u64),
 }
 
 impl Subject {
@@ -37,6 +39,9 @@ impl Subject {
 fn container_key(id: &str) -> u64 {
     id.get(..16).and_then(|start| u64::from_str_radix(start, 16).ok()).unwrap_or(0)
 }
+
+/// In place of a container, for the point of a service's routes.
+const ROUTES: u64 = u64::MAX;
 
 struct Point {
     container: u64,
@@ -68,7 +73,9 @@ impl History {
             service: container.service.map_or(0, |id| id.0 as u64),
             usage: container.usage,
         });
-        self.frames.push_back(Frame { tick, node: report.usage, points: points.collect() });
+        let routes =
+            report.routes.iter().map(|(id, usage)| Point { container: ROUTES, service: id.0 as u64, usage: *usage });
+        self.frames.push_back(Frame { tick, node: report.usage, points: points.chain(routes).collect() });
         let mut total = 0;
         for frame in self.frames.iter_mut().rev() {
             total += frame.points.len();
@@ -84,8 +91,9 @@ impl History {
         let mut series = vec![None; FRAMES];
         for frame in &self.frames {
             let Some(entry) = series.iter_mut().nth_back((newest - frame.tick) as usize) else { continue };
-            let points = frame.points.iter().filter(|point| {
-                subject == Subject::Service(point.service) || subject == Subject::Container(point.container)
+            let points = frame.points.iter().filter(|point| match point.container {
+                ROUTES => subject == Subject::Routes(point.service),
+                container => subject == Subject::Service(point.service) || subject == Subject::Container(container),
             });
             points.for_each(|point| *entry.get_or_insert_default() += point.usage);
             if subject == Subject::Node {

@@ -20,7 +20,7 @@ use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use history::{FRAMES, STEP, Series, Subject};
-use rates::{FIELDS, Usage};
+use rates::{FIELDS, TRAFFIC_FIELDS, Usage};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::store::View;
@@ -63,7 +63,7 @@ fn select(call: &Call, view: &View) -> Result<(BTreeSet<NodeId>, BTreeSet<Servic
     if !services.is_empty() {
         let used: BTreeSet<NodeId> = services.iter().flat_map(|service| nodes_of(view, *service)).collect();
         nodes.retain(|node| used.contains(node));
-    } else if call.scope.stacks().is_some() {
+    } else if call.scope.stacks().is_some() && view.routes().next().is_none() {
         nodes.retain(|node| view.tasks_of_node(*node).next().is_some());
     }
     Ok((nodes, services))
@@ -76,9 +76,17 @@ pub async fn current(call: Call, monitor: &Monitor) -> Outcome {
     let reports = join_all(asked.iter().map(|node| peer::report(&call, monitor, &view, *node, asked.len()))).await;
     let (mut nodes, mut containers, mut absent) = (Vec::new(), Vec::new(), Vec::new());
     let mut totals: BTreeMap<ServiceId, Total> = BTreeMap::new();
+    // Requests enter at any node, so their sum needs all of them.
+    let routed = view.routes().filter(|_| services.is_empty() && call.query.all("node").is_empty());
+    let mut traffic: BTreeMap<ServiceId, Usage> = routed.map(|(service, _)| (service.id, Usage::default())).collect();
     for (&node, report) in asked.iter().zip(reports) {
         let Ok(report) = report.map_err(|reason| absent.push(missing(&view, node, &reason))) else { continue };
         let name = view.node_name(node);
+        for (id, rates) in &report.routes {
+            let Some((sum, service)) = traffic.get_mut(id).zip(view.service(*id)) else { continue };
+            *sum += *rates;
+            totals.entry(*id).or_insert_with(|| Total { name: service.spec.name.clone(), ..Total::default() });
+        }
         for container in &report.containers {
             // A stack token's view has only its own tasks.
             let task = container.task.and_then(|id| view.task(id)).filter(|task| task.node == Some(node));
@@ -113,7 +121,12 @@ pub async fn current(call: Call, monitor: &Monitor) -> Outcome {
     }
     let services = totals.into_iter().map(|(id, total)| {
         let limit = if total.is_unlimited { 0 } else { total.memory_limit };
-        json!({ "ID": id, "Name": total.name, "Tasks": total.tasks, "MemoryLimit": limit, "Usage": total.usage.to_json() })
+        let mut written =
+            json!({ "ID": id, "Name": total.name, "Tasks": total.tasks, "MemoryLimit": limit, "Usage": total.usage.to_json() });
+        if let Some(sum) = traffic.get(&id) {
+            written["Traffic"] = TRAFFIC_FIELDS.into_iter().zip(sum.traffic()).collect();
+        }
+        written
     });
     let lists = [("Nodes", nodes), ("Services", services.collect()), ("Containers", containers), ("Missing", absent)];
     ok(Value::from_iter(lists))
@@ -135,6 +148,15 @@ pub async fn of_service(call: Call, monitor: &Monitor, name: &str) -> Outcome {
     merged(&call, monitor, &view, nodes, Subject::service(service)).await
 }
 
+/// The requests to a service's routes, through all nodes.
+pub async fn traffic(call: Call, monitor: &Monitor, name: &str) -> Outcome {
+    let view = call.view().await?;
+    let service = lookup::service(&view, name)?;
+    let nodes = view.nodes().map(|node| node.id).filter(|_| !service.spec.endpoint.routes.is_empty());
+    let nodes = nodes.filter(|node| !view.is_node_down(*node)).collect();
+    merged(&call, monitor, &view, nodes, Subject::Routes(service.id.0 as u64)).await
+}
+
 pub async fn of_task(call: Call, monitor: &Monitor, name: &str) -> Outcome {
     let view = call.view().await?;
     let task = lookup::task(&view, name)?;
@@ -145,7 +167,7 @@ pub async fn of_task(call: Call, monitor: &Monitor, name: &str) -> Outcome {
 /// Served by the container's own node.
 pub async fn of_container(call: Call, monitor: &Monitor, name: &str) -> Outcome {
     let (series, _) = monitor.series(Subject::container(&containers::find(&call, name).await?.id)).await;
-    ok(columns(&call, &series, Vec::new()))
+    ok(columns(&call, &series, Vec::new(), false))
 }
 
 async fn merged(call: &Call, monitor: &Monitor, view: &View, nodes: BTreeSet<NodeId>, subject: Subject) -> Outcome {
@@ -163,7 +185,7 @@ async fn merged(call: &Call, monitor: &Monitor, view: &View, nodes: BTreeSet<Nod
             }
         }
     }
-    let mut body = columns(call, &sum, absent);
+    let mut body = columns(call, &sum, absent, matches!(subject, Subject::Routes(_)));
     if let Some(bytes) = size.filter(|_| subject == Subject::Node) {
         body["HistoryBytes"] = bytes.into();
     }
@@ -171,13 +193,18 @@ async fn merged(call: &Call, monitor: &Monitor, view: &View, nodes: BTreeSet<Nod
 }
 
 /// The newest entry gets the time of this node's last full step.
-fn columns(call: &Call, series: &Series, absent: Vec<Value>) -> Value {
+fn columns(call: &Call, series: &Series, absent: Vec<Value>, is_traffic: bool) -> Value {
     let step = STEP.as_secs() as i64;
     let newest = call.ports.cluster.now().0 / 1000 / step;
     let times: Value = (0..FRAMES as i64).rev().map(|age| (newest - age) * step).collect();
     let mut body = json!({ "Step": step, "Time": times, "Missing": absent });
-    for (index, name) in FIELDS.into_iter().enumerate() {
-        body[name] = series.iter().map(|usage| usage.map(|usage| usage.field(index))).collect();
+    let names = if is_traffic { &TRAFFIC_FIELDS[..] } else { &FIELDS };
+    for (index, name) in names.iter().enumerate() {
+        let value = |usage: &Option<Usage>| match is_traffic {
+            true => Some(usage.unwrap_or_default().traffic()[index].take()),
+            false => usage.map(|usage| usage.field(index)),
+        };
+        body[*name] = series.iter().map(value).collect();
     }
     body
 }

@@ -20,6 +20,7 @@ pub async fn serve(call: Call, monitor: &Monitor, name: &str) -> Outcome {
         "current" => return ok(json!(monitor.current().await?)),
         "node" => Subject::Node,
         "service" => Subject::Service(key()?),
+        "routes" => Subject::Routes(key()?),
         "container" => Subject::Container(key()?),
         _ => return Err(ApiError::page_not_found()),
     };
@@ -51,6 +52,7 @@ pub async fn series(
     let path = match subject {
         Subject::Node => "node".to_owned(),
         Subject::Service(key) => format!("service?key={key}"),
+        Subject::Routes(key) => format!("routes?key={key}"),
         Subject::Container(key) => format!("container?key={key}"),
     };
     request(call, view, node, &path).await

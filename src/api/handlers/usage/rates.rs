@@ -1,6 +1,6 @@
 //! Turns two samples of cumulative counters into usage per second.
 
-use crate::backend::{ContainerSample, HostSample, NetworkStats, NodeSample};
+use crate::backend::{ContainerSample, HostSample, NetworkStats, NodeSample, RouteCounters};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -9,6 +9,8 @@ use tokio::time::Instant;
 
 /// The JSON names of the values of a [`Usage`]: cores, bytes, and four rates in bytes per second.
 pub const FIELDS: [&str; 6] = ["CPU", "Memory", "NetworkRx", "NetworkTx", "DiskRead", "DiskWrite"];
+/// Requests and failed ones per second, and the mean time until a response in seconds.
+pub const TRAFFIC_FIELDS: [&str; 3] = ["Requests", "Errors", "Latency"];
 const CPU: usize = 0;
 const MEMORY: usize = 1;
 
@@ -29,6 +31,14 @@ impl Usage {
         if index == CPU { ((value * 1e4).round() / 1e4).into() } else { (value.round() as u64).into() }
     }
 
+    /// For a service's routes, the values are rates of requests, failures, seconds of latency and responses. This gives
+    /// one for each of [`TRAFFIC_FIELDS`].
+    pub fn traffic(&self) -> [Value; 3] {
+        let [requests, failures, seconds, responses, ..] = self.0.map(f64::from);
+        let rounded = |value: f64| Value::from((value * 1e4).round() / 1e4);
+        [rounded(requests), rounded(failures), if responses > 0.0 { rounded(seconds / responses) } else { Value::Null }]
+    }
+
     pub fn to_json(self) -> Value {
         let fields = FIELDS.iter().enumerate().map(|(index, name)| ((*name).to_owned(), self.field(index)));
         fields.collect::<Map<_, _>>().into()
@@ -44,6 +54,9 @@ pub struct Report {
     pub disk_total: u64,
     pub usage: Usage,
     pub containers: Vec<ContainerReport>,
+    /// Of the services that had requests: see [`Usage::traffic`].
+    #[serde(default)]
+    pub routes: Vec<(ServiceId, Usage)>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -67,6 +80,7 @@ pub struct Baseline {
     wall_ms: u64,
     host: Counters,
     containers: BTreeMap<String, Counters>,
+    routes: Option<BTreeMap<ServiceId, Counters>>,
 }
 
 fn counters(cpu: f64, memory: u64, networks: &BTreeMap<String, NetworkStats>, disks: &[(u64, u64)]) -> Counters {
@@ -93,6 +107,16 @@ fn container_counters(container: &ContainerSample) -> Counters {
     counters(stats.cpu_total_ns as f64 / 1e9, container.working_set_bytes(), &stats.networks, &disks)
 }
 
+fn route_counters(sample: &NodeSample) -> Option<BTreeMap<ServiceId, Counters>> {
+    let counters = |route: &RouteCounters| {
+        let (requests, responses) =
+            (route.responses.iter().sum::<u64>(), route.latency.buckets.iter().map(|it| it.1).sum::<u64>());
+        let failures = route.responses[4] + route.unanswered;
+        (route.service, [requests as f64, failures as f64, route.latency.seconds, responses as f64, 0.0, 0.0])
+    };
+    Some(sample.routes.as_ref()?.iter().map(counters).collect())
+}
+
 /// The rate is zero if a counter is unknown, or has fallen because an interface was removed.
 fn usage(before: &Counters, now: &Counters, seconds: f64) -> Usage {
     let rate = |index: usize| (now[index] - before[index]).max(0.0) / seconds;
@@ -102,7 +126,8 @@ fn usage(before: &Counters, now: &Counters, seconds: f64) -> Usage {
 impl Baseline {
     pub fn new(sample: &NodeSample, at: Instant) -> Self {
         let containers = sample.containers.iter().map(|one| (one.id.clone(), container_counters(one))).collect();
-        Self { at, wall_ms: sample.time_ns.unsigned_abs() / 1_000_000, host: host_counters(&sample.host), containers }
+        let (host, routes) = (host_counters(&sample.host), route_counters(sample));
+        Self { at, wall_ms: sample.time_ns.unsigned_abs() / 1_000_000, host, containers, routes }
     }
 
     /// The average usage from this baseline until `sample`, which was taken `at`.
@@ -127,7 +152,13 @@ impl Baseline {
         let mut host_usage = usage(&self.host, &host_counters(host), seconds);
         // Counting in steps can put a saturated host slightly above its capacity.
         host_usage.0[CPU] = host_usage.0[CPU].min(host.cpus.len() as f32);
+        let route = |(service, now): (ServiceId, Counters)| {
+            let before = self.routes.as_ref()?.get(&service).copied().unwrap_or_default();
+            let rates = Usage(std::array::from_fn(|index| ((now[index] - before[index]).max(0.0) / seconds) as f32));
+            (rates != Usage::default()).then_some((service, rates))
+        };
         Report {
+            routes: route_counters(sample).into_iter().flatten().filter_map(route).collect(),
             cpus: host.cpus.len(),
             memory_total: host.memory_total_bytes(),
             disk_used: disk.map_or(0, |disk| disk.size_bytes.saturating_sub(disk.available_bytes)),

@@ -173,12 +173,23 @@ fn render_health(view: &View, inputs: &Inputs, scope: &Scope, group: &mut Group<
             .set("Needed", health.quorum.needed)
             .set("MayFail", health.quorum.may_fail)
     });
+    let muted = health.muted.iter().map(|(problem, until)| (problem, Some(until.0)));
     let mut counts = BTreeMap::new();
-    for problem in &health.problems {
+    for (problem, muted_until) in health.problems.iter().map(|problem| (problem, None)).chain(muted) {
         let (kind, name) = (problem.kind.as_str(), problem.name.as_str());
         let number = counts.entry((kind, name)).and_modify(|count| *count += 1).or_insert(1_u32);
         group.row("Problems", format!("{kind}/{name}/{number}"), &|fields| {
-            fields.set("Kind", kind).set("Name", name).set("Message", &problem.message)
+            fields
+                .set("Kind", kind)
+                .set("Name", name)
+                .set("Message", &problem.message)
+                .set("Code", &problem.code)
+                .set("Severity", problem.severity.as_str())
+                // One that has just been found starts now, which would change its row each time.
+                .opt("Since", (problem.since != inputs.now).then_some(problem.since.0))
+                .set("Remedy", &problem.remedy)
+                .filled("Recovering", problem.is_recovering)
+                .opt("MutedUntil", muted_until)
         });
     }
 }

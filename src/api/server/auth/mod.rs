@@ -12,6 +12,7 @@
 mod attempts;
 mod caller;
 pub mod commit;
+mod limits;
 pub mod login;
 mod rule;
 mod scoped;
@@ -19,18 +20,21 @@ mod sessions;
 
 pub use attempts::Attempts;
 pub use caller::Caller;
+pub use limits::{Held, Limits};
 pub use rule::{Access, Level};
 pub use sessions::Sessions;
 
 use crate::json::Object;
+use crate::peer::{Elsewhere, fan_out};
 use crate::server::error::ApiError;
 use crate::server::lookup;
-use crate::server::request::Call;
+use crate::server::request::{Call, Query};
 use crate::server::role::{recent_view, require_manager};
 use crate::{Ports, Server};
 use axum::body::Body;
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
+use limits::Use;
 use login::Identity;
 use scoped::Narrowed;
 use std::sync::Arc;
@@ -57,6 +61,8 @@ pub struct Entry {
     pub server: Server,
     pub scope: Scope,
     pub identity: Identity,
+    /// Its share of the limits of its tokens.
+    pub held: Arc<Held>,
 }
 
 /// Lets a request in, or says why not.
@@ -74,7 +80,7 @@ pub async fn enter(
     audit.shows(&shown);
     // What a client asks first of all, and whoever is at the door may know.
     if shown.is_empty() || path == ["_ping"] {
-        return Ok(Entry { server: server.clone(), scope: Scope::default(), identity });
+        return Ok(Entry { server: server.clone(), scope: Scope::default(), identity, held: Arc::default() });
     }
     let cluster = &server.ports.cluster;
     require_manager(&cluster.status())?;
@@ -100,7 +106,15 @@ pub async fn enter(
         let narrowed = Narrowed { whole: server.ports.cluster.clone(), scope: scope.clone() };
         server.ports = Ports { cluster: Arc::new(narrowed), local: server.ports.local.clone() };
     }
-    Ok(Entry { server, scope, identity })
+    let used = if is_scrape(path) {
+        Use::Scrape
+    } else if path == ["watch"] {
+        Use::Watch
+    } else {
+        Use::Other
+    };
+    let held = server.limits.hold(shown.iter().map(Credential::id), used)?;
+    Ok(Entry { server, scope, identity, held })
 }
 
 fn is_scrape(path: &[&str]) -> bool {
@@ -157,4 +171,38 @@ pub async fn check_exec(call: &mut Call, method: &str, path: &[&str]) -> Result<
     }
     call.body = Body::from(body.to_string()).into();
     Ok(())
+}
+
+/// The query parameter with which `top` shows only the names of commands.
+pub const HIDE_ARGUMENTS: &str = "namesOnly";
+
+/// Hides the arguments of processes from a read-only token. This goes by the query, since another node may respond.
+pub fn hide_arguments(call: &mut Call, path: &[&str]) -> Result<(), ApiError> {
+    if call.scope.is_read_only() && matches!(path, ["containers", _, "top"]) {
+        let uri = format!("{}?{}&{HIDE_ARGUMENTS}=1", call.uri.path(), call.uri.query().unwrap_or_default());
+        call.uri = uri.parse().map_err(|_| ApiError::bad("the query is too long"))?;
+        call.query = Query::parse(&call.uri)?;
+    }
+    Ok(())
+}
+
+/// Rejects a stack's token for an exec in another stack's container. `there` is the exec's node, unless it is this one.
+pub async fn check_exec_owner(
+    call: &Call,
+    server: &Server,
+    id: &str,
+    there: Option<&Elsewhere>,
+) -> Result<(), ApiError> {
+    if call.scope.stacks().is_none() {
+        return Ok(());
+    }
+    let exec = match there {
+        Some(there) => fan_out::read(call, there, &format!("/exec/{id}/json")).await?,
+        None => server.execs.describe(id).await?,
+    };
+    let (container, view) = (exec["ContainerID"].as_str().unwrap_or_default(), call.view().await?);
+    match view.tasks().any(|task| task.id.container_id() == container) {
+        true => Ok(()),
+        false => Err(call.scope.outside(&format!("exec {id}")).into()),
+    }
 }

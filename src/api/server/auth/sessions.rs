@@ -147,6 +147,7 @@ fn cluster_of(event: &Event) -> Option<Arc<Cluster>> {
         | Object::Disk(_)
         | Object::BackupTarget(_)
         | Object::Repository(_)
+        | Object::Monitor(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => None,

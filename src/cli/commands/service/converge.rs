@@ -1,6 +1,7 @@
 //! Waiting until a service is as wanted, with progress on standard error (see `report.rs`).
 
 use super::canary;
+use super::last_lines;
 use super::list::{mode, replicas};
 use super::options::WaitOptions;
 use super::poll::{self, Polled};
@@ -24,6 +25,8 @@ use std::time::{Duration, Instant};
 const LOOK_PERIOD: Duration = Duration::from_millis(200);
 /// How long new tasks are watched when the service does not say (docker's default of `Monitor`).
 const MONITOR_DEFAULT: Duration = Duration::from_secs(5);
+/// Failed services of one command whose last log lines are printed.
+const EXPLAINED_MAX: usize = 5;
 /// How a service's `Waiting` begins while a node pulls the image of an update.
 const PULLING: &str = "pulling ";
 /// States of a task on its way to running, in order (API `TaskState`).
@@ -52,11 +55,14 @@ async fn watch(client: &Client, id: &str, options: WaitOptions, asked: bool) -> 
     let stall = Stall::new(options.timeout, Instant::now());
     let mut watch = Watch::new(client, id, report, asked, &stall);
     let result = watch.run().await;
-    let warnings = watch.warnings;
+    let (warnings, (since, failed)) = (watch.warnings, watch.suspect);
     if let Some(board) = board {
         board.into_inner().finish();
     }
     warnings.iter().for_each(|warning| eprintln!("{warning}"));
+    if result.is_err() {
+        last_lines::print(client, id, since.unwrap_or(0), &failed).await;
+    }
     result
 }
 
@@ -84,9 +90,9 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
         (position, Watch { rollback: *asked, ..Watch::new(client, id, report, *asked || *kept, stall) })
     };
     let mut watches: Vec<(usize, Watch<'_>)> = (0..services.len()).map(watch).collect();
-    let (mut failures, mut warnings) = (BTreeMap::new(), BTreeSet::new());
+    let (mut failures, mut warnings, mut suspects) = (BTreeMap::new(), BTreeSet::new(), Vec::new());
     while !watches.is_empty() {
-        let mut ended = BTreeSet::new();
+        let (mut ended, mut is_hopeless) = (BTreeSet::new(), false);
         let nodes = node::alive(client).await;
         for batch in watches.chunks_mut(poll::BATCH_MAX) {
             // A service that is missing here makes its own requests, and so reports its own error.
@@ -97,11 +103,19 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
                 warnings.append(&mut watch.warnings);
                 ended.extend((!matches!(result, Ok(false))).then_some(*position));
                 if let Err(error) = result {
+                    suspects.push((services[*position].id.as_str(), watch.suspect.clone()));
+                    is_hopeless |= watch.is_permanent;
                     failures.insert(*position, CliError::usage(format!("{}: {error}", services[*position].name)));
                 }
             }
         }
         watches.retain(|(position, _)| !ended.contains(position));
+        // The others may depend on the one that will not run.
+        if is_hopeless && !watches.is_empty() {
+            warnings
+                .insert("warning: stopped waiting for the other services; the cluster goes on with them".to_owned());
+            break;
+        }
         if !watches.is_empty() {
             tokio::time::sleep(LOOK_PERIOD).await;
         }
@@ -111,6 +125,9 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
         board.into_inner().finish();
     }
     warnings.iter().for_each(|warning| eprintln!("{warning}"));
+    for (id, (since, failed)) in suspects.into_iter().take(EXPLAINED_MAX) {
+        last_lines::print(client, id, since.unwrap_or(0), &failed).await;
+    }
     tell(failures.into_values().collect())
 }
 
@@ -129,6 +146,10 @@ struct Watch<'a> {
     stall: &'a Stall,
     /// The error of the task that failed last.
     last_error: String,
+    /// For [`last_lines::print`]: the service's version at the first poll, and the task that failed last.
+    suspect: (Option<i64>, String),
+    /// It has failed, and nothing that the cluster does will change that.
+    is_permanent: bool,
     /// Of its tasks; printed when the wait is over.
     warnings: BTreeSet<String>,
 }
@@ -159,6 +180,8 @@ impl<'a> Watch<'a> {
             failed: None,
             stall,
             last_error: String::new(),
+            suspect: Default::default(),
+            is_permanent: false,
             warnings: BTreeSet::new(),
         }
     }
@@ -189,7 +212,16 @@ impl<'a> Watch<'a> {
             Some((Polled { service, tasks }, nodes)) => (service, Some((tasks, nodes))),
             None => (self.client.get(&format!("/services/{}", segment(self.id))).await?, None),
         };
+        self.suspect.0.get_or_insert(int(&service, "/Version/Index"));
         if super::pause::is_paused(&service) {
+            let progress = self.look(&service).await?;
+            if progress.running < progress.wanted && !mode(&service).ends_with("job") {
+                let hint = format!(
+                    "it is stored, and takes effect after \"swarm service unpause {}\"",
+                    text(&service, "/Spec/Name")
+                );
+                return Err(CliError::hinted("the service is paused, so the change is not running", hint));
+            }
             self.report.without_tasks(text(&service, "/Spec/Name"), "paused; changes take effect when it is unpaused");
             return Ok(true);
         }
@@ -207,6 +239,12 @@ impl<'a> Watch<'a> {
         let verifying = self.since.map(|since| monitor.saturating_sub(since.elapsed()));
         let now = snapshot(&service, &progress, self.rollback, verifying);
         self.report.progress(&now);
+        let failure = service["Failure"].as_str();
+        self.is_permanent = failure.is_some() || progress.failed.is_some();
+        if let Some(failure) = failure {
+            let hint = format!("see \"swarm service ps --no-trunc {}\"", text(&service, "/Spec/Name"));
+            return Err(CliError::hinted(format!("the service cannot run: {failure}"), hint));
+        }
         if let Some(error) = &progress.failed {
             return Err(CliError::hinted(
                 format!("the job failed, {} of {} completed: {error}", progress.running, progress.wanted),
@@ -326,6 +364,7 @@ impl<'a> Watch<'a> {
     fn count(&mut self, service: &Value, all: &[Value], nodes: &BTreeSet<String>) -> Progress {
         let has_failed = |task: &&Value| matches!(text(task, "/Status/State"), "failed" | "rejected");
         let newest = all.iter().filter(has_failed).max_by_key(|task| text(task, "/Status/Timestamp"));
+        newest.into_iter().for_each(|task| text(task, "/ID").clone_into(&mut self.suspect.1));
         self.last_error = newest.map(|task| text(task, "/Status/Err").to_owned()).unwrap_or_default();
         let warnings = all.iter().flat_map(|task| crate::json::texts(task, "/Status/Warnings"));
         self.warnings

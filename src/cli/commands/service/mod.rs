@@ -7,6 +7,7 @@ pub mod create;
 mod extensions;
 mod history;
 mod inspect;
+mod last_lines;
 pub mod list;
 mod lists;
 mod logs;

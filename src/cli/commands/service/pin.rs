@@ -5,24 +5,41 @@
 
 use crate::client::registry_auth;
 use crate::client::{Client, image_segment};
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::json::{list, text};
 use api_types::json::Pinned;
 use serde_json::Value;
 
 /// Asks for an image; none when there is no answer, which is told.
 pub async fn ask(client: &Client, image: &str) -> Option<Pinned> {
+    ask_again(client, image, false, "").await.ok().flatten()
+}
+
+/// As [`ask`]. If a service [runs this tag by digest](is_pinned) already, no answer is an error: the tag may have moved,
+/// and the nodes would go on with the old image. `option` is the one with which the user can skip the look-up.
+pub async fn ask_again(client: &Client, image: &str, was_pinned: bool, option: &str) -> Result<Option<Pinned>> {
     let headers = registry_auth::auth_header(image).await;
     let found = client.get_with_headers(&format!("/distribution/{}/json", image_segment(image)), &headers).await;
-    let pinned =
-        found.and_then(|found| pinned(image, &found).ok_or_else(|| CliError::usage("the response contains no digest")));
-    match pinned {
-        Ok(pinned) => Some(pinned),
+    match found
+        .and_then(|found| pinned(image, &found).ok_or_else(|| CliError::usage("the response contains no digest")))
+    {
+        Ok(pinned) => Ok(Some(pinned)),
+        Err(error) if was_pinned => Err(CliError::hinted(
+            format!("cannot find out whether {image} has changed, so nothing was deployed: {error}"),
+            format!("try again or log in; to go on without asking the registry, add {option}"),
+        )),
         Err(error) => {
             eprintln!("cannot pin {image} to a digest, so nodes may run different versions of it: {error}");
-            None
+            Ok(None)
         }
     }
+}
+
+/// Whether the service runs a digest that was found for the tag `image`.
+pub fn is_pinned(service: &Value, image: &str) -> bool {
+    let running = text(service, "/Spec/TaskTemplate/ContainerSpec/Image");
+    let tagged = Pinned::new(image, "", &[]).image;
+    !image.contains('@') && running.starts_with(&tagged)
 }
 
 fn pinned(image: &str, found: &Value) -> Option<Pinned> {
@@ -52,5 +69,10 @@ mod tests {
             "Placement": {"Platforms": [{"Architecture": "amd64", "OS": "linux"}]}}})
         );
         assert_eq!(pinned("redis:7", &json!({})), None);
+        let service = json!({ "Spec": spec });
+        assert_eq!(
+            ["redis:7", "redis", "redis:7@sha256:ab"].map(|image| is_pinned(&service, image)),
+            [true, false, false]
+        );
     }
 }

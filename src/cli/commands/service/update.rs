@@ -89,7 +89,10 @@ pub async fn run(client: &Client, args: UpdateArgs) -> Result<()> {
         false => Vec::new(),
     };
     let pinned = match &args.image {
-        Some(image) if !args.options.no_resolve_image => pin::ask(client, image).await,
+        Some(image) if !args.options.no_resolve_image => {
+            let was_pinned = pin::is_pinned(&find(client, &args.service).await?, image);
+            pin::ask_again(client, image, was_pinned, "--no-resolve-image").await?
+        }
         Some(_) | None => None,
     };
     let change = async |spec: &mut Value| {

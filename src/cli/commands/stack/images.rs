@@ -35,7 +35,7 @@ pub struct ImageArgs {
 
 impl ImageArgs {
     /// Puts what the registries say into the services of `body`. Where one does not answer the name stands alone, and the
-    /// user is told. The images of `built` are not asked for.
+    /// user is told, unless a service runs a digest of that name: then it fails. The images of `built` are not asked for.
     pub async fn resolve(self, client: &Client, stack: &str, body: &mut Value, built: &Pins) -> Result<()> {
         let known = match self.resolve_image {
             ResolveImage::Never => return Ok(()),
@@ -44,8 +44,13 @@ impl ImageArgs {
         };
         let images = list(body, "/Services").iter().filter_map(|spec| wanted(spec, &known));
         let images: BTreeSet<String> = images.filter(|image| !built.contains_key(image)).collect();
-        let ask = |image: String| async move { pin::ask(client, &image).await.map(|pinned| (image, pinned)) };
-        let found = futures_util::future::join_all(images.into_iter().map(ask)).await;
+        let running = &if images.is_empty() { Vec::new() } else { services(client, stack).await? };
+        let ask = |image: String| async move {
+            let was_pinned = running.iter().any(|service| pin::is_pinned(service, &image));
+            let pinned = pin::ask_again(client, &image, was_pinned, "--resolve-image changed").await;
+            pinned.map(|pinned| pinned.map(|pinned| (image, pinned)))
+        };
+        let found = futures_util::future::try_join_all(images.into_iter().map(ask)).await?;
         let found: BTreeMap<String, Pinned> = found.into_iter().flatten().collect();
         for spec in list_mut(body, "/Services") {
             if let Some(pinned) = wanted(spec, &known).and_then(|image| found.get(&image)) {
@@ -63,10 +68,14 @@ fn wanted(spec: &Value, known: &BTreeMap<String, String>) -> Option<String> {
     (!is_known).then(|| image.to_owned())
 }
 
+async fn services(client: &Client, stack: &str) -> Result<Vec<Value>> {
+    let filters = filter::with(&[], &[("label", of_stack(stack).as_str())])?;
+    client.list("/services", &[("filters", filters.as_deref())]).await
+}
+
 /// The images of the stack's services as their files named them, by the names of the services.
 async fn present(client: &Client, stack: &str) -> Result<BTreeMap<String, String>> {
-    let filters = filter::with(&[], &[("label", of_stack(stack).as_str())])?;
-    let services = client.list("/services", &[("filters", filters.as_deref())]).await?;
+    let services = services(client, stack).await?;
     let image = |service: &Value| {
         let named = object(service, "/Spec/Labels")?.get(LABEL_IMAGE)?.as_str()?;
         Some((text(service, "/Spec/Name").to_owned(), named.to_owned()))

@@ -9,12 +9,14 @@ mod history;
 mod images;
 mod list;
 mod plan;
+mod quota;
 mod rollback;
 
 use crate::Context;
 use crate::client::{Query, segment};
+use crate::commands::log_options::TaskLogOptions;
 use crate::error::Result;
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use compose::{Canonical, Loaded};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -45,9 +47,22 @@ pub enum StackCommand {
     Ps(list::PsArgs),
     /// List the services of a stack
     Services(list::ServicesArgs),
+    /// Show the logs of all services of a stack, merged by time
+    Logs(LogsArgs),
+    /// Limit the tasks, CPUs and memory of stacks
+    #[command(subcommand)]
+    Quota(quota::QuotaCommand),
     /// Remove stacks
     #[command(visible_aliases = ["remove", "down"])]
     Rm(list::RemoveArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct LogsArgs {
+    #[command(flatten)]
+    options: TaskLogOptions,
+    #[arg(value_name = "STACK")]
+    name: String,
 }
 
 pub async fn run(context: &Context, command: StackCommand) -> Result<()> {
@@ -61,6 +76,10 @@ pub async fn run(context: &Context, command: StackCommand) -> Result<()> {
         StackCommand::Ls(args) => list::ls(&context.client().await?, args).await,
         StackCommand::Ps(args) => list::ps(&context.client().await?, args).await,
         StackCommand::Services(args) => list::services(&context.client().await?, args).await,
+        StackCommand::Logs(args) => {
+            args.options.print(&context.client().await?, &path(&args.name, "/logs"), 1, false).await
+        }
+        StackCommand::Quota(command) => quota::run(&context.client().await?, command).await,
         StackCommand::Rm(args) => list::remove(&context.client().await?, args).await,
     }
 }

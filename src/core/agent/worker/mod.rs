@@ -191,6 +191,10 @@ impl Worker {
         known.map(|(id, managed)| (*id, managed.status.clone())).collect()
     }
 
+    pub fn is_assigned(&self, id: TaskId) -> bool {
+        self.tasks.get(&id).is_some_and(|managed| !managed.dropped)
+    }
+
     /// Every task with anything on this node, those being removed included.
     pub fn known(&self) -> impl Iterator<Item = TaskId> {
         self.tasks.keys().copied()

@@ -4,6 +4,7 @@ use super::{Subject, subjects};
 use crate::WallTime;
 use crate::model::{Duty, Repository};
 use crate::store::View;
+use crate::units::rough_duration;
 use std::time::Duration;
 
 /// How long after its due time a duty may still be running.
@@ -33,7 +34,7 @@ impl Subject<'_> {
         Duty::ALL.into_iter().find_map(|duty| {
             let (attempts, name) = (record.attempts(duty), duty.name());
             let good = match attempts.succeeded {
-                Some(at) => format!("the last good one started {} ago", age(now.since(at))),
+                Some(at) => format!("the last good one started {} ago", rough_duration(now.since(at))),
                 None => "none has succeeded yet".to_owned(),
             };
             match attempts.failures {
@@ -50,13 +51,5 @@ impl Subject<'_> {
         let due = self.calendar(duty).and_then(|it| since.map_or(Some(record.meta.created.wall), |last| it.next(last)));
         let timeout = self.owner.filter(|_| duty == Duty::Verification).map(|(_, policy)| policy.timeout);
         due.is_some_and(|due| now.since(due) > timeout.unwrap_or_default().max(LATENESS_MIN))
-    }
-}
-
-fn age(time: Duration) -> String {
-    match time.as_secs() / 60 {
-        minutes @ ..120 => format!("{minutes} min"),
-        minutes @ ..2880 => format!("{} h", minutes / 60),
-        minutes => format!("{} days", minutes / 1440),
     }
 }

@@ -12,6 +12,8 @@ pub struct Harness<C: Controller> {
     pub driver: Driver<C>,
     pub store: Store,
     pub now: Now,
+    /// Without one, reads fail.
+    pub has_quorum: bool,
 }
 
 impl<C: Controller> Harness<C> {
@@ -29,7 +31,7 @@ impl<C: Controller> Harness<C> {
             certificate_role: NodeRole::Worker,
         });
         let store = Store::restore(1, nodes.map(Object::from).chain([cluster]).chain(objects));
-        Self { driver: Driver::new(controller, Some(1)), store, now: Now::default() }
+        Self { driver: Driver::new(controller, Some(1)), store, now: Now::default(), has_quorum: true }
     }
 
     pub fn commit(&mut self, txn: &Txn) -> WriteOutcome {
@@ -46,7 +48,7 @@ impl<C: Controller> Harness<C> {
             while let Some(input) = inputs.pop_front() {
                 for effect in self.driver.input(self.now, &self.store.view(), input) {
                     inputs.push_back(match effect {
-                        Effect::Read(op) => Input::Read(op, Some(self.store.view())),
+                        Effect::Read(op) => Input::Read(op, self.has_quorum.then(|| self.store.view())),
                         Effect::Write(op, txn) => Input::Written(op, self.commit(&txn)),
                         Effect::Call(op, request) => Input::Response(op, execute(request)),
                         Effect::Cancel(_) | Effect::Succeeded => continue,

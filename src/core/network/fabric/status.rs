@@ -119,6 +119,8 @@ pub struct PeerStatus {
     pub endpoint: SocketAddr,
     /// Since the session in use was agreed on; `None` without a session.
     pub last_handshake: Option<Duration>,
+    /// Since anything authentic arrived from it. A peer that has been silent for long is probed.
+    pub silence: Duration,
     /// What is sent to it now is sealed with AES-256-GCM, not with ChaCha20-Poly1305.
     pub aes_gcm: bool,
     /// Bytes of the largest packet that probes have brought there; `None` until they have.

@@ -176,10 +176,14 @@ impl<'a> Pool<'a> {
         })
     }
 
-    fn full(&self) -> String {
+    fn size(&self) -> u128 {
         let all = self.ranges.iter().map(|range| range.end() - range.start() + 1).sum::<u128>();
         let reserved = self.reserved.iter().filter(|number| self.ranges.iter().any(|range| range.contains(number)));
-        let size = all - reserved.count() as u128;
+        all - reserved.count() as u128
+    }
+
+    fn full(&self) -> String {
+        let size = self.size();
         format!("network \"{}\" is full: {size} of {size} addresses in use", self.name)
     }
 }
@@ -212,6 +216,23 @@ impl<'a> Draw<'a> {
         let addr = one(Family::V4)?;
         let addr6 = spec.ipv6.then(|| one(Family::V6)).transpose();
         Ok((addr, addr6.inspect_err(|_| self.give_back(id, [addr]))?))
+    }
+
+    /// A service with more replicas than a network of fixed size can ever hold leaves a tenth of it to the others.
+    pub fn check_share(&mut self, id: NetworkId, replicas: u64) -> Result<(), String> {
+        if self.view.network(id).is_none_or(|network| network.spec.ipv6_only || network.spec.draws(Family::V4)) {
+            return Ok(());
+        }
+        let pool = self.pool(id, Family::V4)?;
+        let (size, used) = (pool.size(), pool.held.map_or(0, |held| held.addresses.0.len()) + pool.taken.len());
+        if u128::from(replicas) > size && size >= 10 && used as u128 + size / 10 >= size {
+            return Err(format!(
+                "network \"{}\" is full: it has {size} addresses, and the last {} are kept for smaller services",
+                pool.name,
+                size / 10
+            ));
+        }
+        Ok(())
     }
 
     /// This address, if nobody has it.

@@ -92,6 +92,9 @@ fn serve(view: &View, service: &Service, task: &Task, pools: &mut Draw) -> Resul
         // Its way to the outside. Nobody reaches it there: it has no name, and tasks do not see each other.
         wanted.push(NetworkTarget::on(ingress.id));
     }
+    for wish in &wanted {
+        pools.check_share(wish.target, service.wanted_replicas().unwrap_or(0))?;
+    }
     let mut attachments: Vec<TaskAttachment> = Vec::with_capacity(wanted.len());
     for wish in wanted {
         match pools.take(&wish, Some(task)) {

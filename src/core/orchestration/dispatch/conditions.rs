@@ -28,6 +28,11 @@ pub fn of(description: &NodeDescription) -> impl Iterator<Item = (&str, &str)> {
     labels.filter_map(|(key, message)| Some((key.strip_prefix(LABEL_PREFIX)?, message.as_str())))
 }
 
+/// Whether requests fail on a node with a condition of this type.
+pub fn stops_traffic(kind: &str) -> bool {
+    [NETWORK_RULES, HTTP_PROXY].contains(&kind)
+}
+
 /// Why a running task has no egress and no published ports on its node. This only informs: it never stops or moves a task.
 pub fn network_fault(view: &View, task: &Task) -> Option<String> {
     let node = view.node(task.node?)?;

@@ -21,6 +21,8 @@ pub(super) struct Draft {
     now: WallTime,
     pub txns: Vec<Txn>,
     pub changes: usize,
+    /// The most changes of this step.
+    pub limit: usize,
     /// Estimated bytes of the last transaction.
     bytes: usize,
     oversize: Oversize,
@@ -140,6 +142,7 @@ impl Draft {
             now,
             txns: Vec::new(),
             changes: 0,
+            limit: STEP_CHANGES_MAX,
             bytes: 0,
             oversize,
             batch_changes,
@@ -150,7 +153,13 @@ impl Draft {
 
     /// Changes that may be added.
     pub fn room(&self) -> usize {
-        STEP_CHANGES_MAX.saturating_sub(self.changes)
+        self.limit.saturating_sub(self.changes)
+    }
+
+    /// Whether a further service may be looked at. Half of a step is kept for addresses and nodes, so that what is
+    /// created is placed however much there is to create.
+    pub fn may_reconcile(&self) -> bool {
+        self.changes < self.limit / 2
     }
 
     /// Adds the groups that apply. One that does not would refuse the transaction it came into.

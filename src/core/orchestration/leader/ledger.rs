@@ -10,7 +10,7 @@ use super::affected::{affected, affected_records};
 use super::draft::Draft;
 use super::evening::Evening;
 use super::oversize::Oversize;
-use super::{ROUNDS_MAX, STEP_CHANGES_MAX, Step, TXN_CHANGES_MAX};
+use super::{ROUNDS_MAX, Step, TXN_CHANGES_MAX};
 use crate::allocator::{self, Books};
 use crate::model::ContentId;
 use crate::plan::{self, Memo, Phase, ROUND_MOVES_MAX};
@@ -23,10 +23,6 @@ use std::ops::Bound;
 
 /// Tasks of the services that one call of [`Ledger::look`] adds, about: some milliseconds of work.
 const LOOK_TASKS: usize = 2000;
-
-/// Changes of one step after which no further service is looked at: the other half is for addresses and nodes, so that
-/// what is made is placed however much there is to make.
-const RECONCILE_CHANGES_MAX: usize = STEP_CHANGES_MAX / 2;
 
 /// Owned by the leader's shell for one term.
 #[derive(Clone, Debug, Default)]
@@ -54,6 +50,9 @@ pub struct Ledger {
     pub(super) batch_changes: Option<usize>,
     /// For dry runs, which show what a change does and not the runs that would follow anyway.
     pub(crate) ignores_schedules: bool,
+    /// A factor on the size of a step; 0 counts as 1. Each step reads all tasks of a service, so a dry run, which has
+    /// nothing else to attend to, takes larger steps for larger services.
+    pub(crate) scale: usize,
     /// The last service that was looked at where not all were.
     reconciled: Option<ServiceId>,
     /// Where the next look over all services goes on.
@@ -103,6 +102,7 @@ impl Ledger {
         self.dirty.extend(self.wakes.due(now));
         self.evening.note(now);
         let mut draft = Draft::new(view, now, self.oversize.clone(), self.batch_changes.unwrap_or(TXN_CHANGES_MAX));
+        draft.limit *= self.scale.max(1);
         let mut is_evened = false;
         for _ in 0..ROUNDS_MAX {
             let before = draft.changes;
@@ -212,7 +212,7 @@ impl Ledger {
     /// other at once, whether all services are looked at or some. True as for `round`.
     fn reconcile_guests<R: RngCore>(&mut self, draft: &mut Draft, now: WallTime, rng: &mut R) -> bool {
         let mut last = Bound::Unbounded;
-        while draft.changes < RECONCILE_CHANGES_MAX {
+        while draft.may_reconcile() {
             let mut left = self.dirty.range((last, Bound::Unbounded)).copied();
             let Some(next) = left.find(|service| is_guest(&self.view, *service)) else { return false };
             let is_raised = self.reconcile(draft, next, now, rng);
@@ -242,7 +242,7 @@ impl Ledger {
         }
         let mut is_raised = false;
         for service in self.turns() {
-            if draft.changes >= RECONCILE_CHANGES_MAX {
+            if !draft.may_reconcile() {
                 break;
             }
             is_raised |= self.reconcile(draft, service, now, rng);
@@ -255,7 +255,7 @@ impl Ledger {
         if is_raised {
             return true;
         }
-        if draft.changes < RECONCILE_CHANGES_MAX {
+        if draft.may_reconcile() {
             self.reconciled = None;
         }
         let strays = plan::reap_strays(&draft.view, self.strays.iter().copied(), now);
@@ -311,7 +311,7 @@ impl Ledger {
     fn reconcile<R: RngCore>(&mut self, draft: &mut Draft, service: ServiceId, now: WallTime, rng: &mut R) -> bool {
         let mut wake_at: Option<WallTime> = None;
         let mut is_settled = true;
-        let mut memo = Memo::default();
+        let mut memo = Memo::scaled(self.scale);
         for phase in Phase::ALL {
             if phase == Phase::Schedule && self.ignores_schedules {
                 continue;

@@ -33,14 +33,17 @@ pub(super) fn left_behind(view: &View, service: &Service, slots: &BTreeMap<SlotK
     (behind > 0).then(|| format!("{behind} of {} slots {stay} on the previous version: {why}", slots.len()))
 }
 
-/// Slots in which nothing runs and nothing will.
-pub(super) fn given_up(view: &View, service: &Service) -> Option<String> {
-    let slots = slots(view, service);
-    let expected = match service.spec.mode {
-        ServiceMode::Replicated { .. } => service.wanted_replicas().unwrap_or(0),
-        ServiceMode::ReplicatedJob { total_completions, .. } => total_completions,
-        ServiceMode::Global | ServiceMode::GlobalJob => slots.len() as u64,
-    };
+/// As [`left_behind`], for a service as it is stored.
+pub fn slots_left_behind(view: &View, service: &Service) -> Option<String> {
+    left_behind(view, service, &slots(view, service))
+}
+
+/// The last task of each slot in which nothing runs and nothing will. A job's completed slots are left out.
+pub fn ended_slots(view: &View, service: &Service) -> Vec<Arc<Task>> {
+    last_tasks(view, service, &slots(view, service)).into_iter().cloned().collect()
+}
+
+fn last_tasks<'a>(view: &View, service: &Service, slots: &'a BTreeMap<SlotKey, Slot>) -> Vec<&'a Arc<Task>> {
     let belongs = |key: SlotKey| match key {
         SlotKey::Number(_) => true,
         SlotKey::Node(id) => view.node(id).is_some_and(|node| wants_task(service, node)),
@@ -49,7 +52,18 @@ pub(super) fn given_up(view: &View, service: &Service) -> Option<String> {
     let ended = over.filter_map(|(_, slot)| slot.newest());
     // An update replaces what it has not come to.
     let ended = ended.filter(|task| !is_under_way(service) || is_current(view, service, task));
-    let ended: Vec<&Arc<Task>> = ended.collect();
+    ended.collect()
+}
+
+/// Slots in which nothing runs and nothing will.
+pub(super) fn given_up(view: &View, service: &Service) -> Option<String> {
+    let slots = slots(view, service);
+    let expected = match service.spec.mode {
+        ServiceMode::Replicated { .. } => service.wanted_replicas().unwrap_or(0),
+        ServiceMode::ReplicatedJob { total_completions, .. } => total_completions,
+        ServiceMode::Global | ServiceMode::GlobalJob => slots.len() as u64,
+    };
+    let ended = last_tasks(view, service, &slots);
     if ended.is_empty() {
         return None;
     }

@@ -90,7 +90,7 @@ pub(super) fn scale_replicated<R: RngCore>(
     let room = usize::try_from(missing.min(max_concurrent.saturating_sub(at_work))).unwrap_or(usize::MAX);
     let desired = first_state(view, service);
     let free = (1..).map(SlotKey::Number).filter(|key| !slots.contains_key(key));
-    for key in free.take(room) {
+    for key in free.take(super::replicated::creatable(view, service, room)) {
         if plan.is_full() {
             return;
         }

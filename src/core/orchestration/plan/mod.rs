@@ -38,6 +38,7 @@ pub use availability::{Allowance, held_back, serving};
 pub use canary::update_message;
 pub use contents::{reap_contents, released_contents};
 pub use evict::evict;
+pub use given_up::{ended_slots, slots_left_behind};
 pub use reap::{reap_attachments, reap_networks, reap_service, reap_strays};
 pub(crate) use rebalance::follower;
 pub use rebalance::{BUDGET_TIME, Budget, ROUND_MOVES_MAX, Shift, even_out, rebalance, rebalance_round};
@@ -66,6 +67,8 @@ pub struct Plan {
     /// When to look again though nothing changes.
     pub wake_at: Option<WallTime>,
     memo: Memo,
+    /// Those that were added to `groups`.
+    changes: usize,
 }
 
 impl Plan {
@@ -75,6 +78,7 @@ impl Plan {
 
     fn add(&mut self, changes: Vec<Change>) {
         if !changes.is_empty() {
+            self.changes += changes.len();
             self.groups.push(changes);
         }
     }
@@ -94,7 +98,7 @@ impl Plan {
     }
 
     fn is_full(&self) -> bool {
-        self.len() >= PHASE_CHANGES_MAX
+        self.changes >= PHASE_CHANGES_MAX * self.memo.scale.max(1)
     }
 }
 

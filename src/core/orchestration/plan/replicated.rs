@@ -13,6 +13,21 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// Tasks of one service that may wait for an address or a node, unless more than that have a node.
+const UNPLACED_MAX: usize = 1000;
+
+/// How many of the `missing` tasks may be created now. A replica count far beyond the cluster's capacity would otherwise
+/// fill the store, and keep the leader busy with tasks that never run.
+pub(super) fn creatable(view: &View, service: &Service, missing: usize) -> usize {
+    if missing == 0 || view.count_tasks(service.id).saturating_add(missing) <= UNPLACED_MAX {
+        return missing;
+    }
+    let wanted =
+        || view.tasks_of_service(service.id).filter(|task| task.is_wanted() && !task.status.state.is_terminal());
+    let unplaced = wanted().filter(|task| task.status.state < TaskState::Assigned).count();
+    missing.min(UNPLACED_MAX.max(wanted().count() - unplaced).saturating_sub(unplaced))
+}
+
 pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, plan: &mut Plan) {
     let Some(replicas) = service.wanted_replicas() else { return };
     let slots = plan.slots(view, service);
@@ -23,7 +38,8 @@ pub(super) fn scale<R: RngCore>(view: &View, service: &Service, rng: &mut R, pla
     let count = occupied.len() as u64;
     // The lowest numbers first, so that a service of three has slots one to three.
     let free = (1..).map(SlotKey::Number).filter(|key| !occupied.contains_key(key));
-    for key in free.take(usize::try_from(replicas.saturating_sub(count)).unwrap_or(usize::MAX)) {
+    let missing = usize::try_from(replicas.saturating_sub(count)).unwrap_or(usize::MAX);
+    for key in free.take(creatable(view, service, missing)) {
         if plan.is_full() {
             return;
         }

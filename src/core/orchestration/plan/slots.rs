@@ -92,6 +92,8 @@ fn by_slot<'a>(service: &Service, tasks: impl Iterator<Item = &'a Arc<Task>>) ->
 /// what the one before it changed. For views of one history.
 #[derive(Debug, Default)]
 pub struct Memo {
+    /// A factor on [`PHASE_CHANGES_MAX`](super::PHASE_CHANGES_MAX); 0 counts as 1.
+    pub(super) scale: usize,
     at: Option<(View, Shape)>,
     /// By id.
     tasks: Arc<Vec<Arc<Task>>>,
@@ -99,6 +101,11 @@ pub struct Memo {
 }
 
 impl Memo {
+    /// For phases that may change `scale` times as much as usual.
+    pub fn scaled(scale: usize) -> Self {
+        Self { scale, ..Self::default() }
+    }
+
     fn read(&mut self, view: &View, service: &Service) {
         let shape = Shape::of(service);
         match self.at.take().filter(|(_, known)| *known == shape) {

@@ -161,19 +161,40 @@ fn is_given(view: &View, scope: &Scope, source: &MountSource) -> bool {
     of_scope.into_iter().any(|service| service.spec.task.container.mounts.iter().any(|mount| mount.source == *source))
 }
 
-/// Volumes live on the nodes and no manager knows whose they are. But a stack's volumes begin with its name, `shop_data`,
-/// and so only those are taken. `shop_eu_data` may be of `shop` or of `shop_eu`: where there is a stack of the longer name
-/// it is that one's. (Of one that was removed nothing but its volumes may be left: then it is open to `shop`.)
+/// A volume that exists belongs to its recorded owner. A new one needs a name that no other stack would choose.
 fn is_own_volume(view: &View, scope: &Scope, name: &str) -> bool {
     // Each task fills in the rest by itself: what it will be is not known here.
     let (known, is_whole) = name.split_once("{{").map_or((name, true), |(known, _)| (known, false));
-    let begins = |stack: &str| known.strip_prefix(stack).is_some_and(|rest| rest.starts_with('_'));
-    let Some(own) = scope.stacks().into_iter().flatten().filter(|stack| begins(stack)).max_by_key(|stack| stack.len())
-    else {
-        return false;
+    let could_be = |other: &String| if is_whole { other == known } else { other.starts_with(known) };
+    let copies =
+        view.disks().flat_map(|disk| disk.copies.range(known.to_owned()..).take_while(|(name, _)| could_be(name)));
+    let is_foreign = |(name, copy): (&String, &HeldCopy)| match view.volume_owner(name) {
+        Some(owner) => !scope.has(Some(owner)),
+        None => copy.content == CopyContent::Data,
     };
-    let could_be = |stack: &str| begins(stack) || (!is_whole && format!("{stack}_").starts_with(known));
-    stacks(view).into_iter().all(|other| other.len() <= own.len() || scope.has(Some(other)) || !could_be(other))
+    if copies.into_iter().any(is_foreign) {
+        return false;
+    }
+    match view.volume_owner(name).filter(|_| is_whole) {
+        Some(owner) => scope.has(Some(owner)),
+        None => own_prefix(scope, known).is_some() && claimed_by(view, scope, known, is_whole).is_none(),
+    }
+}
+
+fn has_prefix(name: &str, stack: &str) -> bool {
+    name.strip_prefix(stack).is_some_and(|rest| rest.starts_with('_'))
+}
+
+/// The longest name of a stack of the scope that `name` begins with.
+fn own_prefix<'a>(scope: &'a Scope, name: &str) -> Option<&'a String> {
+    scope.stacks().into_iter().flatten().filter(|stack| has_prefix(name, stack)).max_by_key(|stack| stack.len())
+}
+
+/// The stack outside the scope whose deploy could need this name, or a name that begins so unless `is_whole`.
+pub(super) fn claimed_by<'a>(view: &'a View, scope: &Scope, name: &str, is_whole: bool) -> Option<&'a str> {
+    let own = own_prefix(scope, name).map_or(0, String::len);
+    let could_be = |stack: &str| has_prefix(name, stack) || (!is_whole && format!("{stack}_").starts_with(name));
+    stacks(view).into_iter().find(|other| other.len() > own && !scope.has(Some(other)) && could_be(other))
 }
 
 /// All stacks there are.

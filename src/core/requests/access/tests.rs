@@ -100,11 +100,11 @@ fn a_scope_sees_its_stack_and_what_the_stack_was_given() {
         names
     };
     let shop = names(&visible(&view, &scope(&["shop"])));
-    assert_eq!(shop, ["shop_web", "secret shopx1", "config shopx1", "network shopx1"]);
+    assert_eq!(shop, ["shop_web", "secret shopx1", "config shopx1", "network shopx1", "network none"]);
     let blog = names(&visible(&view, &scope(&["blog"])));
     assert_eq!(
         blog,
-        ["blog_web", "secret blogx2", "secret x3", "config blogx2", "network blogx2", "network x3"],
+        ["blog_web", "secret blogx2", "secret x3", "config blogx2", "network blogx2", "network x3", "network none"],
         "an administrator gave its service the secret and the network of nobody"
     );
     assert_eq!(names(&visible(&view, &Scope::default())), names(&view));
@@ -297,6 +297,31 @@ fn a_volume_is_of_the_stack_with_the_longest_name_that_fits() {
     world.write(|view| control::create_service(view, service("shop_eu_web", "shop_eu"), ServiceId(8), NOW));
     assert!(!fits(&world, "shop_eu_data") && !fits(&world, "shop_{{.Task.Slot}}") && !fits(&world, "shop_e{{1}}"));
     assert!(fits(&world, "shop_data") && fits(&world, "shop_eu") && fits(&world, "shop_data_{{.Task.Slot}}"));
+}
+
+#[test]
+fn a_volume_keeps_its_owner_after_the_stack_is_gone_whatever_its_name() {
+    let mut world = World::new();
+    let copy = HeldCopy { stamp: CopyStamp::new(1, CopyOrigin::Local), content: CopyContent::Data, disowned: false };
+    let copies = ["shop_eu_data", "shop_unowned", "moved"].map(|name| (name.to_owned(), copy.clone())).into();
+    let owners =
+        [("shop_eu_data", "shop_eu"), ("moved", "shop")].map(|(name, stack)| (name.into(), stack.into())).into();
+    let disk = Disk { node: crate::NodeId(1), meta: Meta::default(), is_outdated: false, copies, owners };
+    world.store = Store::restore(world.index, world.store.objects().into_iter().chain([disk.into()]));
+    for (name, is_own) in
+        [("shop_eu_data", false), ("shop_e{{1}}", false), ("shop_unowned", false), ("moved", true), ("shop_new", true)]
+    {
+        let mut spec = service("new", "shop");
+        spec.task.container.mounts =
+            vec![Mount { target: "/a".into(), source: MountSource::volume(name), read_only: false }];
+        assert_eq!(check_new(&world, &scope(&["shop"]), spec).is_ok(), is_own, "{name}");
+    }
+}
+
+#[test]
+fn a_token_cannot_take_a_name_of_another_stack() {
+    let refusal = World::new().wish(&scope(&["shop"]), service("blog_db", "shop")).unwrap_err();
+    assert!(refusal.contains("begins with that of another stack"), "{refusal}");
 }
 
 #[test]

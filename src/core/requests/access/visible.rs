@@ -2,7 +2,7 @@
 
 use super::Scope;
 use crate::SecretId;
-use crate::model::{Service, Task, stack_of};
+use crate::model::{MonitorRecord, NetworkDriver, Service, Task, stack_of};
 use crate::store::{Object, ObjectRef, Store, View};
 
 /// The stack a service is of. The label is docker's; only who may write the service can set it.
@@ -34,6 +34,7 @@ pub(super) fn is_own(scope: &Scope, object: &Object) -> bool {
         | Object::Disk(_)
         | Object::BackupTarget(_)
         | Object::Repository(_)
+        | Object::Monitor(_)
         | Object::Issuers(_)
         | Object::Volume(_) => false,
     }
@@ -42,7 +43,8 @@ pub(super) fn is_own(scope: &Scope, object: &Object) -> bool {
 /// Whether the services of the scope may use an object: one of their own, or one that some of them was given.
 pub(super) fn may_use(view: &View, scope: &Scope, object: ObjectRef) -> bool {
     let given = || view.users(object).any(|service| scope.has(stack_of_service(service)));
-    view.object(object).is_some_and(|found| is_own(scope, &found)) || given()
+    let is_for_all = |found: &Object| matches!(found, Object::Network(it) if it.spec.driver == NetworkDriver::None);
+    view.object(object).is_some_and(|found| is_own(scope, &found) || is_for_all(&found)) || given()
 }
 
 /// Whether the scope's containers may read a secret. A key that an administrator gave to a route is only for the proxy.
@@ -73,7 +75,7 @@ pub fn visible(view: &View, scope: &Scope) -> View {
             let mut users = view.tasks_of_volume(crate::VolumeId::of(&repository.volume));
             users.any(|task| view.service(task.service).is_some_and(|it| scope.has(stack_of_service(it))))
         }
-        Object::Maintenance(_) | Object::Disk(_) => false,
+        Object::Maintenance(_) | Object::Disk(_) | Object::Monitor(_) => false,
         Object::Certificate(certificate) => {
             view.routes_of_host(&certificate.host).any(|(service, _)| scope.has(stack_of_service(service)))
         }
@@ -81,5 +83,16 @@ pub fn visible(view: &View, scope: &Scope) -> View {
         Object::Network(_) | Object::Secret(_) | Object::Config(_) => may_use(view, scope, object.object_ref()),
     };
     let objects = Store::from_view(view.clone()).objects().into_iter().filter(seen);
-    Store::restore(view.index(), objects).view()
+    let problems = view.monitor().map(|record| problems_of(record, scope).into());
+    Store::restore(view.index(), objects.chain(problems)).view()
+}
+
+/// The record with the problems of the scope's stacks, and without notices.
+fn problems_of(record: &MonitorRecord, scope: &Scope) -> MonitorRecord {
+    let mut incidents = record.incidents.clone();
+    incidents.retain_mut(|incident| {
+        incident.problems.retain(|problem| scope.has(Some(&problem.stack)));
+        incident.problems.first().map(|own| incident.first = own.clone()).is_some()
+    });
+    MonitorRecord { meta: record.meta, incidents, ..MonitorRecord::default() }
 }

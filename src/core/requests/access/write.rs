@@ -28,7 +28,10 @@ pub fn check(view: &View, scope: &Scope, txn: &Txn) -> Result<(), Denied> {
 
 fn check_change(view: &View, scope: &Scope, change: &Change) -> Result<(), Denied> {
     match change {
-        Change::Create(object) => new(view, scope, object),
+        Change::Create(object) => {
+            new(view, scope, object)?;
+            leaves_names_free(view, scope, object)
+        }
         Change::Replace(object) => {
             own(view, scope, object.object_ref())?;
             new(view, scope, object)
@@ -90,6 +93,7 @@ fn name(object: &Object) -> String {
         Object::BackupTarget(target) => format!("backup target {}", target.name),
         Object::Repository(_) => "running a backup".to_owned(),
         Object::Disk(_) => "a node's volume report".to_owned(),
+        Object::Monitor(_) => "the record of problems".to_owned(),
         Object::Issuers(_) => "the cluster's ACME account".to_owned(),
         Object::Maintenance(_) => "node maintenance".to_owned(),
         Object::Volume(volume) => format!("volume {}", volume.name),
@@ -113,6 +117,23 @@ fn stays(scope: &Scope, kind: &str, name: &str, labels: &Labels) -> Result<(), D
 
 fn unlabelled(scope: &Scope, what: &str) -> Denied {
     Denied(format!("{} (according to its {LABEL_NAMESPACE} label)", scope.outside(what)))
+}
+
+/// A name that another stack would choose would block that stack's deploy, or pass for it in a network policy.
+fn leaves_names_free(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
+    let wanted = match object {
+        Object::Service(service) => &service.spec.name,
+        Object::Network(network) => &network.spec.name,
+        Object::Secret(secret) => &secret.spec.name,
+        Object::Config(config) => &config.spec.name,
+        _ => return Ok(()),
+    };
+    match powers::claimed_by(view, scope, wanted, true) {
+        Some(_) => {
+            Err(Denied(format!("the name of {} begins with that of another stack: choose another", name(object))))
+        }
+        None => Ok(()),
+    }
 }
 
 /// With another retention or schedule, a token could have a volume's snapshots deleted.
@@ -175,6 +196,7 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
         | Object::Disk(_)
         | Object::BackupTarget(_)
         | Object::Repository(_)
+        | Object::Monitor(_)
         | Object::Issuers(_)
         | Object::Volume(_) => Err(scope.outside(&name(object))),
     }

@@ -5,6 +5,7 @@
 //! at once can't both be obeyed. Messages are worded as Docker's where clients match on them.
 
 mod access;
+pub mod alerting;
 pub mod backup;
 mod cluster;
 mod content;
@@ -16,6 +17,7 @@ mod names;
 mod network;
 mod node;
 mod pause;
+mod quota;
 mod reach;
 mod references;
 mod rollback;
@@ -38,6 +40,7 @@ pub use network::{
 };
 pub use node::{check_demotion, only_manager, remove_node, update_node};
 pub use pause::pause_service;
+pub use quota::set_quota;
 pub use rollback::{promote_service, rollback_service, rollback_service_to};
 pub use run::run_job;
 pub use service::{create_service, remove_service, update_service};

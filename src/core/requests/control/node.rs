@@ -77,6 +77,7 @@ pub fn only_manager(view: &View, id: NodeId, availability: Option<Availability>,
     let records = view.volumes().filter(|volume| volume.moving.is_some() || !volume.stale.is_empty());
     txn.changes.extend(records.map(|old| Change::Replace(copies::after_recovery(view, old, "a recovery").into())));
     txn.changes.extend(copies::outdate_reports(view));
+    txn.changes.extend(view.monitor().map(|record| Change::Replace(record.after_recovery(now).into())));
     txn
 }
 

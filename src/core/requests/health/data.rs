@@ -1,23 +1,32 @@
 //! Finds data at risk: volumes that no task may start on, data in anonymous volumes, and images without a copy.
 
-use super::Kind;
+use super::{Kind, Problem, problem_of};
 use crate::control::image_volume_warnings;
 use crate::model::{TaskState, Volume};
 use crate::store::View;
-use crate::{copies, image};
+use crate::{WallTime, backup, copies, image};
 
-/// Each with its kind and the name of its object.
-pub(super) fn problems(view: &View) -> Vec<(Kind, String, String)> {
+pub(super) fn problems(view: &View, now: WallTime) -> Vec<Problem> {
+    let new =
+        |kind, name: &str, code, message, remedy: &str| Problem::new(kind, name, code, now, message, remedy.to_owned());
     let volumes = view.volumes().filter(|volume| volume.moving.is_none() && copies::is_needed(view, volume));
-    let volumes = volumes.filter_map(|volume| Some((Kind::Volume, volume.name.clone(), of_volume(view, volume)?)));
+    let volumes = volumes.filter_map(|volume| {
+        let problem =
+            new(Kind::Volume, &volume.name, "copy", of_volume(view, volume)?, "see \"swarm volume ls --cluster\"");
+        Some(problem.critical_if(true))
+    });
     let hidden =
         view.services().filter(|service| !service.spec.task.container.mounts.is_empty()).filter_map(|service| {
             let running = view.tasks_of_service(service.id).filter(|task| task.status.state == TaskState::Running);
             let (message, _) = running.flat_map(|task| image_volume_warnings(task)).find(|(_, hides)| *hides)?;
-            Some((Kind::Service, service.spec.name.clone(), message))
+            let remedy = "copy the data out before the task is replaced, and mount a named volume at that path";
+            Some(problem_of(view, service, "hidden-data", now, message, remedy.to_owned()))
         });
-    let images = image::copies::problems(view).map(|(name, message)| (Kind::Image, name, message));
-    volumes.chain(images).chain(hidden).collect()
+    let images = image::copies::problems(view)
+        .map(|(name, message)| new(Kind::Image, &name, "copies", message, "see \"swarm image ls --cluster\""));
+    let backups = backup::status::problems(view, now).into_iter();
+    let backups = backups.map(|(name, message)| new(Kind::Backup, &name, "backup", message, "see \"swarm backup ls\""));
+    volumes.chain(images).chain(hidden).chain(backups).collect()
 }
 
 fn of_volume(view: &View, volume: &Volume) -> Option<String> {

@@ -2,6 +2,7 @@ use super::*;
 use crate::store::{Object, Store};
 use crate::{ServiceId, TaskId};
 
+const DAY: std::time::Duration = std::time::Duration::from_secs(86_400);
 const NOW: WallTime = WallTime(1_800_000_000_000);
 
 fn manager(id: u64, state: NodeState) -> Object {
@@ -77,9 +78,9 @@ fn certificates_and_the_store_are_reported_only_near_their_limits() {
     };
     assert_eq!(problems(67, 90, 80), [""; 0]);
     let expected = [
-        "certificate host1: its certificate expires in 22 days; see the daemon's log there",
-        "certificate cluster: the CA certificate expires in 89 days; run \"swarm ca --rotate\"",
-        "store cluster: 81 of 100 MiB used; remove services, configs or secrets",
+        "certificate cluster: the CA certificate expires in 89 days",
+        "certificate host1: its certificate expires in 22 days",
+        "store cluster: 81 of 100 MiB used",
     ];
     assert_eq!(problems(68, 89, 81), expected);
     assert!(problems(91, 900, 0)[0].contains("has expired"));

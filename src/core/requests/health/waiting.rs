@@ -32,7 +32,8 @@ pub const WAITING_REASONS: [&str; 17] = [
 
 /// The scheduler stores only its message, which may list several causes. The first match counts: a node that lacks
 /// resources has passed the constraints, so it is closest to taking the task.
-const SCHEDULER_MESSAGES: [(&str, &str); 7] = [
+const SCHEDULER_MESSAGES: [(&str, &str); 8] = [
+    ("their task limit", "resources"),
     ("waiting for preempted", "resources"),
     ("have host port", "ports"),
     (" lack ", "resources"),

@@ -101,10 +101,17 @@ impl Diary {
         }
         let keys: BTreeSet<_> = started.keys().chain(stopped.keys()).copied().collect();
         let mut deeds = Vec::new();
+        let services: BTreeSet<ServiceId> = started.keys().map(|(service, _)| *service).collect();
+        let mut placed: BTreeMap<(ServiceId, Place), Vec<&Task>> = BTreeMap::new();
+        for task in services.into_iter().flat_map(|service| view.tasks_of_service(service)) {
+            if task.is_wanted() && holds_node(task) {
+                placed.entry((task.service, place(task, view))).or_default().push(task);
+            }
+        }
         for key in keys {
             let deed = match (started.get(&key), stopped.get(&key)) {
                 (Some(new), Some(old)) => change(old, new, false),
-                (Some(new), None) => self.begin(view, key, new),
+                (Some(new), None) => self.begin(&placed.remove(&key).unwrap_or_default(), new),
                 (None, Some(old)) if self.told.remove(&old.id) => None,
                 (None, Some(old)) => old.node.map(|node| Deed::Stop { node }),
                 (None, None) => None,
@@ -115,10 +122,8 @@ impl Diary {
     }
 
     /// A task starts beside another, which it will replace, or for itself.
-    fn begin(&mut self, view: &View, key: (ServiceId, Place), new: &Task) -> Option<Deed> {
-        let beside = view
-            .tasks_of_service(key.0)
-            .filter(|task| task.id != new.id && task.is_wanted() && holds_node(task) && place(task, view) == key.1);
+    fn begin(&mut self, placed: &[&Task], new: &Task) -> Option<Deed> {
+        let beside = placed.iter().filter(|task| task.id != new.id);
         match beside.max_by_key(|task| (task.meta.created.index, task.id)) {
             Some(old) => {
                 self.told.insert(old.id);

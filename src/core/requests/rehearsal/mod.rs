@@ -29,6 +29,10 @@ const STEPS_MAX: usize = 50;
 const WAIT_MAX: Duration = Duration::from_secs(12 * 3600);
 /// Times in a row that the leader is woken for nothing, before it is left asleep.
 const IDLE_MAX: usize = 50;
+/// Tasks that a dry run creates at most, roughly. This bounds its memory.
+const NEW_TASKS_MAX: usize = 25_000;
+/// With this many tasks more, the leader's steps are as large once more.
+const TASKS_PER_STEP: usize = 500;
 
 /// A change that is rehearsed: made step by step, then played to its end.
 #[derive(Debug)]
@@ -119,14 +123,19 @@ impl Rehearsal {
     }
 
     /// Plays what follows until nothing more does.
-    pub fn run(mut self) -> Rehearsed {
+    pub fn run(self) -> Rehearsed {
+        self.run_while(&|| true)
+    }
+
+    /// As [`Self::run`], but stops soon after `may_go_on` returns false. The result is then not whole.
+    pub fn run_while(mut self, may_go_on: &dyn Fn() -> bool) -> Rehearsed {
         let changed = self.view();
         let objects = objects(&self.start, &changed, &self.events);
         let about = touched(&changed, &objects);
         let mut touched = about.clone();
         let mut diary = Diary::new(self.now);
         diary.note(self.now, &changed, &self.events);
-        let is_whole = self.play(&mut touched, &mut diary);
+        let is_whole = self.play(&mut touched, &mut diary, may_go_on);
         let view = self.view();
         // What waited before, and is not what this is about, is no news.
         let is_news = |task: &Task| {
@@ -142,12 +151,12 @@ impl Rehearsal {
     }
 
     /// Other services whose tasks it concerns are touched from then on.
-    fn play(&mut self, touched: &mut BTreeSet<ServiceId>, diary: &mut Diary) -> bool {
+    fn play(&mut self, touched: &mut BTreeSet<ServiceId>, diary: &mut Diary, may_go_on: &dyn Fn() -> bool) -> bool {
         let mut ledger = Ledger::at(&self.view(), touched.clone());
         ledger.ignores_schedules = true;
         let mut idle = 0;
         for _ in 0..TURNS_MAX {
-            let (events, wake_at) = self.lead(&mut ledger);
+            let (events, wake_at) = self.lead(&mut ledger, may_go_on);
             let quiet = events.is_empty();
             touched.extend(events.iter().filter_map(|event| match event.object() {
                 Object::Task(task) => Some(task.service),
@@ -164,11 +173,15 @@ impl Rehearsal {
                 | Object::Disk(_)
                 | Object::BackupTarget(_)
                 | Object::Repository(_)
+                | Object::Monitor(_)
                 | Object::Issuers(_)
                 | Object::Image(_)
                 | Object::Volume(_) => None,
             }));
             diary.note(self.now, &self.view(), &events);
+            if !may_go_on() || self.is_too_large() {
+                return false;
+            }
             let reports = agents::reports(&self.view(), touched, self.now);
             if !reports.is_empty() {
                 let txn = Txn { wall: self.now, changes: reports, ..Txn::default() };
@@ -191,10 +204,22 @@ impl Rehearsal {
         false
     }
 
+    fn new_tasks(&self) -> usize {
+        self.view().task_count().saturating_sub(self.start.task_count())
+    }
+
+    fn is_too_large(&self) -> bool {
+        self.new_tasks() > NEW_TASKS_MAX
+    }
+
     /// The leader, until it rests.
-    fn lead(&mut self, ledger: &mut Ledger) -> (Vec<Event>, Option<WallTime>) {
+    fn lead(&mut self, ledger: &mut Ledger, may_go_on: &dyn Fn() -> bool) -> (Vec<Event>, Option<WallTime>) {
         let (mut events, mut wake_at) = (Vec::new(), None);
         for _ in 0..STEPS_MAX {
+            if !may_go_on() || self.is_too_large() {
+                break;
+            }
+            ledger.scale = self.new_tasks() / TASKS_PER_STEP;
             let result = ledger.step(&self.store.view(), self.now, &mut self.ids);
             wake_at = result.wake_at;
             if result.txns.is_empty() {
@@ -226,6 +251,7 @@ fn objects(before: &View, after: &View, events: &[Event]) -> Vec<Event> {
                 | ObjectRef::Certificate(_)
                 | ObjectRef::Maintenance
                 | ObjectRef::Disk(_)
+                | ObjectRef::Monitor
                 | ObjectRef::Issuers
                 | ObjectRef::Image(_)
                 | ObjectRef::Volume(_)
@@ -261,6 +287,7 @@ fn is_going(object: &Object) -> bool {
         | Object::Disk(_)
         | Object::BackupTarget(_)
         | Object::Repository(_)
+        | Object::Monitor(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => false,

@@ -100,6 +100,7 @@ pub fn restore(
         changes.extend([Change::Delete(ObjectRef::Task(task.id)), Change::Create(Object::Task(task))]);
     }
     changes.extend(volumes::update_records(backup, survivors));
+    changes.extend(backup.monitor().map(|record| Change::Replace(record.after_recovery(now).into())));
     changes.extend(crate::control::backup::pause_targets(backup));
     changes.extend(backup.services().filter_map(|service| crate::schedule::restored(service, now)));
 

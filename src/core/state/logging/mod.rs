@@ -4,13 +4,16 @@
 
 mod address;
 mod container;
+pub mod kept;
 mod options;
+mod pattern;
 #[cfg(test)]
 mod tests;
 
 pub use address::Address;
 pub use container::{Container, check_patterns};
 pub use options::{Collector, Compression, Loki, Protocol, SyslogFormat, Tls};
+pub use pattern::Pattern;
 
 use crate::model::LogDriver;
 

@@ -190,6 +190,11 @@ pub struct Cluster {
     /// Not part of the spec, which Docker's clients replace as a whole.
     #[serde(default)]
     pub image_policy: Arc<super::ImagePolicy>,
+    #[serde(default)]
+    pub alerting: Arc<super::Alerting>,
+    /// Sorted by stack.
+    #[serde(default)]
+    pub quotas: Vec<super::StackQuota>,
 }
 
 impl Cluster {
@@ -211,6 +216,8 @@ impl Cluster {
             sealed_unlock_key: Sensitive::default(),
             feature_level: 0,
             image_policy: Arc::default(),
+            alerting: Arc::default(),
+            quotas: Vec::new(),
         }
     }
 }

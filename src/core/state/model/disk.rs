@@ -72,6 +72,9 @@ pub struct Disk {
     /// The store has gone back in time, and the node has not reported since.
     pub is_outdated: bool,
     pub copies: Copies,
+    /// Set by the store: the stack that first used each copy, by the volume's name. It outlives the stack.
+    #[serde(default)]
+    pub owners: BTreeMap<String, String>,
 }
 
 /// The copy that a volume's record stands for. A task carries it to its node, which checks it.

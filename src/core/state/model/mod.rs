@@ -4,6 +4,7 @@
 //! unless a comment says otherwise. Durations are `std::time::Duration`, sizes are bytes.
 
 pub mod access;
+pub mod alerting;
 pub mod attachment;
 pub mod backup;
 pub mod certificate;
@@ -22,10 +23,12 @@ pub mod interface;
 pub mod log;
 pub mod maintenance;
 pub mod managers;
+pub mod monitor;
 pub mod network;
 pub mod node;
 pub mod policy;
 pub mod probe;
+pub mod quota;
 pub mod route;
 pub mod schedule;
 pub mod secret;
@@ -37,6 +40,7 @@ pub mod task;
 pub mod volume;
 
 pub use access::*;
+pub use alerting::*;
 pub use attachment::*;
 pub use backup::*;
 pub use certificate::*;
@@ -54,10 +58,12 @@ pub use interface::*;
 pub use log::*;
 pub use maintenance::*;
 pub use managers::*;
+pub use monitor::*;
 pub use network::*;
 pub use node::*;
 pub use policy::*;
 pub use probe::*;
+pub use quota::*;
 pub use route::*;
 pub use schedule::*;
 pub use secret::*;

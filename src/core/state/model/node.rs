@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+/// The engine label in which a node advertises [`Node::task_limit`]. Managers of earlier releases would drop a field.
+pub const LABEL_MAX_TASKS: &str = "swarm.max-tasks";
+
 /// What a node may do in the cluster (API `NodeSpec.Role`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum NodeRole {
@@ -138,6 +141,11 @@ impl Node {
             (_, Some(description)) if !description.hostname.is_empty() => description.hostname.clone(),
             _ => self.id.to_string(),
         }
+    }
+
+    /// The most tasks that it takes. Earlier releases have no limit.
+    pub fn task_limit(&self) -> Option<u32> {
+        self.description.as_ref()?.engine_labels.get(LABEL_MAX_TASKS)?.parse().ok()
     }
 
     /// Whether it has announced that it leaves the cluster.

@@ -513,6 +513,7 @@ fn stamped(object: &Object, old: Option<&Object>, meta: Meta) -> Object {
         Object::Repository(o) => with_meta!(Repository, o),
         Object::Certificate(o) => with_meta!(Certificate, o),
         Object::Issuers(o) => with_meta!(Issuers, o),
+        Object::Monitor(o) => with_meta!(Monitor, o),
         Object::Maintenance(o) => with_meta!(Maintenance, o),
     }
 }
@@ -554,6 +555,7 @@ fn check_references(view: &View, object: &Object) -> Result<(), Conflict> {
         | Object::Disk(_)
         | Object::BackupTarget(_)
         | Object::Repository(_)
+        | Object::Monitor(_)
         | Object::Issuers(_)
         | Object::Volume(_) => Ok(()),
     }

@@ -37,6 +37,7 @@ pub fn writes_spec(change: &Change) -> bool {
             | Object::Disk(_)
             | Object::BackupTarget(_)
             | Object::Repository(_)
+            | Object::Monitor(_)
             | Object::Issuers(_)
             | Object::Image(_)
             | Object::Volume(_) => false,
@@ -108,6 +109,7 @@ pub(super) fn change(view: &View, change: &Change, rules: u32) -> Result<(), Ref
             | Object::Disk(_)
             | Object::BackupTarget(_)
             | Object::Repository(_)
+            | Object::Monitor(_)
             | Object::Issuers(_)
             | Object::Image(_)
             | Object::Volume(_) => Ok(()),
@@ -164,6 +166,7 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
         feature::require(view, &format!("the log driver {}", kind.name()))?;
     }
     admit_ignored(view, &spec::ignored_in_service(spec))?;
+    super::quota::check(view, spec, id)?;
     no_cycle(view, spec)?;
     networks::networks(view, spec, id)?;
     port_conflicts(view, spec, id)?;

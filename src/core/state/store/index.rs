@@ -30,6 +30,7 @@ pub(super) fn get(view: &View, reference: ObjectRef) -> Option<Object> {
         ObjectRef::Repository(id) => view.repository(id).cloned().map(Object::Repository),
         ObjectRef::Certificate(id) => view.certificate(id).cloned().map(Object::Certificate),
         ObjectRef::Issuers => view.issuers.clone().map(Object::Issuers),
+        ObjectRef::Monitor => view.monitor.clone().map(Object::Monitor),
         ObjectRef::Maintenance => view.maintenance.clone().map(Object::Maintenance),
     }
 }
@@ -54,6 +55,7 @@ pub(super) fn put(view: &mut View, object: Object, old: Option<&Object>) {
         Object::Repository(o) => drop(view.repositories.insert(o.id, o)),
         Object::Certificate(o) => drop(view.certificates.insert(o.id, o)),
         Object::Issuers(o) => view.issuers = Some(o),
+        Object::Monitor(o) => view.monitor = Some(o),
         Object::Maintenance(o) => view.maintenance = Some(o),
     }
 }
@@ -78,6 +80,7 @@ pub(super) fn remove(view: &mut View, object: &Object) {
         Object::Repository(o) => drop(view.repositories.remove(&o.id)),
         Object::Certificate(o) => drop(view.certificates.remove(&o.id)),
         Object::Issuers(_) => view.issuers = None,
+        Object::Monitor(_) => view.monitor = None,
         Object::Maintenance(_) => view.maintenance = None,
     }
 }
@@ -102,6 +105,7 @@ pub(super) fn name_of(object: &Object) -> Option<(Named, &'static str, &str, u12
         | Object::Disk(_)
         | Object::BackupTarget(_)
         | Object::Repository(_)
+        | Object::Monitor(_)
         | Object::Issuers(_)
         | Object::Image(_)
         | Object::Volume(_) => None,
@@ -184,6 +188,7 @@ as_kind!(
         | BackupTarget
         | Repository
         | Certificate
+        | Monitor
         | Issuers
         | Maintenance
 );
@@ -204,6 +209,7 @@ as_kind!(
         | BackupTarget
         | Repository
         | Certificate
+        | Monitor
         | Issuers
         | Maintenance
 );
@@ -224,6 +230,7 @@ as_kind!(
         | BackupTarget
         | Repository
         | Certificate
+        | Monitor
         | Issuers
         | Maintenance
 );

@@ -11,6 +11,7 @@ mod delta;
 pub mod fits;
 pub(crate) mod images;
 mod index;
+pub mod quota;
 mod routes;
 mod txn;
 mod view;
@@ -122,6 +123,7 @@ impl Store {
         all.extend(view.backup_targets().cloned().map(Object::BackupTarget));
         all.extend(view.repositories().cloned().map(Object::Repository));
         all.extend(view.issuers.iter().cloned().map(Object::Issuers));
+        all.extend(view.monitor.iter().cloned().map(Object::Monitor));
         all.extend(view.maintenance.iter().cloned().map(Object::Maintenance));
         all.extend(view.certificates().cloned().map(Object::Certificate));
         all
@@ -192,6 +194,12 @@ impl From<crate::model::Disk> for Object {
 impl From<crate::model::RouteCertificate> for Object {
     fn from(certificate: crate::model::RouteCertificate) -> Self {
         Object::Certificate(Arc::new(certificate))
+    }
+}
+
+impl From<crate::model::MonitorRecord> for Object {
+    fn from(record: crate::model::MonitorRecord) -> Self {
+        Object::Monitor(Arc::new(record))
     }
 }
 

@@ -27,6 +27,7 @@ pub enum Object {
     Repository(Arc<Repository>),
     Certificate(Arc<RouteCertificate>),
     Issuers(Arc<Issuers>),
+    Monitor(Arc<MonitorRecord>),
     Maintenance(Arc<Maintenance>),
 }
 
@@ -49,6 +50,7 @@ pub enum ObjectRef {
     Repository(RepositoryId),
     Certificate(CertificateId),
     Issuers,
+    Monitor,
     Maintenance,
 }
 
@@ -72,6 +74,7 @@ impl ObjectRef {
             ObjectRef::Disk(id) => ("volume report", id.to_string()),
             ObjectRef::Certificate(id) => ("certificate", id.to_string()),
             ObjectRef::Issuers => ("issuers", String::new()),
+            ObjectRef::Monitor => ("monitor", String::new()),
             ObjectRef::Maintenance => ("maintenance run", String::new()),
         }
     }
@@ -97,6 +100,7 @@ impl Object {
             Object::Repository(o) => ObjectRef::Repository(o.id),
             Object::Certificate(o) => ObjectRef::Certificate(o.id),
             Object::Issuers(_) => ObjectRef::Issuers,
+            Object::Monitor(_) => ObjectRef::Monitor,
             Object::Maintenance(_) => ObjectRef::Maintenance,
         }
     }
@@ -120,6 +124,7 @@ impl Object {
             Object::Repository(o) => o.meta,
             Object::Certificate(o) => o.meta,
             Object::Issuers(o) => o.meta,
+            Object::Monitor(o) => o.meta,
             Object::Maintenance(o) => o.meta,
         }
     }

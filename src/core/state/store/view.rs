@@ -41,6 +41,7 @@ pub struct View {
     pub(super) repositories: OrdMap<RepositoryId, Arc<Repository>>,
     pub(super) certificates: OrdMap<CertificateId, Arc<RouteCertificate>>,
     pub(super) issuers: Option<Arc<Issuers>>,
+    pub(super) monitor: Option<Arc<MonitorRecord>>,
     pub(super) maintenance: Option<Arc<Maintenance>>,
     pub(super) audit: Arc<crate::audit_log::Log>,
     pub(super) names: OrdMap<(Named, String), u128>,
@@ -99,6 +100,15 @@ impl View {
     /// Log index of the newest write in here.
     pub fn index(&self) -> u64 {
         self.index
+    }
+
+    /// `None` until a problem has lasted or a notification channel has been added.
+    pub fn monitor(&self) -> Option<&Arc<MonitorRecord>> {
+        self.monitor.as_ref()
+    }
+
+    pub fn task_count(&self) -> usize {
+        self.tasks.len()
     }
 
     /// `None` before the cluster is made.
@@ -335,6 +345,7 @@ impl View {
             ObjectRef::Repository(id) => self.repository(id).map(|o| o.meta),
             ObjectRef::Certificate(id) => self.certificate(id).map(|o| o.meta),
             ObjectRef::Issuers => self.issuers().map(|o| o.meta),
+            ObjectRef::Monitor => self.monitor().map(|o| o.meta),
             ObjectRef::Maintenance => self.maintenance().map(|o| o.meta),
         }
     }

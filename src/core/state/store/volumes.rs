@@ -13,7 +13,23 @@ pub(super) fn reported(view: &View, node: NodeId, changed: &Copies, gone: &[Stri
         let disowned = copies.get(name).is_some_and(|old| old.disowned && old.stamp.lineage == copy.stamp.lineage);
         copies.insert(name.clone(), HeldCopy { disowned, ..copy.clone() });
     }
-    Disk { node, meta, is_outdated: false, copies }
+    let mut owners = view.disk(node).map(|disk| disk.owners.clone()).unwrap_or_default();
+    owners.retain(|name, _| copies.get(name).is_some_and(|copy| copy.content != CopyContent::Removed));
+    for name in changed.iter().filter(|(_, copy)| copy.content != CopyContent::Removed).map(|(name, _)| name) {
+        if let Some(owner) = view.volume_owner(name).filter(|_| !owners.contains_key(name)) {
+            owners.insert(name.clone(), owner.to_owned());
+        }
+    }
+    Disk { node, meta, is_outdated: false, copies, owners }
+}
+
+impl View {
+    /// The stack that a named volume belongs to: as recorded with one of its copies, or else that of its oldest task.
+    pub fn volume_owner<'a>(&'a self, name: &'a str) -> Option<&'a str> {
+        let recorded = self.copies(name).find_map(|(node, _)| self.disk(node)?.owners.get(name));
+        let first = || self.tasks_of_volume(crate::VolumeId::of(name)).min_by_key(|task| task.meta.created.index);
+        recorded.map(String::as_str).or_else(|| stack_of(&first()?.service_labels))
+    }
 }
 
 /// [`Task::volumes`] of a task that is assigned to `node`.

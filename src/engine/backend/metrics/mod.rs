@@ -6,8 +6,14 @@ mod overlay;
 
 use super::{BoundLocal, blocking};
 use api::backend::{Failure, LogCounters, NodeCounters, NodeSample, Pressure};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use swarm_core::TaskId;
+
+/// A proxy that hangs must not cost the rest of a sample.
+const PROXY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// What is kept from one reading to the next.
 #[derive(Default)]
@@ -15,6 +21,8 @@ pub(super) struct Sampler {
     runs: containers::Runs,
     cpus: host::CpuTimes,
     overlay: overlay::Totals,
+    /// Of the latest sample.
+    oom_kills: Mutex<BTreeMap<TaskId, u64>>,
 }
 
 impl Sampler {
@@ -22,14 +30,22 @@ impl Sampler {
         let (runs, is_complete) = self.runs.refresh(&local.engine.containers).await?;
         let time_ns = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as i64;
         let host = blocking(move || Ok(host::read(&data_dir)));
-        let (host, containers) = tokio::join!(host, containers::read(&local.engine.containers, runs, time_ns));
+        let routes = tokio::time::timeout(PROXY_TIMEOUT, local.engine.net.proxy().traffic());
+        let (host, containers, routes) =
+            tokio::join!(host, containers::read(&local.engine.containers, runs, time_ns), routes);
         let (mut host, mut containers, standalone) = (host?, containers?, local.standalone.all());
         self.cpus.keep_from_falling(&mut host.cpus);
         for container in &mut containers {
             // It may have been renamed.
             standalone.get(&container.id).into_iter().for_each(|own| container.name.clone_from(&own.record.name));
         }
-        Ok(NodeSample { time_ns, host, containers, is_complete })
+        let killed = containers.iter().filter(|it| it.oom_kills > 0).filter_map(|it| Some((it.task?, it.oom_kills)));
+        *self.oom_kills.lock().unwrap_or_else(PoisonError::into_inner) = killed.collect();
+        Ok(NodeSample { time_ns, host, containers, is_complete, routes: routes.ok().flatten() })
+    }
+
+    pub fn oom_kills(&self) -> BTreeMap<TaskId, u64> {
+        self.oom_kills.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub async fn counters(&self, local: &BoundLocal) -> NodeCounters {

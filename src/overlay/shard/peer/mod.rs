@@ -27,6 +27,10 @@ const LANES_TOLD: u8 = 3;
 /// How long an answer proves that a lane works both ways. In the second half of that the next is asked for, each tick.
 const PROOF: Duration = Duration::from_secs(6);
 
+/// A peer sends a keepalive every 10 s. After this much silence it is probed, so that a broken path is noticed.
+const SILENCE: Duration = Duration::from_secs(11);
+const SILENCE_PROBE_INTERVAL: Duration = Duration::from_millis(500);
+
 /// The first four bytes of a datagram (WireGuard paper, section 5.4).
 pub(super) mod kind {
     pub const INITIATION: u32 = 1;
@@ -77,6 +81,10 @@ pub(super) struct Peer {
     lanes_to_tell: u8,
     /// When it has last answered a probe, if that is less than `PROOF` ago.
     answered: Option<Instant>,
+    /// Something authentic has arrived since the last tick. The data path reads no clock for each packet.
+    is_heard: bool,
+    heard: Instant,
+    probe_at: Instant,
     wireguard: WireGuard,
     gcm: Gcm,
     rx_bytes: u64,
@@ -92,6 +100,9 @@ impl Peer {
             lanes: Vec::new(),
             lanes_to_tell: 0,
             answered: None,
+            is_heard: false,
+            heard: Instant::now(),
+            probe_at: Instant::now(),
             gcm: Gcm::new(index),
             mtu: PathMtu::new(mtu, Instant::now()),
             known: known.clone(),
@@ -190,7 +201,7 @@ impl Peer {
             }
         };
         let plain = opened.map_err(|refusal| self.count(refusal)).ok()?;
-        self.endpoint = from;
+        (self.endpoint, self.is_heard) = (from, true);
         if kind == kind::DATA {
             self.send_backlog(outbox);
         }
@@ -285,6 +296,12 @@ impl Peer {
             outbox.queue(bytes, self.endpoint);
         }
         self.gcm.expire(now);
+        if std::mem::take(&mut self.is_heard) {
+            self.heard = now;
+        } else if has_session && now >= self.probe_at.max(self.heard + SILENCE) {
+            self.probe_at = now + SILENCE_PROBE_INTERVAL;
+            self.tell(&Control::Probe { bytes: 1 }, outbox);
+        }
         if has_session {
             let probes = self.mtu.round(now).into_iter().map(|bytes| Control::Probe { bytes });
             for message in probes.chain(self.gcm.offer(now)) {
@@ -298,6 +315,7 @@ impl Peer {
             name: self.known.name.clone(),
             endpoint: self.endpoint,
             last_handshake: self.wireguard.age(),
+            silence: self.heard.elapsed(),
             aes_gcm: self.gcm.seals(),
             lanes: self.has_session().into(),
             path_mtu: self.mtu.found,

@@ -75,7 +75,10 @@ impl InRoot {
     pub(crate) fn open_or_make_dir(&self, path: &[u8]) -> io::Result<OwnedFd> {
         let dir = self.find_or_make_dir(path)?;
         if host_path(&dir)?.components().count() > self.path.components().count() + DEPTH_MAX {
-            return Err(io::Error::other(format!("directories are nested more than {DEPTH_MAX} deep")));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("directories are nested more than {DEPTH_MAX} deep"),
+            ));
         }
         Ok(dir)
     }

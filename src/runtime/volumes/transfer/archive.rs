@@ -140,7 +140,11 @@ pub(super) fn import(archive: impl Read, root: OwnedFd) -> Result<()> {
     while let Some(entry) = tar.next_entry().map_err(|error| invalid(error.reason()))? {
         let path = clean(&entry.path)?;
         let (dir, name) = split(&path);
-        let parent = root.open_or_make_dir(dir).and_then(|dir| Inode::open(&dir, b".")).map_err(at(&path))?;
+        let parent = root.open_or_make_dir(dir).and_then(|dir| Inode::open(&dir, b"."));
+        let parent = parent.map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidData => invalid(error.to_string()),
+            _ => at(&path)(error),
+        })?;
         match entry.kind {
             Kind::Directory if path.is_empty() => {
                 parent.set_attributes(&attributes(&entry)).map_err(at(&path))?;

@@ -122,6 +122,11 @@ impl Cluster for BoundCluster {
             error: status.error,
             ..SwarmStatus::default()
         };
+        if member.managers.is_removed() && member.writer.is_none() {
+            let error =
+                "This node was removed from the swarm: run \"swarm leave\", and join again if it is to take part";
+            (out.state, out.error) = (SwarmState::Error, error.to_owned());
+        }
         match &member.writer {
             Some(writer) => {
                 out.leader = writer.raft.leader().map(|(leader, _)| leader);

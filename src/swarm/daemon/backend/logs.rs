@@ -15,13 +15,17 @@ use node::transport::Endpoint;
 use reading::{NodeLog, PATIENCE};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
-use swarm_core::model::Task;
+use swarm_core::logging::Pattern;
+use swarm_core::model::{NodeState, Task};
 use swarm_core::store::View;
 use swarm_core::{NodeId, ServiceId, TaskId};
 
 /// How long a line waits for earlier ones of other nodes: longer than it takes through a LAN, and what a node holds
 /// it back itself, and too short for a person to notice.
 const HOLD_BACK: Duration = Duration::from_millis(150);
+
+/// Up to this cluster size, every node is asked for the logs of removed tasks. Beyond it, only those of stored tasks are.
+const ASK_ALL_MAX: usize = 64;
 
 type Told = Result<LogRecord, Failure>;
 
@@ -31,18 +35,27 @@ pub async fn records(
     member: MemberStatus,
     writer: Writer,
     selector: LogSelector,
-    options: LogOptions,
+    mut options: LogOptions,
 ) -> Result<LogRecords, Failure> {
     let view = writer.read().await.map_err(|error| Failure::Unavailable(error.to_string()))?;
     let time = |record: &Told| record.as_ref().ok().map(|record| record.time_ns);
+    // Lines are followed until that time, and a moment longer for those on their way.
+    let left = options.until_ns.map(|until| u64::try_from(until.saturating_sub(engine::tasks::now_ns())).unwrap_or(0));
+    options.follow &= left != Some(0);
     let follow = options.follow;
-    let mut gatherer = Gatherer { member, writer, selector, options, read: BTreeSet::new() };
+    // Nodes of earlier releases send every line.
+    let pattern = Pattern::parse(&options.grep).map_err(Failure::Invalid)?;
+    let mut gatherer = Gatherer { member, writer, selector, options, pattern, read: BTreeSet::new() };
     let first: Vec<Source<Told>> = gatherer.nodes(&view).into_iter().map(NodeLog::records).collect();
     if !follow {
         return Ok(by_time(first.into_iter().map(items).collect(), time));
     }
     let bytes = |record: &Told| record.as_ref().map_or(0, |record| record.line.len());
-    Ok(items(followed_sized(first, gatherer.later(), time, bytes, HOLD_BACK)))
+    let followed = items(followed_sized(first, gatherer.later(), time, bytes, HOLD_BACK));
+    Ok(match left {
+        Some(left) => followed.take_until(tokio::time::sleep(Duration::from_nanos(left) + HOLD_BACK * 10)).boxed(),
+        None => followed,
+    })
 }
 
 struct Gatherer {
@@ -50,6 +63,7 @@ struct Gatherer {
     writer: Writer,
     selector: LogSelector,
     options: LogOptions,
+    pattern: Pattern,
     /// Tasks that are read already.
     read: BTreeSet<TaskId>,
 }
@@ -61,7 +75,7 @@ impl Gatherer {
             return stream::empty().boxed();
         }
         // All their lines are new, however few of the old ones are wanted.
-        self.options.tail = None;
+        (self.options.tail, self.options.kept) = (None, false);
         let views = self.writer.feed.views.clone();
         let next = |(mut gatherer, mut views, mut found): (
             Self,
@@ -81,12 +95,14 @@ impl Gatherer {
 
     /// The nodes to ask about the tasks that are not read already.
     fn nodes(&mut self, view: &View) -> Vec<NodeLog> {
-        let read = &mut self.read;
+        let (read, is_of_one_task) = (&mut self.read, matches!(self.selector, LogSelector::Task(_)));
         let mut by_node: BTreeMap<NodeId, BTreeMap<TaskId, ServiceId>> = BTreeMap::new();
         let mut add = |task: &Task| {
             // Before a container exists there is no log to read.
             let begun = task.status.state >= swarm_core::model::TaskState::Starting;
-            if let (Some(node), true) = (task.node, begun)
+            // The logs on a node that was removed or has left are gone for good, which is no failure of this request.
+            let is_gone = |node: &NodeId| view.node(*node).is_none_or(|node| node.has_left());
+            if let (Some(node), true) = (task.node.filter(|node| is_of_one_task || !is_gone(node)), begun)
                 && read.insert(task.id)
             {
                 by_node.entry(node).or_default().insert(task.id, task.service);
@@ -99,7 +115,20 @@ impl Gatherer {
             }
             LogSelector::Task(task) => view.task(task).into_iter().for_each(|task| add(task)),
         }
+        let kept_of = match &self.selector {
+            LogSelector::Service(service) if self.options.kept => vec![*service],
+            LogSelector::Services(services) if self.options.kept => services.clone(),
+            _ => Vec::new(),
+        };
+        if !kept_of.is_empty() && view.nodes().nth(ASK_ALL_MAX).is_none() {
+            let ready = view.nodes().filter(|node| node.status.state == NodeState::Ready);
+            for node in ready {
+                by_node.entry(node.id).or_default();
+            }
+        }
         let query = LogQuery {
+            grep: self.options.grep.clone(),
+            kept_of,
             follow: self.options.follow,
             stdout: self.options.stdout,
             stderr: self.options.stderr,
@@ -119,6 +148,7 @@ impl Gatherer {
             }),
             services,
             query: query.clone(),
+            pattern: self.pattern.clone(),
             patience: PATIENCE,
         };
         by_node.into_iter().map(one).collect()

@@ -72,7 +72,11 @@ impl Keeper {
         if self.made.as_ref().is_some_and(|(made, at)| *made == due && at.elapsed() < SERVING_LIFETIME / 2) {
             return LOOK;
         }
-        match issuer.serving(cluster, &due.names) {
+        let issued = issuer.serving(cluster, &due.names);
+        let fault =
+            issued.as_ref().err().map(|it| format!("its API listener has no server certificate: {}", it.message));
+        api::faults::set("api-certificate", fault, "check the daemon's --tls-san");
+        match issued {
             Ok(mut tls) => {
                 tls.alpn_protocols = vec![ALPN.to_vec()];
                 let names = Names::Listed(Arc::new(due.names.clone()));

@@ -3,6 +3,7 @@
 //! `SWARM_CHAOS_SEED` and `SWARM_CHAOS_SECONDS` set the seed and the duration; `make chaos` passes them on.
 
 mod checks;
+mod observer;
 pub mod postgres;
 mod round;
 

@@ -21,6 +21,7 @@ mod network_of;
 mod once;
 mod pause;
 mod priority;
+mod problems;
 mod properties;
 mod pull;
 mod readiness;

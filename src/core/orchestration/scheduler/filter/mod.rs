@@ -6,6 +6,7 @@ mod max_replicas;
 mod platform;
 mod ready;
 mod resources;
+mod task_limit;
 mod version;
 
 use super::demand::Demand;
@@ -23,17 +24,19 @@ pub(super) enum Filter {
     Version,
     Constraints,
     MaxReplicas,
+    TaskLimit,
     Resources,
     HostPorts,
 }
 
 impl Filter {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Ready,
         Self::Platform,
         Self::Version,
         Self::Constraints,
         Self::MaxReplicas,
+        Self::TaskLimit,
         Self::Resources,
         Self::HostPorts,
     ];
@@ -45,6 +48,7 @@ impl Filter {
             Self::Version => version::accepts(demand, node),
             Self::Constraints => constraints::accepts(demand, node),
             Self::MaxReplicas => max_replicas::accepts(demand, node),
+            Self::TaskLimit => task_limit::accepts(demand, node),
             Self::Resources => resources::accepts(demand, node),
             Self::HostPorts => host_ports::accepts(demand, node),
         }
@@ -59,6 +63,7 @@ impl Filter {
             Self::Version => one((!version::accepts(demand, node)).then_some(Cause::Version)),
             Self::Constraints => one(constraints::broken(demand, node).map(Cause::Constraint)),
             Self::MaxReplicas => one((!max_replicas::accepts(demand, node)).then_some(Cause::MaxReplicas)),
+            Self::TaskLimit => one((!task_limit::accepts(demand, node)).then_some(Cause::TaskLimit)),
             Self::Resources => {
                 let lack = resources::lack(demand, node);
                 lack.map(|lack| (resources::free(&lack, node), lack))
@@ -83,6 +88,7 @@ pub(super) enum Cause {
     /// The first constraint it breaks, by its place.
     Constraint(usize),
     MaxReplicas,
+    TaskLimit,
     /// What it lacks first.
     Lack(Lack),
     /// A port that is in use there, by its place.
@@ -98,6 +104,7 @@ impl Cause {
             Self::Version => version::WORDS.to_owned(),
             Self::Constraint(at) => constraints::words(demand, *at),
             Self::MaxReplicas => max_replicas::words(demand),
+            Self::TaskLimit => task_limit::WORDS.to_owned(),
             Self::Lack(lack) => resources::words(demand, lack, left_out),
             Self::HostPort(at) => host_ports::words(demand, *at),
         };

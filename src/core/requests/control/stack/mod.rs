@@ -151,6 +151,7 @@ impl Deployment {
             | ObjectRef::Certificate(_)
             | ObjectRef::Maintenance
             | ObjectRef::Disk(_)
+            | ObjectRef::Monitor
             | ObjectRef::Issuers
             | ObjectRef::Image(_)
             | ObjectRef::Volume(_) => self.rest.push(txn),
@@ -481,6 +482,7 @@ fn bytes(txn: &Txn) -> usize {
             | Object::Disk(_)
             | Object::BackupTarget(_)
             | Object::Repository(_)
+            | Object::Monitor(_)
             | Object::Issuers(_) => 0,
         },
         Change::SecretSpec { spec, .. } => spec.data.expose().len(),

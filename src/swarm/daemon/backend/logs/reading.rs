@@ -13,6 +13,7 @@ use node::logs::merge::{Followed, Source};
 use node::logs::{TaskLine, TaskLines};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
+use swarm_core::logging::Pattern;
 use swarm_core::{NodeId, ServiceId, TaskId};
 use tokio::time::{sleep, timeout};
 
@@ -52,6 +53,7 @@ pub struct NodeLog {
     pub place: Box<dyn Place>,
     pub services: BTreeMap<TaskId, ServiceId>,
     pub query: LogQuery,
+    pub pattern: Pattern,
     pub patience: Patience,
 }
 
@@ -126,8 +128,10 @@ impl Reading {
                     let newest = self.log.query.since_ns.max(Some(line.1.time_ns.saturating_add(1)));
                     (self.log.query.since_ns, self.log.query.tail) = (newest, None);
                 }
-                let record = self.record(line);
-                self.ready.push_back(Followed::Item(record));
+                if self.log.pattern.matches(&line.1.data) {
+                    let record = self.record(line);
+                    self.ready.push_back(Followed::Item(record));
+                }
             }
             Ok(Some(Followed::Item(Err(words)))) => return self.lose(&words),
             Err(_) if follow => {
@@ -162,6 +166,10 @@ impl Reading {
         }
         let words = format!("logs of node {} are not available: {why}", self.log.name);
         let task = self.log.services.first_key_value();
+        // The node was asked only in case it has kept logs.
+        if task.is_none() {
+            return;
+        }
         let told = match task.filter(|_| self.log.query.follow) {
             // To clients an error is the end: where there is none, it is a line beside those of a task over there.
             Some((task, service)) => Ok(LogRecord {
@@ -177,6 +185,7 @@ impl Reading {
 
     fn record(&self, (task, line): TaskLine) -> Result<LogRecord, Failure> {
         let (node, service) = (self.log.node, self.log.services.get(&task).copied());
+        let service = service.or(line.kept_of.filter(|service| self.log.query.kept_of.contains(service)));
         let service = service
             .ok_or_else(|| Failure::Internal(format!("node {node} sent logs of a task that was not requested")))?;
         Ok(LogRecord {
@@ -225,7 +234,7 @@ mod tests {
     }
 
     fn line(time_ns: i64, text: &'static str) -> Followed<Result<TaskLine, String>> {
-        Followed::Item(Ok((TaskId(1), LogLine { stderr: false, time_ns, data: text.into() })))
+        Followed::Item(Ok((TaskId(1), LogLine { stderr: false, time_ns, data: text.into(), kept_of: None })))
     }
 
     async fn told(answers: Vec<Result<TaskLines, String>>, follow: bool) -> (Vec<String>, Fake) {
@@ -236,6 +245,7 @@ mod tests {
             place: Box::new(place.clone()),
             services: [(TaskId(1), ServiceId(2))].into(),
             query: LogQuery { follow, stdout: true, stderr: true, tail: Some(5), ..LogQuery::default() },
+            pattern: Pattern::default(),
             patience: IMPATIENCE,
         };
         let words = |told: Told| match told {

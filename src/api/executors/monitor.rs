@@ -1,0 +1,69 @@
+//! The executors of the monitor and of the controllers that send notifications.
+
+use super::{on, unfenced};
+use crate::Ports;
+use crate::backend::Failure;
+use crate::peer::Elsewhere;
+use crate::peer::client::{Peer, to_json};
+use crate::peer::fan_out::within;
+use axum::body::Body;
+use axum::http::Method;
+use std::time::Duration;
+use swarm_core::health::{Certificate, Measurements};
+use swarm_core::monitor::{Fault, Observation, Request, Response};
+use swarm_core::notify::{Message, Watchdog};
+use swarm_core::{NodeId, ServiceId};
+
+/// A poll waits for its slowest node.
+const OBSERVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The executor of [`Monitor`](swarm_core::monitor::Monitor).
+pub async fn poll(ports: Ports, request: Request) -> Response {
+    match request {
+        Request::Measure => Response::Measured(measure(&ports).await),
+        Request::Observe { node, forget } => {
+            Response::Observed(on(node, within(OBSERVE_TIMEOUT, observation_of(&ports, node, forget))).await)
+        }
+    }
+}
+
+/// The executor of [`Notifier`](swarm_core::notify::Notifier).
+pub async fn deliver(ports: Ports, message: Message) -> Result<(), String> {
+    ports.local.notify(message).await.map_err(|failure| failure.to_string())
+}
+
+/// Announces a lost quorum while this node is a manager. Runs until it is dropped.
+pub async fn watch_quorum(ports: Ports) {
+    unfenced::run(Watchdog::default(), &ports, deliver).await;
+}
+
+/// What [`Cluster::measure`](crate::backend::Cluster::measure) gives, without a handshake with every node.
+pub(crate) async fn measure(ports: &Ports) -> Measurements {
+    let (replicating, member) = tokio::join!(ports.cluster.replicating(), ports.cluster.member_counters());
+    let member = member.unwrap_or_default();
+    let (store_bytes, quota_bytes) = member.raft.map_or((0, 0), |raft| (raft.store_bytes, raft.quota_bytes));
+    let certificates = member.ca.map(|validity| Certificate { node: None, validity }).into_iter().collect();
+    Measurements { replicating, certificates, store_bytes, quota_bytes, leader_lost: None }
+}
+
+async fn observation_of(ports: &Ports, node: NodeId, forget: Vec<ServiceId>) -> Result<Observation, Failure> {
+    if ports.cluster.status().node == Some(node) {
+        return Ok(observe(ports, forget).await);
+    }
+    let peer = Peer::new(ports, node, Elsewhere::observation);
+    peer.json(peer.request(Method::POST, String::new(), Body::from(to_json(&forget)?.to_string())).await?).await
+}
+
+/// Of this node.
+pub(crate) async fn observe(ports: &Ports, forget: Vec<ServiceId>) -> Observation {
+    let (mut seen, member) = tokio::join!(ports.local.observe(forget), ports.cluster.member_counters());
+    let member = member.unwrap_or_default();
+    seen.gossip_alive = member.gossip_alive;
+    seen.certificate = member.certificate.map(|validity| (validity.not_before, validity.not_after));
+    seen.faults.extend(crate::faults::all());
+    let message = ports.cluster.status().error;
+    if !message.is_empty() {
+        seen.faults.push(Fault { code: "daemon".to_owned(), message, remedy: "see the daemon's log there".to_owned() });
+    }
+    seen
+}

@@ -1,0 +1,98 @@
+//! `swarm stack quota`.
+
+use crate::client::{Client, segment};
+use crate::commands::backup::hint_upgrade;
+use crate::commands::common::each;
+use crate::error::Result;
+use crate::json::{int, set_some, text, texts};
+use crate::output::table::{Output, Table, write_out};
+use crate::units::{binary_size, parse_bytes, parse_count, parse_cpus};
+use clap::{ArgGroup, Args, Subcommand};
+use serde_json::{Value, json};
+
+const QUOTAS: Table = Table {
+    headers: &[("Stack", "STACK"), ("Tasks", "TASKS"), ("CPUs", "CPUS"), ("Memory", "MEMORY")],
+    template: "{{.Stack}}\t{{.Tasks}}\t{{.CPUs}}\t{{.Memory}}",
+    quiet: "Stack",
+    ..Table::OURS
+};
+
+#[derive(Debug, Subcommand)]
+pub enum QuotaCommand {
+    /// Limit what a stack's services may ask for together; limits that are not given stay
+    Set(SetArgs),
+    /// List quotas, with what each stack asks for
+    #[command(visible_alias = "list")]
+    Ls(LsArgs),
+    /// Remove the quotas of stacks
+    #[command(visible_alias = "remove")]
+    Rm(RemoveArgs),
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("limits").required(true).multiple(true)))]
+pub struct SetArgs {
+    /// Number of tasks (0 for no limit)
+    #[arg(long, value_name = "N", value_parser = parse_count, group = "limits")]
+    tasks: Option<u64>,
+    /// Sum of the tasks' CPU limits, which every service must then have (0 for no limit)
+    #[arg(long, value_name = "CPUS", value_parser = parse_cpus, group = "limits")]
+    cpus: Option<i64>,
+    /// Sum of the tasks' memory limits, which every service must then have (0 for no limit)
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes, group = "limits")]
+    memory: Option<i64>,
+    #[arg(value_name = "STACK")]
+    stack: String,
+}
+
+#[derive(Debug, Args)]
+pub struct LsArgs {
+    /// Output format: table, "table TEMPLATE", json, or a Go template
+    #[arg(long, value_name = "TEMPLATE")]
+    format: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct RemoveArgs {
+    #[arg(required = true, value_name = "STACK")]
+    stacks: Vec<String>,
+}
+
+pub async fn run(client: &Client, command: QuotaCommand) -> Result<()> {
+    let path = |stack: &str| format!("/quotas/{}", segment(stack));
+    match command {
+        QuotaCommand::Set(args) => {
+            let mut request = json!({});
+            set_some(&mut request, "/Tasks", args.tasks);
+            set_some(&mut request, "/NanoCPUs", args.cpus);
+            set_some(&mut request, "/MemoryBytes", args.memory);
+            let response = client.post(&format!("{}/set", path(&args.stack)), &[], Some(&request)).await?;
+            texts(&response, "/Warnings").iter().for_each(|warning| eprintln!("warning: {warning}"));
+            write_out(&format!("{}\n", args.stack));
+            Ok(())
+        }
+        QuotaCommand::Ls(args) => {
+            let quotas = client.list("/quotas", &[]).await.map_err(hint_upgrade)?;
+            QUOTAS.print(
+                &quotas.iter().map(row).collect::<Vec<_>>(),
+                &Output { quiet: false, format: args.format.as_deref() },
+            )
+        }
+        QuotaCommand::Rm(args) => {
+            each(&args.stacks, async |stack| client.delete(&path(&stack), &[]).await.map(drop)).await
+        }
+    }
+}
+
+fn row(quota: &Value) -> Value {
+    let cell = |field: &str, write: fn(i64) -> String| {
+        let limit = Some(int(quota, field)).filter(|limit| *limit > 0);
+        format!("{} / {}", write(int(quota, &format!("/Used{field}"))), limit.map_or_else(|| "--".to_owned(), write))
+    };
+    json!({
+        "Stack": text(quota, "/Stack"),
+        "Tasks": cell("/Tasks", |tasks| tasks.to_string()),
+        "CPUs": cell("/NanoCPUs", |nano| (nano as f64 / 1e9).to_string()),
+        "Memory": cell("/MemoryBytes", binary_size),
+    })
+}

@@ -1,0 +1,134 @@
+//! The controller that watches the cluster: it polls the nodes, records the problems that last, and queues notices for
+//! the [notifier](crate::notify).
+//!
+//! A late request only reads, or deletes the kept logs of a service that this leader knew to be removed.
+
+mod deploys;
+mod incidents;
+mod observation;
+mod observer;
+#[cfg(test)]
+mod tests;
+mod traffic;
+
+pub use observation::{Fault, Observation, Traffic};
+
+use crate::controller::{CallError, Controller, Effects, Input, Now, OpId};
+use crate::health::{self, Measurements};
+use crate::model::{MonitorRecord, NodeState};
+use crate::store::{Change, ObjectRef, Precondition, Txn, View};
+use crate::{Mono, NodeId, ServiceId, feature};
+use incidents::Tracker;
+use observer::Observer;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Between two polls of the nodes. In a large cluster it grows, so that the leader sends at most 40 requests a second.
+const POLL_INTERVAL: Duration = Duration::from_secs(4);
+const POLL_TIME_PER_NODE: Duration = Duration::from_millis(25);
+/// An assessment reads every task, so they are further apart by this much for each.
+const PAUSE_PER_TASK: Duration = Duration::from_micros(200);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Request {
+    /// Of the leader itself. Certificates of nodes are left out.
+    Measure,
+    /// The node also deletes the logs that it keeps for the services in `forget`.
+    Observe { node: NodeId, forget: Vec<ServiceId> },
+}
+
+#[derive(Debug)]
+pub enum Response {
+    Measured(Measurements),
+    Observed(Result<Observation, CallError>),
+}
+
+#[derive(Debug, Default)]
+pub struct Monitor {
+    measured: Option<Measurements>,
+    /// The requests of the current poll, and the responses so far.
+    asked: BTreeMap<OpId, Option<NodeId>>,
+    responses: BTreeMap<NodeId, Result<Observation, CallError>>,
+    observer: Observer,
+    tracker: Tracker,
+    poll_at: Mono,
+    assess_at: Mono,
+    is_writing: bool,
+}
+
+impl Controller for Monitor {
+    const NAME: &'static str = "problems";
+    const INTERVAL: Duration = Duration::from_secs(1);
+    const CALLS_MAX: usize = 64;
+    type Request = Request;
+    type Response = Response;
+
+    fn input(&mut self, now: Now, view: &View, input: Input<Response>, effects: &mut Effects<Request>) {
+        match input {
+            Input::Response(op, response) => {
+                match (self.asked.remove(&op).flatten(), response) {
+                    (_, Response::Measured(measured)) => self.measured = Some(measured),
+                    (node, Response::Observed(result)) => self.responses.extend(node.map(|node| (node, result))),
+                }
+                if self.asked.is_empty() {
+                    self.observer.add_round(view, now.leader, std::mem::take(&mut self.responses));
+                    effects.succeeded();
+                }
+            }
+            Input::Written(..) => self.is_writing = false,
+            Input::Wake | Input::Read(..) => {}
+        }
+        if feature::level(view) < 3 {
+            return;
+        }
+        if self.asked.is_empty() && effects.is_due(self.poll_at, now) {
+            self.poll(now, view, effects);
+        }
+        if !self.is_writing && effects.is_due(self.assess_at, now) {
+            self.assess_at = now.mono + Self::INTERVAL + PAUSE_PER_TASK * count(view.task_count());
+            effects.wake_at(self.assess_at);
+            self.assess(now, view, effects);
+        }
+    }
+}
+
+fn count(number: usize) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+impl Monitor {
+    fn poll(&mut self, now: Now, view: &View, effects: &mut Effects<Request>) {
+        self.asked.insert(effects.call(Request::Measure), None);
+        for node in view.nodes().filter(|node| node.status.state == NodeState::Ready) {
+            let kept = self.observer.latest(node.id).into_iter().flat_map(|seen| &seen.kept_logs);
+            let forget = kept.copied().filter(|service| view.service(*service).is_none()).collect();
+            self.asked.insert(effects.call(Request::Observe { node: node.id, forget }), Some(node.id));
+        }
+        self.poll_at = now.mono + POLL_INTERVAL.max(POLL_TIME_PER_NODE * count(self.asked.len()));
+    }
+
+    fn assess(&mut self, now: Now, view: &View, effects: &mut Effects<Request>) {
+        let Some(mut measured) = self.measured.clone() else { return };
+        measured.certificates.extend(self.observer.certificates());
+        let mut found = health::find(view, true, &measured, now.leader);
+        found.problems.extend(self.observer.problems(view, now.leader));
+        let old = view.monitor().map_or_else(MonitorRecord::default, |record| (**record).clone());
+        let mut new = old.clone();
+        self.tracker.advance(&mut new, view, &found, self.observer.is_warm(), now);
+        deploys::announce(&mut new, view, now.leader);
+        crate::notify::trim(&mut new, view, now.leader);
+        if new != old {
+            self.is_writing = true;
+            effects.write(store(view, new));
+        }
+    }
+}
+
+/// Replaces the record of `view`, unless it has been written since.
+pub(crate) fn store(view: &View, record: MonitorRecord) -> Txn {
+    let (unchanged, change) = match view.monitor() {
+        Some(old) => (Precondition::Version(ObjectRef::Monitor, old.meta.version), Change::Replace(record.into())),
+        None => (Precondition::Absent(ObjectRef::Monitor), Change::Create(record.into())),
+    };
+    Txn { preconditions: vec![unchanged], changes: vec![change], ..Txn::default() }
+}

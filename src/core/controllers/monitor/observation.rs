@@ -1,0 +1,46 @@
+//! What a node reports when the leader polls it. It travels as JSON, so new fields need defaults.
+
+use crate::{NodeId, ServiceId, TaskId, WallTime};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Readings and counters, without any judgement. A counter starts again at 0 with the process that keeps it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Observation {
+    /// The requests that this node's proxy has finished. `None` if it did not respond.
+    pub routes: Option<BTreeMap<ServiceId, Traffic>>,
+    /// Processes that the kernel has killed in containers that still run.
+    pub oom_kills: BTreeMap<TaskId, u64>,
+    pub log_lines_lost: u64,
+    /// Log drivers whose last delivery failed.
+    pub failing_log_drivers: Vec<String>,
+    /// Other nodes that gossip takes for alive.
+    pub gossip_alive: usize,
+    /// Peers of the overlay that do not respond to probes.
+    pub silent_peers: Vec<NodeId>,
+    pub lacks_memory_controller: bool,
+    pub faults: Vec<Fault>,
+    /// When its certificate becomes valid, and when it expires.
+    pub certificate: Option<(WallTime, WallTime)>,
+    /// The services for which it keeps logs of removed tasks.
+    pub kept_logs: Vec<ServiceId>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Traffic {
+    pub requests: u64,
+    /// With a status of 5xx.
+    pub errors: u64,
+    /// The client waited for a response and gave up.
+    pub unanswered: u64,
+}
+
+/// A lasting failure of a part of the daemon.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fault {
+    pub code: String,
+    pub message: String,
+    pub remedy: String,
+}

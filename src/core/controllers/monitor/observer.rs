@@ -1,0 +1,225 @@
+//! Derives problems from successive [`Observation`]s of all nodes.
+
+use super::traffic::Window;
+use super::{Observation, Traffic};
+use crate::controller::{CallError, CallErrorKind};
+use crate::health::{self, Certificate, Kind, OOM_SHOWN, Problem};
+use crate::model::{Node, NodeState, Severity};
+use crate::store::View;
+use crate::trust::Validity;
+use crate::{NodeId, ServiceId, TaskId, WallTime};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// Polls after which a new leader has found again what its predecessor had found.
+const WARM_ROUNDS: usize = 5;
+/// A node's state is a problem once it has been seen in this many polls in a row.
+const ROUNDS_MIN: usize = 3;
+/// The same for a tunnel, whose silence has already lasted when it is reported.
+const TUNNEL_ROUNDS_MIN: usize = 1;
+/// After a node has become ready, gossip and tunnels get this long to find it.
+const SETTLE_TIME: Duration = Duration::from_secs(10);
+const LOG_LOSS_SHOWN: Duration = Duration::from_secs(60);
+const NAMED_MAX: usize = 5;
+
+#[derive(Debug, Default)]
+pub(super) struct Observer {
+    rounds: usize,
+    nodes: BTreeMap<NodeId, Observation>,
+    /// By ID, each with the number of further polls in which it must be seen.
+    of_nodes: BTreeMap<String, (Problem, usize)>,
+    routes: BTreeMap<ServiceId, Window>,
+    /// When a counter was last seen to rise.
+    oom_kills: BTreeMap<TaskId, WallTime>,
+    log_losses: BTreeMap<NodeId, WallTime>,
+}
+
+impl Observer {
+    pub fn is_warm(&self) -> bool {
+        self.rounds >= WARM_ROUNDS
+    }
+
+    pub fn latest(&self, node: NodeId) -> Option<&Observation> {
+        self.nodes.get(&node)
+    }
+
+    pub fn certificates(&self) -> impl Iterator<Item = Certificate> {
+        self.nodes.iter().filter_map(|(node, seen)| {
+            let (not_before, not_after) = seen.certificate?;
+            Some(Certificate { node: Some(*node), validity: Validity { not_before, not_after } })
+        })
+    }
+
+    /// Takes the responses to one poll.
+    pub fn add_round(
+        &mut self,
+        view: &View,
+        now: WallTime,
+        responses: BTreeMap<NodeId, Result<Observation, CallError>>,
+    ) {
+        self.rounds += 1;
+        let (mut found, mut responding, mut traffic) = (Vec::new(), Vec::new(), BTreeMap::new());
+        for (id, response) in responses {
+            let Some(node) = view.node(id).filter(|node| node.status.state == NodeState::Ready) else { continue };
+            match response {
+                Ok(seen) => {
+                    self.count(id, seen, now, &mut traffic);
+                    found.extend(self.of_node(view, node, now));
+                    responding.extend((now.since(node.status.since) >= SETTLE_TIME).then_some(&**node));
+                }
+                Err(error) if error.kind == CallErrorKind::Unavailable => {
+                    let message = format!("its state is unknown, because it does not respond to the leader: {error}");
+                    let problem = of_node(node, "silent", now, message, "check 2377/udp with \"swarm doctor\" there");
+                    found.push(Problem { severity: Severity::Unknown, ..problem });
+                }
+                // It runs an earlier release.
+                Err(_) => {}
+            }
+        }
+        found.extend(self.without_gossip(&responding, now));
+        let found = found.into_iter().map(|problem| (problem, ROUNDS_MIN));
+        let found =
+            found.chain(self.without_tunnels(&responding, now).into_iter().map(|problem| (problem, TUNNEL_ROUNDS_MIN)));
+        let counted = |(problem, rounds): (Problem, usize)| {
+            let (since, left) =
+                self.of_nodes.get(&problem.id()).map_or((now, rounds), |(old, left)| (old.since, *left));
+            (problem.id(), (Problem { since, ..problem }, left.saturating_sub(1)))
+        };
+        self.of_nodes = found.map(counted).collect();
+        let routed: BTreeMap<ServiceId, u64> =
+            view.routes().map(|(service, _)| (service.id, service.spec_version)).collect();
+        self.routes.retain(|service, _| routed.contains_key(service));
+        for (service, version) in routed {
+            self.routes.entry(service).or_default().add(now, version, traffic.remove(&service).unwrap_or_default());
+        }
+        self.nodes.retain(|node, _| view.node(*node).is_some_and(|node| node.status.state != NodeState::Down));
+        self.log_losses.retain(|_, at| now.since(*at) < LOG_LOSS_SHOWN);
+        self.oom_kills
+            .retain(|task, at| now.since(*at) < OOM_SHOWN && view.task(*task).is_some_and(|it| it.is_wanted()));
+    }
+
+    /// Compares the node's counters with their last values. The first ones are only a baseline.
+    fn count(
+        &mut self,
+        node: NodeId,
+        mut seen: Observation,
+        now: WallTime,
+        traffic: &mut BTreeMap<ServiceId, Traffic>,
+    ) {
+        if let Some(before) = self.nodes.remove(&node) {
+            if let Some((routes, earlier)) = seen.routes.as_ref().zip(before.routes.as_ref()) {
+                for (service, counted) in routes {
+                    let sum = traffic.entry(*service).or_default();
+                    *sum = sum.plus(counted.since(earlier.get(service).copied().unwrap_or_default()));
+                }
+            }
+            let killed = seen.oom_kills.iter().filter(|(task, kills)| Some(*kills) > before.oom_kills.get(task));
+            self.oom_kills.extend(killed.map(|(task, _)| (*task, now)));
+            self.log_losses.extend((seen.log_lines_lost > before.log_lines_lost).then_some((node, now)));
+            seen.routes = seen.routes.or(before.routes);
+        }
+        self.nodes.insert(node, seen);
+    }
+
+    fn of_node(&self, view: &View, node: &Node, now: WallTime) -> Vec<Problem> {
+        let Some(seen) = self.nodes.get(&node.id) else { return Vec::new() };
+        let new = |code: &str, message: String, remedy: &str| of_node(node, code, now, message, remedy);
+        let mut found: Vec<_> = seen.faults.iter().map(|it| new(&it.code, it.message.clone(), &it.remedy)).collect();
+        let remedy = "check the collector; the daemon's log there has the error";
+        if self.log_losses.contains_key(&node.id) {
+            found.push(new("logs", "log lines are being lost before they reach their collector".to_owned(), remedy));
+        } else if !seen.failing_log_drivers.is_empty() {
+            let drivers = seen.failing_log_drivers.join(", ");
+            found.push(new(
+                "logs",
+                format!("cannot ship logs with {drivers}; they are lost once they are rotated"),
+                remedy,
+            ));
+        }
+        let mut limited =
+            view.tasks_of_node(node.id).filter(|it| it.is_wanted() && it.spec.resources.limit_memory_bytes > 0);
+        if seen.lacks_memory_controller && limited.next().is_some() {
+            let message = "the memory limits of its tasks have no effect, because the kernel has no memory controller";
+            found.push(new("memory-limits", message.to_owned(), "add cgroup_enable=memory to the kernel command line"));
+        }
+        found
+    }
+
+    /// Nodes that hear fewer than half of the others. If all do, one manager counts as the healthy side.
+    fn without_gossip(&self, nodes: &[&Node], now: WallTime) -> Vec<Problem> {
+        let others = nodes.len().saturating_sub(1);
+        let is_isolated =
+            |node: &&Node| self.latest(node.id).is_some_and(|seen| seen.gossip_alive.saturating_mul(2) < others);
+        let mut isolated: Vec<&Node> = nodes.iter().copied().filter(is_isolated).collect();
+        if isolated.len() == nodes.len()
+            && let Some(manager) = isolated.iter().position(|node| node.raft.is_some())
+        {
+            isolated.remove(manager);
+        }
+        let message = "cut off from gossip, so other nodes send its tasks no traffic";
+        let remedy = "open 7946/udp between the nodes; \"swarm doctor\" there names the blocked direction";
+        isolated
+            .into_iter()
+            .map(|node| of_node(node, "gossip", now, message.to_owned(), remedy).critical_if(true))
+            .collect()
+    }
+
+    /// Both ends report a broken tunnel, so the nodes with the most of them are named until all are explained.
+    fn without_tunnels(&self, nodes: &[&Node], now: WallTime) -> Vec<Problem> {
+        let by_id: BTreeMap<NodeId, &Node> = nodes.iter().map(|node| (node.id, *node)).collect();
+        let mut broken: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
+        for (&node, seen) in self.nodes.iter().filter(|(node, _)| by_id.contains_key(node)) {
+            for &peer in seen.silent_peers.iter().filter(|peer| by_id.contains_key(peer)) {
+                broken.entry(node).or_default().insert(peer);
+                broken.entry(peer).or_default().insert(node);
+            }
+        }
+        let mut order: Vec<_> = broken.into_iter().filter_map(|(id, peers)| Some((*by_id.get(&id)?, peers))).collect();
+        order.sort_by_key(|(node, peers)| (Reverse(peers.len()), node.raft.is_some()));
+        let (mut named, mut found) = (BTreeSet::new(), Vec::new());
+        for (node, peers) in order {
+            let left: Vec<String> =
+                peers.difference(&named).filter_map(|peer| Some(by_id.get(peer)?.display_name())).collect();
+            if !left.is_empty() {
+                let more = if left.len() > NAMED_MAX { " and others" } else { "" };
+                let message = format!("no working tunnel to {}{more}", left[..left.len().min(NAMED_MAX)].join(", "));
+                let remedy =
+                    "open the overlay's port (4789/udp) between them; \"swarm doctor\" names the blocked direction";
+                found.push(of_node(node, "tunnel", now, message, remedy).critical_if(true));
+                named.insert(node.id);
+            }
+        }
+        found
+    }
+
+    pub fn problems(&self, view: &View, now: WallTime) -> Vec<Problem> {
+        let lasting = self.of_nodes.values().filter(|(_, left)| *left == 0);
+        let mut found: Vec<Problem> = lasting.map(|(problem, _)| problem.clone()).collect();
+        for (service, window) in &self.routes {
+            let Some((service, (since, sum))) = view.service(*service).zip(window.failing(now)) else { continue };
+            let (name, percent) = (&service.spec.name, sum.failures().saturating_mul(100) / sum.requests.max(1));
+            let how = if sum.errors >= sum.unanswered {
+                "fail with 5xx"
+            } else {
+                "get no response before the client gives up"
+            };
+            let host = service.spec.endpoint.routes.first().map_or("", |route| &route.host);
+            let message = format!("{percent}% of the requests to {host} {how}");
+            let remedy = format!("see \"swarm route logs --errors {name}\" and \"swarm service logs {name}\"");
+            let problem = health::problem_of(view, service, "errors", since, message, remedy);
+            found.push(Problem { kind: Kind::Route, ..problem }.critical_if(percent >= 50));
+        }
+        let killed = self.oom_kills.iter().filter_map(|(task, at)| Some((view.task(*task)?.service, *at)));
+        for (service, at) in killed.collect::<BTreeMap<_, _>>() {
+            let Some(service) = view.service(service) else { continue };
+            let message = "a task ran out of memory, and one of its processes was killed".to_owned();
+            found.push(health::problem_of(view, service, "oom", at, message, health::oom_remedy(service)));
+        }
+        found.into_iter().map(|problem| Problem { is_observed: true, ..problem }).collect()
+    }
+}
+
+fn of_node(node: &Node, code: &str, since: WallTime, message: String, remedy: &str) -> Problem {
+    Problem::new(Kind::Node, &node.display_name(), code, since, message, remedy.to_owned())
+}

@@ -1,0 +1,199 @@
+use super::*;
+use crate::controller::CallErrorKind;
+use crate::controller::testing::Harness;
+use crate::model::*;
+use crate::store::Object;
+use crate::{TaskId, WallTime, control};
+use std::sync::Arc;
+
+const WEB: ServiceId = ServiceId(7);
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The nodes host1 to host3, a channel, and a routed service with one task on host3.
+struct World {
+    harness: Harness<Monitor>,
+    /// What the proxy of host1 has counted.
+    traffic: Traffic,
+}
+
+impl World {
+    fn new() -> Self {
+        let mut spec = ServiceSpec::new("web", ServiceMode::Replicated { replicas: 1 }, ContainerSpec::default());
+        spec.endpoint.routes = vec![Route { host: "web.example.com".into(), ..Route::default() }];
+        let status = TaskStatus { state: TaskState::Running, ..TaskStatus::default() };
+        let task = Task::new(TaskId(1), WEB, 1, Arc::new(spec.task.clone()));
+        let task = Task { node: Some(NodeId(3)), status, up_since: Some(WallTime(0)), ..task };
+        let objects = [Object::Service(Service::new(WEB, spec).into()), Object::Task(task.into())];
+        let mut world = Self { harness: Harness::new(Monitor::default(), objects), traffic: Traffic::default() };
+        (1..=3).for_each(|id| world.edit(id, |node| node.spec.name = Some(format!("host{id}"))));
+        let channel = Channel::new("ops", ChannelKind::Webhook, "http://localhost/");
+        world.harness.commit(&control::alerting::add_channel(&world.view(), channel, WallTime(0)).unwrap());
+        world.run(30, |_, _| {});
+        assert_eq!(world.notices(), [""; 0]);
+        world
+    }
+
+    fn view(&self) -> View {
+        self.harness.store.view()
+    }
+
+    fn edit(&mut self, id: u128, edit: impl FnOnce(&mut Node)) {
+        let mut node = Node::clone(self.view().node(NodeId(id)).unwrap());
+        edit(&mut node);
+        let objects = self.harness.store.objects().into_iter();
+        let others = objects.filter(|it| it.object_ref() != ObjectRef::Node(node.id));
+        self.harness.store = crate::store::Store::restore(self.view().index(), others.chain([node.clone().into()]));
+    }
+
+    fn set_state(&mut self, id: u128, state: NodeState) {
+        self.edit(id, |node| node.status.state = state);
+    }
+
+    /// `observe` changes what a healthy node reports.
+    fn run(&mut self, seconds: u64, mut observe: impl FnMut(u128, &mut Result<Observation, CallError>)) {
+        for _ in 0..seconds {
+            self.harness.now.leader = self.harness.now.leader + SECOND;
+            let traffic = self.traffic;
+            self.harness.run(1, |request| match request {
+                Request::Measure => Response::Measured(Measurements::default()),
+                Request::Observe { node, .. } => {
+                    let routes = Some((node.0 == 1).then_some((WEB, traffic)).into_iter().collect());
+                    let mut seen = Ok(Observation { gossip_alive: 2, routes, ..Observation::default() });
+                    observe(node.0, &mut seen);
+                    Response::Observed(seen)
+                }
+            });
+        }
+    }
+
+    /// Ten requests a second, of which `errors` fail.
+    fn serve(&mut self, seconds: u64, errors: u64) {
+        for _ in 0..seconds {
+            self.traffic = self.traffic.plus(Traffic { requests: 10, errors, unanswered: 0 });
+            self.run(1, |_, _| {});
+        }
+    }
+
+    fn notices(&self) -> Vec<String> {
+        let line = |notice: &Notice| {
+            let ids: Vec<String> = notice.problems.iter().map(Problem::id).collect();
+            format!("{} {}", notice.event.as_str(), ids.join(" "))
+        };
+        self.view().monitor().iter().flat_map(|record| &record.notices).map(line).collect()
+    }
+
+    fn shown(&self) -> Vec<String> {
+        let health = health::assess(&self.view(), true, &Measurements::default(), self.harness.now.leader);
+        health.problems.iter().map(Problem::id).collect()
+    }
+
+    fn change_leader(&mut self) {
+        self.harness.driver = crate::controller::Driver::new(Monitor::default(), Some(1));
+    }
+}
+
+#[test]
+fn a_lost_node_and_its_effects_are_one_notice_and_one_resolution() {
+    let mut world = World::new();
+    world.set_state(3, NodeState::Down);
+    world.run(60, |_, _| {});
+    assert_eq!(world.notices(), ["opened node/host3/state service/web/tasks"]);
+    world.set_state(3, NodeState::Ready);
+    world.run(20, |_, _| {});
+    assert_eq!(world.notices()[1..], ["resolved node/host3/state"]);
+    assert_eq!(world.shown(), [""; 0]);
+}
+
+#[test]
+fn a_short_fault_is_not_announced_and_one_that_comes_and_goes_is_announced_once() {
+    let mut world = World::new();
+    for (seconds, notices) in [(5, 0), (10, 1), (10, 1), (3, 1), (10, 1)] {
+        world.set_state(2, NodeState::Down);
+        world.run(seconds, |_, _| {});
+        world.set_state(2, NodeState::Ready);
+        world.run(10, |_, _| {});
+        assert_eq!((world.notices().len(), world.shown().len()), (notices, notices));
+    }
+}
+
+#[test]
+fn a_route_is_reported_for_lasting_errors_only() {
+    let mut world = World::new();
+    world.serve(30, 0);
+    world.serve(3, 10);
+    world.serve(30, 0);
+    assert_eq!(world.notices(), [""; 0]);
+    world.serve(20, 10);
+    assert_eq!(world.shown(), ["route/web/errors"]);
+    world.serve(45, 0);
+    assert_eq!(world.notices(), ["opened route/web/errors", "resolved route/web/errors"]);
+}
+
+#[test]
+fn a_new_leader_neither_repeats_nor_resolves_what_goes_on() {
+    let mut world = World::new();
+    world.serve(30, 10);
+    world.change_leader();
+    world.serve(90, 10);
+    assert_eq!(world.notices(), ["opened route/web/errors"]);
+}
+
+#[test]
+fn what_nodes_observe_names_the_node_at_fault() {
+    type Change = fn(u128, &mut Observation);
+    let cases: [(Change, &str); 5] = [
+        (|node, seen| seen.gossip_alive = usize::from(node != 2), "node/host2/gossip"),
+        (|node, seen| seen.silent_peers = Vec::from_iter((node != 2).then_some(NodeId(2))), "node/host2/tunnel"),
+        (|node, seen| seen.failing_log_drivers.extend((node == 2).then(|| "gelf".into())), "node/host2/logs"),
+        (|node, seen| seen.log_lines_lost = u64::from(node == 2), "node/host2/logs"),
+        (|node, seen| seen.oom_kills.extend((node == 3).then_some((TaskId(1), 1))), "service/web/oom"),
+    ];
+    for (change, id) in cases {
+        let mut world = World::new();
+        world.run(20, |node, seen| change(node, seen.as_mut().unwrap()));
+        assert_eq!(world.shown(), [id]);
+        world.run(health::OOM_SHOWN.as_secs() + 30, |_, _| {});
+        assert_eq!(world.notices(), [format!("opened {id}"), format!("resolved {id}")]);
+    }
+}
+
+#[test]
+fn a_silent_node_is_unknown_and_one_of_an_earlier_release_is_no_problem() {
+    let mut world = World::new();
+    world.run(20, |node, seen| match node {
+        1 => {
+            *seen = Err(CallError { node: NodeId(node), kind: CallErrorKind::Unavailable, message: "timed out".into() })
+        }
+        2 => {
+            *seen =
+                Err(CallError { node: NodeId(node), kind: CallErrorKind::Conflict, message: "no such route".into() })
+        }
+        _ => {}
+    });
+    assert_eq!(world.shown(), ["node/host1/silent"]);
+    assert_eq!(world.view().monitor().unwrap().incidents[0].first.severity, Severity::Unknown);
+}
+
+#[test]
+fn a_muted_problem_is_announced_when_its_mute_ends() {
+    let mut world = World::new();
+    let now = world.harness.now.leader;
+    world.harness.commit(&control::alerting::mute(&world.view(), "node/host2", 60 * SECOND, now).unwrap());
+    world.set_state(2, NodeState::Down);
+    world.run(55, |_, _| {});
+    assert_eq!((world.notices().len(), world.shown().len()), (0, 0));
+    world.run(10, |_, _| {});
+    assert_eq!(world.notices(), ["opened node/host2/state"]);
+}
+
+#[test]
+fn a_muted_problem_is_in_no_notice_and_does_not_keep_its_group_open() {
+    let mut world = World::new();
+    let now = world.harness.now.leader;
+    world.harness.commit(&control::alerting::mute(&world.view(), "host3", 3600 * SECOND, now).unwrap());
+    world.set_state(3, NodeState::Down);
+    world.run(20, |_, _| {});
+    world.harness.commit(&control::remove_service(&world.view(), WEB, now).unwrap());
+    world.run(20, |_, _| {});
+    assert_eq!(world.notices(), ["opened service/web/tasks", "resolved service/web/tasks"]);
+}

@@ -1,0 +1,160 @@
+//! Renders a [`Message`] for each kind of channel. Names and errors come from users, and stay plain text in all.
+
+use super::Message;
+use crate::WallTime;
+use crate::model::{ChannelKind, Notice, NoticeEvent, Problem, Severity};
+use base64::Engine as _;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// Discord rejects more than 2,000 characters, and ntfy turns more than 4,096 bytes into an attachment.
+const DISCORD_BYTES_MAX: usize = 1990;
+const TEXT_BYTES_MAX: usize = 3900;
+const MAIL_BYTES_MAX: usize = 100_000;
+/// Four times the interval at which alerts are repeated, as Prometheus has it.
+const ALERT_LIFETIME: Duration = Duration::from_secs(240);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Rendered {
+    Get,
+    Json(Value),
+    Text { headers: Vec<(&'static str, String)>, body: String },
+    Mail { subject: String, body: String },
+}
+
+/// `sender` is the host name of the manager that sends it.
+pub fn render(message: &Message, sender: &str) -> Rendered {
+    let text = || text(message, sender);
+    match message.channel.kind {
+        ChannelKind::Heartbeat => Rendered::Get,
+        ChannelKind::Webhook => Rendered::Json(webhook(message, sender)),
+        ChannelKind::Alertmanager => Rendered::Json(alerts(message)),
+        ChannelKind::Slack => {
+            let text = cut(text(), TEXT_BYTES_MAX).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+            Rendered::Json(json!({ "text": text, "mrkdwn": false, "unfurl_links": false, "unfurl_media": false }))
+        }
+        ChannelKind::Discord => {
+            let escape = |c: char| "\\*_~`|<>[]()#-@:".contains(c).then_some('\\').into_iter().chain([c]);
+            let content = cut(text().chars().flat_map(escape).collect(), DISCORD_BYTES_MAX);
+            // The flag suppresses link previews.
+            Rendered::Json(json!({ "content": content, "allowed_mentions": { "parse": [] }, "flags": 4 }))
+        }
+        ChannelKind::Ntfy => {
+            let is_urgent = message.notices.iter().any(|notice| label(notice) == Severity::Critical.as_str());
+            let priority = if is_urgent { "high" } else { "default" };
+            let headers = vec![("X-Title", header_text(&subject(message))), ("X-Priority", priority.to_owned())];
+            Rendered::Text { headers, body: cut(text(), TEXT_BYTES_MAX) }
+        }
+        ChannelKind::Email => Rendered::Mail { subject: subject(message), body: cut(text(), MAIL_BYTES_MAX) },
+    }
+}
+
+/// As the API and webhooks show a problem.
+pub fn problem(problem: &Problem) -> Value {
+    json!({
+        "ID": problem.id(), "Kind": problem.kind.as_str(), "Name": problem.name, "Stack": problem.stack,
+        "Severity": problem.severity.as_str(), "Since": rfc3339(problem.since), "Message": problem.message,
+        "Remedy": problem.remedy, "Recovering": problem.is_recovering,
+    })
+}
+
+fn webhook(message: &Message, sender: &str) -> Value {
+    let notice = |notice: &Notice| {
+        json!({
+            "Number": notice.number, "Time": rfc3339(notice.time), "Event": notice.event.as_str(),
+            "Incident": notice.incident, "Title": notice.title, "Omitted": notice.omitted,
+            "Problems": notice.problems.iter().map(problem).collect::<Value>(),
+        })
+    };
+    let notices: Value = message.notices.iter().map(notice).collect();
+    json!({ "Cluster": message.cluster, "Sender": sender, "Dropped": message.dropped, "Notices": notices })
+}
+
+/// One alert for each incident. Its labels are those of the problem that names it, so they do not change.
+fn alerts(message: &Message) -> Value {
+    let alert = |notice: &Notice| {
+        let mut labels = json!({ "alertname": "SwarmTest", "cluster": message.cluster });
+        if let Some(first) = notice.problems.first() {
+            labels = json!({
+                "alertname": "SwarmProblem", "cluster": message.cluster, "kind": first.kind.as_str(), "name": first.name,
+                "code": first.code, "severity": first.severity.as_str(),
+            });
+            if !first.stack.is_empty() {
+                labels["stack"] = first.stack.as_str().into();
+            }
+        }
+        let starts = notice.problems.first().map_or(message.time, |first| first.since.min(message.time));
+        let ends = if notice.event == NoticeEvent::Resolved { message.time } else { message.time + ALERT_LIFETIME };
+        let annotations = json!({ "summary": line(&notice.title), "description": details(notice).trim_end() });
+        json!({ "labels": labels, "annotations": annotations, "startsAt": rfc3339(starts), "endsAt": rfc3339(ends) })
+    };
+    message.notices.iter().map(alert).collect()
+}
+
+fn label(notice: &Notice) -> &'static str {
+    match (notice.event, notice.problems.first()) {
+        (NoticeEvent::Opened, Some(first)) => first.severity.as_str(),
+        (event, _) => event.as_str(),
+    }
+}
+
+fn heading(notice: &Notice) -> String {
+    format!("{}: {}", label(notice).to_uppercase(), line(&notice.title))
+}
+
+fn subject(message: &Message) -> String {
+    let first = message.notices.first().map(heading).unwrap_or_default();
+    match message.notices.len() {
+        0 | 1 => format!("[swarm] {}", cut(first, 200)),
+        all => format!("[swarm] {}, and {} more", cut(first, 200), all - 1),
+    }
+}
+
+fn details(notice: &Notice) -> String {
+    let mut text = String::new();
+    for (at, problem) in notice.problems.iter().enumerate() {
+        let was = if notice.event == NoticeEvent::Resolved { "was: " } else { "" };
+        let object = if at == 0 { was.to_owned() } else { format!("{} {}: ", problem.kind.as_str(), problem.name) };
+        text += &(line(&format!("{object}{}", problem.message)) + "\n");
+    }
+    if notice.omitted > 0 {
+        text += &format!("and {} more; see \"swarm status\"\n", notice.omitted);
+    }
+    if let Some(first) = notice.problems.first().filter(|_| notice.event == NoticeEvent::Opened) {
+        text += &format!("Since {}. Remedy: {}\n", rfc3339(first.since), line(&first.remedy));
+    }
+    text
+}
+
+fn text(message: &Message, sender: &str) -> String {
+    let mut parts: Vec<String> = message.notices.iter().map(|it| format!("{}\n{}", heading(it), details(it))).collect();
+    parts.extend(
+        (message.dropped > 0).then(|| format!("{} earlier notices could not be delivered.\n", message.dropped)),
+    );
+    format!("{}\nSent by {}, cluster {}", parts.join("\n"), line(sender), message.cluster)
+}
+
+/// Without line breaks and escape sequences, with which a text could pass for a part of the message.
+fn line(text: &str) -> String {
+    text.replace(|c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}'), " ")
+}
+
+fn cut(mut text: String, bytes_max: usize) -> String {
+    if text.len() > bytes_max {
+        text.truncate(text.floor_char_boundary(bytes_max));
+        text += " ...";
+    }
+    text
+}
+
+/// As an encoded word of RFC 2047, if it is not ASCII or could be taken for one.
+fn header_text(text: &str) -> String {
+    match text.is_ascii() && !text.contains("=?") {
+        true => text.to_owned(),
+        false => format!("=?UTF-8?B?{}?=", base64::engine::general_purpose::STANDARD.encode(text)),
+    }
+}
+
+fn rfc3339(time: WallTime) -> String {
+    jiff::Timestamp::from_second(time.0.div_euclid(1000)).unwrap_or_default().to_string()
+}

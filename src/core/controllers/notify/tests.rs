@@ -1,0 +1,149 @@
+use super::format::{Rendered, render};
+use super::*;
+use crate::controller::testing::Harness;
+use crate::controller::{Controller, Driver};
+use crate::model::{Problem, ProblemKind};
+use crate::{control, monitor};
+use serde_json::json;
+
+const HOSTILE: &str = "<!channel> @everyone **[a](http://b)** &\r\nBcc: c \u{1b}[2J é";
+
+fn with_channel<C: Controller>(controller: C, kind: ChannelKind) -> Harness<C> {
+    let mut harness = Harness::new(controller, []);
+    let channel = Channel::new("ops", kind, "http://localhost/");
+    harness.commit(&control::alerting::add_channel(&harness.store.view(), channel, WallTime(0)).unwrap());
+    harness
+}
+
+fn incident(number: u64, text: &str) -> Incident {
+    let first = Problem::new(ProblemKind::Service, text, "tasks", WallTime(0), text.into(), text.into());
+    Incident { number, opened: WallTime(0), problems: vec![first.clone()], first, is_announced: true }
+}
+
+/// As the monitor would. Only the newest incident stays open.
+fn open(harness: &mut Harness<Notifier>, numbers: impl IntoIterator<Item = u64>) {
+    let view = harness.store.view();
+    let mut record = view.monitor().map(|record| MonitorRecord::clone(record)).unwrap_or_default();
+    for number in numbers {
+        record.incidents = vec![incident(number, "web")];
+        queue(&mut record, notice_of(&incident(number, "web"), NoticeEvent::Opened, WallTime(0)));
+    }
+    trim(&mut record, &view, WallTime(0));
+    harness.commit(&monitor::store(&view, record));
+}
+
+/// The messages that are tried in this time.
+fn attempts<C>(harness: &mut Harness<C>, seconds: u64, is_up: bool) -> Vec<Message>
+where
+    C: Controller<Request = Message, Response = Result<(), String>>,
+{
+    let mut messages = Vec::new();
+    harness.run(seconds, |message| {
+        messages.push(message);
+        if is_up { Ok(()) } else { Err("refused".into()) }
+    });
+    messages
+}
+
+fn incidents(messages: &[Message]) -> Vec<u64> {
+    messages.iter().flat_map(|message| &message.notices).map(|notice| notice.incident).collect()
+}
+
+#[test]
+fn a_new_leader_delivers_what_is_left_and_nothing_twice() {
+    let mut harness = with_channel(Notifier::default(), ChannelKind::Webhook);
+    open(&mut harness, [1]);
+    assert_eq!(incidents(&attempts(&mut harness, 10, true)), [1]);
+    open(&mut harness, [2, 3]);
+    let failed = attempts(&mut harness, 600, false).len();
+    assert!((5..30).contains(&failed), "{failed} attempts");
+    assert_eq!(harness.store.view().monitor().unwrap().deliveries[0].error, "refused");
+    harness.driver = Driver::new(Notifier::default(), Some(1));
+    assert_eq!(incidents(&attempts(&mut harness, 600, true)), [2, 3]);
+    assert_eq!(harness.store.view().monitor().unwrap().deliveries[0].failing_since, None);
+}
+
+#[test]
+fn after_a_recovery_channels_hear_again_what_is_open_and_no_number_is_reused() {
+    let mut harness = with_channel(Notifier::default(), ChannelKind::Webhook);
+    open(&mut harness, [1]);
+    attempts(&mut harness, 10, true);
+    let now = WallTime(1_800_000_000_000);
+    harness.commit(&control::only_manager(&harness.store.view(), crate::NodeId(1), None, now));
+    harness.driver = Driver::new(Notifier::default(), Some(1));
+    assert_eq!(incidents(&attempts(&mut harness, 60, true)), [1]);
+    open(&mut harness, [2]);
+    assert_eq!(attempts(&mut harness, 10, true)[0].notices[0].number, 1_800_000_001);
+}
+
+#[test]
+fn the_queue_is_bounded_and_the_next_message_counts_what_was_dropped() {
+    let mut harness = with_channel(Notifier::default(), ChannelKind::Webhook);
+    attempts(&mut harness, 5, true);
+    open(&mut harness, 1..=100);
+    let messages = attempts(&mut harness, 60, true);
+    assert_eq!((messages.len(), messages[0].dropped), (1, 36));
+    assert_eq!(incidents(&messages), Vec::from_iter(37..=100));
+}
+
+#[test]
+fn only_alertmanager_is_reminded_of_open_incidents() {
+    for (kind, expected) in [(ChannelKind::Alertmanager, 3), (ChannelKind::Slack, 1)] {
+        let mut harness = with_channel(Notifier::default(), kind);
+        open(&mut harness, [1]);
+        assert_eq!(attempts(&mut harness, 150, true).len(), expected);
+    }
+}
+
+#[test]
+fn heartbeats_stop_with_the_quorum() {
+    let mut harness = with_channel(Notifier::default(), ChannelKind::Heartbeat);
+    assert_eq!(attempts(&mut harness, 150, true).len(), 3);
+    harness.has_quorum = false;
+    assert_eq!(attempts(&mut harness, 150, true), []);
+}
+
+#[test]
+fn a_manager_announces_a_lost_quorum_and_its_return_but_no_election() {
+    let mut harness = with_channel(Watchdog::default(), ChannelKind::Webhook);
+    let mut events = |seconds, has_quorum| {
+        harness.has_quorum = has_quorum;
+        let notices = attempts(&mut harness, seconds, true).into_iter().flat_map(|message| message.notices);
+        notices.map(|notice| format!("{} {}", notice.event.as_str(), notice.title)).collect::<Vec<_>>()
+    };
+    assert_eq!([events(10, true), events(9, false), events(10, true)].concat(), [""; 0]);
+    assert_eq!(events(300, false), ["opened quorum cluster"]);
+    assert_eq!(events(300, true), ["resolved quorum cluster"]);
+}
+
+fn rendered(kind: ChannelKind, text: &str, count: u64) -> Rendered {
+    let notices = (1..=count).map(|number| notice_of(&incident(number, text), NoticeEvent::Opened, WallTime(0)));
+    let test = Message::test(Channel::new("ops", kind, ""), ClusterId(1), WallTime(0));
+    render(&Message { notices: notices.collect(), ..test }, "host1")
+}
+
+#[test]
+fn a_users_text_stays_text_in_each_format() {
+    let Rendered::Json(slack) = rendered(ChannelKind::Slack, HOSTILE, 1) else { panic!() };
+    assert!(slack["text"].as_str().unwrap().contains("&lt;!channel&gt; @everyone **[a](http://b)** &amp;  Bcc"));
+    assert_eq!(slack["mrkdwn"], false);
+    let Rendered::Json(discord) = rendered(ChannelKind::Discord, HOSTILE, 1) else { panic!() };
+    assert!(discord["content"].as_str().unwrap().contains(r"\<!channel\> \@everyone \*\*\[a\]\(http\://b\)"));
+    assert_eq!(discord["allowed_mentions"], json!({ "parse": [] }));
+    let Rendered::Text { headers, body } = rendered(ChannelKind::Ntfy, HOSTILE, 1) else { panic!() };
+    assert!(headers.iter().all(|(_, value)| value.bytes().all(|byte| byte.is_ascii_graphic())), "{headers:?}");
+    assert!(!body.contains(['\r', '\u{1b}']) && !body.contains("\nBcc"));
+    let Rendered::Mail { subject, .. } = rendered(ChannelKind::Email, HOSTILE, 1) else { panic!() };
+    assert!(subject.contains("Bcc") && !subject.contains(char::is_control));
+    let Rendered::Json(webhook) = rendered(ChannelKind::Webhook, HOSTILE, 1) else { panic!() };
+    assert_eq!(webhook["Notices"][0]["Problems"][0]["Message"], HOSTILE);
+}
+
+#[test]
+fn a_full_queue_fits_each_receivers_limit() {
+    let text = "é*".repeat(200);
+    let Rendered::Json(discord) = rendered(ChannelKind::Discord, &text, 64) else { panic!() };
+    assert!(discord["content"].as_str().unwrap().chars().count() <= 2000);
+    let Rendered::Text { body, .. } = rendered(ChannelKind::Ntfy, &text, 64) else { panic!() };
+    assert!(body.len() <= 4096);
+}

@@ -1,0 +1,135 @@
+//! The problems of the control plane and of nodes.
+
+use super::{Certificate, Findings, Kind, Measurements, Problem, Quorum};
+use crate::certificate::{self, expires_in};
+use crate::dispatch::conditions;
+use crate::model::{Availability, Node, NodeState, Severity};
+use crate::store::View;
+use crate::store::quota::Usage;
+use crate::trust::{BACKDATE, Validity};
+use crate::{NodeId, WallTime, maintenance};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Notice before the CA expires: a rotation waits for every node.
+const CA_NOTICE: Duration = Duration::from_secs(90 * 24 * 3600);
+/// The store is reported from this percentage of its quota.
+const STORE_PERCENT: u64 = 80;
+/// A channel's failures are reported once they have lasted this long.
+const DELIVERY_TIME: Duration = Duration::from_secs(20);
+/// The name of the cluster as a problem's object.
+const CLUSTER: &str = "cluster";
+
+pub(super) fn quorum(view: &View, confirmed: bool, replicating: &BTreeSet<NodeId>) -> Quorum {
+    let voters: Vec<_> = view.nodes().filter(|node| node.raft.is_some_and(|raft| raft.voter)).collect();
+    let reachable = voters.iter().filter(|node| replicating.contains(&node.id)).count();
+    let needed = voters.len() / 2 + 1;
+    let may_fail = if confirmed { reachable.saturating_sub(needed) } else { 0 };
+    Quorum { voters: voters.len(), reachable, needed, may_fail }
+}
+
+/// What a manager without a leader reports.
+pub fn no_quorum(since: WallTime) -> Problem {
+    let message = "no leader: nothing can be changed or rescheduled, and the state of nodes and services is unknown";
+    let remedy =
+        "start the managers that are down, or run \"swarm init --force-new-cluster\" if they are lost for good";
+    Problem::new(Kind::Quorum, CLUSTER, "leader", since, message.to_owned(), remedy.to_owned()).critical_if(true)
+}
+
+pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now: WallTime, found: &mut Findings) {
+    let new =
+        |kind, name: &str, code, message, remedy: &str| Problem::new(kind, name, code, now, message, remedy.to_owned());
+    let lost = measured.leader_lost.filter(|_| !confirmed).unwrap_or(now);
+    found.problems.extend((!confirmed).then(|| no_quorum(lost)));
+    for node in view.nodes() {
+        let name = node.display_name();
+        let lagging = (node.raft.is_some() && !measured.replicating.contains(&node.id)).then(|| {
+            let message = "unreachable: its Raft log is not advancing".to_owned();
+            let problem =
+                new(Kind::Manager, &name, "raft", message, "if its host is up, see \"swarm info\" and the log there");
+            Problem { since: lost, ..problem }
+                .critical_if(node.raft.is_some_and(|raft| raft.voter))
+                .caused_by(Some(&name))
+        });
+        // A maintenance run has deadlines of its own, and pauses when one passes.
+        let is_expected = maintenance::is_away(view, node.id);
+        if is_expected { &mut found.progress } else { &mut found.problems }
+            .extend(lagging.into_iter().chain(state(node)));
+        for (kind, message) in node.description.iter().flat_map(conditions::of) {
+            let problem =
+                new(Kind::Node, &name, kind, format!("{kind}: {message}"), "run \"swarm doctor\" on that node");
+            found.problems.push(problem.critical_if(conditions::stops_traffic(kind)));
+        }
+    }
+    let mut report = |problem: Problem| found.problems.push(problem);
+    if let Some(message) = crate::managers::problem(view, &measured.replicating).filter(|_| confirmed) {
+        report(new(Kind::Manager, CLUSTER, "elected", message, "see \"swarm node ls\""));
+    }
+    if let Some(message) = maintenance::problem(view) {
+        report(new(Kind::Maintenance, CLUSTER, "run", message, "see \"swarm node maintain --status\""));
+    }
+    for certificate in &measured.certificates {
+        let name = certificate.node.map_or_else(|| CLUSTER.to_owned(), |node| view.node_name(node));
+        if let Some((message, remedy)) = expiry(certificate, now) {
+            report(new(Kind::Certificate, &name, "expiry", message, remedy));
+        }
+    }
+    for (host, message) in certificate::problems(view, now) {
+        report(new(
+            Kind::Certificate,
+            &host,
+            "route",
+            message,
+            "see \"swarm route ls\"; \"swarm route renew\" tries again",
+        ));
+    }
+    if measured.store_bytes * 100 > measured.quota_bytes * STORE_PERCENT {
+        let message = format!("{} of {} MiB used", measured.store_bytes >> 20, measured.quota_bytes >> 20);
+        report(new(Kind::Store, CLUSTER, "quota", message, "remove services, configs or secrets"));
+    }
+    let Some(cluster) = view.cluster() else { return };
+    for quota in &cluster.quotas {
+        if let Some(excess) = Usage::of_stack(view, &quota.stack).excess(quota, &Usage::default()) {
+            let (message, remedy) =
+                (format!("above its quota, with {excess}"), "ask for less, or run \"swarm stack quota set\"");
+            report(Problem { stack: quota.stack.clone(), ..new(Kind::Stack, &quota.stack, "quota", message, remedy) });
+        }
+    }
+    for delivery in cluster.alerting.channels.iter().filter_map(|channel| view.monitor()?.delivery(channel)) {
+        if let Some(since) = delivery.failing_since.filter(|since| now.since(*since) >= DELIVERY_TIME) {
+            let remedy = format!("check the receiver, then run \"swarm notify test {}\"", delivery.channel);
+            let message = format!("cannot deliver: {}", delivery.error);
+            report(Problem::new(Kind::Notification, &delivery.channel, "delivery", since, message, remedy));
+        }
+    }
+}
+
+fn state(node: &Node) -> Option<Problem> {
+    let is_retired = node.has_left() || node.spec.availability == Availability::Drain;
+    let (state, severity) = match node.status.state {
+        NodeState::Ready => return None,
+        NodeState::Down => ("down", if is_retired { Severity::Warning } else { Severity::Critical }),
+        NodeState::Unknown => ("unknown", Severity::Unknown),
+        NodeState::Disconnected => ("disconnected", Severity::Warning),
+    };
+    let message = match node.status.message.as_str() {
+        "" => state.to_owned(),
+        message => format!("{state}: {message}"),
+    };
+    let name = node.display_name();
+    let demote = if node.raft.is_some() { format!("\"swarm node demote {}\" and ", node.id) } else { String::new() };
+    let start = if node.has_left() { "" } else { "start its host and daemon; if it is gone for good, " };
+    let remedy = format!("{start}run {demote}\"swarm node rm {}\"", node.id);
+    Some(Problem { severity, ..Problem::new(Kind::Node, &name, "state", node.status.since, message, remedy) })
+}
+
+/// A node renews at about half of its certificate's lifetime, so with a quarter left, renewal is failing.
+fn expiry(certificate: &Certificate, now: WallTime) -> Option<(String, &'static str)> {
+    let Validity { not_before, not_after } = certificate.validity;
+    let (notice, what, remedy) = match certificate.node {
+        Some(_) => (not_after.since(not_before + BACKDATE) / 4, "its certificate", "see the daemon's log there"),
+        None => (CA_NOTICE, "the CA certificate", "run \"swarm ca --rotate\""),
+    };
+    let left = not_after.since(now);
+    (left < notice).then(|| (format!("{what} {}", expires_in(left)), remedy))
+}

@@ -1,0 +1,245 @@
+//! The problems of one service, and whether its missing tasks are merely on their way.
+
+use super::restarts::{self, FAST_PERIOD, RestartLoop};
+use super::{Findings, Kind, Problem, down_node, is_serving, replicas};
+use crate::WallTime;
+use crate::model::*;
+use crate::plan::{ended_slots, held_back, is_current, service_reason, serving, waiting_reason};
+use crate::store::View;
+use crate::units::rough_duration;
+use std::time::Duration;
+
+/// Distinct reasons shown for one service.
+const REASONS_MAX: usize = 3;
+/// How long a task may take to come up: an image may have to be pulled, and a health check may have a start period.
+const START_TIME: Duration = Duration::from_secs(300);
+/// The same for a replacement while no other task serves.
+const REPLACE_TIME: Duration = Duration::from_secs(20);
+/// How long one OOM kill is reported.
+pub const OOM_SHOWN: Duration = Duration::from_secs(600);
+
+/// A problem of the service, in the group of a down node that has one of its tasks.
+pub fn problem_of(
+    view: &View,
+    service: &Service,
+    code: &str,
+    since: WallTime,
+    message: String,
+    remedy: String,
+) -> Problem {
+    let mut live = view.tasks_of_service(service.id).filter(|task| !task.status.state.is_terminal());
+    let node = live.find_map(|task| down_node(view, task)).map(|node| node.display_name());
+    let stack = stack_of(&service.spec.labels).unwrap_or_default().to_owned();
+    Problem { stack, ..Problem::new(Kind::Service, &service.spec.name, code, since, message, remedy) }
+        .caused_by(node.as_deref())
+}
+
+pub fn oom_remedy(service: &Service) -> String {
+    let name = &service.spec.name;
+    format!("raise its memory limit or make it use less; \"swarm service top {name}\" shows the usage")
+}
+
+fn see_tasks(service: &Service) -> String {
+    format!("see \"swarm service ps --no-trunc {0}\" and \"swarm service logs {0}\"", service.spec.name)
+}
+
+/// Returns whether a service that is no job has all its replicas, and keeps them.
+pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut Findings) -> bool {
+    let new = |code, since, message| problem_of(view, service, code, since, message, see_tasks(service));
+    if let Some(since) = service.paused {
+        let remedy = format!("run \"swarm service unpause {}\"", service.spec.name);
+        found
+            .problems
+            .push(Problem { remedy, ..new("paused", since, service_reason(view, service).unwrap_or_default()) });
+        return false;
+    }
+    if service.spec.schedule.is_some() {
+        let message = blocked_run(view, service, now).or_else(|| crate::schedule::problem(service));
+        found.problems.extend(message.map(|message| new("job", now, message)));
+        return false;
+    }
+    let looping = restarts::find(view, service, now);
+    if service.spec.mode.is_job() {
+        let failed = ended_slots(view, service).into_iter().filter(|task| task.status.state != TaskState::Complete);
+        let failed = failed.map(|task| task.ended.unwrap_or(now)).min().zip(service_reason(view, service));
+        found.problems.extend(match (failed, looping) {
+            (Some((since, reason)), _) => {
+                Some(new("job", since, format!("the job failed: {reason}")).critical_if(true))
+            }
+            (None, Some(looping)) => Some(new("job", looping.since, describe(&looping))),
+            (None, None) => blocked_run(view, service, now).map(|message| new("job", now, message)),
+        });
+        return false;
+    }
+    if looping.is_none() {
+        found.problems.extend(oom_kill(view, service, now));
+    }
+    let (up, wanted) = replicas(view, service);
+    let ended = if up < wanted { ended_slots(view, service) } else { Vec::new() };
+    // A command that is not to be restarted and has completed has done its work.
+    let is_short = up + (ended.iter().filter(|task| task.status.state == TaskState::Complete).count() as u64) < wanted;
+    let counts = format!("{up}/{wanted} replicas");
+    let is_complete = up >= wanted && looping.is_none();
+    if let Some(looping) = looping {
+        let is_out = looping.period <= FAST_PERIOD && looping.slots >= wanted || is_short && up == 0;
+        found
+            .problems
+            .push(new("tasks", looping.since, format!("{counts}: {}", describe(&looping))).critical_if(is_out));
+    } else if is_short {
+        let failed = ended.iter().filter(|task| task.status.state != TaskState::Complete);
+        let since = failed.map(|task| task.ended.unwrap_or(now)).chain(overdue(view, service, up, now)).min();
+        let problem = new("tasks", since.unwrap_or(now), format!("{counts}: {}", reasons(view, service, now)));
+        let is_stuck = since.is_some() || !service.endpoint.pending_reason.is_empty() && is_old(service, now);
+        if is_stuck { &mut found.problems } else { &mut found.progress }.push(problem.critical_if(up == 0));
+    } else if let Some(name) = dead_endpoint(view, service) {
+        let message = format!("no task passes the probe of endpoint {name}, so connections to it are refused");
+        found.problems.push(new("endpoint", now, message).critical_if(true));
+    } else if service.spec.mode.is_global() && wanted == 0 && is_old(service, now) {
+        found
+            .problems
+            .extend(service_reason(view, service).map(|reason| new("tasks", service.spec_written.wall, reason)));
+    }
+    if let Some(message) = stopped_update(view, service) {
+        let remedy = format!("deploy a fix, or run \"swarm service rollback {}\"", service.spec.name);
+        found.problems.push(Problem { remedy, ..new("update", now, message) });
+    } else if let Some(message) = held_back(view, service).filter(|_| !is_short) {
+        found.problems.push(new("update", now, message));
+    }
+    is_complete
+}
+
+fn is_old(service: &Service, now: WallTime) -> bool {
+    now.since(service.spec_written.wall) >= REPLACE_TIME
+}
+
+fn describe(looping: &RestartLoop<'_>) -> String {
+    let error = Some(looping.last.status.err.as_str()).filter(|error| !error.is_empty());
+    format!(
+        "restart loop, {} restarts about {} apart; last failure: {}",
+        looping.restarts,
+        rough_duration(looping.period),
+        error.unwrap_or("the command exited with 0")
+    )
+}
+
+/// Since when tasks have been missing that are not just starting.
+fn overdue(view: &View, service: &Service, up: u64, now: WallTime) -> Option<WallTime> {
+    let tasks = || view.tasks_of_service(service.id);
+    // It still holds the port, the volume or the memory that its replacement waits for.
+    let is_making_room =
+        tasks().any(|task| !task.is_wanted() && task.occupies_node() && down_node(view, task).is_none());
+    let last_failure = tasks().filter(|task| has_failed(task)).map(|task| task.ended_index).max();
+    let late = |task: &Task| {
+        let created = task.meta.created;
+        if let Some(node) = down_node(view, task) {
+            return Some(node.status.since);
+        }
+        if task.up_since.is_some() || task.status.state.is_terminal() {
+            return Some(task.meta.updated.wall);
+        }
+        let follows_failure = task.origin == TaskOrigin::Restart && last_failure.is_some() && task.restarts.total > 0;
+        let fits_nowhere = task.status.state == TaskState::Pending && !task.status.err.is_empty() && !is_making_room;
+        let allowed = if up == 0 && task.origin != TaskOrigin::Scale { REPLACE_TIME } else { START_TIME };
+        (follows_failure || fits_nowhere || now.since(created.wall) >= allowed).then_some(created.wall)
+    };
+    tasks().filter(|task| task.is_wanted() && !is_serving(view, task)).filter_map(|task| late(task)).min()
+}
+
+fn has_failed(task: &Task) -> bool {
+    matches!(task.status.state, TaskState::Failed | TaskState::Rejected)
+}
+
+fn oom_kill(view: &View, service: &Service, now: WallTime) -> Option<Problem> {
+    let is_killed = |task: &Task| has_failed(task) && task.status.container.as_ref().is_some_and(|it| it.oom_killed);
+    let killed = view.tasks_of_service(service.id).filter(|task| is_killed(task) && is_current(view, service, task));
+    let since = killed.filter_map(|task| task.ended).filter(|ended| now.since(*ended) < OOM_SHOWN).min()?;
+    Some(problem_of(
+        view,
+        service,
+        "oom",
+        since,
+        "a task ran out of memory and was killed".to_owned(),
+        oom_remedy(service),
+    ))
+}
+
+/// Why a run of a job has no node to run on. Otherwise nobody would know before the next one is due.
+fn blocked_run(view: &View, job: &Service, now: WallTime) -> Option<String> {
+    let live = view.tasks_of_service(job.id).filter(|task| !task.status.state.is_terminal());
+    live.into_iter().find_map(|task| {
+        let is_unplaced = task.status.state == TaskState::Pending && !task.status.err.is_empty();
+        let run = task.job_iteration.filter(|_| is_unplaced || down_node(view, task).is_some())?;
+        Some(format!("run {run} is blocked: {}", waiting_reason(view, task, now)?))
+    })
+}
+
+fn reasons(view: &View, service: &Service, now: WallTime) -> String {
+    let tasks = || view.tasks_of_service(service.id);
+    // A reason may take a scan of all tasks.
+    let missing = tasks().filter(|task| task.is_wanted() && !is_serving(view, task)).take(10 * REASONS_MAX);
+    let waiting = missing.filter_map(|task| {
+        let down = || down_node(view, task).map(|node| format!("its node {} is down", node.display_name()));
+        waiting_reason(view, task, now).or_else(down)
+    });
+    // In a crash loop the waiting task only says that it waits; the cause is on its predecessor.
+    let failed = tasks().filter(|task| has_failed(task)).max_by_key(|task| task.ended_index);
+    let mut distinct: Vec<String> = Vec::new();
+    for reason in service_reason(view, service).into_iter().chain(waiting) {
+        if distinct.len() == REASONS_MAX {
+            break;
+        }
+        if !distinct.contains(&reason) {
+            distinct.push(reason);
+        }
+    }
+    distinct.extend(failed.map(|task| format!("last failure: {}", task.status.err)));
+    if distinct.is_empty() { "tasks are being created".to_owned() } else { distinct.join("; ") }
+}
+
+fn dead_endpoint<'a>(view: &'a View, service: &Service) -> Option<&'a String> {
+    // A task of an earlier spec may not have the probe yet.
+    let probes = serving(view, service.id).flat_map(|task| &task.spec.container.endpoints);
+    let is_dead = |name: &&String| !serving(view, service.id).any(|task| task.endpoints().contains(name));
+    probes.map(|probe| &probe.name).find(is_dead)
+}
+
+/// The update is paused, or has ended and left old tasks running.
+fn stopped_update(view: &View, service: &Service) -> Option<String> {
+    let status = service.update_status.as_ref()?;
+    match status.state {
+        UpdateState::Paused | UpdateState::RollbackPaused => Some(status.message.clone()),
+        UpdateState::Completed | UpdateState::RollbackCompleted if status.failures > 0 => {
+            crate::plan::slots_left_behind(view, service)
+        }
+        _ => None,
+    }
+}
+
+/// Why the service will not run as specified unless somebody changes something. Commands stop waiting for it.
+///
+/// Jobs and updates in progress have verdicts of their own, such as a rollback.
+pub fn permanent_failure(view: &View, service: &Service) -> Option<String> {
+    let is_updating = service.update_status.as_ref().is_some_and(|status| status.completed.is_none());
+    let failed =
+        || view.tasks_of_service(service.id).filter(|task| has_failed(task) && is_current(view, service, task));
+    if service.spec.mode.is_job() || is_updating || failed().next().is_none() {
+        return None;
+    }
+    let (up, wanted) = replicas(view, service);
+    if up >= wanted {
+        return stopped_update(view, service);
+    }
+    if ended_slots(view, service).iter().any(|task| has_failed(task) && is_current(view, service, task)) {
+        return service_reason(view, service);
+    }
+    let last =
+        failed().max_by_key(|task| task.ended_index).filter(|task| task.ended_index > service.spec_written.index)?;
+    let cannot_start = last.status.message == "starting failed"
+        && last.status.container.as_ref().is_some_and(|it| matches!(it.exit_code, Some(126 | 127)));
+    // Registries also refuse what does not exist. One that cannot be reached may come back.
+    let error = &last.status.err;
+    let is_refused = error.contains("registry ") && error.contains(" refused ") && !error.contains("cannot be reached");
+    let has_no_image =
+        last.status.state == TaskState::Rejected && (is_refused || error.contains("no such image in registry"));
+    (up == 0 && (cannot_start || has_no_image)).then(|| error.clone())
+}

@@ -1,0 +1,49 @@
+//! Reads this host's part of an [`Observation`].
+
+use super::{BoundLocal, blocking};
+use std::time::Duration;
+use swarm_core::ServiceId;
+use swarm_core::monitor::{Fault, Observation, Traffic};
+
+/// The data path probes a peer after 11 s of silence, so several probes have had no response by now.
+const SILENCE_MAX: Duration = Duration::from_secs(14);
+const SILENT_PEERS_MAX: usize = 64;
+/// The overlay's thread may be busy with the networks of containers that start.
+const OVERLAY_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl BoundLocal {
+    pub(super) async fn observation(&self, forget: Vec<ServiceId>) -> Observation {
+        let (net, kept_logs) = (&self.engine.net, self.engine.kept_logs.clone());
+        let overlay = async {
+            let fabric = net.fabric().ok()?;
+            Some((fabric.status().await.ok()?, fabric.fault().await.ok()?))
+        };
+        let kept_logs = blocking(move || Ok(kept_logs.forget(|service| forget.contains(&service))));
+        let (overlay, routes, kept_logs) =
+            tokio::join!(tokio::time::timeout(OVERLAY_TIMEOUT, overlay), net.proxy().traffic(), kept_logs);
+        let (overlay, condition) = overlay.ok().flatten().unwrap_or_default();
+        let silent = overlay.peers.iter().filter(|(_, peer)| peer.silence > SILENCE_MAX);
+        // A fault of the rules is reported as a node condition.
+        let trouble = overlay.troubles.first().filter(|_| condition.is_none()).map(|trouble| Fault {
+            code: "network".to_owned(),
+            message: format!("a part of its network could not be set up: {trouble}"),
+            remedy: "run \"swarm doctor\" on that node".to_owned(),
+        });
+        let traffic = |route: api::backend::RouteCounters| {
+            let requests = route.responses.iter().sum();
+            (route.service, Traffic { requests, errors: route.responses[4], unanswered: route.unanswered })
+        };
+        let logs = self.engine.shipping.counts();
+        Observation {
+            routes: routes.map(|routes| routes.into_iter().map(traffic).filter(|(_, it)| it.requests > 0).collect()),
+            oom_kills: self.sampler.oom_kills(),
+            log_lines_lost: logs.iter().map(|it| it.lost_rotated + it.lost_rejected + it.lost_expired).sum(),
+            failing_log_drivers: logs.iter().filter(|it| it.failing > 0).map(|it| it.driver.to_owned()).collect(),
+            silent_peers: silent.map(|(node, _)| *node).take(SILENT_PEERS_MAX).collect(),
+            lacks_memory_controller: self.info.lacks_memory_controller,
+            faults: trouble.into_iter().collect(),
+            kept_logs: kept_logs.unwrap_or_default(),
+            ..Observation::default()
+        }
+    }
+}
