@@ -12,9 +12,10 @@ export async function managerOf(tab: Tab): Promise<Host> {
   return host(hosts.find(({ name }) => status.includes(name))?.name ?? status);
 }
 
+/** A problem stays listed as recovering for some seconds, which is not waited for. */
 async function waitUntilHealthy(tab: Tab) {
   await tab.page.getByText("3 of 3 managers reachable").waitFor();
-  await tab.page.getByText("No problems.").waitFor();
+  await tab.count(tab.page.getByRole("listitem").filter({ hasText: "Remedy:" }), 0);
 }
 
 /** `forwarded` is behind `swarm ui`, and `direct` on the TLS listener of `manager`. */
@@ -39,6 +40,16 @@ export async function killManager(forwarded: Tab, direct: Tab, manager: Host) {
   await waitUntilHealthy(forwarded);
 }
 
+async function muteAndUnmute(tab: Tab, node: string) {
+  await tab.go("Overview", "View all: Problems");
+  const down = (list: string) => tab.get("list", list).getByRole("listitem").filter({ hasText: "swarm node rm" });
+  await down("Open problems").getByText("critical").waitFor();
+  await tab.act("Mute", `swarm status mute --for 1h node/${node}/state`, undefined, down("Open problems"));
+  await tab.count(down("Open problems"), 0);
+  await tab.act("Unmute", `swarm status unmute node/${node}/state`, undefined, down("Muted problems"));
+  await tab.count(down("Open problems"), 1);
+}
+
 export async function partition(tab: Tab) {
   tab.expected = UNAVAILABLE;
   // The browser is on host 1.
@@ -52,6 +63,8 @@ export async function partition(tab: Tab) {
   await tab.check();
   await tab.go("Nodes");
   await tab.rows("Nodes", name).getByText("down").waitFor();
+  await muteAndUnmute(tab, name);
+  await tab.go("Nodes");
   await dev("heal");
   await tab.rows("Nodes", name).getByText("down").waitFor({ state: "detached" });
   await tab.go("Overview");

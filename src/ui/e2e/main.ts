@@ -4,7 +4,7 @@ import { logInReadOnly, logOut, openLink, revoke } from "./access";
 import { host, hosts, startUi } from "./cluster";
 import { killManager, managerOf, partition } from "./faults";
 import { Tab } from "./tab";
-import { deploy, drain, logs, promote, scale, shell, visitEverySection } from "./workloads";
+import { changeVariable, deploy, drain, logs, promote, scale, shell, visitEverySection } from "./workloads";
 
 async function step(name: string, tab: Tab, run: (tab: Tab) => Promise<void>) {
   const started = Date.now();
@@ -28,13 +28,14 @@ try {
   await step("canary and promote", admin, promote);
   await step("shell", admin, async () => shell(admin, (await managerOf(admin)).name));
   await step("drain", admin, drain);
+  await step("change a variable after its plan", admin, changeVariable);
   await step("every section", admin, visitEverySection);
 
   const [viewer, manager] = [await Tab.open(browser, "dark"), await managerOf(admin)];
   await step("a read-only token on the TLS listener", viewer, () => logInReadOnly(viewer, manager));
   await step("a manager dies", admin, () => killManager(admin, viewer, manager));
   await step("removing a token ends its session", viewer, revoke);
-  await step("a partition appears and heals", admin, partition);
+  await step("a partition appears, is muted, and heals", admin, partition);
   await step("log out, and in with the next link", admin, async () => {
     await logOut(admin);
     await openLink(admin, await ui.nextLink());

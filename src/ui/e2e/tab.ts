@@ -67,8 +67,8 @@ export class Tab {
   }
 
   /** Presses an action's button, checks that its dialog shows `command`, and confirms. */
-  async act(action: string, command: string, fill?: (dialog: Locator) => Promise<void>) {
-    await this.get("button", action).click();
+  async act(action: string, command: string, fill?: (dialog: Locator) => Promise<void>, within?: Locator) {
+    await this.get("button", action, within).click();
     const dialog = this.page.getByRole("dialog");
     await fill?.(dialog);
     await dialog.getByText(command).waitFor();

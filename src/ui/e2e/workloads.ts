@@ -141,6 +141,23 @@ export async function drain(tab: Tab) {
   await tab.count(tab.rows("Nodes", "active"), hosts.length);
 }
 
+export async function changeVariable(tab: Tab) {
+  await tab.go("Services", "shop_web");
+  await tab.get("button", "Change variable").click();
+  const dialog = tab.page.getByRole("dialog");
+  const env = () => swarm("service", "inspect", "--format", "{{json .Spec.TaskTemplate.ContainerSpec}}", "shop_web");
+  await tab.get("combobox", "Name", dialog).fill("MODE");
+  await tab.get("textbox", "Value", dialog).fill("fast");
+  assert(await tab.get("button", "Apply").isDisabled());
+  await tab.get("button", "Plan").click();
+  await tab.get("region", "Plan").getByText("Env.MODE").waitFor();
+  assert.doesNotMatch(await env(), /MODE/, "a plan changes nothing");
+  await tab.check();
+  await tab.get("button", "Apply").click();
+  await dialog.waitFor({ state: "detached" });
+  assert.match(await env(), /"MODE=fast"/);
+}
+
 export async function visitEverySection(tab: Tab) {
   const sections = await tab.get("navigation", "Main").getByRole("link").all();
   assert(sections.length > 0);

@@ -17,12 +17,30 @@ export interface Cluster extends Row {
 }
 
 export interface Problem extends Row {
-  Kind: "quorum" | "manager" | "node" | "volume" | "image" | "service" | "backup" | "certificate" | "store";
+  /** Such as "node" or "service". The name of a "route" problem is that of its service. */
+  Kind: string;
   Name: string;
+  /** Tells the problems of one object apart. */
+  Code: string;
+  Severity: "unknown" | "warning" | "critical";
+  /** Absent until the leader has recorded it. */
+  Since?: number;
   Message: string;
+  Remedy: string;
+  /** The cause is gone, but not for long enough. */
+  Recovering?: true;
+  MutedUntil?: number;
 }
 
-export interface Node extends Row {
+/** Not sent: the store adds this to the rows of nodes and services. */
+export interface Assessed {
+  /** The most urgent of the object's problems, muted or not. */
+  Problem?: Problem;
+  /** There is no quorum, so the row may be out of date. */
+  Stale?: true;
+}
+
+export interface Node extends Row, Assessed {
   Version: number;
   Name: string;
   Role: "manager" | "worker";
@@ -76,7 +94,7 @@ export interface Run {
   Error?: string;
 }
 
-export interface Service extends Row {
+export interface Service extends Row, Assessed {
   Version: number;
   Name: string;
   Stack?: string;
@@ -89,6 +107,8 @@ export interface Service extends Row {
   Up: number;
   Desired: number;
   Completed?: number;
+  /** Of its current tasks, since their last update. */
+  Restarts?: number;
   /** Why it has too few tasks. */
   Reason?: string;
   /** Scaled to zero until a request arrives. */
@@ -253,9 +273,11 @@ export interface ClusterUsage {
   Missing: MissingNode[];
 }
 
-export type UsageHistory = { Step: number; Time: number[]; Missing: MissingNode[] } & {
-  [Name in keyof Usage]: (number | null)[];
-};
+/** One value of each column for each time. A null is a gap. */
+export type History<Column extends string> = { Step: number; Time: number[]; Missing: MissingNode[] } & Record<
+  Column,
+  (number | null)[]
+>;
 
 export interface AuditRecord {
   ID: number;

@@ -17,6 +17,9 @@ export function StateBadge({ state, tone = stateTone(state) }: { state: string; 
   return <span class={`badge state tone-${tone}`}>{state.replaceAll("_", " ")}</span>;
 }
 
+/** For a text field that the browser must not correct, remember or send to a spell checker. */
+export const VERBATIM = { autocapitalize: "off", autocomplete: "off", autocorrect: "off", spellcheck: false } as const;
+
 export type Variant = "default" | "primary" | "danger" | "ghost";
 
 interface ButtonProps extends Omit<ButtonHTMLAttributes, "icon"> {

@@ -1,9 +1,10 @@
 // Time series charts.
+import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
-import type { UsageHistory } from "../api/types";
-import { bytes, clockTime, percent, rate } from "../lib/format";
+import type { History, Usage } from "../api/types";
+import { bytes, clockTime, latency, percent, perSecond, rate } from "../lib/format";
 import { cssColor, isDark } from "../state/display";
 import { useResource } from "../state/resource";
 import { Loaded, Notice } from "./states";
@@ -24,6 +25,8 @@ const UNITS = {
   cores: { format: percent, least: 0.01, steps: undefined },
   bytes: { format: bytes, least: 2 ** 20, steps: BINARY_STEPS },
   rate: { format: rate, least: 2 ** 10, steps: BINARY_STEPS },
+  perSecond: { format: perSecond, least: 0.1, steps: undefined },
+  seconds: { format: latency, least: 0.001, steps: undefined },
 };
 
 /** The samples without a neighbour, which a line would not show. */
@@ -120,32 +123,60 @@ const HISTORY_POLL_MS = 15_000;
 /** Leading gaps are cut off, but never to fewer points than this. */
 const MIN_POINTS = 20;
 
-/** CPU, memory, network and disk for the last hour. `path` is the usage route of a node, service or task. */
-export function UsageCharts({ path }: { path: string }) {
-  const history = useResource<UsageHistory>(path, { poll: HISTORY_POLL_MS });
-  return <Loaded resource={history}>{(data) => <UsageGrid history={data} />}</Loaded>;
+type Draw<Column> = (title: string, unit: ChartProps["unit"], lines: Record<string, Column>) => ComponentChildren;
+
+interface HistoryProps<Column> {
+  path: string;
+  /** The charts begin at the first value of this column that is above zero. */
+  lead: Column;
+  children: (chart: Draw<Column>) => ComponentChildren;
 }
 
-function UsageGrid({ history }: { history: UsageHistory }) {
-  const first = history.Memory.findIndex((value) => value !== null);
-  const start = Math.max(0, Math.min(first, history.Time.length - MIN_POINTS));
-  const time = history.Time.slice(start);
-  const line = (label: string, values: (number | null)[]) => ({ label, values: values.slice(start) });
-  const network = [line("In", history.NetworkRx), line("Out", history.NetworkTx)];
-  const disk = [line("Read", history.DiskRead), line("Write", history.DiskWrite)];
+function HistoryCharts<Column extends string>({ path, lead, children }: HistoryProps<Column>) {
+  const resource = useResource<History<Column>>(path, { poll: HISTORY_POLL_MS });
+  const grid = (history: History<Column>) => {
+    const first = history[lead].findIndex(Boolean);
+    const start = Math.max(0, Math.min(first, history.Time.length - MIN_POINTS));
+    const chart: Draw<Column> = (title, unit, lines) => {
+      const series = Object.entries(lines).map(([label, column]) => ({ label, values: history[column].slice(start) }));
+      return <Chart title={title} unit={unit} time={history.Time.slice(start)} series={series} />;
+    };
+    return (
+      <>
+        {history.Missing.length > 0 && (
+          <Notice tone="warn" title="Incomplete:">
+            {history.Missing.map(({ Name, Reason }) => `node ${Name} ${Reason}`).join("; ")}
+          </Notice>
+        )}
+        <div class="grid">{children(chart)}</div>
+      </>
+    );
+  };
+  return <Loaded resource={resource}>{grid}</Loaded>;
+}
+
+/** CPU, memory, network and disk for the last hour. `path` is the usage route of a node, service or task. */
+export function UsageCharts({ path }: { path: string }) {
   return (
-    <>
-      {history.Missing.length > 0 && (
-        <Notice tone="warn" title="Incomplete:">
-          {history.Missing.map(({ Name, Reason }) => `node ${Name} ${Reason}`).join("; ")}
-        </Notice>
-      )}
-      <div class="grid">
-        <Chart title="CPU (100% is one core)" unit="cores" time={time} series={[line("Used", history.CPU)]} />
-        <Chart title="Memory" unit="bytes" time={time} series={[line("Used", history.Memory)]} />
-        <Chart title="Network" unit="rate" time={time} series={network} />
-        <Chart title="Disk" unit="rate" time={time} series={disk} />
-      </div>
-    </>
+    <HistoryCharts<keyof Usage> path={path} lead="Memory">
+      {(chart) => [
+        chart("CPU (100% is one core)", "cores", { Used: "CPU" }),
+        chart("Memory", "bytes", { Used: "Memory" }),
+        chart("Network", "rate", { In: "NetworkRx", Out: "NetworkTx" }),
+        chart("Disk", "rate", { Read: "DiskRead", Write: "DiskWrite" }),
+      ]}
+    </HistoryCharts>
+  );
+}
+
+/** The requests to a service's routes in the last hour. `path` is its traffic route. */
+export function TrafficCharts({ path }: { path: string }) {
+  return (
+    <HistoryCharts<"Requests" | "Errors" | "Latency"> path={path} lead="Requests">
+      {(chart) => [
+        chart("Requests", "perSecond", { All: "Requests", Errors: "Errors" }),
+        chart("Latency", "seconds", { Mean: "Latency" }),
+      ]}
+    </HistoryCharts>
   );
 }

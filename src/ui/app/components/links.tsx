@@ -35,7 +35,7 @@ export function Replicas({ service }: { service: Service }) {
   if (service.Schedule && !service.ScheduleStatus?.Active.length) return <None />;
   const job = isJob(service);
   const value = job ? (service.Completed ?? 0) : service.Up;
-  const tone = job ? "neutral" : value < service.Desired ? "warn" : "ok";
+  const tone = job || service.Stale ? "neutral" : value < service.Desired ? "warn" : "ok";
   return (
     <span class="gauge">
       <span>{`${count(value)}/${count(service.Desired)}`}</span>

@@ -1,11 +1,12 @@
 import { LogOut, Monitor, Moon, Sun } from "lucide-preact";
 import { Button, closeDialog, toast } from "../components";
 import { count, errorMessage } from "../lib/format";
+import { problemTone } from "../lib/problems";
 import { href } from "../lib/url";
 import { theme } from "../state/display";
 import { pathname } from "../state/router";
 import { logOut, session } from "../state/session";
-import { problems } from "../state/store";
+import { unmutedProblems } from "../state/store";
 import { SECTIONS } from "./sections";
 
 /** Views that belong to the section of another name. */
@@ -26,7 +27,7 @@ export function Brand() {
 export function Sidebar() {
   const segment = pathname.value.split("/")[2] ?? "";
   const current = PARENTS.get(segment) ?? segment;
-  const open = problems.all.length;
+  const [worst] = unmutedProblems.value;
   return (
     <div class="sidebar">
       <Brand />
@@ -43,9 +44,9 @@ export function Sidebar() {
               >
                 <Icon size={16} aria-hidden />
                 {label}
-                {path === "" && open > 0 && (
-                  <span class="badge tone-bad" aria-hidden>
-                    {count(open)}
+                {path === "" && worst && (
+                  <span class={`badge tone-${problemTone(worst)}`} aria-hidden>
+                    {count(unmutedProblems.value.length)}
                   </span>
                 )}
               </a>

@@ -1,26 +1,7 @@
-// What the overview lists first.
-import type { Problem, Task } from "../api/types";
+// Groups the waiting and the failed tasks for the overview.
+import type { Task } from "../api/types";
 import { groupBy, sortBy } from "./list";
 import { hasFailed, isWaiting, taskReason } from "./status";
-
-const URGENCY: Problem["Kind"][] = [
-  "quorum",
-  "manager",
-  "node",
-  "volume",
-  "image",
-  "service",
-  "backup",
-  "certificate",
-  "store",
-];
-
-export function byUrgency(problems: readonly Problem[]): Problem[] {
-  return sortBy(
-    sortBy(problems, ({ Name }) => Name),
-    ({ Kind }) => URGENCY.indexOf(Kind),
-  );
-}
 
 /** Tasks of one service with the same reason. `task` stands for them. */
 export interface TaskGroup {

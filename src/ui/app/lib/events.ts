@@ -37,3 +37,5 @@ export function eventTone({ Action, Actor: { Attributes = {} } }: EngineEvent): 
   if (Action === "start" || Attributes["state.new"] === "ready") return "ok";
   return Action === "create" || Action === "update" ? "info" : "neutral";
 }
+
+export const isHealthCheck = ({ Actor: { Attributes = {} } }: EngineEvent) => "swarm.healthcheck" in Attributes;

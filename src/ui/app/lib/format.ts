@@ -13,6 +13,11 @@ export function bytes(value: number): string {
 
 export const rate = (bytesPerSecond: number) => `${bytes(bytesPerSecond)}/s`;
 
+const rounded = (value: number) => count(Number(value.toPrecision(3)));
+
+export const perSecond = (value: number) => `${rounded(value)}/s`;
+export const latency = (seconds: number) => (seconds < 1 ? `${rounded(seconds * 1000)} ms` : `${rounded(seconds)} s`);
+
 /** A fraction as a percentage. For CPU use, 1 is one core. */
 export function percent(fraction: number): string {
   const value = fraction * 100;

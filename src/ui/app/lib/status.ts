@@ -1,5 +1,6 @@
 // What the rows of the stream mean to an operator.
-import type { Node, Service, Task } from "../api/types";
+import type { Assessed, Node, Service, Task } from "../api/types";
+import { problemTone } from "./problems";
 import { stateTone, type Tone } from "./tone";
 
 export interface Status {
@@ -36,7 +37,18 @@ export function taskReason({ Reason = "", OOMKilled }: Task): string {
   return Reason ? `out of memory: ${Reason}` : "out of memory";
 }
 
-export function serviceStatus(service: Service): Status {
+/** An object never looks better than its worst problem. */
+function withProblem({ Stale, Problem }: Assessed, own: Status): Status {
+  if (Stale) return { state: "unknown", tone: "warn" };
+  if (!Problem || severity(own.tone) <= severity(problemTone(Problem))) return own;
+  const state = Problem.Severity === "critical" ? "failing" : Problem.Severity;
+  return { state: Problem.Recovering ? "recovering" : state, tone: problemTone(Problem) };
+}
+
+export const serviceStatus = (service: Service) => withProblem(service, ownServiceStatus(service));
+export const nodeStatus = (node: Node) => withProblem(node, ownNodeStatus(node));
+
+function ownServiceStatus(service: Service): Status {
   const update = service.UpdateStatus;
   if (isJob(service)) return jobStatus(service);
   if (service.Up === 0 && service.Desired > 0) return { state: "down", tone: "bad" };
@@ -59,7 +71,7 @@ function jobStatus({ Schedule, ScheduleStatus, Completed = 0, Desired, Up, Reaso
   return { state: "incomplete", tone: Reason ? "warn" : "neutral" };
 }
 
-export function nodeStatus(node: Node): Status {
+function ownNodeStatus(node: Node): Status {
   if (node.State !== "ready") return { state: node.State, tone: stateTone(node.State) };
   if (node.Suspected) return { state: "unreachable", tone: "bad" };
   return node.Conditions ? { state: "degraded", tone: "warn" } : { state: "ready", tone: "ok" };

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Problem } from "../api/types";
 import { applyLine, MAX_EVENTS, mergeEvents, NO_TABLES } from "./tables";
 
 const stack = (ID: string, Revision = 1) => ({ ID, Name: ID, Revision });
-const Problems = [{ ID: "p", Kind: "node", Name: "host1", Message: "down" } as const];
+const Problems = [{ ID: "p", Kind: "node", Name: "host1" } as Problem];
 const first = applyLine(NO_TABLES, { Type: "snapshot", Now: 0, Stacks: [stack("a"), stack("b")], Problems });
 
 test("a delta changes only the rows that it names", () => {
@@ -31,4 +32,12 @@ test("events are unique, newest first and bounded", () => {
     Array.from({ length: MAX_EVENTS + 5 }, (_, time) => event(time)),
   );
   assert.deepEqual([many.length, many.at(-1)], [MAX_EVENTS, event(5)]);
+});
+
+test("health checks do not push other events out", () => {
+  const start = { Type: "container", Action: "start", Actor: { ID: "c" }, timeNano: 0 };
+  const Actor = { ID: "c", Attributes: { "swarm.healthcheck": "" } };
+  const checks = Array.from({ length: MAX_EVENTS }, (_, time) => ({ ...start, Actor, timeNano: time + 1 }));
+  const merged = mergeEvents([start], checks);
+  assert.deepEqual([merged.length < MAX_EVENTS, merged.at(-1)], [true, start]);
 });

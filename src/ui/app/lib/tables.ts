@@ -1,5 +1,6 @@
 // Applies the lines of `GET /watch` to the browser's copy of the cluster.
 import type { EngineEvent, Rows, StateLine } from "../api/types";
+import { isHealthCheck } from "./events";
 
 export type Tables = { readonly [Name in keyof Rows]: ReadonlyMap<string, Rows[Name]> };
 
@@ -32,11 +33,15 @@ export function applyLine(tables: Tables, line: StateLine): Tables {
 }
 
 export const MAX_EVENTS = 2000;
+/** Health checks have their own limit, so that they do not push other events out. */
+const MAX_HEALTH_CHECKS = 300;
 
 export const eventKey = (event: EngineEvent) => `${event.timeNano} ${event.Actor.ID} ${event.Action}`;
 
 /** Newest first, without the events that a new connection repeats. */
 export function mergeEvents(known: readonly EngineEvent[], batch: readonly EngineEvent[]): EngineEvent[] {
   const unique = new Map([...[...batch].reverse(), ...known].map((event) => [eventKey(event), event]));
-  return [...unique.values()].sort((a, b) => b.timeNano - a.timeNano).slice(0, MAX_EVENTS);
+  let [checks, others] = [0, 0];
+  const fits = (event: EngineEvent) => (isHealthCheck(event) ? ++checks <= MAX_HEALTH_CHECKS : ++others <= MAX_EVENTS);
+  return [...unique.values()].sort((a, b) => b.timeNano - a.timeNano).filter(fits);
 }

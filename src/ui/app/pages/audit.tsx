@@ -20,7 +20,7 @@ import {
 } from "../components";
 import { clockTime, dateTime } from "../lib/format";
 import { href, withQuery } from "../lib/url";
-import { isNarrow } from "../state/display";
+import { isNarrow, isPhone } from "../state/display";
 import { useResource } from "../state/resource";
 import { param, setParams } from "../state/router";
 import { auditVersion } from "../state/store";
@@ -89,10 +89,20 @@ function Time({ record }: { record: AuditRecord }) {
   );
 }
 
+/** A phone has no room for the columns of the object and the user. */
+function Action({ record }: { record: AuditRecord }) {
+  return (
+    <>
+      <code>{record.Action}</code>
+      {isPhone.value && <p class="muted">{`${record.Object} by ${userName(record)}`}</p>}
+    </>
+  );
+}
+
 const columns = (narrow: boolean): Column<AuditRecord>[] => [
   { title: "Time", width: narrow ? "92px" : "178px", cell: (record) => <Time record={record} /> },
   { title: "User", width: "12%", hide: "phone", cell: userName },
-  { title: "Action", cell: ({ Action }) => <code>{Action}</code> },
+  { title: "Action", wrap: true, cell: (record) => <Action record={record} /> },
   { title: "Object", hide: "phone", cell: ({ Object }) => Object || <None /> },
   { title: "Result", width: "106px", cell: ({ Result }) => <StateBadge state={Result} /> },
   { title: "Details", width: "28%", hide: "narrow", wrap: true, cell: (record) => details(record) || <None /> },

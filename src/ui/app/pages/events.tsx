@@ -13,12 +13,12 @@ import {
   Table,
   type Column,
 } from "../components";
-import { eventAction, eventDetail, eventObject, eventTone } from "../lib/events";
+import { eventAction, eventDetail, eventObject, eventTone, isHealthCheck } from "../lib/events";
 import { clockTime, count, dateTime, plural } from "../lib/format";
 import { distinct, matches } from "../lib/list";
 import { eventKey, MAX_EVENTS } from "../lib/tables";
 import { href } from "../lib/url";
-import { param } from "../state/router";
+import { param, setParams } from "../state/router";
 import { eventsMissed, nodes, services, taskName, tasks } from "../state/store";
 import { useEvents } from "../state/stream";
 
@@ -50,7 +50,8 @@ const COLUMNS: Column<EngineEvent>[] = [
 export function EventsPage() {
   const live = useEvents();
   const [frozen, setFrozen] = useState<readonly EngineEvent[]>();
-  const events = frozen ?? live;
+  const withChecks = param("checks") === "1";
+  const events = (frozen ?? live).filter((event) => withChecks || !isHealthCheck(event));
   const [query, type, action] = [param("q"), param("type"), param("action")];
   const rows = events.filter(
     (event) =>
@@ -78,6 +79,10 @@ export function EventsPage() {
         <SearchFilter label="Filter events" />
         <SelectFilter label="Type" name="type" all="All types" options={distinct(events, ({ Type }) => Type)} />
         <SelectFilter label="Action" name="action" all="All actions" options={distinct(events, eventAction)} />
+        <label class="check">
+          <input type="checkbox" checked={withChecks} onChange={() => setParams({ checks: withChecks ? "" : "1" })} />
+          Show health checks
+        </label>
         <span class="muted total">{plural(rows.length, "event")}</span>
       </div>
       {eventsMissed.value && (

@@ -17,12 +17,14 @@ import {
   UsageCharts,
 } from "../components";
 import { bytes, plural } from "../lib/format";
+import { isOfNode } from "../lib/problems";
 import { hasEnded } from "../lib/status";
 import { href } from "../lib/url";
 import { param, setParams } from "../state/router";
 import { whyNot } from "../state/session";
 import { nodes, problems, tasksOfNode, volumes } from "../state/store";
 import { RoleBadge } from "./nodes";
+import { ProblemCards } from "./problems";
 import { TaskList } from "./tasks";
 
 const CRUMBS = [["Nodes", href(["nodes"])]] as const;
@@ -86,15 +88,11 @@ const tasksLeft = (node: Node) => tasksOfNode(node.ID).filter((task) => !hasEnde
 const volumesOn = (node: Node) => volumes.all.filter(({ NodeID }) => NodeID === node.ID);
 
 function Notices({ node }: { node: Node }) {
-  const reported = problems.all.filter(({ Kind, Name }) => Name === node.Name && Kind !== "service");
+  const reported = problems.value.filter((problem) => isOfNode(problem) && problem.Name === node.Name);
   const left = tasksLeft(node);
   return (
     <>
-      {reported.map(({ ID, Message }) => (
-        <Notice key={ID} tone="bad">
-          {Message}
-        </Notice>
-      ))}
+      <ProblemCards rows={reported} />
       {node.Suspected && node.State === "ready" && (
         <Notice tone="warn">The manager that serves this page cannot reach this node.</Notice>
       )}

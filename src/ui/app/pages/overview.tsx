@@ -1,24 +1,13 @@
 // The first page: what is wrong and why, then the totals, then all services.
 import { computed } from "@preact/signals";
-import {
-  Boxes,
-  Clock,
-  Database,
-  FileBadge,
-  RefreshCw,
-  Rocket,
-  Server,
-  TriangleAlert,
-  Vote,
-  type LucideIcon,
-} from "lucide-preact";
+import { Clock, RefreshCw, Rocket, TriangleAlert, type LucideIcon } from "lucide-preact";
 import type { ComponentChildren } from "preact";
-import type { ClusterUsage, Problem } from "../api/types";
+import type { ClusterUsage } from "../api/types";
 import {
   Ago,
   Badge,
   Card,
-  Empty,
+  Item,
   Meter,
   Notice,
   Page,
@@ -26,27 +15,27 @@ import {
   ServiceBadge,
   ServiceLink,
   Stat,
-  Table,
   TaskLink,
-  type Column,
 } from "../components";
-import { byUrgency, failureGroups, waitingGroups, type TaskGroup } from "../lib/attention";
+import { failureGroups, waitingGroups, type TaskGroup } from "../lib/attention";
 import { bytes, count, percent, plural } from "../lib/format";
 import { matches, sortBy } from "../lib/list";
+import { problemTone } from "../lib/problems";
 import { isWaiting, nodeStatus, serviceStatus, severity, taskReason, taskStatus } from "../lib/status";
 import type { Tone } from "../lib/tone";
 import { href } from "../lib/url";
 import { useUsage } from "../state/resource";
 import { param } from "../state/router";
 import { session } from "../state/session";
-import { cluster, nodeName, nodes, now, problems, services, tasks } from "../state/store";
+import { cluster, hasQuorum, nodeName, nodes, now, problems, services, tasks, unmutedProblems } from "../state/store";
+import { outage } from "../state/stream";
+import { ProblemItem } from "./problems";
 import { DeployLink, ServiceTable } from "./services";
 
 /** Entries of each list. The rest is behind a link. */
 const SHOWN = 4;
 const RECENT_MS = 3_600_000;
 
-const urgent = computed(() => byUrgency(problems.all));
 const waiting = computed(() => waitingGroups(tasks.all));
 const failures = computed(() => failureGroups(tasks.all, now() - RECENT_MS));
 const rollouts = computed(() => {
@@ -82,23 +71,31 @@ function Managers() {
 function Attention() {
   const taskItem = (icon: LucideIcon) => (group: TaskGroup) => <TaskItem key={group.task.ID} icon={icon} {...group} />;
   const size = (groups: TaskGroup[]) => groups.reduce((sum, group) => sum + group.size, 0);
+  const open = unmutedProblems.value;
+  const [worst] = open;
+  const muted = problems.value.length - open.length;
+  const mutedLink = muted > 0 && <a href={href(["problems"])}>{count(muted)} muted</a>;
   return (
     <>
-      {urgent.value.length === 0 && (
-        <Notice tone="ok" title="No problems.">
-          {session.value?.Stacks
-            ? "Your services have all their tasks."
-            : "All nodes are ready, and all services have their tasks."}
+      {!worst && !outage.value && (
+        <Notice tone={muted > 0 ? "neutral" : "ok"} title={muted > 0 ? "No unmuted problems." : "No problems."}>
+          {mutedLink}
         </Notice>
       )}
       <div class="attention">
-        <List title="Problems" tone="bad" total={urgent.value.length} all={href(["problems"])}>
-          {urgent.value.slice(0, SHOWN).map((problem) => (
-            <Item key={problem.ID} {...look(problem)} name={<ProblemLink problem={problem} />} aside={problem.Kind}>
-              {problem.Message}
-            </Item>
-          ))}
-        </List>
+        {worst && (
+          <List
+            title="Problems"
+            tone={problemTone(worst)}
+            total={open.length}
+            all={href(["problems"])}
+            note={mutedLink}
+          >
+            {open.slice(0, SHOWN).map((problem) => (
+              <ProblemItem key={problem.ID} problem={problem} />
+            ))}
+          </List>
+        )}
         <List title="Waiting tasks" tone="warn" total={size(waiting.value)} all={href(["tasks"], { show: "waiting" })}>
           {waiting.value.slice(0, SHOWN).map(taskItem(Clock))}
         </List>
@@ -128,8 +125,16 @@ function Attention() {
   );
 }
 
-function List(props: { title: string; tone: Tone; total: number; all: string; children: ComponentChildren }) {
-  const { title, tone, total, all, children } = props;
+interface ListProps {
+  title: string;
+  tone: Tone;
+  total: number;
+  all: string;
+  note?: ComponentChildren;
+  children: ComponentChildren;
+}
+
+function List({ title, tone, total, all, note, children }: ListProps) {
   if (total === 0) return null;
   const heading = (
     <>
@@ -144,28 +149,8 @@ function List(props: { title: string; tone: Tone; total: number; all: string; ch
   return (
     <Card flush title={heading} actions={link}>
       <ul class="items">{children}</ul>
+      {note && <p class="card-note">{note}</p>}
     </Card>
-  );
-}
-
-interface ItemProps {
-  icon: LucideIcon;
-  tone: Tone;
-  name: ComponentChildren;
-  aside: ComponentChildren;
-  children: ComponentChildren;
-}
-
-function Item({ icon: Icon, tone, name, aside, children }: ItemProps) {
-  return (
-    <li>
-      <span class={`item-icon tone-${tone}`}>
-        <Icon size={16} aria-hidden />
-      </span>
-      <span class="item-name">{name}</span>
-      <span class="item-aside">{aside}</span>
-      <p>{children}</p>
-    </li>
   );
 }
 
@@ -183,33 +168,6 @@ function TaskItem({ task, size, icon }: TaskGroup & { icon: LucideIcon }) {
   );
 }
 
-const ICONS: Partial<Record<Problem["Kind"], LucideIcon>> = {
-  quorum: Vote,
-  manager: Server,
-  node: Server,
-  service: Boxes,
-  certificate: FileBadge,
-  store: Database,
-};
-
-function look({ Kind }: Problem): { icon: LucideIcon; tone: Tone } {
-  return {
-    icon: ICONS[Kind] ?? TriangleAlert,
-    tone: Kind === "certificate" || Kind === "store" ? "warn" : "bad",
-  };
-}
-
-function ProblemLink({ problem: { Kind, Name } }: { problem: Problem }) {
-  if (Kind === "service") return <a href={href(["services", Name])}>{Name}</a>;
-  const node = nodes.find(Name);
-  if (node) return <a href={href(["nodes", node.ID])}>{Name}</a>;
-  return Kind === "certificate" && Name !== "cluster" ? (
-    <a href={href(["routes"], { q: Name })}>{Name}</a>
-  ) : (
-    <>{Name}</>
-  );
-}
-
 const totals = computed(() => ({
   ready: nodes.all.filter((node) => nodeStatus(node).state === "ready").length,
   troubled: services.all.filter((service) => severity(serviceStatus(service).tone) <= severity("warn")).length,
@@ -219,8 +177,10 @@ const totals = computed(() => ({
 
 function Totals({ usage }: { usage: ClusterUsage | undefined }) {
   const { ready, troubled, running, waiting } = totals.value;
-  const note = (amount: number, bad: string, good: string) =>
-    amount > 0 ? ({ note: `${count(amount)} ${bad}`, tone: "warn" } as const) : { note: good };
+  const note = (amount: number, bad: string, good: string) => {
+    if (!hasQuorum.value) return { note: "State unknown", tone: "warn" } as const;
+    return amount > 0 ? ({ note: `${count(amount)} ${bad}`, tone: "warn" } as const) : { note: good };
+  };
   const sum = (value: (node: ClusterUsage["Nodes"][number]) => number) =>
     usage?.Nodes.reduce((total, node) => total + value(node), 0) ?? 0;
   const load = (label: string, used: number, total: number, detail: string) => (
@@ -258,44 +218,5 @@ function Totals({ usage }: { usage: ClusterUsage | undefined }) {
       {!session.value?.Stacks && load("CPU", cpu, cores, `${cpu.toFixed(1)} of ${plural(cores, "core")}`)}
       {!session.value?.Stacks && load("Memory", memory, memoryTotal, `${bytes(memory)} of ${bytes(memoryTotal)}`)}
     </div>
-  );
-}
-
-const PROBLEM_COLUMNS: Column<Problem>[] = [
-  {
-    title: "Name",
-    width: "32%",
-    wrap: true,
-    cell: (problem) => <ProblemLink problem={problem} />,
-    sort: ({ Name }) => Name,
-  },
-  {
-    title: "Kind",
-    width: "120px",
-    hide: "phone",
-    cell: (problem) => <Badge tone={look(problem).tone}>{problem.Kind}</Badge>,
-    sort: ({ Kind }) => Kind,
-  },
-  { title: "Problem", wrap: true, cell: ({ Message }) => Message },
-];
-
-export function ProblemsPage() {
-  const query = param("q");
-  const rows = urgent.value.filter(({ Kind, Name, Message }) => matches(query, Kind, Name, Message));
-  return (
-    <Page title="Problems" crumbs={[["Overview", href([])]]}>
-      <div class="toolbar">
-        <SearchFilter label="Filter problems" />
-      </div>
-      <Card flush>
-        <Table
-          label="Problems"
-          columns={PROBLEM_COLUMNS}
-          rows={rows}
-          rowKey={({ ID }) => ID}
-          empty={query ? undefined : <Empty tone="ok" title="No problems" />}
-        />
-      </Card>
-    </Page>
   );
 }

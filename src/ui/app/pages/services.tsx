@@ -9,6 +9,7 @@ import {
   None,
   Page,
   Replicas,
+  RESTARTS,
   SearchFilter,
   SelectFilter,
   ServiceBadge,
@@ -101,7 +102,7 @@ function columns(usage: ClusterUsage | undefined, phone: boolean): Column<Servic
     },
     {
       title: "Tasks",
-      width: phone ? "72px" : "14%",
+      width: phone ? "72px" : "11%",
       cell: (service) => <Replicas service={service} />,
       sort: ({ Desired }) => Desired,
     },
@@ -122,6 +123,7 @@ function columns(usage: ClusterUsage | undefined, phone: boolean): Column<Servic
       ),
       sort: ({ Image }) => Image,
     },
+    RESTARTS,
     ...(usage ? [load("CPU", "76px", percent), load("Memory", "96px", bytes)] : []),
     {
       title: "Updated",

@@ -9,6 +9,7 @@ import {
   NodeLink,
   None,
   Page,
+  RESTARTS,
   SearchFilter,
   Table,
   Tabs,
@@ -51,6 +52,7 @@ const COLUMNS: Column<Task>[] = [
     sort: (task) => severity(taskStatus(task).tone),
   },
   NODE,
+  { ...RESTARTS, hide: "narrow" },
   { title: "Reason", width: "38%", hide: "phone", wrap: true, cell: (task) => taskReason(task) || <None /> },
   {
     title: "Since",

@@ -2,14 +2,18 @@
 import { computed, signal } from "@preact/signals";
 import type { EngineEvent, Rows, Task } from "../api/types";
 import { groupBy } from "../lib/list";
+import { assess, byUrgency, isOfNode, isOfService } from "../lib/problems";
 import { NO_TABLES } from "../lib/tables";
 
 export const tables = signal(NO_TABLES);
 /** False until the first snapshot. Views are only rendered after it. */
 export const loaded = computed(() => tables.value !== NO_TABLES);
 
-function table<Name extends keyof Rows>(name: Name) {
-  const byId = computed(() => tables.value[name] as ReadonlyMap<string, Rows[Name]>);
+type ById<Name extends keyof Rows> = ReadonlyMap<string, Rows[Name]>;
+
+function table<Name extends keyof Rows>(name: Name, extend = (rows: ById<Name>) => rows) {
+  const received = computed(() => tables.value[name] as ById<Name>);
+  const byId = computed(() => extend(received.value));
   const list = computed<readonly Rows[Name][]>(() => [...byId.value.values()]);
   return {
     /** In no particular order. The array keeps its identity until a row changes. */
@@ -22,18 +26,24 @@ function table<Name extends keyof Rows>(name: Name) {
   };
 }
 
-export const problems = table("Problems");
-export const nodes = table("Nodes");
+const clusters = table("Cluster");
+export const cluster = computed(() => clusters.all[0]);
+export const hasQuorum = computed(() => cluster.value?.Quorum ?? false);
+
+const problemRows = table("Problems");
+/** The most urgent first, including those that are muted. */
+export const problems = computed(() => byUrgency(problemRows.all));
+export const unmutedProblems = computed(() => problems.value.filter(({ MutedUntil }) => !MutedUntil));
+
+export const nodes = table("Nodes", (rows) => assess(rows, problems.value.filter(isOfNode), hasQuorum.value));
 export const stacks = table("Stacks");
-export const services = table("Services");
+export const services = table("Services", (rows) => assess(rows, problems.value.filter(isOfService), hasQuorum.value));
 export const tasks = table("Tasks");
 export const networks = table("Networks");
 export const volumes = table("Volumes");
 export const httpRoutes = table("Routes");
 export const secrets = table("Secrets");
 export const configs = table("Configs");
-const clusters = table("Cluster");
-export const cluster = computed(() => clusters.all[0]);
 
 const NO_TASKS: readonly Task[] = [];
 const byService = computed(() => groupBy(tasks.all, (task) => task.ServiceID));

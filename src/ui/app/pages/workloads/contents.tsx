@@ -1,5 +1,5 @@
 // Secrets and configs. The API never returns a secret's content.
-import { FileText, KeyRound } from "lucide-preact";
+import { FileText, KeyRound, Plus } from "lucide-preact";
 import { api, path } from "../../api/client";
 import type { Content } from "../../api/types";
 import {
@@ -26,6 +26,7 @@ import { param } from "../../state/router";
 import { configs, secrets, services } from "../../state/store";
 import { inline, NotFound, ServiceLinks } from "./common";
 import { configText, type ConfigDetails } from "./config-text";
+import { ChangeSecretDialog, CreateSecretDialog } from "./secret-forms";
 
 type Kind = "secret" | "config";
 
@@ -67,7 +68,11 @@ const columns = (kind: Kind): Column<Content>[] => [
     sort: ({ Stack }) => Stack ?? "",
     cell: ({ Stack }) => (Stack ? <StackLink name={Stack} /> : <None />),
   },
-  { title: "Used by", cell: (content) => <ServiceLinks ids={usersOf(content)} /> },
+  {
+    title: "Used by",
+    hide: kind === "secret" ? "phone" : undefined,
+    cell: (content) => <ServiceLinks ids={usersOf(content)} />,
+  },
   { title: "Version", width: "90px", hide: "phone", cell: ({ ContentVersion }) => ContentVersion },
   {
     title: "Updated",
@@ -76,7 +81,21 @@ const columns = (kind: Kind): Column<Content>[] => [
     sort: ({ UpdatedAt }) => UpdatedAt,
     cell: ({ UpdatedAt }) => <Ago time={UpdatedAt} />,
   },
-  { title: "", width: "104px", align: "right", cell: (content) => <Remove kind={kind} content={content} /> },
+  {
+    title: "",
+    width: kind === "secret" ? "176px" : "104px",
+    align: "right",
+    cell: (content) => (
+      <span class="cell-actions">
+        <Remove kind={kind} content={content} />
+        {kind === "secret" && (
+          <ActionButton label="Change" small need={{ stack: content.Stack }}>
+            <ChangeSecretDialog choices={[content]} />
+          </ActionButton>
+        )}
+      </span>
+    ),
+  },
 ];
 
 const KINDS = {
@@ -97,8 +116,13 @@ const KINDS = {
 export function ContentsPage({ kind }: { kind: Kind }) {
   const { title, table, icon, subtitle } = KINDS[kind];
   const empty = <Empty icon={icon} title={`No ${kind}s`} command={["swarm", kind, "create", "NAME", "FILE"]} />;
+  const create = kind === "secret" && (
+    <ActionButton label="Create a secret" icon={Plus} variant="primary" need={{ stack: undefined }}>
+      <CreateSecretDialog />
+    </ActionButton>
+  );
   return (
-    <Page title={title} subtitle={subtitle}>
+    <Page title={title} subtitle={subtitle} actions={create}>
       <div class="toolbar">
         <SearchFilter label={`Filter ${kind}s`} />
       </div>

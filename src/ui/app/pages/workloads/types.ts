@@ -1,7 +1,13 @@
 // The JSON of specs, histories and dry runs. Only the fields that a view reads by name are declared.
 
+export interface Platform {
+  Architecture: string;
+  OS: string;
+}
+
 export interface TaskSpec {
-  ContainerSpec: { Image: string; Mounts?: { Type: string; Source?: string; Target: string }[] };
+  ContainerSpec: { Image: string; Env?: string[]; Mounts?: { Type: string; Source?: string; Target: string }[] };
+  Placement?: { Platforms?: Platform[] };
   LogDriver?: { Name?: string };
   ForceUpdate?: number;
 }
@@ -69,6 +75,7 @@ export interface DryRun {
   Services: { ID: string; Name: string; Up: number; Wanted: number; Job: boolean; Message: string }[];
   /** The simulation ran to its end. */
   Whole: boolean;
+  Warnings?: string[];
 }
 
 export interface TaskStep {

@@ -17,6 +17,9 @@ export function Plan({ plan }: { plan: DryRun }) {
     : [];
   return (
     <div class="column">
+      {plan.Warnings?.map((warning) => (
+        <Notice tone="warn">{warning}</Notice>
+      ))}
       {changes.length === 0 && plan.Tasks.every(({ Action }) => Action === "wait") && (
         <Notice tone="ok">No service, network, secret or config would change.</Notice>
       )}

@@ -6,6 +6,7 @@ import { epoch } from "../../../state/store";
 import { outage } from "../../../state/stream";
 import { LINES_MAX, LogBuffer } from "./buffer";
 import { framedDecoder, rawDecoder, type Decoded, type LogLine } from "./decode";
+import { logQuery, type Selection } from "./selection";
 
 export interface LogStatus {
   state: "loading" | "live" | "reconnecting" | "ended" | "failed";
@@ -18,7 +19,7 @@ const RETRY_MS = { first: 500, max: 10_000 };
 
 interface Reading {
   path: string;
-  tail: number;
+  selection: Selection;
   follow: boolean;
   buffer: LogBuffer;
   signal: AbortSignal;
@@ -27,10 +28,8 @@ interface Reading {
 }
 
 /** Reads one response to its end, and returns the errors that it reported. */
-async function readOnce({ path, tail, follow, buffer, signal, onStatus, onLines }: Reading): Promise<string[]> {
-  const since = buffer.resume();
-  const range = since === undefined ? { tail } : { since, tail: LINES_MAX };
-  const query = { stdout: 1, stderr: 1, timestamps: 1, details: 1, follow, ...range };
+async function readOnce({ path, selection, follow, buffer, signal, onStatus, onLines }: Reading): Promise<string[]> {
+  const query = { stdout: 1, stderr: 1, timestamps: 1, details: 1, follow, ...logQuery(selection, buffer.resume()) };
   const response = await request("GET", path, { query, signal });
   if (follow) onStatus({ state: "live" });
   const decoder = response.headers.get("Content-Type")?.includes("multiplexed") ? framedDecoder() : rawDecoder();
@@ -96,8 +95,12 @@ function useIsVisible(): boolean {
  * Holds one connection, and none while the tab is hidden, because all tabs share the browser's six for a host.
  * It reconnects when `version` changes.
  */
-export function useLogs(path: string, { tail, follow, version }: { tail: number; follow: boolean; version?: string }) {
-  const log = useMemo(() => ({ path, tail, buffer: new LogBuffer() }), [path, tail]);
+export function useLogs(path: string, options: Selection & { follow: boolean; version?: string }) {
+  const { tail, since, until, text, follow, version } = options;
+  const log = useMemo(
+    () => ({ path, selection: { tail, since, until, text }, buffer: new LogBuffer() }),
+    [path, tail, since, until, text],
+  );
   const [status, setStatus] = useState<LogStatus>({ state: "loading" });
   const [, setRows] = useState(log.buffer.rows);
   const [visible, offline, connection] = [useIsVisible(), !!outage.value, epoch.value];
@@ -108,6 +111,7 @@ export function useLogs(path: string, { tail, follow, version }: { tail: number;
     const onStatus = (next: LogStatus) => {
       if (!signal.aborted) setStatus(next);
     };
+    setStatus((last) => (log.buffer.rows.length > 0 ? last : { state: "loading" }));
     void read({ ...log, follow, signal, onStatus, onLines: () => setRows(log.buffer.rows) });
     return () => controller.abort();
   }, [log, follow, version, visible, offline, connection]);

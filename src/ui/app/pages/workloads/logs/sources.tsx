@@ -62,6 +62,7 @@ export function StackLogs({ name }: { name: string }) {
     services: own.map((service) => service.Name),
     // The stream covers the services that the stack had when it was opened.
     version: own.map((service) => service.ID).join(),
+    command: ["swarm", "stack", "logs", name],
   };
   return <LogView source={source} />;
 }

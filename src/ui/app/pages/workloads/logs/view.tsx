@@ -12,14 +12,16 @@ import {
   SearchFilter,
   SelectFilter,
 } from "../../../components";
-import { clockTime, count, plural, shortId } from "../../../lib/format";
+import { clockTime, count, dateTime, plural, shortId } from "../../../lib/format";
 import { sortBy } from "../../../lib/list";
 import { param, setParams } from "../../../state/router";
 import { services, taskName, tasks } from "../../../state/store";
 import { download } from "../download";
 import type { Row } from "./buffer";
 import { useLogs, type LogStatus } from "./follow";
+import { RangeControls } from "./range";
 import { searchPattern } from "./search";
+import { logOptions, selectionOf } from "./selection";
 import "./logs.css";
 
 export interface LogSource {
@@ -39,7 +41,6 @@ export interface LogSource {
   command?: string[];
 }
 
-const TAILS = [20, 200, 1000, 10_000];
 const MANY_TASKS = 50;
 /** Lines in the document at first, and added by each "Show earlier lines". */
 const PAGE = 500;
@@ -71,9 +72,10 @@ function useOrigins(): (row: Row) => Origin {
 
 export function LogView({ source }: { source: LogSource }) {
   const [defaultTail] = useState(source.tasks > MANY_TASKS ? 20 : 200);
-  const tail = TAILS.find((lines) => String(lines) === param("tail")) ?? defaultTail;
-  const follow = param("follow") !== "0" && !source.ended;
-  const { buffer, status } = useLogs(source.path, { tail, follow, version: source.version });
+  const selection = selectionOf(param, defaultTail);
+  const canFollow = !source.ended && !selection.until;
+  const follow = canFollow && param("follow") !== "0";
+  const { buffer, status } = useLogs(source.path, { ...selection, follow, version: source.version });
   const origin = useOrigins();
   const [query, service, task, stream] = [param("q"), param("only"), param("task"), param("stream")];
   const pattern = useMemo(() => searchPattern(query), [query]);
@@ -88,7 +90,7 @@ export function LogView({ source }: { source: LogSource }) {
     download(`${source.name}.log`, rows.map((row) => `${row.time} ${origin(row).task} | ${row.text}\n`).join(""));
   const taskNames = sortBy(new Set(ofService.map((row) => origin(row).task)), (name) => name);
   const nameWidth = taskNames.reduce((width, name) => Math.max(width, name.length), 0);
-  const options = [...(follow ? ["--follow"] : []), "--tail", String(tail)];
+  const options = [...(follow ? ["--follow"] : []), ...logOptions(selection)];
   return (
     <>
       <section class="card logs" aria-label="Logs" style={{ "--origin-width": `${nameWidth}ch` }}>
@@ -97,20 +99,14 @@ export function LogView({ source }: { source: LogSource }) {
           {source.services && <SelectFilter label="Service" name="only" all="All services" options={source.services} />}
           {!source.single && <SelectFilter label="Task" name="task" all="All tasks" options={taskNames} />}
           <SelectFilter label="Stream" name="stream" all="Both streams" options={["stdout", "stderr"]} />
-          <select
-            aria-label="Earlier lines to load"
-            value={tail}
-            onChange={(e) => setParams({ tail: e.currentTarget.value })}
-          >
-            {TAILS.map((lines) => (
-              <option value={lines}>{`Last ${count(lines)}${source.single ? "" : " per task"}`}</option>
-            ))}
-          </select>
+        </div>
+        <div class="logs-bar">
+          <RangeControls selection={selection} single={source.single} />
           <label class="check">
             <input
               type="checkbox"
               checked={follow}
-              disabled={source.ended}
+              disabled={!canFollow}
               onChange={() => setParams({ follow: follow ? "0" : "" })}
             />
             Follow
@@ -119,7 +115,7 @@ export function LogView({ source }: { source: LogSource }) {
         {status.error && <Notice tone={status.state === "failed" ? "bad" : "warn"}>{status.error}</Notice>}
         {rows.length > 0 ? (
           <Lines
-            key={[query, service, task, stream, tail].join()}
+            key={[query, service, task, stream, ...logOptions(selection)].join()}
             rows={rows}
             pattern={pattern}
             origin={source.single ? undefined : origin}
@@ -230,14 +226,15 @@ function Lines({ rows, pattern, origin }: LinesProps) {
   );
 }
 
-function Line({ row, pattern, origin }: { row: Row; pattern: RegExp | undefined; origin: Origin | undefined }) {
+export function Line({ row, pattern, origin }: { row: Row; pattern?: RegExp; origin?: Origin }) {
   // Preact skips an element that it has already rendered.
   return useMemo(() => {
     const parts = pattern ? row.text.split(pattern) : [row.text];
+    const isToday = new Date(row.time).toDateString() === new Date().toDateString();
     return (
       <div class={row.stderr ? "log-line stderr" : "log-line"}>
         <time dateTime={row.time.slice(0, 23) + "Z"} title={row.time}>
-          {clockTime(row.time)}.{row.time.slice(20, 23)}
+          {(isToday ? clockTime : dateTime)(row.time)}.{row.time.slice(20, 23)}
         </time>
         {origin && (
           <span class={`log-origin origin-${origin.color}`} title={origin.task}>

@@ -15,7 +15,7 @@ interface Props {
   service: Service;
 }
 
-function update(id: string, edit: Edit, dryRun = false) {
+export function update(id: string, edit: Edit, dryRun = false) {
   return retryConflicts(async () => {
     const { version, body } = editService(await (await request("GET", path`/services/${id}`)).text(), edit);
     return api.post<DryRun>(path`/services/${id}/update`, { query: { version, dryRun }, json: body });

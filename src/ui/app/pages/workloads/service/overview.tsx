@@ -30,8 +30,9 @@ export function ServiceOverview({ service, details }: { service: Service; detail
     <>
       <div class="stats">
         <Stat label={isJob(service) ? "Tasks completed" : "Tasks up"} value={`${count(done)} / ${count(Desired)}`}>
-          <Meter value={done} max={Desired} label="Tasks" tone={done < Desired ? tone : "ok"} />
+          <Meter value={done} max={Desired} label="Tasks" tone={done < Desired || service.Stale ? tone : "ok"} />
         </Stat>
+        <Stat label="Restarts" value={count(service.Restarts ?? 0)} note="since the last update" />
         <Stat label="CPU" value={own ? percent(own.Usage.CPU) : <None />} note="of one core" href={charts} />
         <Stat
           label="Memory"

@@ -1,12 +1,14 @@
 // One service: its rollout, tasks, charts, logs, history and spec.
 import { path } from "../../../api/client";
 import type { Service } from "../../../api/types";
-import { Ago, Loaded, Notice, Page, ServiceBadge, UsageCharts } from "../../../components";
+import { Ago, Loaded, Notice, Page, ServiceBadge, TrafficCharts, UsageCharts } from "../../../components";
 import { imageName } from "../../../lib/format";
+import { isOfService } from "../../../lib/problems";
 import { isJob, serviceStatus } from "../../../lib/status";
 import { href } from "../../../lib/url";
 import { useResource } from "../../../state/resource";
-import { services, tasksOfService } from "../../../state/store";
+import { httpRoutes, problems, services, tasksOfService } from "../../../state/store";
+import { ProblemCards } from "../../problems";
 import { NotFound, Sections } from "../common";
 import { serviceChanges } from "../diff/changes";
 import { History } from "../diff/history";
@@ -14,6 +16,8 @@ import { networkName, SpecCard } from "../diff/view";
 import { ServiceLogs } from "../logs/sources";
 import type { ServiceDetails, ServiceRevision } from "../types";
 import { Remove, Restart, RollBack, RunNow, Scale } from "./actions";
+import { ChangeButtons } from "./forms";
+import { LastLines } from "./last-lines";
 import { ServiceOverview } from "./overview";
 import { rolloutOf } from "./rollout";
 import { RolloutCard } from "./rollout-card";
@@ -32,6 +36,7 @@ function ServiceView({ service, tab }: { service: Service; tab?: string }) {
   const details = useResource<ServiceDetails>(path`/services/${ID}`, { version: service.Version });
   const rollout = rolloutOf(service, tasksOfService(ID));
   const isFirst = details.data && !details.data.PreviousSpec;
+  const reported = problems.value.filter((problem) => isOfService(problem) && problem.Name === Name);
   const actions = (
     <>
       {service.Mode.startsWith("replicated") && <Scale service={service} />}
@@ -43,8 +48,12 @@ function ServiceView({ service, tab }: { service: Service; tab?: string }) {
   const sections = {
     Overview: () => (
       <>
+        <ProblemCards rows={reported} />
+        <LastLines service={service} />
         {rollout && <RolloutCard service={service} rollout={rollout} details={details.data} />}
-        {Reason && !rollout && <Notice tone={serviceStatus(service).tone === "bad" ? "bad" : "warn"}>{Reason}</Notice>}
+        {Reason && !rollout && !reported.some(({ Message }) => Message.includes(Reason)) && (
+          <Notice tone={serviceStatus(service).tone === "bad" ? "bad" : "warn"}>{Reason}</Notice>
+        )}
         {UpdateStatus?.State === "rollback_completed" && (
           <Notice tone="neutral">
             The last update was rolled back <Ago time={UpdateStatus.CompletedAt} />.
@@ -53,7 +62,14 @@ function ServiceView({ service, tab }: { service: Service; tab?: string }) {
         <ServiceOverview service={service} details={details.data} />
       </>
     ),
-    Charts: () => <UsageCharts path={path`/services/${ID}/usage`} />,
+    Charts: () => (
+      <>
+        {httpRoutes.all.some(({ ServiceID }) => ServiceID === ID) && (
+          <TrafficCharts path={path`/services/${ID}/traffic`} />
+        )}
+        <UsageCharts path={path`/services/${ID}/usage`} />
+      </>
+    ),
     Logs: () => <ServiceLogs service={service} />,
     History: () => <ServiceHistory service={service} />,
     Spec: () => <Loaded resource={details}>{({ Spec }) => <SpecCard spec={Spec} />}</Loaded>,
@@ -73,6 +89,7 @@ function ServiceView({ service, tab }: { service: Service; tab?: string }) {
       subtitle={imageName(service.Image)}
       actions={actions}
     >
+      <ChangeButtons service={service} />
       <Sections base={["services", Name]} current={tab} sections={sections} />
     </Page>
   );

@@ -1,8 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Service, Task, UpdateStatus } from "../../../api/types";
+import type { Problem, Service, Task, UpdateStatus } from "../../../api/types";
+import type { ServiceSpec } from "../types";
+import { isImageName, pinImage } from "./pin";
 import { rolloutOf } from "./rollout";
-import { editService, restart, retryConflicts, scale } from "./spec";
+import { editService, restart, retryConflicts, scale, setVariable, type Edit } from "./spec";
+import { suspectOf } from "./suspect";
 
 const inspected = (spec: string) => `{"Version":{"Index":7},"Spec":${spec}}`;
 
@@ -22,6 +25,36 @@ test("scaling sets a job's completions and rejects a global service", () => {
   const { body } = editService(inspected(`{"Mode":{"ReplicatedJob":{"TotalCompletions":1}}}`), scale(0));
   assert.equal(body, `{"Mode":{"ReplicatedJob":{"TotalCompletions":0}}}`);
   assert.throws(() => editService(inspected(`{"Mode":{"Global":{}}}`), scale(1)), /global/);
+});
+
+const edited = (ContainerSpec: object, edit: Edit) =>
+  (JSON.parse(editService(inspected(JSON.stringify({ TaskTemplate: { ContainerSpec } })), edit).body) as ServiceSpec)
+    .TaskTemplate;
+
+test("a variable is replaced in place, added or removed", () => {
+  const env = (name: string, value?: string) =>
+    edited({ Env: ["A=1", "AB", "A=x=y"] }, setVariable(name, value)).ContainerSpec.Env;
+  assert.deepEqual(env("A", "b=c"), ["A=b=c", "AB"]);
+  assert.deepEqual(env("C", ""), ["A=1", "AB", "A=x=y", "C="]);
+  assert.deepEqual(env("AB"), ["A=1", "A=x=y"]);
+});
+
+test("an image is pinned to its digest and platforms", async () => {
+  const found = { Descriptor: { digest: "sha256:ab" }, Platforms: [{ os: "linux", architecture: "arm64" }] };
+  const pinned = async (image: string) => edited({}, (await pinImage(image, "", () => Promise.resolve(found))).edit);
+  assert.deepEqual(await pinned("host:5000/app"), {
+    ContainerSpec: { Image: "host:5000/app:latest@sha256:ab" },
+    Placement: { Platforms: [{ Architecture: "arm64", OS: "linux" }] },
+  });
+  assert.equal((await pinned("app@sha256:cd")).ContainerSpec.Image, "app@sha256:cd");
+  assert.deepEqual(["[::1]:5000/a/b:1", "", "a b", "a/../b"].map(isImageName), [true, false, false, false]);
+});
+
+test("a failed look-up is an error only if the service runs a digest of that tag", async () => {
+  const pin = (image: string) => pinImage(image, "app:1@sha256:ab", () => Promise.reject(new Error("refused")));
+  await assert.rejects(pin("app:1"), /whether app:1 has changed: refused/);
+  const { edit, warning } = await pin("app:2");
+  assert.deepEqual([edited({}, edit), !!warning], [{ ContainerSpec: { Image: "app:2" } }, true]);
 });
 
 test("only version conflicts are retried, and not for ever", async () => {
@@ -75,4 +108,16 @@ test("a canary's message keeps only the time of automatic promotion", () => {
     rolloutOf(service({ State: "updating", Canary: { Tasks: 1 }, Message }), [])?.message;
   assert.match(message(`canary: 1 of 3 updated; waiting for 1h5m, "swarm service promote web"`) ?? "", /up for 1h5m/);
   assert.equal(message(`canary: 1 of 3 updated; waiting for "swarm service promote web"`), "");
+});
+
+test("the last lines are those of a recent failure, or else of a task that is not ready", () => {
+  const suspect = (Kind: string, ...tasks: Task[]) => suspectOf({ Kind, Since: 1e7 } as Problem, tasks, 2e7)?.Slot;
+  const [up, unready, old] = [task(1, {}), task(2, { Ready: false }), task(3, FAILED)];
+  assert.equal(
+    suspect("service", up, unready, task(4, { ...FAILED, Since: 1e7 }), task(5, { ...FAILED, Since: 2e7 })),
+    5,
+  );
+  assert.equal(suspect("service", up, unready, old), 2);
+  assert.equal(suspect("service", up, old), undefined);
+  assert.equal(suspect("route", up, old), 1);
 });

@@ -1,5 +1,5 @@
 // Edits of a service's spec that leave every other field exactly as the server sent it.
-import type { ServiceDetails, ServiceSpec } from "../types";
+import type { Platform, ServiceDetails, ServiceSpec } from "../types";
 
 export type Edit = (spec: ServiceSpec) => void;
 
@@ -14,6 +14,25 @@ export const scale =
 export const restart: Edit = ({ TaskTemplate }) => {
   TaskTemplate.ForceUpdate = (TaskTemplate.ForceUpdate ?? 0) + 1;
 };
+
+export const setImage =
+  (image: string, Platforms?: Platform[]): Edit =>
+  ({ TaskTemplate }) => {
+    TaskTemplate.ContainerSpec.Image = image;
+    if (Platforms) TaskTemplate.Placement = { ...TaskTemplate.Placement, Platforms };
+  };
+
+export const variableName = (entry: string) => entry.replace(/=.*/s, "");
+
+/** Removes the variable if there is no value. It keeps its position, so that setting the same value changes nothing. */
+export const setVariable =
+  (name: string, value: string | undefined): Edit =>
+  ({ TaskTemplate: { ContainerSpec } }) => {
+    const old = ContainerSpec.Env ?? [];
+    const at = old.findIndex((entry) => variableName(entry) === name);
+    ContainerSpec.Env = old.filter((entry) => variableName(entry) !== name);
+    if (value !== undefined) ContainerSpec.Env.splice(at < 0 ? old.length : at, 0, `${name}=${value}`);
+  };
 
 /** Takes the text of `GET /services/{id}`, and returns the version and the body for the update. */
 export function editService(json: string, edit: Edit): { version: number; body: string } {

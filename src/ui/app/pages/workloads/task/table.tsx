@@ -7,6 +7,7 @@ import {
   Empty,
   NodeLink,
   None,
+  RESTARTS,
   SearchFilter,
   Table,
   TaskBadge,
@@ -52,7 +53,7 @@ const NODE: Column<Task> = {
 };
 const REASON: Column<Task> = {
   title: "Reason",
-  width: "30%",
+  width: "24%",
   hide: "phone",
   wrap: true,
   cell: (task) => taskReason(task) || (task.Outdated ? <span class="muted">runs an earlier spec</span> : <None />),
@@ -119,7 +120,7 @@ export function TaskTables({ tasks, usage, idle }: { tasks: readonly Task[]; usa
         <Table
           {...common}
           label="Tasks"
-          columns={[TASK, STATE, NODE, REASON, ...usageColumns(usage), SINCE, LINKS]}
+          columns={[TASK, STATE, NODE, REASON, RESTARTS, ...usageColumns(usage), SINCE, LINKS]}
           rows={current}
           sort="task"
           empty={
