@@ -276,6 +276,9 @@ impl World {
         let passed = self.hosts[host].engine.shim(task).is_some_and(|(shim, _)| shim.has_passed(self.now));
         let Some(fate) = fate.filter(|_| leased && !passed) else {
             let reason = if fate.is_none() { "its container is gone" } else { "its lease has passed" };
+            if let Some(container) = self.hosts[host].engine.containers.get_mut(&task) {
+                container.state = State::Exited { code: 137 };
+            }
             return Observation::NotStarted { reason: reason.to_owned(), exit_code: None };
         };
         let mounting = self.hosts[host].engine.containers.get(&task).map(|container| container.task.clone());

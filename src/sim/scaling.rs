@@ -215,7 +215,7 @@ impl World {
         let few = targets().any(|(load, share)| u128::from(load) > borne(replicas, share, 100 + TOLERANCE_PERCENT));
         let fewer = replicas.saturating_sub(1);
         let many = targets().all(|(load, share)| {
-            let load = u128::from(load) + share / 50;
+            let load = u128::from(load) + share.div_ceil(50);
             load <= borne(fewer, share, 100) && load < borne(replicas, share, 100 - TOLERANCE_PERCENT)
         });
         // A task that waits for its volume on a lost node reports no load, and without that nothing is scaled down.

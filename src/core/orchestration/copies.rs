@@ -37,7 +37,8 @@ impl<'a> Survey<'a> {
             let is_cancelled = self.record.stale.contains(node)
                 || stamp.generation != self.current.generation && !self.current.cancelled.is_empty();
             *node != self.record.node
-                && stamp.handover.is_none()
+                // An adopted copy keeps its handover until it is used, and its host may join again before that.
+                && (stamp.handover.is_none() || is_same_host(self.view, *node, self.record.node))
                 && self.current.check(Some(stamp)).is_ok()
                 && (stamp.origin != CopyOrigin::Move || is_handed_over || !is_cancelled)
         })
@@ -81,6 +82,11 @@ impl<'a> Survey<'a> {
     }
 }
 
+fn is_same_host(view: &View, one: NodeId, other: NodeId) -> bool {
+    let address = |node: NodeId| view.node(node).and_then(|node| node.status.addr);
+    address(one).is_some() && address(one) == address(other)
+}
+
 /// The node's report, unless it is from before a recovery.
 fn report(view: &View, node: NodeId) -> Option<&Arc<Disk>> {
     view.disk(node).filter(|disk| !disk.is_outdated)
@@ -118,7 +124,7 @@ pub fn follow(view: &View, record: &Volume) -> Vec<Change> {
         }
         Some(survey) => {
             if let Some((node, copy)) = survey.successor() {
-                let is_adopted = copy.stamp.lineage == survey.current.adopted;
+                let is_adopted = copy.stamp.lineage == survey.current.adopted || copy.stamp.handover.is_some();
                 new.current = Some(if is_adopted { survey.current.clone() } else { CurrentCopy::of(&copy.stamp) });
                 new.node = node;
                 new.stale.retain(|stale| *stale != node);
@@ -212,7 +218,12 @@ pub fn awaited(view: &View) -> Option<NodeId> {
 
 /// The nodes whose copy of the volume may be the newest one that is left, apart from the recorded node.
 pub fn worth_keeping(view: &View, record: &Volume) -> Vec<NodeId> {
-    if view.is_node_lost(record.node) || record.moving.is_none() && problem(view, record).is_some() {
+    // The holder may be a host that has joined again, and reports the same copy as another node.
+    let has_twin = |(node, _): Located<'_>| node != record.node && is_same_host(view, node, record.node);
+    let is_in_doubt = view.is_node_lost(record.node)
+        || view.disk(record.node).is_some_and(|disk| disk.is_outdated)
+        || view.copies(&record.name).any(has_twin);
+    if is_in_doubt || record.moving.is_none() && problem(view, record).is_some() {
         return view.copies(&record.name).map(|(node, _)| node).collect();
     }
     // What an adoption or a restore has replaced may have rows that no other copy has.

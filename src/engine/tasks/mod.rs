@@ -210,17 +210,18 @@ impl Engine for LocalEngine {
         Box::pin(async move {
             let id = container_id(task);
             // The policy may have changed since the task was prepared.
-            let checks = async {
-                engine.check_container_image(&id).await?;
-                engine.begin_volume_use(&id).await
+            let start = async {
+                let refused = |error: EngineError| NotStarted { reason: error.0, exit_code: None };
+                engine.check_container_image(&id).await.map_err(refused)?;
+                engine.begin_volume_use(&id).await.map_err(refused)?;
+                engine.shipping.follow(&id).await;
+                exit::start(&engine.containers, &id).await.map_err(not_started)
             };
-            if let Err(error) = checks.await {
+            if let Err(failure) = start.await {
                 // A container that still waits to start keeps its volumes from being moved or restored.
                 let _ = engine.containers.stop(&id, libc::SIGKILL, Duration::ZERO).await;
-                return Err(NotStarted { reason: error.0, exit_code: None });
+                return Err(failure);
             }
-            engine.shipping.follow(&id).await;
-            exit::start(&engine.containers, &id).await.map_err(not_started)?;
             if let Ok(spec) = engine.containers.spec(&id) {
                 engine.events.tell_attached(&id, &spec);
             }

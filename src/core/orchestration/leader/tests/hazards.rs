@@ -105,6 +105,49 @@ fn a_copy_that_an_adoption_replaced_does_not_return_with_its_hosts_new_node() {
 }
 
 #[test]
+fn every_copy_is_safe_from_a_prune_until_the_holder_has_reported_after_a_recovery() {
+    let mut world = World::upgraded(2);
+    let report = |world: &mut World, node: u128, lineage| {
+        let copy =
+            HeldCopy { stamp: CopyStamp::new(lineage, CopyOrigin::Local), content: CopyContent::Data, disowned: false };
+        let changed = [("data".to_owned(), copy)].into();
+        world.change(vec![Change::NodeVolumes { node: NodeId(node), changed, gone: Vec::new() }]);
+    };
+    report(&mut world, 1, 7);
+    world.create(mounting("db", 1, mount("data")));
+    let stamp = CopyStamp::new(7, CopyOrigin::Local);
+    world.apply(&crate::control::volume::adopt(&world.view(), "data", NodeId(1), &stamp, world.now).unwrap());
+    world.change(crate::copies::outdate_reports(&world.view()).collect());
+    report(&mut world, 2, 8);
+    let is_kept = |world: &World| crate::volume_move::plan::expected(&world.view()).contains_key(&NodeId(2));
+    assert!(is_kept(&world));
+    report(&mut world, 1, 7);
+    assert!(!is_kept(&world));
+}
+
+#[test]
+fn an_adopted_copy_that_was_handed_over_follows_its_host_to_a_new_node() {
+    let mut world = World::upgraded(3);
+    let handover = Some(Handover { move_id: "m".into(), to: NodeId(3) });
+    let stamp = CopyStamp { handover, ..CopyStamp::new(7, CopyOrigin::Local) };
+    let report = |world: &mut World, node: u128| {
+        world.edit_node(node, |node| node.status.addr = Some([10, 0, 0, 1].into()));
+        let copy = HeldCopy { stamp: stamp.clone(), content: CopyContent::Data, disowned: false };
+        let changed = [("data".to_owned(), copy)].into();
+        world.change(vec![Change::NodeVolumes { node: NodeId(node), changed, gone: Vec::new() }]);
+    };
+    report(&mut world, 1);
+    world.create(mounting("db", 1, mount("data")));
+    world.apply(&crate::control::volume::adopt(&world.view(), "data", NodeId(1), &stamp, world.now).unwrap());
+    world.node_state(1, NodeState::Down);
+    report(&mut world, 2);
+    world.lead();
+    let view = world.view();
+    let record = view.volume_by_name("data").unwrap();
+    assert_eq!((record.node, crate::copies::problem(&view, record)), (NodeId(2), None));
+}
+
+#[test]
 fn the_end_of_a_volumes_backups_draws_a_warning() {
     let (mut world, plain) = (World::upgraded(1), mounting("db", 1, mount("data")));
     world.change(vec![Change::Create(BackupTarget::new("s3", TargetAccess::default()).into())]);
