@@ -222,11 +222,12 @@ impl<'a> Reader<'a, '_> {
     }
 
     fn dockerfile(&mut self, context: &str) -> Dockerfile {
-        let (path, inline) = (text(self.node, "dockerfile"), text(self.node, "dockerfile_inline"));
+        let path = text(self.node, "dockerfile").replace(self.origins.first.separators(), "/");
+        let inline = text(self.node, "dockerfile_inline");
         match (path.is_empty(), inline.is_empty()) {
             (true, true) => Dockerfile::Default,
             (true, false) => Dockerfile::Inline(inline),
-            (false, true) if path.starts_with('/') || is_remote_context(context) => Dockerfile::Path(path),
+            (false, true) if super::paths::is_absolute(&path) || is_remote_context(context) => Dockerfile::Path(path),
             (false, true) => Dockerfile::Path(format!("{context}/{path}")),
             (false, false) => {
                 self.problem(self.node.pos, "build", "dockerfile and dockerfile_inline are both set; remove one");

@@ -7,7 +7,7 @@ use super::context::Context;
 use super::interpolate::join;
 use super::parse::brief;
 use super::value::Node;
-use super::{host, stateful, units, words};
+use super::{host, local_mounts, stateful, units, words};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use swarm_core::model::{
@@ -15,8 +15,8 @@ use swarm_core::model::{
 };
 use swarm_core::spec::is_tmpfs_option;
 
-pub(crate) fn container(context: &mut Context<'_>, node: &Node, path: &str) -> ContainerSpec {
-    let mut mounts = mounts(context, node, path);
+pub(crate) fn container(context: &mut Context<'_>, service: &str, node: &Node, path: &str) -> ContainerSpec {
+    let mut mounts = mounts(context, service, node, path);
     mounts.extend(tmpfs(context, node, path));
     let security = host::security(context, node, path);
     ContainerSpec {
@@ -237,10 +237,13 @@ fn shm_size(context: &mut Context<'_>, node: &Node, path: &str) -> u64 {
     }
 }
 
-fn mounts(context: &mut Context<'_>, node: &Node, path: &str) -> Vec<Mount> {
+fn mounts(context: &mut Context<'_>, service: &str, node: &Node, path: &str) -> Vec<Mount> {
     let mut out = Vec::new();
     for (index, item) in node.get("volumes").map_or(&[][..], Node::items).iter().enumerate() {
-        out.extend(mount(context, item, &format!("{path}.volumes[{index}]")));
+        let at = format!("{path}.volumes[{index}]");
+        let Some(mut mount) = mount(context, item, &at) else { continue };
+        local_mounts::record(context, service, item, &mut mount, &at);
+        out.push(mount);
     }
     out
 }

@@ -1,6 +1,8 @@
 //! The state shared while a compose tree is converted into a stack.
 
 use super::accessors;
+use super::local_mounts::LocalMount;
+use super::origin::Origins;
 use super::report::{Report, closest};
 use super::value::{Node, Pos};
 use std::collections::BTreeSet;
@@ -13,6 +15,8 @@ const SUGGESTIONS_MAX: usize = 20;
 pub(crate) struct Context<'a> {
     pub root: &'a Node,
     pub stack: &'a str,
+    pub origins: &'a Origins,
+    pub local_mounts: Vec<LocalMount>,
     pub report: &'a mut Report,
     /// Keys of networks that services use.
     pub used_networks: BTreeSet<String>,

@@ -3,11 +3,11 @@
 //! Called by the command line before `load` and `config`; reads only the texts it is given. Files that services name
 //! with `env_file` are others: docker takes their lines as they are, and so does `words`.
 
-use super::SourceFile;
 use super::budget::EXPANDED_BYTES_MAX;
 use super::interpolate::expand_value;
 use super::parse::brief;
 use super::report::{ComposeError, NOTES_MAX, Note, Warning};
+use super::{Dialect, SourceFile};
 use std::collections::BTreeMap;
 
 /// Most bytes of one file of variables.
@@ -27,6 +27,15 @@ pub struct Variables {
 /// use variables of the shell and those written above it; what both have is the shell's. All errors are returned
 /// together.
 pub fn variables(files: &[SourceFile], shell: &BTreeMap<String, String>) -> Result<Variables, Vec<ComposeError>> {
+    variables_in(Dialect::Stack, files, shell)
+}
+
+/// [`variables`] in the given dialect.
+pub fn variables_in(
+    _dialect: Dialect,
+    files: &[SourceFile],
+    shell: &BTreeMap<String, String>,
+) -> Result<Variables, Vec<ComposeError>> {
     let mut told = Told::default();
     if files.len() > FILES_MAX {
         told.file = files[FILES_MAX].name.clone();

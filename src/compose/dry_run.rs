@@ -9,10 +9,10 @@ use super::fields::locate;
 use super::interpolate::join;
 use super::stack::{Lookup, Stack};
 use super::value::{Entry, Node, Pos, Value};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use swarm_core::control::{Refusal, create_config, create_network, create_secret, create_service, predefined_networks};
-use swarm_core::model::{ConfigSpec, InterfaceConfig, NetworkDriver, NetworkSpec, SecretSpec};
+use swarm_core::model::{ConfigSpec, InterfaceConfig, MountSource, NetworkDriver, NetworkSpec, SecretSpec};
 use swarm_core::store::{Change, Object, Store, Txn, View};
 use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, ServiceId, WallTime};
 
@@ -159,6 +159,14 @@ impl Rehearsal<'_, '_> {
                 Ok(mut spec) => {
                     // They have been checked, and their targets exist only in the real cluster.
                     spec.backups.clear();
+                    // The caller replaces these mounts, and their paths may be Windows paths.
+                    let local = stack.local_mounts.iter().filter(|local| local.service == spec.name);
+                    let targets: BTreeSet<&String> = local.map(|local| &local.target).collect();
+                    for mount in spec.task.container.mounts.iter_mut().filter(|mount| targets.contains(&mount.target)) {
+                        if let MountSource::Bind { path, .. } = &mut mount.source {
+                            "/local".clone_into(path);
+                        }
+                    }
                     let key = place.1.strip_prefix("services.").unwrap_or_default();
                     if let Some(entry) = self.context.root.get("services").and_then(|all| all.as_map()?.entry(key)) {
                         let mut warnings = swarm_core::spec::ignored_in_service(&spec);

@@ -61,6 +61,7 @@ fn value(kind: &Kind, node: Node) -> Node {
         | Kind::EnvFile
         | Kind::External
         | Kind::FileMode
+        | Kind::MountChoices
         | Kind::Anything => node,
     }
 }

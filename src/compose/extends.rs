@@ -7,7 +7,7 @@
 use super::budget::cost;
 use super::interpolate::join;
 use super::normal::{normal, single};
-use super::origin::{Surroundings, directory, is_remote};
+use super::origin::{Surroundings, is_remote};
 use super::parse::brief;
 use super::read::{Layer, Reader, version};
 use super::report::closest;
@@ -90,7 +90,7 @@ impl Reader<'_> {
 
     fn extended_file(&mut self, full: &str, from: &Surroundings, at: Pos, path: &str) -> Option<usize> {
         let source = self.fetch(full, at, path)?;
-        let around = Surroundings { directory: directory(full), env: from.env.clone(), set: from.set };
+        let around = Surroundings { directory: super::paths::parent(full), env: from.env.clone(), set: from.set };
         let mut root = self.parsed(&source, &Arc::new(around))?;
         version(&mut root, self.report)?;
         let index = root.pos.file;

@@ -237,7 +237,7 @@ fn sections(text: &str) -> Vec<&str> {
 fn is_path(source: &str) -> bool {
     let bytes = source.as_bytes();
     let windows = bytes.len() > 1 && bytes[0].is_ascii_alphabetic() && bytes[1] == b':';
-    windows || source.starts_with(['.', '/', '~'])
+    windows || source.starts_with(['.', '/', '~']) || source.starts_with(r"\\")
 }
 
 /// `[SOURCE:]TARGET[:OPTIONS]`.

@@ -7,12 +7,12 @@
 use super::budget::VALUE_BYTES;
 use super::interpolate::{Environment, join};
 use super::normal::{normal, single};
-use super::origin::{Surroundings, directory, is_remote};
+use super::origin::{Surroundings, is_remote};
 use super::parse::brief;
 use super::read::Reader;
 use super::schema::{INCLUDE, Kind};
 use super::value::{Map, Node, Value};
-use super::{SourceFile, Variables, marks, merge, variables};
+use super::{SourceFile, Variables, marks, merge, paths, variables_in};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use std::sync::Arc;
 const DEPTH_MAX: usize = 16;
 
 /// What an included file brings along.
-const SECTIONS: [&str; 5] = ["networks", "volumes", "secrets", "configs", "services"];
+const SECTIONS: [&str; 6] = ["networks", "volumes", "secrets", "configs", "services", super::local_mounts::KEY];
 
 /// The absolute paths of the files that led to an include, one list for each that was followed.
 #[derive(Clone, Debug, Default)]
@@ -101,7 +101,7 @@ impl Reader<'_> {
         };
         let directory = match item.get("project_directory").filter(|node| !node.is_zero()) {
             Some(node) => self.local(node, around, &join(path, "project_directory"))?,
-            None => directory(first),
+            None => paths::parent(first),
         };
         let env = self.variables(item, around, &directory, path)?;
         let inner = Arc::new(Surroundings { directory, env: Arc::new(env), set: self.sets });
@@ -143,7 +143,7 @@ impl Reader<'_> {
             let text = text.map_err(|why| self.report.error(at, &path, format!("cannot read {full}: {why}"))).ok()?;
             sources.extend(text.map(|text| SourceFile { name: self.shown(&full), text }));
         }
-        match variables(&sources, &around.env) {
+        match variables_in(self.report.dialect, &sources, &around.env) {
             Ok(Variables { environment, warnings }) => {
                 warnings.iter().for_each(|warning| self.report.warn(at, &path, warning.to_string()));
                 // Each include keeps a copy.
@@ -165,7 +165,8 @@ impl Reader<'_> {
             self.report.warn(name.pos, "name", words);
         }
         let Some(into) = into.as_map_mut() else { return };
-        for section in SECTIONS {
+        let is_compose = self.report.is_compose();
+        for section in SECTIONS.into_iter().filter(|section| is_compose || *section != super::local_mounts::KEY) {
             let Some(from) = included.as_map_mut().and_then(|map| map.remove(section)) else { continue };
             let pos = from.pos;
             if into.get(section).is_none() {

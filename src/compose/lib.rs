@@ -28,6 +28,7 @@ mod host;
 mod include;
 mod indent;
 mod interpolate;
+mod local_mounts;
 mod lookahead;
 mod marks;
 mod merge;
@@ -36,6 +37,7 @@ mod networks;
 mod normal;
 mod origin;
 mod parse;
+mod paths;
 mod policy;
 mod profiles;
 mod project;
@@ -61,8 +63,10 @@ mod words;
 
 pub use builds::{Build, BuildSecret, Dockerfile, SecretSource, ServiceBuild, is_remote_context};
 pub use container::image as image_name;
-pub use dotenv::{Variables, variables};
+pub use dotenv::{Variables, variables, variables_in};
 pub use fields::Places;
+pub use local_mounts::{LocalMount, MountChoice};
+pub use project::project_name;
 pub use report::{ComposeError, Note, Warning};
 pub use stack::{Attachment, FileUse, Lookup, Stack, StackService, UnknownName};
 pub use text::{NotText, decode, lookalike};
@@ -90,6 +94,16 @@ pub struct SourceFile {
     pub text: String,
 }
 
+/// Whose reading of a file applies where Docker's two differ.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Dialect {
+    /// `docker stack`, for `swarm stack deploy`. Warns where Compose would read the file differently.
+    #[default]
+    Stack,
+    /// `docker compose`, for `swarm deploy`.
+    Compose,
+}
+
 /// The files a compose file refers to, read by whoever may.
 pub trait Files {
     /// Absolute directory that the paths of the given files start from: that of the first. Those of files that are
@@ -100,6 +114,9 @@ pub trait Files {
     /// Whether a variable is in the caller's own environment, and not only in a file such as `.env`.
     fn is_exported(&self, _name: &str) -> bool {
         true
+    }
+    fn dialect(&self) -> Dialect {
+        Dialect::Stack
     }
 }
 
@@ -149,8 +166,8 @@ fn read_stack(
     reader: &dyn Files,
     contents: Option<&dyn Files>,
 ) -> Result<Loaded, Vec<ComposeError>> {
-    let mut report = Report::default();
-    let env = &*project::with_name(name, files, env);
+    let mut report = Report::new(reader.dialect());
+    let env = &*project::with_name(name, files, env, reader);
     let name = name.or_else(|| project::name(env));
     let stack = document(files, env, reader, true, &mut report)
         .and_then(|(root, origins)| Some((stack::build(&root, name, &origins, contents, &mut report)?, root)));
@@ -186,9 +203,9 @@ fn canonical(
     reader: &dyn Files,
     expand: bool,
 ) -> Result<Canonical, Vec<ComposeError>> {
-    let mut report = Report::default();
-    let root =
-        document(files, &project::with_name(None, files, env), reader, expand, &mut report).map(|(root, _)| root);
+    let mut report = Report::new(reader.dialect());
+    let root = document(files, &project::with_name(None, files, env, reader), reader, expand, &mut report)
+        .map(|(root, _)| root);
     if let Some(root) = &root {
         depends::break_cycles(root, &mut report);
         for found in unsupported::find(root) {
@@ -226,9 +243,10 @@ fn document(
     };
     let mut reader = Reader::new(first, env, reader, expand, report);
     let around = reader.origins.first.clone();
-    let name = first.name.rsplit('/').next().unwrap_or_default();
+    let name = first.name.rsplit(around.separators()).next().unwrap_or_default();
     let trail = Trail::default().with(vec![around.path(name)]);
     let mut root = reader.set(files, &around, &trail)?;
+    reader.resolver().devices(&mut root);
     let Reader { report, origins, profiles, .. } = reader;
     if report.failed() {
         return None;

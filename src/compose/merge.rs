@@ -114,7 +114,7 @@ fn value(kind: &Kind, how: Merge, mut base: Node, over: Node) -> Node {
         Kind::ServiceNetworks => {
             named(base, over, |old, new| if new.is_null() { old } else { merge(super::schema::ATTACHMENT, old, new) })
         }
-        Kind::Pairs { .. } | Kind::Options | Kind::Ulimits => named(base, over, |_, new| new),
+        Kind::Pairs { .. } | Kind::Options | Kind::Ulimits | Kind::MountChoices => named(base, over, |_, new| new),
         Kind::Texts
         | Kind::TextOrTexts
         | Kind::Scalars

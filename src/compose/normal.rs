@@ -73,7 +73,8 @@ impl Normal<'_> {
             Kind::Build => self.build(node, path),
             Kind::FileMode => self.file_mode(node, path),
             Kind::Tls => super::routes::normal_tls(self, node, path),
-            Kind::Anything => Some(node),
+            Kind::MountChoices if self.report.is_compose() => self.options(node, path),
+            Kind::MountChoices | Kind::Anything => Some(node),
         }
     }
 

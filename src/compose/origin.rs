@@ -3,9 +3,9 @@
 //! Filled by `read`, one entry for each file in the order of [`Pos::file`]; asked by whatever meets a value with a place.
 
 use super::interpolate::Environment;
+use super::paths;
 use super::value::Pos;
 use std::sync::Arc;
-use swarm_core::model::clean_path;
 
 /// What is around the files that are read together.
 #[derive(Debug)]
@@ -18,27 +18,26 @@ pub(crate) struct Surroundings {
 }
 
 impl Surroundings {
+    pub fn separators(&self) -> &'static [char] {
+        if paths::is_windows(&self.directory) { &['/', '\\'] } else { &['/'] }
+    }
+
+    /// The user's home directory.
+    pub fn home(&self) -> Option<String> {
+        let profile = self.env.get("USERPROFILE").filter(|_| paths::is_windows(&self.directory));
+        profile.or(self.env.get("HOME")).map(|home| paths::of_client(home))
+    }
+
     /// The absolute form of `path` as a file here writes it.
     pub fn path(&self, path: &str) -> String {
-        if self.directory.is_empty() {
-            return path.to_owned();
+        let path = path.replace(self.separators(), "/");
+        if self.directory.is_empty() || paths::is_absolute(&path) {
+            path
+        } else if path == "~" || path.starts_with("~/") {
+            paths::join(&self.home().unwrap_or_default(), &path[1..])
+        } else {
+            paths::join(&self.directory, &path)
         }
-        if path == "~" || path.starts_with("~/") {
-            let home = self.env.get("HOME").map_or("", String::as_str);
-            return clean_path(&format!("{home}/{}", &path[1..]));
-        }
-        if path.starts_with('/') || path.as_bytes().get(1) == Some(&b':') {
-            return path.to_owned();
-        }
-        clean_path(&format!("{}/{path}", self.directory))
-    }
-}
-
-/// The directory that the file at the absolute `path` is in.
-pub(crate) fn directory(path: &str) -> String {
-    match path.rsplit_once('/') {
-        Some(("", _)) | None => "/".to_owned(),
-        Some((directory, _)) => directory.to_owned(),
     }
 }
 

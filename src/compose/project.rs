@@ -3,7 +3,7 @@
 use super::interpolate::{Environment, expand};
 use super::report::Report;
 use super::value::Node;
-use super::{SourceFile, parse};
+use super::{Dialect, Files, SourceFile, parse, paths};
 use std::borrow::Cow;
 
 const VARIABLE: &str = "COMPOSE_PROJECT_NAME";
@@ -13,13 +13,39 @@ pub(crate) fn name(env: &Environment) -> Option<&str> {
     env.get(VARIABLE).filter(|name| !name.is_empty()).map(String::as_str)
 }
 
+/// The project name that Compose uses without `-p`: `COMPOSE_PROJECT_NAME`, else the last `name:` of the files, else the
+/// name of the directory. The last two are normalized, which can leave nothing of them.
+pub fn project_name(files: &[SourceFile], env: &Environment, reader: &dyn Files) -> String {
+    let in_files = || files.iter().rev().find_map(|file| written(file, env)).map(|name| normalized(&name));
+    let of_directory = || {
+        let directory = paths::join(&paths::of_client(reader.directory()), ".");
+        normalized(directory.rsplit('/').next().unwrap_or_default())
+    };
+    name(env).map(str::to_owned).or_else(|| in_files().filter(|name| !name.is_empty())).unwrap_or_else(of_directory)
+}
+
+/// Keeps the characters that Compose allows in a project name.
+pub(crate) fn normalized(name: &str) -> String {
+    let kept = name.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '-', "");
+    kept.trim_start_matches(['_', '-']).to_owned()
+}
+
 /// `env` with the name of the stack in it: the given one, else the variable as it is, else what the last file with a
 /// `name:` says. Files that do
 /// not use it, and bring in none that may, are not read for it.
-pub(crate) fn with_name<'e>(given: Option<&str>, files: &[SourceFile], env: &'e Environment) -> Cow<'e, Environment> {
+pub(crate) fn with_name<'e>(
+    given: Option<&str>,
+    files: &[SourceFile],
+    env: &'e Environment,
+    reader: &dyn Files,
+) -> Cow<'e, Environment> {
     let used = files.iter().any(|file| [VARIABLE, "extends", "include"].iter().any(|word| file.text.contains(word)));
     let known = name(env);
     let name = match given.or(known) {
+        // Env files can use the variable too.
+        name if reader.dialect() == Dialect::Compose => {
+            Some(name.map_or_else(|| project_name(files, env, reader), str::to_owned))
+        }
         Some(name) if used => Some(name.to_owned()),
         None if used => files.iter().rev().find_map(|file| written(file, env)),
         Some(_) | None => None,

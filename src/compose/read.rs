@@ -19,7 +19,7 @@ use super::report::Report;
 use super::resolve::Resolver;
 use super::schema::{self, Kind};
 use super::value::{Entry, Map, Mark, Node, Pos, Value};
-use super::{Files, SourceFile, VERSION_DEFAULT, depends};
+use super::{Files, SourceFile, VERSION_DEFAULT, depends, paths};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -77,8 +77,9 @@ impl<'a> Reader<'a> {
         expand: bool,
         report: &'a mut Report,
     ) -> Self {
-        let around = Surroundings { directory: files.directory().to_owned(), env: Arc::new(env.clone()), set: 0 };
-        let prefix = first.name.rfind('/').map_or("", |at| &first.name[..=at]).to_owned();
+        let around =
+            Surroundings { directory: paths::of_client(files.directory()), env: Arc::new(env.clone()), set: 0 };
+        let prefix = first.name.rfind(around.separators()).map_or("", |at| &first.name[..=at]).to_owned();
         Self {
             files,
             report,
@@ -93,7 +94,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn resolver(&mut self) -> Resolver<'_> {
+    pub fn resolver(&mut self) -> Resolver<'_> {
         Resolver { origins: &self.origins, files: self.files, report: self.report }
     }
 

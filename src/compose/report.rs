@@ -2,7 +2,9 @@
 //!
 //! Owned by `compose`. Collected in one [`Report`] while a file is read, so that one run names all of them.
 
+use super::Dialect;
 use super::budget::{Budget, EXPANDED_BYTES_MAX};
+use super::local_mounts::Base;
 use super::value::Pos;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -69,7 +71,10 @@ pub(crate) struct Lookalike {
 /// Collects notes.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
+    pub dialect: Dialect,
     pub files: Vec<String>,
+    /// Sources of bind mounts that were written as relative paths. The tree has them in absolute form.
+    pub relative_sources: BTreeMap<Pos, Base>,
     /// Values that have an anchor: their `x-` key only holds them for aliases.
     pub anchored: BTreeSet<Pos>,
     /// Look-alike characters, reported at the end: as the likely cause if there are errors, else as warnings.
@@ -81,6 +86,14 @@ pub(crate) struct Report {
 }
 
 impl Report {
+    pub fn new(dialect: Dialect) -> Self {
+        Self { dialect, ..Self::default() }
+    }
+
+    pub fn is_compose(&self) -> bool {
+        self.dialect == Dialect::Compose
+    }
+
     /// Charges an expansion to the budget. `None`: stop; the error was reported where the budget ran out.
     #[must_use]
     pub fn spend(&mut self, bytes: usize, pos: Pos, path: &str) -> Option<()> {

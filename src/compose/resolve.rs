@@ -7,11 +7,12 @@
 use super::budget::VALUE_BYTES;
 use super::host::security_option;
 use super::interpolate::join;
+use super::local_mounts::{self, Base};
 use super::origin::Origins;
 use super::parse::brief;
 use super::report::Report;
 use super::value::{Entry, Map, Mark, Node, Value};
-use super::{Files, words};
+use super::{Files, paths, words};
 use swarm_core::seccomp;
 
 /// Most bytes of an environment file.
@@ -37,6 +38,35 @@ impl Resolver<'_> {
                 }
             }
         }
+        if let Some(choices) =
+            root.get_mut(local_mounts::KEY).and_then(Node::as_map_mut).filter(|_| self.report.is_compose())
+        {
+            let absolute =
+                |entry: Entry| Entry { key: paths::join(&self.origins.of(entry.pos).path(&entry.key), "."), ..entry };
+            *choices = Map::from_entries(std::mem::take(&mut choices.0).into_iter().map(absolute));
+        }
+    }
+
+    /// Resolves the paths of volumes that bind a directory, once all files are merged.
+    pub fn devices(&mut self, root: &mut Node) {
+        let volumes = root.as_map_mut().and_then(|root| root.get_mut("volumes")?.as_map_mut());
+        for entry in volumes.into_iter().flat_map(|volumes| &mut volumes.0) {
+            let Some(device) = local_mounts::device(&entry.node) else { continue };
+            self.note_base(device, &join("volumes", &entry.key));
+            let options = entry.node.as_map_mut().and_then(|volume| volume.get_mut("driver_opts")?.as_map_mut());
+            if let Some(options) = options.filter(|_| self.report.is_compose()) {
+                self.absolute(options, "device");
+            }
+        }
+    }
+
+    /// Remembers that the source of a mount was written as a relative path.
+    fn note_base(&mut self, source: &Node, path: &str) {
+        let Some(base) = source.as_text().and_then(Base::of) else { return };
+        if base == Base::Home && self.report.is_compose() && self.origins.of(source.pos).home().is_none() {
+            self.report.error(source.pos, path, "~ needs the variable HOME; set it, or write the path in full");
+        }
+        self.report.relative_sources.insert(source.pos, base);
     }
 
     /// Resolves a service in canonical form.
@@ -135,6 +165,9 @@ impl Resolver<'_> {
             if mount.get("type").and_then(Node::as_text) == Some("bind")
                 && let Some(mount) = mount.as_map_mut()
             {
+                if let Some(source) = mount.get("source") {
+                    self.note_base(source, &join(path, "volumes"));
+                }
                 self.absolute(mount, "source");
                 let is_relative = |source: &&Node| source.as_text().is_some_and(|text| text.starts_with(['.', '~']));
                 if let Some(source) = mount.get("source").filter(is_relative) {

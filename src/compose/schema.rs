@@ -118,6 +118,8 @@ pub(crate) enum Kind {
     FileMode,
     /// A word, or the secrets of a certificate.
     Tls,
+    /// `x-mounts`: a mapping of paths to words.
+    MountChoices,
     Anything,
 }
 
@@ -166,6 +168,7 @@ pub(crate) static TOP: &[Key] = &[
     key("secrets", Members(&Object(SECRET))),
     key("configs", Members(&Object(CONFIG))),
     key("include", Anything),
+    key("x-mounts", MountChoices),
     refused("models", "remove it"),
 ];
 

@@ -27,6 +27,7 @@ const FILE_MODE_DEFAULT: u32 = 0o444;
 pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService {
     let path = join("services", &entry.key);
     let node = &entry.node;
+    let name = format!("{}_{}", context.stack, entry.key);
     let deploy = node.get("deploy");
     let at = join(&path, "deploy");
     let mut image = text(node, "image");
@@ -40,7 +41,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     let mode = mode(context, deploy, &at);
     let is_job = mode.is_job();
     let gpus = gpus::requests(context, node, &path);
-    let mut container = container::container(context, node, &path);
+    let mut container = container::container(context, &name, node, &path);
     if container.image.is_empty() {
         container.image = image;
     }
@@ -57,7 +58,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
         restart.condition = RestartCondition::OnFailure;
     }
     let mut spec = ServiceSpec {
-        name: format!("{}_{}", context.stack, entry.key),
+        name,
         labels,
         task: TaskSpec {
             container,
@@ -108,7 +109,17 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     let networks = networks::attachments(context, entry, &path);
     let secrets = file_uses(context, node, "secrets", &path);
     let configs = file_uses(context, node, "configs", &path);
-    StackService { spec, has_replicas: count(deploy, "replicas").is_some(), networks, secrets, configs, build: None }
+    let order = deploy.and_then(|deploy| deploy.get("update_config")?.get("order"));
+    let has_update_order = order.is_some_and(|order| !order.is_zero());
+    StackService {
+        spec,
+        has_replicas: count(deploy, "replicas").is_some(),
+        has_update_order,
+        networks,
+        secrets,
+        configs,
+        build: None,
+    }
 }
 
 /// `true`, or for how long a task may go on without word of the managers.

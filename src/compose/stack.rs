@@ -7,6 +7,7 @@
 use super::builds::{self, ServiceBuild};
 use super::context::Context;
 use super::interpolate::join;
+use super::local_mounts::{self, LocalMount};
 use super::origin::Origins;
 use super::report::Report;
 use super::value::{Entry, Node};
@@ -37,6 +38,8 @@ pub struct Stack {
     pub external_configs: BTreeSet<String>,
     /// Sorted by name.
     pub services: Vec<StackService>,
+    /// Mounts of paths on the client, in the order of the files. Empty in [`super::Dialect::Stack`].
+    pub local_mounts: Vec<LocalMount>,
 }
 
 /// A service whose networks, secrets and configs are known by name.
@@ -47,6 +50,8 @@ pub struct StackService {
     pub spec: ServiceSpec,
     /// The files give a replica count. Without one, a service that exists keeps the count that it has.
     pub has_replicas: bool,
+    /// The files give `deploy.update_config.order`.
+    pub has_update_order: bool,
     pub networks: Vec<Attachment>,
     pub secrets: Vec<FileUse>,
     pub configs: Vec<FileUse>,
@@ -142,6 +147,7 @@ fn stack_name<'a>(root: &'a Node, given: Option<&'a str>, report: &mut Report) -
     };
     if let Some(node) = written
         && node.as_text() != Some(name)
+        && !report.is_compose()
     {
         report.warn(node.pos, "name", format!("the stack is deployed as {name}, the name in the file is not used"));
     }
@@ -166,6 +172,8 @@ pub(crate) fn build(
     let mut context = Context {
         root,
         stack: name,
+        origins,
+        local_mounts: Vec::new(),
         report,
         used_networks: BTreeSet::new(),
         used_secrets: BTreeSet::new(),
@@ -188,6 +196,7 @@ pub(crate) fn build(
     for found in unsupported::find(root) {
         context.report.error(found.pos, &found.path, format!("not supported: {}", found.instead));
     }
+    local_mounts::check_choices(&mut context);
     services.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
     let mut stack = Stack {
         name: name.to_owned(),
@@ -198,6 +207,7 @@ pub(crate) fn build(
         configs: Vec::new(),
         external_configs: BTreeSet::new(),
         services,
+        local_mounts: std::mem::take(&mut context.local_mounts),
     };
     declared_networks(&mut context, &mut stack);
     unused::warn(&mut context);

@@ -63,6 +63,10 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "`true`: sends the client's address in a [PROXY header](networking.md#proxy-protocol).",
     ),
     ("x-policy", "[Network policy](networking.md#policies): which connections the service accepts."),
+    (
+        "<file>.x-mounts",
+        "Overrides what a [mount from the project](from-compose.md#mounts) becomes: `files`, `volume` or `host`.",
+    ),
     ("<network>.x-policy", "[Network policy](networking.md#policies) for every service on the network."),
     ("<volume>.x-backup", "[Backs the volume up](data.md#backups) on a schedule: a target's name, or a mapping."),
     ("<volume>.x-placement", "Like `deploy.x-placement`, for one volume."),
@@ -129,6 +133,7 @@ fn nested(kind: &Kind) -> Option<(String, &'static [Key])> {
         | Kind::Options
         | Kind::Hosts
         | Kind::FileMode
+        | Kind::MountChoices
         | Kind::Anything => return None,
     };
     Some((suffix.to_owned(), keys))
