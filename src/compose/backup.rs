@@ -18,7 +18,7 @@ pub(crate) fn attach(context: &mut Context<'_>, services: &mut [StackService]) {
         let mut users: Vec<&mut ServiceSpec> = services.iter_mut().map(|service| &mut service.spec).collect();
         users.retain(|spec| mounts(spec, &name).next().is_some());
         if !named.is_empty() {
-            users.retain(|spec| spec.name == format!("{}_{named}", context.stack));
+            users.retain(|spec| spec.name == context.service_name(&named));
         }
         // Readers and jobs cannot be relied on to run its commands.
         let is_writer =

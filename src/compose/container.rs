@@ -18,6 +18,13 @@ use swarm_core::spec::is_tmpfs_option;
 pub(crate) fn container(context: &mut Context<'_>, service: &str, node: &Node, path: &str) -> ContainerSpec {
     let mut mounts = mounts(context, service, node, path);
     mounts.extend(tmpfs(context, node, path));
+    if let Some(entrypoint) = node.get("entrypoint").filter(|_| context.report.is_compose())
+        && texts(node, "entrypoint") == [""]
+        && texts(node, "command").is_empty()
+    {
+        let message = "an empty entrypoint also removes the image's command; add command:";
+        context.report.error(entrypoint.pos, &join(path, "entrypoint"), message);
+    }
     let security = host::security(context, node, path);
     ContainerSpec {
         image: image(&text(node, "image")),
@@ -268,7 +275,9 @@ fn mount(context: &mut Context<'_>, item: &Node, at: &str) -> Option<Mount> {
         "bind" => MountSource::Bind {
             path: source,
             propagation: options.map(|options| text(options, "propagation")).unwrap_or_default(),
-            create: options.is_some_and(|options| flag(options, "create_host_path")),
+            create: options
+                .and_then(|options| options.get("create_host_path")?.as_bool())
+                .unwrap_or(context.report.is_compose()),
         },
         "tmpfs" if !source.is_empty() => {
             context.report.error(item.pos, at, "a tmpfs has no source; remove it");

@@ -16,12 +16,19 @@ pub(crate) struct Context<'a> {
     pub root: &'a Node,
     pub stack: &'a str,
     pub origins: &'a Origins,
+    /// Keys of the services whose completion another waits for.
+    pub awaited: BTreeSet<&'a str>,
     pub local_mounts: Vec<LocalMount>,
     pub report: &'a mut Report,
     /// Keys of networks that services use.
     pub used_networks: BTreeSet<String>,
     pub used_secrets: BTreeSet<String>,
     pub used_configs: BTreeSet<String>,
+}
+
+/// Compose allows dots, and any last character, in a service's key. A service's name does not; the key stays its alias.
+pub(crate) fn compose_service_name(stack: &str, key: &str) -> String {
+    format!("{stack}_{}", key.replace('.', "-").trim_end_matches(['-', '_']))
 }
 
 impl Context<'_> {
@@ -42,6 +49,14 @@ impl Context<'_> {
         };
         self.report.error(at.pos, path, format!("{key} is not declared in {section} ({hint})"));
         None
+    }
+
+    /// The full name of the service `key`.
+    pub fn service_name(&self, key: &str) -> String {
+        match self.report.is_compose() {
+            true => compose_service_name(self.stack, key),
+            false => format!("{}_{key}", self.stack),
+        }
     }
 
     /// The final name of what is declared as `key`.

@@ -10,7 +10,7 @@ use super::parse::brief;
 use super::report::Report;
 use super::schema::{DEPENDENCY, Kind};
 use super::value::{Entry, Map, Mark, Node, Pos, Value};
-use super::{merge, networks};
+use super::{Dialect, merge, networks};
 use std::collections::{BTreeMap, BTreeSet};
 use swarm_core::model::{Dependency, DependencyCondition};
 use swarm_core::spec;
@@ -24,6 +24,15 @@ const CONDITIONS: [(&str, DependencyCondition); 3] = [
 /// Brings either form into the canonical one.
 pub(super) fn normal(normal: &mut Normal<'_>, node: Node, path: &str) -> Option<Node> {
     match node.value {
+        // In Compose, a later file's list resets the conditions of the services that it names.
+        Value::List(_) if normal.report.is_compose() => {
+            let mut all = mapping(normal.list(&Kind::Text, node, path)?);
+            for Entry { pos, node, .. } in &mut all.as_map_mut()?.0 {
+                node.as_map_mut()?.put("condition", *pos, Node::text(*pos, "service_started"));
+                node.as_map_mut()?.put("required", *pos, Node::new(*pos, Value::Bool(true)));
+            }
+            Some(all)
+        }
         Value::List(_) => normal.list(&Kind::Text, node, path),
         Value::Map(map) => {
             let mut out = Map::default();
@@ -43,13 +52,8 @@ pub(super) fn normal(normal: &mut Normal<'_>, node: Node, path: &str) -> Option<
                     let words = "ignored; tasks are not restarted when a dependency restarts";
                     normal.report.warn(restart.pos, &join(&here, "restart"), words);
                 }
-                if let Some(map) = member.as_map_mut() {
-                    let default = |entry: &Entry| match entry.key.as_str() {
-                        "condition" => matches!(entry.node.as_text(), Some("" | "service_started")),
-                        "required" => entry.node.as_bool() == Some(true),
-                        _ => true,
-                    };
-                    map.0.retain(|entry| !default(entry));
+                if !normal.report.is_compose() {
+                    drop_defaults(&mut member);
                 }
                 out.put(&entry.key, entry.pos, member.marked(mark));
             }
@@ -58,6 +62,17 @@ pub(super) fn normal(normal: &mut Normal<'_>, node: Node, path: &str) -> Option<
         Value::Null | Value::Bool(_) | Value::Int(_) | Value::Float(_) | Value::Text { .. } => {
             normal.wrong(&node, path, "a list of services, or a mapping of them")
         }
+    }
+}
+
+fn drop_defaults(dependency: &mut Node) {
+    let is_default = |entry: &Entry| match entry.key.as_str() {
+        "condition" => matches!(entry.node.as_text(), Some("" | "service_started")),
+        "required" => entry.node.as_bool() == Some(true),
+        _ => true,
+    };
+    if let Some(map) = dependency.as_map_mut() {
+        map.0.retain(|entry| !is_default(entry));
     }
 }
 
@@ -83,17 +98,35 @@ fn mapping(node: Node) -> Node {
 }
 
 /// Services of both files; what the later one says of a service holds.
-pub(super) fn merge(base: Node, over: Node) -> Node {
-    shortest(merge::named(mapping(base), mapping(over), |old, new| merge::merge(DEPENDENCY, old, new)))
+pub(super) fn merge(dialect: Dialect, base: Node, over: Node) -> Node {
+    shortest(merge::named(mapping(base), mapping(over), |old, new| merge::merge(dialect, DEPENDENCY, old, new)))
 }
 
 /// The shortest form, once marks are gone from it.
 pub(super) fn tidy(service: &mut Node) {
     let node = service.as_map_mut().and_then(|service| service.get_mut("depends_on"));
     if let Some(node) = node {
+        node.as_map_mut().into_iter().flat_map(|all| &mut all.0).for_each(|entry| drop_defaults(&mut entry.node));
         let before = std::mem::replace(node, Node::new(node.pos, Value::Null));
         *node = shortest(before);
     }
+}
+
+/// Makes `service` wait for the `others` to start, unless it waits for them already.
+pub(super) fn imply(service: &mut Node, others: Vec<Node>) {
+    let Some((service, pos)) = service.as_map_mut().zip(others.first().map(|other| other.pos)) else { return };
+    let implied = mapping(Node::new(pos, Value::List(others)));
+    let written = service.remove("depends_on").map(mapping);
+    let all = implied.entries().iter().chain(written.iter().flat_map(Node::entries)).cloned();
+    service.put("depends_on", pos, Node::new(pos, Value::Map(Map::from_entries(all))));
+}
+
+/// The services whose completion another service waits for.
+pub(super) fn awaited(root: &Node) -> BTreeSet<&str> {
+    let services = root.get("services").map_or(&[][..], Node::entries).iter();
+    let dependencies = services.filter_map(|service| service.node.get("depends_on")).flat_map(Node::entries);
+    let awaited = dependencies.filter(|entry| text(&entry.node, "condition") == "service_completed_successfully");
+    awaited.map(|entry| entry.key.as_str()).collect()
 }
 
 /// The services that one can not do without, and where it says so.
@@ -121,26 +154,27 @@ pub(super) fn dependencies(context: &mut Context<'_>, service: &Node, path: &str
         let word = text(&entry.node, "condition");
         let condition = CONDITIONS.iter().find(|(name, _)| *name == word).map(|(_, condition)| *condition);
         let condition = condition.unwrap_or_default();
-        if condition == DependencyCondition::Completed && runs_for_ever(other) {
+        if condition == DependencyCondition::Completed && runs_for_ever(other, context.report.dialect) {
             let message = format!(
-                "{} is restarted whenever it exits, so it never completes; set its deploy.mode to replicated-job",
+                "{} is restarted whenever it exits, so it never completes; set restart: \"no\" on it",
                 entry.key
             );
             context.report.warn(entry.pos, &join(&path, &entry.key), message);
         }
-        found.push(Dependency { service: format!("{}_{}", context.stack, entry.key), condition, optional });
+        found.push(Dependency { service: context.service_name(&entry.key), condition, optional });
     }
     found
 }
 
 /// Neither a job nor told to stay down (docker's default in a stack is to restart).
-fn runs_for_ever(service: &Node) -> bool {
+fn runs_for_ever(service: &Node, dialect: Dialect) -> bool {
     let deploy = service.get("deploy");
     let is_job = deploy.is_some_and(|deploy| text(deploy, "mode").ends_with("-job"));
     let policy = deploy.and_then(|deploy| deploy.get("restart_policy"));
-    let stays_down = match policy {
-        Some(policy) => !matches!(text(policy, "condition").as_str(), "" | "any"),
-        None => matches!(text(service, "restart").split(':').next(), Some("no" | "on-failure")),
+    let condition = policy.map_or_else(|| text(service, "restart"), |policy| text(policy, "condition"));
+    let stays_down = match condition.as_str() {
+        "" => dialect == Dialect::Compose,
+        condition => !matches!(condition, "any" | "always" | "unless-stopped"),
     };
     !is_job && !stays_down
 }

@@ -1,10 +1,11 @@
 //! Files of variables for the compose files: `.env`, `--env-file` (Compose specification, "Interpolation: .env file").
 //!
-//! Called by the command line before `load` and `config`; reads only the texts it is given. Files that services name
-//! with `env_file` are others: docker takes their lines as they are, and so does `words`.
+//! Reads only the texts it is given. Compose reads a service's `env_file` in this format too; `docker stack` takes its
+//! lines as they are (see `words`).
 
 use super::budget::EXPANDED_BYTES_MAX;
-use super::interpolate::expand_value;
+use super::differences::OTHER_VALUE;
+use super::interpolate::{Environment, expand_value};
 use super::parse::brief;
 use super::report::{ComposeError, NOTES_MAX, Note, Warning};
 use super::{Dialect, SourceFile};
@@ -32,7 +33,7 @@ pub fn variables(files: &[SourceFile], shell: &BTreeMap<String, String>) -> Resu
 
 /// [`variables`] in the given dialect.
 pub fn variables_in(
-    _dialect: Dialect,
+    dialect: Dialect,
     files: &[SourceFile],
     shell: &BTreeMap<String, String>,
 ) -> Result<Variables, Vec<ComposeError>> {
@@ -42,16 +43,51 @@ pub fn variables_in(
         told.error(0, format!("at most {FILES_MAX} env files are allowed"));
         return Err(told.errors);
     }
-    let mut environment = shell.clone();
-    for file in files {
+    let mut environment = Environment::new();
+    for (index, file) in files.iter().enumerate() {
+        told.index = index;
         told.file.clone_from(&file.name);
         if file.text.len() > FILE_BYTES_MAX {
             told.error(0, format!("the file has {} bytes; the limit is {FILE_BYTES_MAX}", file.text.len()));
             continue;
         }
         let text = file.text.strip_prefix('\u{feff}').unwrap_or(&file.text);
-        Reader { rest: text, line: 1, shell, environment: &mut environment, told: &mut told }.file();
+        Reader {
+            rest: text,
+            line: 1,
+            dialect,
+            outer: &[shell],
+            environment: &mut environment,
+            earlier: &Environment::new(),
+            told: &mut told,
+        }
+        .file();
     }
+    environment.extend(shell.clone());
+    if dialect == Dialect::Stack
+        && let Ok(compose) = variables_in(Dialect::Compose, files, shell)
+    {
+        let differing = environment.iter().filter(|(name, value)| compose.environment.get(*name) != Some(value));
+        for (name, _) in differing.take(NOTES_MAX.saturating_sub(told.warnings.len())) {
+            let (file, line) = told.places.get(name).cloned().unwrap_or_default();
+            let message = format!("{OTHER_VALUE}; put the value in single quotes");
+            told.warnings.push(Warning(Note { file: files[file].name.clone(), ..told.note(line, name, message) }));
+        }
+    }
+    if told.errors.is_empty() { Ok(Variables { environment, warnings: told.warnings }) } else { Err(told.errors) }
+}
+
+/// Reads a service's env file as Compose does. `outer` has the variables that references prefer, and `earlier` those of the
+/// service's earlier files. The result has only this file's variables.
+pub(crate) fn service_file(
+    file: &SourceFile,
+    outer: &[&Environment],
+    earlier: &Environment,
+) -> Result<Variables, Vec<ComposeError>> {
+    let (mut told, mut environment) = (Told { file: file.name.clone(), ..Told::default() }, Environment::new());
+    let dialect = Dialect::Compose;
+    Reader { rest: &file.text, line: 1, dialect, outer, environment: &mut environment, earlier, told: &mut told }
+        .file();
     if told.errors.is_empty() { Ok(Variables { environment, warnings: told.warnings }) } else { Err(told.errors) }
 }
 
@@ -63,6 +99,10 @@ struct Told {
     warnings: Vec<Warning>,
     /// Bytes of all values so far, with their variables put in.
     expanded: usize,
+    /// The number of the file at hand.
+    index: usize,
+    /// The file and line of each variable.
+    places: BTreeMap<String, (usize, usize)>,
 }
 
 impl Told {
@@ -80,9 +120,13 @@ struct Reader<'a> {
     rest: &'a str,
     /// Of the first character of `rest`, from 1.
     line: usize,
-    shell: &'a BTreeMap<String, String>,
-    /// The shell's over what was read so far.
-    environment: &'a mut BTreeMap<String, String>,
+    dialect: Dialect,
+    /// References prefer these to the file's own variables.
+    outer: &'a [&'a Environment],
+    /// What was read so far.
+    environment: &'a mut Environment,
+    /// What references fall back on.
+    earlier: &'a Environment,
     told: &'a mut Told,
 }
 
@@ -98,6 +142,7 @@ enum Written<'a> {
 impl<'a> Reader<'a> {
     /// Every round takes at least one character, or ends.
     fn file(&mut self) {
+        let mut checked = 0;
         loop {
             self.skip(|c| c.is_whitespace());
             if self.rest.is_empty() || self.told.errors.len() >= NOTES_MAX || self.told.expanded > EXPANDED_BYTES_MAX {
@@ -108,7 +153,13 @@ impl<'a> Reader<'a> {
                 continue;
             }
             let line = self.line;
-            let text = self.rest.lines().next().unwrap_or_default().split(" #").next().unwrap_or_default();
+            // Several assignments can share a line, which is checked once.
+            let text = if std::mem::replace(&mut checked, line) == line {
+                ""
+            } else {
+                self.rest.lines().next().unwrap_or_default()
+            };
+            let text = text.split(" #").next().unwrap_or_default();
             // All white space separates here, and what is in quotes is meant.
             let is_stray = |(at, _): &(usize, String)| {
                 !text[*at..].starts_with(char::is_whitespace) && !text[..*at].contains(['"', '\''])
@@ -160,23 +211,28 @@ impl<'a> Reader<'a> {
         self.skip(is_blank);
         if !self.rest.starts_with(['=', ':']) {
             if !self.rest.is_empty() && !self.rest.starts_with(['\n', '#']) {
-                return Err(format!("expected = after the name {}", brief(name)));
+                // The line may be part of a secret that lacks its quotes.
+                let name = if self.dialect == Dialect::Stack { format!(" {}", brief(name)) } else { String::new() };
+                return Err(format!("expected = after the name{name}"));
             }
-            // The caller's environment lies over the file's, so there is nothing to take over.
             self.take_line();
-            return Ok(());
+            let inherited = self.outer.iter().find_map(|outer| outer.get(name));
+            return inherited.map_or(Ok(()), |value| self.set(name, value.clone()));
         }
         self.advance(1);
         self.skip(is_blank);
         let written = self.value().map_err(|why| format!("{}: {why}", brief(name)))?;
         let value = self.expanded(name, written, line)?;
+        self.told.places.insert(name.to_owned(), (self.told.index, line));
+        self.set(name, value)
+    }
+
+    fn set(&mut self, name: &str, value: String) -> Result<(), String> {
         self.told.expanded += value.len();
         if self.told.expanded > EXPANDED_BYTES_MAX {
             return Err(format!("the variables expand to more than {EXPANDED_BYTES_MAX} bytes"));
         }
-        if !self.shell.contains_key(name) {
-            self.environment.insert(name.to_owned(), value);
-        }
+        self.environment.insert(name.to_owned(), value);
         Ok(())
     }
 
@@ -194,6 +250,10 @@ impl<'a> Reader<'a> {
     fn value(&mut self) -> Result<Written<'a>, String> {
         let quote = match self.rest.chars().next() {
             Some(quote @ ('\'' | '"')) => quote,
+            Some(_) | None if self.dialect == Dialect::Compose => {
+                let line = self.take_line();
+                return Ok(Written::Bare(line.split_once(" #").map_or(line, |(value, _)| value).trim_end()));
+            }
             Some('#') => {
                 self.take_line();
                 return Ok(Written::Bare(""));
@@ -211,11 +271,17 @@ impl<'a> Reader<'a> {
         };
         self.advance(1 + bytes);
         self.skip(is_blank);
-        let after = self.take_line();
-        if !after.is_empty() && !after.starts_with('#') {
-            return Err(format!("unexpected \"{}\" after the closing {quote}", brief(after.trim_end())));
+        // Compose reads a further assignment on the same line.
+        let name = self.rest.trim_start_matches(|c: char| c.is_alphanumeric() || c == '_');
+        if self.dialect == Dialect::Stack || name.len() == self.rest.len() || !name.starts_with('=') {
+            let after = self.take_line();
+            if !after.is_empty() && !after.starts_with('#') {
+                return Err(format!(
+                    "unexpected text after the closing {quote}; inside the value, escape it as \\{quote}"
+                ));
+            }
         }
-        Ok(if quote == '"' { Written::Quoted(unescaped(&inside)) } else { Written::Literal(inside) })
+        Ok(if quote == '"' { Written::Quoted(unescaped(&inside, self.dialect)) } else { Written::Literal(inside) })
     }
 
     fn expanded(&mut self, name: &str, written: Written<'_>, line: usize) -> Result<String, String> {
@@ -226,7 +292,8 @@ impl<'a> Reader<'a> {
         };
         let mut unset = Vec::new();
         let value =
-            expand_value(&text, self.environment, &mut unset).map_err(|why| format!("{}: {why}", brief(name)))?;
+            expand_value(&text, &[self.outer, &[&*self.environment, self.earlier]].concat(), self.dialect, &mut unset)
+                .map_err(|why| format!("{}: {why}", brief(name)))?;
         for unset in unset.into_iter().take(NOTES_MAX.saturating_sub(self.told.warnings.len())) {
             let message = format!("the variable {unset} is not set; an empty string is used");
             let note = self.told.note(line, name, message);
@@ -264,7 +331,7 @@ fn quoted(text: &str, quote: char) -> Option<(String, usize)> {
 
 /// Escapes of a shell's `$'…'`: `\n`, `\t`, `\\`, `\0101` and so on; an unknown one stays as it is. A dollar sign that comes out of
 /// one begins no variable, so it is doubled for what puts those in.
-fn unescaped(text: &str) -> String {
+fn unescaped(text: &str, dialect: Dialect) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find('\\') {
@@ -277,12 +344,19 @@ fn unescaped(text: &str) -> String {
         let plain = match c {
             'a' => '\u{7}',
             'b' => '\u{8}',
-            'c' | 'f' => '\u{c}',
+            'c' if dialect == Dialect::Stack => '\u{c}',
+            'f' => '\u{c}',
             'n' => '\n',
             'r' => '\r',
             't' => '\t',
             'v' => '\u{b}',
             '$' | '\\' | '"' => c,
+            // Compose takes exactly three octal digits. Otherwise it drops only the zero.
+            '0' if dialect == Dialect::Compose
+                && !matches!(rest.as_bytes(), [_, b'0'..=b'3', b'0'..=b'7', b'0'..=b'7', ..]) =>
+            {
+                '\\'
+            }
             '0' => {
                 let digits = rest[1..].bytes().take(3).take_while(|digit| (b'0'..=b'7').contains(digit)).count();
                 let code = u32::from_str_radix(&rest[..=digits], 8).ok().and_then(char::from_u32);
@@ -451,10 +525,13 @@ mod tests {
         assert!(open[0].starts_with(".env:2:1: A: unterminated \""), "{open:?}");
         assert_eq!(
             errors("A='x' y\n=z"),
-            [".env:1:1: A: unexpected \"y\" after the closing '".to_owned(), format!(".env:2:1: {name}"),]
+            [
+                ".env:1:1: A: unexpected text after the closing '; inside the value, escape it as \\'".to_owned(),
+                format!(".env:2:1: {name}"),
+            ]
         );
         assert_eq!(errors("A=${B:?set B}"), [".env:1:1: A: the required variable B is missing a value: set B"]);
-        assert!(errors("A=${ 1")[0].starts_with(".env:1:1: A: \"${ 1\" has a $ that does not start a variable"));
+        assert!(errors("A=${ 1")[0].starts_with(".env:1:1: A: the value has a $ that does not start a variable"));
         let long = "A=1\n".repeat(FILE_BYTES_MAX / 4 + 1);
         assert!(errors(&long)[0].starts_with(".env: the file has "));
         let many = files(&vec![""; FILES_MAX + 1]);

@@ -149,7 +149,7 @@ impl Rehearsal<'_, '_> {
 
     fn services(&mut self, stack: &Stack) {
         let entries = self.context.root.get("services").map_or(&[][..], Node::entries).iter();
-        let name = |key: &str| format!("{}_{key}", stack.name);
+        let name = |key: &str| self.context.service_name(key);
         let places: BTreeMap<String, (Pos, String)> =
             entries.map(|entry| (name(&entry.key), (entry.pos, join("services", &entry.key)))).collect();
         for service in &stack.services {

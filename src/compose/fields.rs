@@ -1,5 +1,6 @@
 //! Rewrites validation errors, which name API fields, so that they name the key of the compose file and its line.
 
+use super::context::compose_service_name;
 use super::interpolate::join;
 use super::report::Note;
 use super::value::{Entry, Node, Pos};
@@ -198,6 +199,7 @@ impl Places {
     fn entry(&self, section: &str, name: &str) -> Option<&Entry> {
         self.root.get(section)?.entries().iter().find(|entry| match entry.node.get("name").and_then(Node::as_text) {
             Some(own) => own == name,
+            None if section == "services" && compose_service_name(&self.stack, &entry.key) == name => true,
             None => format!("{}_{}", self.stack, entry.key) == name,
         })
     }

@@ -26,7 +26,7 @@ pub(crate) fn ports(normal: &mut Normal<'_>, node: Node, path: &str) -> Option<N
         if item.as_map().is_some() {
             out.extend(long_ports(normal, item, &here)?);
         } else if let Some(text) = item.scalar_text() {
-            match short_ports(&text) {
+            match short_ports(&text).map(|ports| first_of_range(normal, ports, item.pos, &here)) {
                 Ok(ports) if normal.report.spend(ports.len() * VALUE_BYTES, item.pos, &here).is_none() => return None,
                 Ok(ports) => out.extend(ports.iter().take(PORTS_MAX + 1).map(|port| port.node(item.pos))),
                 Err(why) => {
@@ -43,6 +43,17 @@ pub(crate) fn ports(normal: &mut Normal<'_>, node: Node, path: &str) -> Option<N
         }
     }
     Some(Node::new(node.pos, Value::List(out)))
+}
+
+const ONE_OF_RANGE: &str = "the first port of the range is published; Compose would pick any free one";
+
+/// For one container port, Compose publishes one port of a range, and `docker stack` all of them.
+fn first_of_range(normal: &mut Normal<'_>, mut ports: Vec<Port>, pos: Pos, path: &str) -> Vec<Port> {
+    if normal.report.is_compose() && matches!(&ports[..], [first, second, ..] if first.target == second.target) {
+        normal.report.warn(pos, path, ONE_OF_RANGE);
+        ports = vec![ports.swap_remove(0)];
+    }
+    ports
 }
 
 /// The Compose specification writes the published port as a string, which may be a range: each port of it is one, as in
@@ -63,6 +74,10 @@ fn long_ports(normal: &mut Normal<'_>, mut item: Node, here: &str) -> Option<Vec
     };
     entry.node.value = Value::Int(i64::from(first));
     let port = long_port(normal, item, here)?;
+    if normal.report.is_compose() && first < last {
+        normal.report.warn(port.pos, here, ONE_OF_RANGE);
+        return Some(vec![port]);
+    }
     let published = |number: u16| {
         let mut port = port.clone();
         if let Some(node) = port.as_map_mut().and_then(|map| map.get_mut("published")) {
@@ -269,6 +284,8 @@ fn short_volume(normal: &mut Normal<'_>, text: &str, pos: Pos, here: &str) -> Op
             option if PROPAGATIONS.contains(&option) => {
                 map.put("bind", pos, super::normal::single("propagation", Node::text(pos, option)));
             }
+            // Hints for Docker Desktop's file sharing.
+            "cached" | "delegated" | "consistent" if normal.report.is_compose() => {}
             option => normal.report.warn(pos, here, format!("the option {} is ignored", brief(option))),
         }
     }

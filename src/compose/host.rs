@@ -196,8 +196,13 @@ pub(crate) fn pull_policy(context: &mut Context<'_>, node: &Node, path: &str) ->
         "never" => return PullPolicy::Never,
         "build" if has_build => return PullPolicy::Missing,
         "build" => "the service has nothing to build; add build:".to_owned(),
-        "daily" | "weekly" => "is not supported; use always".to_owned(),
-        every if every.starts_with("every_") => "is not supported; use always".to_owned(),
+        periodic if matches!(periodic, "daily" | "weekly") || periodic.starts_with("every_") => {
+            if context.report.is_compose() {
+                context.report.warn(node.pos, &join(path, "pull_policy"), "pulls are not periodic; always is used");
+                return PullPolicy::Always;
+            }
+            "is not supported; use always".to_owned()
+        }
         other => format!("must be one of missing, always, never, got \"{}\"", brief(other)),
     };
     context.report.error(node.pos, &join(path, "pull_policy"), refusal);

@@ -185,7 +185,7 @@ impl Reader<'_> {
                         for over in written.into_iter().flatten().filter_map(|services| services.get_mut(&entry.key)) {
                             marks::take_away(&mut [&mut entry.node, over]);
                         }
-                        let changed = merge::member_of(section, entry.node, there.node.clone());
+                        let changed = merge::member_of(self.report.dialect, section, entry.node, there.node.clone());
                         to.put(&entry.key, entry.pos, changed);
                     }
                     Some(there) => {

@@ -3,6 +3,7 @@
 //!
 //! Called by `compose::load` on every value (never on keys) of a file after parsing. Reads only the map it is given.
 
+use super::Dialect;
 use super::parse::brief;
 use super::report::Report;
 use super::value::{Node, Value};
@@ -28,9 +29,16 @@ pub(crate) fn expand_tree(node: &mut Node, path: &str, env: &Environment, report
                 return;
             }
             let mut unset = Vec::new();
-            let mut expander = Expander { env, unset: &mut unset, keeps_others: false, inserted: 0 };
+            let mut expander = Expander {
+                env: &[env],
+                unset: &mut unset,
+                dialect: report.dialect,
+                keeps_others: report.is_compose(),
+                inserted: 0,
+            };
             let mut result = expander.text(text, 0);
-            if result.as_ref().is_err_and(|error| error.ends_with(STRAY_DOLLAR))
+            if !report.is_compose()
+                && result.as_ref().is_err_and(|error| error.ends_with(STRAY_DOLLAR))
                 && let Some((lenient, dropped)) = expander.like_docker(text)
             {
                 if dropped {
@@ -76,16 +84,24 @@ pub(crate) fn join(path: &str, key: &str) -> String {
 
 /// Expands one text. Names without a value and without a default go to `unset`.
 pub(crate) fn expand(text: &str, env: &Environment, unset: &mut Vec<String>) -> Result<String, String> {
-    Expander { env, unset, keeps_others: false, inserted: 0 }.text(text, 0)
+    Expander { env: &[env], unset, dialect: Dialect::Stack, keeps_others: false, inserted: 0 }.text(text, 0)
 }
 
 /// The same for a file of variables, where a `$` that begins none is a character like others, as in a password.
-pub(crate) fn expand_value(text: &str, env: &Environment, unset: &mut Vec<String>) -> Result<String, String> {
-    Expander { env, unset, keeps_others: true, inserted: 0 }.text(text, 0)
+/// The first of `env` that has a variable gives its value. Errors do not quote the text, which may be a secret.
+pub(crate) fn expand_value(
+    text: &str,
+    env: &[&Environment],
+    dialect: Dialect,
+    unset: &mut Vec<String>,
+) -> Result<String, String> {
+    let result = Expander { env, unset, dialect, keeps_others: true, inserted: 0 }.text(text, 0);
+    result.map_err(|why| if why.ends_with(STRAY_DOLLAR) { format!("the value {STRAY_DOLLAR}") } else { why })
 }
 
 struct Expander<'a> {
-    env: &'a Environment,
+    env: &'a [&'a Environment],
+    dialect: Dialect,
     unset: &'a mut Vec<String>,
     /// A `$` before anything but a name stays.
     keeps_others: bool,
@@ -122,7 +138,30 @@ fn closing(text: &str) -> Option<usize> {
     None
 }
 
-impl Expander<'_> {
+/// [`closing`] as Compose finds it: on the same line, counting every brace except one that follows a `{`. If the braces do
+/// not balance, the last one closes.
+fn closing_like_compose(text: &str) -> Option<usize> {
+    let (mut depth, mut last, mut is_skipped) = (0usize, None, true);
+    for (at, byte) in text.bytes().enumerate().take_while(|(_, byte)| *byte != b'\n') {
+        if byte == b'}' {
+            last = Some(at);
+        }
+        match byte {
+            _ if std::mem::take(&mut is_skipped) => {}
+            b'}' if depth == 0 => break,
+            b'}' => depth -= 1,
+            b'{' => (depth, is_skipped) = (depth + 1, true),
+            _ => {}
+        }
+    }
+    last
+}
+
+impl<'a> Expander<'a> {
+    fn get(&self, name: &str) -> Option<&'a String> {
+        self.env.iter().find_map(|env| env.get(name))
+    }
+
     fn text(&mut self, text: &str, depth: usize) -> Result<String, String> {
         if depth > NESTING_MAX {
             return Err(format!("variables are nested deeper than {NESTING_MAX} levels"));
@@ -136,7 +175,8 @@ impl Expander<'_> {
                 out.push('$');
                 rest = after;
             } else if let Some(inside) = rest.strip_prefix('{') {
-                let end = closing(inside).ok_or_else(|| bad(text))?;
+                let end = if self.dialect == Dialect::Compose { closing_like_compose(inside) } else { closing(inside) };
+                let end = end.ok_or_else(|| bad(text))?;
                 out.push_str(&self.braced(&inside[..end], text, depth)?);
                 rest = &inside[end + 1..];
             } else {
@@ -186,7 +226,7 @@ impl Expander<'_> {
     }
 
     fn plain(&mut self, name: &str) -> String {
-        let value = self.env.get(name).cloned().unwrap_or_else(|| {
+        let value = self.get(name).cloned().unwrap_or_else(|| {
             if self.unset.len() < UNSET_MAX {
                 self.unset.push(name.to_owned());
             }
@@ -206,7 +246,7 @@ impl Expander<'_> {
             return Ok(self.plain(name));
         }
         let (filled_only, rest) = rest.strip_prefix(':').map_or((false, rest), |rest| (true, rest));
-        let value = self.env.get(name).filter(|value| !filled_only || !value.is_empty());
+        let value = self.get(name).filter(|value| !filled_only || !value.is_empty());
         let mut chars = rest.chars();
         let operator = chars.next();
         let argument = chars.as_str();

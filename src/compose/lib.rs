@@ -8,15 +8,19 @@
 //! (variables) -> `normal` (checked, long form) -> `resolve` (environment files, paths) -> `merge` (with the other files).
 //! `extends` and `include` bring in more files, `profiles` leaves services out. Then `emit` (canonical text) or `stack`
 //! (specifications) and `dry_run` (would an empty cluster take them).
+//!
+//! Both [`Dialect`]s take these steps. `compose_rules` rewrites what only Compose has, and `differences` compares the two.
 #![forbid(unsafe_code)]
 
 mod accessors;
 mod backup;
 mod budget;
 mod builds;
+mod compose_rules;
 mod container;
 mod context;
 mod depends;
+mod differences;
 mod dotenv;
 mod dry_run;
 mod emit;
@@ -28,6 +32,7 @@ mod host;
 mod include;
 mod indent;
 mod interpolate;
+mod literal;
 mod local_mounts;
 mod lookahead;
 mod marks;
@@ -71,6 +76,7 @@ pub use report::{ComposeError, Note, Warning};
 pub use stack::{Attachment, FileUse, Lookup, Stack, StackService, UnknownName};
 pub use text::{NotText, decode, lookalike};
 
+use differences::Cached;
 use include::Trail;
 use interpolate::Environment;
 use origin::Origins;
@@ -146,7 +152,7 @@ pub fn load(
     env: &BTreeMap<String, String>,
     reader: &dyn Files,
 ) -> Result<Loaded, Vec<ComposeError>> {
-    read_stack(name, files, env, reader, Some(reader))
+    read_stack(name, files, env, reader, true)
 }
 
 /// As [`load`], but the stack's secrets and configs are left out: a machine that only builds need not have them.
@@ -156,7 +162,7 @@ pub fn load_for_build(
     env: &BTreeMap<String, String>,
     reader: &dyn Files,
 ) -> Result<Loaded, Vec<ComposeError>> {
-    read_stack(name, files, env, reader, None)
+    read_stack(name, files, env, reader, false)
 }
 
 fn read_stack(
@@ -164,18 +170,58 @@ fn read_stack(
     files: &[SourceFile],
     env: &BTreeMap<String, String>,
     reader: &dyn Files,
-    contents: Option<&dyn Files>,
+    with_contents: bool,
 ) -> Result<Loaded, Vec<ComposeError>> {
-    let mut report = Report::new(reader.dialect());
-    let env = &*project::with_name(name, files, env, reader);
-    let name = name.or_else(|| project::name(env));
-    let stack = document(files, env, reader, true, &mut report)
-        .and_then(|(root, origins)| Some((stack::build(&root, name, &origins, contents, &mut report)?, root)));
-    let names = report.files.clone();
-    let warnings = report.finish()?;
-    // A reader that gave up without a word would be a bug of ours; say so instead of panicking.
-    let (stack, root) = stack.ok_or_else(|| vec![incomplete(files)])?;
-    Ok(Loaded { places: Places { stack: stack.name.clone(), root, files: names }, stack, warnings })
+    let ((stack, files), root, warnings) = read(name, files, env, reader, true, |root, origins, reader, report| {
+        if report.is_compose() {
+            compose_rules::add_implied_dependencies(root);
+        }
+        let name = name.or_else(|| project::name(&origins.first.env));
+        let stack = stack::build(root, name, origins, with_contents.then_some(reader), report)?;
+        Some((stack, report.files.clone()))
+    })?;
+    Ok(Loaded { places: Places { stack: stack.name.clone(), root, files }, stack, warnings })
+}
+
+/// Reads the files into a tree, and converts that. In [`Dialect::Stack`], also reports how Compose would differ.
+fn read<T>(
+    name: Option<&str>,
+    files: &[SourceFile],
+    env: &Environment,
+    reader: &dyn Files,
+    expand: bool,
+    convert: impl Fn(&mut Node, &Origins, &dyn Files, &mut Report) -> Option<T>,
+) -> Result<(T, Node, Vec<Warning>), Vec<ComposeError>> {
+    let reader = Cached::new(reader);
+    let run = |converts: bool| {
+        let mut report = Report::new(reader.dialect());
+        let env = project::with_name(name, files, env, &reader);
+        let result = document(files, &env, &reader, expand, &mut report).map(|(mut root, origins)| {
+            (converts.then(|| convert(&mut root, &origins, &reader, &mut report)).flatten(), root)
+        });
+        (result, report)
+    };
+    let (result, mut report) = run(true);
+    let mut is_valid_for_compose = false;
+    if !report.is_compose() && expand && !report.budget.is_exceeded() {
+        reader.dialect.set(Dialect::Compose);
+        let (other, other_report) = run(report.failed());
+        is_valid_for_compose = other.is_some() && other_report.finish().is_ok();
+        if let Some(((_, ours), (_, theirs))) = result.as_ref().zip(other).filter(|_| !report.failed()) {
+            differences::warn(ours, theirs, &mut report);
+        }
+    }
+    match (report.finish(), result) {
+        (Ok(warnings), Some((Some(converted), root))) => Ok((converted, root, warnings)),
+        // A failure without an error is a bug in this crate.
+        (Ok(_), _) => Err(vec![incomplete(files)]),
+        (Err(mut errors), _) => {
+            if is_valid_for_compose {
+                differences::suggest_deploy(&mut errors);
+            }
+            Err(errors)
+        }
+    }
 }
 
 /// The canonical form of the merged files, as `docker stack config` prints it; ports keep their `host_ip`.
@@ -203,21 +249,14 @@ fn canonical(
     reader: &dyn Files,
     expand: bool,
 ) -> Result<Canonical, Vec<ComposeError>> {
-    let mut report = Report::new(reader.dialect());
-    let root = document(files, &project::with_name(None, files, env, reader), reader, expand, &mut report)
-        .map(|(root, _)| root);
-    if let Some(root) = &root {
-        depends::break_cycles(root, &mut report);
+    let ((), root, warnings) = read(None, files, env, reader, expand, |root, _, _, report| {
+        depends::break_cycles(root, report);
         for found in unsupported::find(root) {
-            report.warn(
-                found.pos,
-                &found.path,
-                format!("not supported, so the stack cannot be deployed: {}", found.instead),
-            );
+            let message = format!("not supported, so the stack cannot be deployed: {}", found.instead);
+            report.warn(found.pos, &found.path, message);
         }
-    }
-    let warnings = report.finish()?;
-    let root = root.ok_or_else(|| vec![incomplete(files)])?;
+        Some(())
+    })?;
     Ok(Canonical { yaml: emit::yaml(&emit::prune(schema::TOP, root)), warnings })
 }
 
@@ -250,6 +289,9 @@ fn document(
     let Reader { report, origins, profiles, .. } = reader;
     if report.failed() {
         return None;
+    }
+    if report.is_compose() {
+        compose_rules::apply(&mut root, report);
     }
     shorthand::expand(&mut root, report);
     builds::settle(&mut root, &origins);

@@ -2,7 +2,6 @@
 
 use super::accessors::{flag, text, word};
 use super::context::Context;
-use super::interpolate::join;
 use super::parse::brief;
 use super::paths;
 use super::value::Node;
@@ -88,7 +87,7 @@ pub(crate) fn record(context: &mut Context<'_>, service: &str, item: &Node, moun
         let message = format!("{}: {message}", shown(context, source));
         return base.map(|_| context.report.warn(item.pos, at, message));
     }
-    let path = paths::join(source.as_text()?, subpath);
+    let path = paths::join(&super::literal::unescape(source.as_text()?), subpath);
     let name = name(context, &path, base)?;
     let place = format!("{}:{}", context.report.files.get(item.pos.file)?, item.pos.line);
     context.report.spend(path.len() + name.len() + place.len(), item.pos, at)?;
@@ -129,7 +128,7 @@ pub(crate) fn check_choices(context: &mut Context<'_>) {
             context.report.error(entry.pos, KEY, "the value is missing; use files, volume or host");
         } else if choice(context, Some(&entry.node)).is_some() && !mounted.contains(&entry.key) {
             let name = name(context, &entry.key, None).unwrap_or_else(|| entry.key.clone());
-            context.report.warn(entry.pos, &join(KEY, &name), "ignored; no service mounts this path from the client");
+            context.report.warn(entry.pos, KEY, format!("ignored; no service mounts {} from the client", brief(&name)));
         }
     }
 }

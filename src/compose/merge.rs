@@ -1,20 +1,21 @@
 //! Combines compose files, and services with those they extend: what comes later replaces or adds to what came
-//! earlier, key by key (Compose specification, "Merge"; where docker differs in `docker stack`, as docker does).
+//! earlier, key by key (Compose specification, "Merge"). `docker stack` has some rules of its own.
 //! `!override` takes the place of the earlier value, and `!reset` stays in the tree, for what else it may meet, until
 //! `marks` takes it out.
 //!
 //! Works on trees in canonical form, so both sides have the same shape.
 
+use super::Dialect;
 use super::interpolate::join;
 use super::report::Report;
 use super::schema::{Key, Kind, Merge};
 use super::value::{Map, Mark, Node, Value};
 
 /// Puts `over` on top of `base`; both have the shape of the mapping `keys`.
-pub(crate) fn merge(keys: &[Key], base: Node, over: Node) -> Node {
+pub(crate) fn merge(dialect: Dialect, keys: &[Key], base: Node, over: Node) -> Node {
     match (base.value, over.value) {
         (Value::Map(base_map), Value::Map(over_map)) => {
-            Node::new(base.pos, Value::Map(members(keys, base_map, over_map)))
+            Node::new(base.pos, Value::Map(members(dialect, keys, base_map, over_map)))
         }
         (base_value, Value::Null) => Node::new(base.pos, base_value),
         (_, over_value) => Node::new(over.pos, over_value),
@@ -22,15 +23,15 @@ pub(crate) fn merge(keys: &[Key], base: Node, over: Node) -> Node {
 }
 
 /// The same for one service, network or other member of the top's `section`.
-pub(super) fn member_of(section: &str, base: Node, over: Node) -> Node {
+pub(super) fn member_of(dialect: Dialect, section: &str, base: Node, over: Node) -> Node {
     let kind = super::schema::TOP.iter().find(|key| key.name == section).map(|key| &key.kind);
     match kind {
-        Some(Kind::Members(member)) if !apart(&base, &over) => value(member, Merge::Deep, base, over),
+        Some(Kind::Members(member)) if !apart(&base, &over) => value(dialect, member, Merge::Deep, base, over),
         Some(_) | None => over,
     }
 }
 
-fn members(keys: &[Key], mut base: Map, over: Map) -> Map {
+fn members(dialect: Dialect, keys: &[Key], mut base: Map, over: Map) -> Map {
     for entry in over.0 {
         let key = keys.iter().find(|key| key.name == entry.key);
         match (base.get_mut(&entry.key), key) {
@@ -39,7 +40,7 @@ fn members(keys: &[Key], mut base: Map, over: Map) -> Map {
             (Some(old), Some(key)) if entry.node.is_null() && matches!(key.kind, Kind::Words) => *old = entry.node,
             (Some(old), Some(key)) => {
                 let before = std::mem::replace(old, Node::new(entry.pos, Value::Null));
-                *old = value(&key.kind, key.merge, before, entry.node);
+                *old = value(dialect, &key.kind, key.merge, before, entry.node);
             }
             (Some(old), None) => *old = entry.node,
             (None, _) => base.0.push(entry),
@@ -66,7 +67,11 @@ fn changes_owner(base: &Node, over: &Node) -> bool {
 pub(super) fn warn_of_other_volumes(base: &Node, over: &Node, report: &mut Report) {
     for entry in over.get("volumes").map_or(&[][..], Node::entries) {
         let Some(old) = base.get("volumes").and_then(|volumes| volumes.get(&entry.key)) else { continue };
-        if old.get("external").is_some() && !apart(old, &entry.node) && changes_owner(old, &entry.node) {
+        if !report.is_compose()
+            && old.get("external").is_some()
+            && !apart(old, &entry.node)
+            && changes_owner(old, &entry.node)
+        {
             let message = "replaces the external volume of an earlier file, as with docker stack; to keep using \
                            that volume, remove this definition";
             report.warn(entry.pos, &join("volumes", &entry.key), message);
@@ -74,12 +79,20 @@ pub(super) fn warn_of_other_volumes(base: &Node, over: &Node, report: &mut Repor
     }
 }
 
-fn value(kind: &Kind, how: Merge, mut base: Node, over: Node) -> Node {
+fn value(dialect: Dialect, kind: &Kind, how: Merge, mut base: Node, over: Node) -> Node {
     if over.is_null() {
         return base;
     }
+    let is_compose = dialect == Dialect::Compose;
     match how {
-        Merge::Replace => return over,
+        // `compose_rules` removes duplicates after the last file.
+        Merge::Ports | Merge::Devices | Merge::Tmpfs | Merge::By(_) | Merge::ReplaceInStack if is_compose => {
+            let (Value::List(items), Value::List(_)) = (&mut base.value, &over.value) else { return over };
+            items.extend_from_slice(over.items());
+            return base;
+        }
+        Merge::Subnets if is_compose => return subnets(&base, over),
+        Merge::Replace | Merge::ReplaceInStack | Merge::Subnets => return over,
         Merge::Ports => return lists(base, over, Some(port_key)),
         Merge::Devices => return lists(base, over, Some(device_key)),
         Merge::Tmpfs => return lists(base, over, Some(tmpfs_key)),
@@ -103,16 +116,16 @@ fn value(kind: &Kind, how: Merge, mut base: Node, over: Node) -> Node {
         Merge::Deep => {}
     }
     match kind {
-        Kind::Object(keys) | Kind::ObjectOrNull(keys) => merge(keys, base, over),
-        Kind::Members(member) => {
+        Kind::Object(keys) | Kind::ObjectOrNull(keys) => merge(dialect, keys, base, over),
+        Kind::Members(member) => named(base, over, |old, new| {
+            if !is_compose && changes_owner(&old, &new) { new } else { value(dialect, member, Merge::Deep, old, new) }
+        }),
+        Kind::ServiceNetworks => {
             named(
                 base,
                 over,
-                |old, new| if changes_owner(&old, &new) { new } else { value(member, Merge::Deep, old, new) },
+                |old, new| if new.is_null() { old } else { merge(dialect, super::schema::ATTACHMENT, old, new) },
             )
-        }
-        Kind::ServiceNetworks => {
-            named(base, over, |old, new| if new.is_null() { old } else { merge(super::schema::ATTACHMENT, old, new) })
         }
         Kind::Pairs { .. } | Kind::Options | Kind::Ulimits | Kind::MountChoices => named(base, over, |_, new| new),
         Kind::Texts
@@ -124,8 +137,8 @@ fn value(kind: &Kind, how: Merge, mut base: Node, over: Node) -> Node {
         | Kind::FileReferences
         | Kind::Ports
         | Kind::Volumes => lists(base, over, None::<fn(&Node) -> String>),
-        Kind::DependsOn => super::depends::merge(base, over),
-        Kind::Build => merge(super::schema::BUILD, base, over),
+        Kind::DependsOn => super::depends::merge(dialect, base, over),
+        Kind::Build => merge(dialect, super::schema::BUILD, base, over),
         Kind::Text
         | Kind::TextOrNull
         | Kind::Scalar
@@ -146,6 +159,19 @@ fn value(kind: &Kind, how: Merge, mut base: Node, over: Node) -> Node {
         | Kind::TextOrList(_)
         | Kind::Anything => over,
     }
+}
+
+/// The subnets of `over`, each with what `base` says of the same subnet.
+fn subnets(base: &Node, mut over: Node) -> Node {
+    let Value::List(items) = &mut over.value else { return over };
+    let mut earlier: std::collections::BTreeMap<_, _> =
+        base.items().iter().map(|old| (identity(old, "subnet"), old)).collect();
+    for item in items {
+        if let Some(old) = earlier.remove(&identity(item, "subnet")) {
+            *item = merge(Dialect::Compose, &[], old.clone(), item.clone());
+        }
+    }
+    over
 }
 
 pub(super) fn named(base: Node, over: Node, combine: impl Fn(Node, Node) -> Node) -> Node {
@@ -193,7 +219,7 @@ fn identity(node: &Node, member: &str) -> String {
 }
 
 /// Two entries are one when they listen at the same place; those that do not publish are told apart by their target.
-fn port_key(node: &Node) -> String {
+pub(super) fn port_key(node: &Node) -> String {
     let number = |key| node.get(key).and_then(Node::as_int).unwrap_or(0);
     let published = number("published");
     let target = if published == 0 { number("target") } else { 0 };
@@ -202,7 +228,7 @@ fn port_key(node: &Node) -> String {
 }
 
 /// `SOURCE[:TARGET][:PERMISSIONS]`, or a mapping of them.
-fn device_key(node: &Node) -> String {
+pub(super) fn device_key(node: &Node) -> String {
     match node.as_text() {
         Some(text) => text.rsplit(':').find(|part| part.starts_with('/')).unwrap_or(text).to_owned(),
         None => identity(node, if node.get("target").is_some() { "target" } else { "source" }),
@@ -210,6 +236,6 @@ fn device_key(node: &Node) -> String {
 }
 
 /// `PATH[:OPTIONS]`.
-fn tmpfs_key(node: &Node) -> String {
+pub(super) fn tmpfs_key(node: &Node) -> String {
     node.as_text().and_then(|text| text.split(':').next()).unwrap_or_default().to_owned()
 }

@@ -2,7 +2,7 @@
 //!
 //! Called by `service` and `stack` with trees in canonical form.
 
-use super::accessors::{pairs, parsed, texts};
+use super::accessors::{pairs, parsed, text, texts};
 use super::budget::VALUE_BYTES;
 use super::context::Context;
 use super::interpolate::join;
@@ -42,7 +42,7 @@ pub(crate) fn lender(context: &mut Context<'_>, service: &Node, path: &str) -> S
         let pos = service.get("network_mode").map_or(service.pos, |node| node.pos);
         context.report.error(pos, &join(path, "network_mode"), message);
     }
-    format!("{}_{key}", context.stack)
+    context.service_name(key)
 }
 
 /// The networks a service is in; without any, the stack's default one.
@@ -84,6 +84,10 @@ pub(crate) fn attachments(context: &mut Context<'_>, entry: &Entry, path: &str) 
         out.extend(attachment(context, &network.key, Some(&network.node), entry, &at));
     }
     out.sort_by(|a, b| a.network.cmp(&b.network));
+    let mac_address = text(&entry.node, "mac_address");
+    if let Some(first) = out.first_mut().filter(|_| context.report.is_compose() && !mac_address.is_empty()) {
+        first.driver_options.entry(MAC_OPTION.to_owned()).or_insert(mac_address);
+    }
     out
 }
 
@@ -96,10 +100,14 @@ fn attachment(
 ) -> Option<Attachment> {
     context.used_networks.insert(key.to_owned());
     let network = context.reference("networks", key, service.pos, at)?;
-    context.report.spend(service.key.len(), service.pos, at)?;
+    let container_name = text(&service.node, "container_name");
+    context.report.spend(service.key.len() + container_name.len(), service.pos, at)?;
     let mut aliases = node.map(|node| texts(node, "aliases")).unwrap_or_default();
     if !OF_NODES.contains(&network.as_str()) {
         aliases.push(service.key.clone());
+        if !container_name.is_empty() && !aliases.contains(&container_name) {
+            aliases.push(container_name);
+        }
     }
     let address = node.and_then(|node| node.get("ipv4_address"));
     let address = parsed::<Ipv4Addr>(context, address, &join(at, "ipv4_address"), "an IPv4 address");
@@ -132,15 +140,24 @@ pub(crate) fn link(context: &mut Context<'_>, services: &mut [StackService]) {
             if context.report.spend(networks * (VALUE_BYTES + name.len()), item.pos, &path).is_none() {
                 return;
             }
-            if let Err(message) = link_one(context.stack, services, &entry.key, target, name) {
+            if let Err(message) = link_one(context, services, &entry.key, target, name) {
                 context.report.error(item.pos, &format!("{path}[{index}]"), message);
             }
         }
     }
 }
 
-fn link_one(stack: &str, services: &mut [StackService], from: &str, target: &str, name: &str) -> Result<(), String> {
-    let place = |key: &str| services.iter().position(|service| service.spec.name == format!("{stack}_{key}"));
+fn link_one(
+    context: &Context<'_>,
+    services: &mut [StackService],
+    from: &str,
+    target: &str,
+    name: &str,
+) -> Result<(), String> {
+    let place = |key: &str| {
+        let name = context.service_name(key);
+        services.iter().position(|service| service.spec.name == name)
+    };
     let Some((from, to)) = place(from).zip(place(target)) else {
         return Err(format!("{} is not a service of the stack; name one of its services", brief(target)));
     };

@@ -6,7 +6,7 @@ use super::interpolate::join;
 use super::parse::brief;
 use super::report::{Report, closest};
 use super::schema::{Key, Kind, Standing};
-use super::value::{Entry, Map, Node, Pos, Value};
+use super::value::{Entry, Map, Node, Pos, Value, float_text_up_to};
 use super::{forms, near_miss, schema, units, words};
 
 /// Brings `node` into the form of `kind`. `None`: it is wrong, and `report` says why.
@@ -143,7 +143,7 @@ impl Normal<'_> {
         let Some(text) = node.as_text() else {
             return self.wrong(&node, path, "a duration such as 1m30s");
         };
-        match units::duration(text) {
+        match units::duration(text).or_else(|| units::long_duration(text).filter(|_| self.report.is_compose())) {
             Some(value) => Some(Node::text(node.pos, units::duration_text(value))),
             None => {
                 let message = format!("\"{}\" is not a valid duration; use a form such as 1m30s or 500ms", brief(text));
@@ -178,11 +178,21 @@ impl Normal<'_> {
         let Some(text) = node.as_text() else {
             return if node.is_null() { Some(node) } else { self.list(&Kind::Text, node, path) };
         };
-        match words::split_like_docker(text) {
-            Ok(words) => {
-                if words::split(text).is_ok_and(|plain| plain != words) {
-                    let message = "a backslash is removed or a # starts a comment, as with docker stack; write the command as a list to keep them";
-                    self.report.warn(node.pos, path, message);
+        let split = match self.report.is_compose() {
+            true => words::split_like_compose(text).map(|(words, operator)| {
+                let warning = |c| format!("everything from the unquoted {c} on is dropped, as by Compose; use sh -c to run a shell command");
+                (words, operator.map(warning))
+            }),
+            false => words::split_like_docker(text).map(|words| {
+                let warning = "a backslash is removed or a # starts a comment, as with docker stack; write the command as a list to keep them";
+                let differs = words::split(text).is_ok_and(|plain| plain != words);
+                (words, differs.then(|| warning.to_owned()))
+            }),
+        };
+        match split {
+            Ok((words, warning)) => {
+                if let Some(warning) = warning {
+                    self.report.warn(node.pos, path, warning);
                 }
                 let words = words.into_iter().map(|word| Node::text(node.pos, word)).collect();
                 Some(Node::new(node.pos, Value::List(words)))
@@ -221,6 +231,8 @@ impl Normal<'_> {
                         entry.node
                     } else if entry.node.is_null() {
                         if nulls { entry.node } else { Node::text(entry.node.pos, "") }
+                    } else if let (Value::Float(number), true) = (&entry.node.value, self.report.is_compose()) {
+                        Node::text(entry.node.pos, float_text_up_to(*number, 1e6))
                     } else if let Some(text) = entry.node.scalar_text() {
                         Node::text(entry.node.pos, text)
                     } else if let Some(truth) = entry.node.as_bool().filter(|_| truths) {
@@ -305,8 +317,11 @@ impl Normal<'_> {
         if node.is_reset() {
             return Some(node);
         }
-        let is_fine = node.as_text().is_some_and(|text| key.fine.contains(&text));
-        match key.standing {
+        let written = node.as_text().or(node.as_bool().map(|truth| if truth { "true" } else { "false" }));
+        let in_compose = key.in_compose.as_ref().filter(|_| self.report.is_compose());
+        let is_fine =
+            written.is_some_and(|text| key.fine.contains(&text)) && (in_compose.is_some() || key.in_compose.is_none());
+        match *in_compose.unwrap_or(&key.standing) {
             Standing::Honoured => {}
             Standing::Ignored(_) | Standing::Refused(_) if is_fine => {}
             Standing::Ignored(instead) => self.report.warn(pos, path, instead),

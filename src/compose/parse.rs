@@ -20,6 +20,9 @@ pub(super) const NODES_MAX: usize = 50_000;
 /// Deepest nesting; the specification needs about ten.
 const DEPTH_MAX: usize = 64;
 
+/// Most YAML documents of one file.
+const DOCUMENTS_MAX: usize = 16;
+
 /// A collection that is still open.
 struct Frame {
     pos: Pos,
@@ -91,7 +94,14 @@ pub(crate) fn parse(text: &str, file: usize, report: &mut Report) -> Option<Node
         match event {
             Event::DocumentStart(_) => {
                 documents += 1;
-                if documents > 1 {
+                if documents > 1 && builder.report.is_compose() {
+                    builder.report.error(
+                        pos,
+                        "",
+                        format!("a file may have at most {DOCUMENTS_MAX} YAML documents, none of them empty"),
+                    );
+                    break;
+                } else if documents > 1 {
                     builder.report.warn(
                         pos,
                         "",
@@ -326,6 +336,10 @@ impl Builder<'_> {
 
     fn scalar(&mut self, text: &str, plain: bool, tag: Option<&Tag>, pos: Pos) -> Result<Value, Stopped> {
         let text = match tag {
+            None if plain && self.report.is_compose() && !self.at_key() => {
+                return resolve_like_compose(text)
+                    .ok_or_else(|| self.stop(pos, "Compose rewrites an unquoted timestamp; put it in quotes"));
+            }
             None if plain => return Ok(resolve(text)),
             Some(tag) if tag.is_yaml_core_schema() => match tag.suffix.as_str() {
                 "int" | "float" | "bool" | "null" => return Ok(resolve(text)),
@@ -403,6 +417,53 @@ fn resolve(text: &str) -> Value {
         }
     }
     Value::Text { text: text.to_owned(), expanded: false }
+}
+
+/// [`resolve`] with Compose's conversions: digits that are not an integer are a float, and a date is a time in Go's
+/// notation. `None` for a date with a time, whose notation depends on the client's time zone.
+fn resolve_like_compose(text: &str) -> Option<Value> {
+    let value = resolve(text);
+    if !matches!(value, Value::Text { .. }) {
+        return Some(value);
+    }
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
+    let is_exact = !text.starts_with('0') && text.parse::<u64>().is_ok();
+    if is_digits(text.strip_prefix(['-', '+']).unwrap_or(text)) && !is_exact {
+        return Some(text.parse().ok().filter(|number: &f64| number.is_finite()).map_or(value, Value::Float));
+    }
+    let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, ""));
+    let fields: Vec<&str> = date.splitn(3, '-').collect();
+    let is_up_to =
+        |field: &str, max: u8| field.len() <= 2 && field.parse().is_ok_and(|number| (1..=max).contains(&number));
+    let [year, month, day] = fields[..] else { return Some(value) };
+    if year.len() != 4 || !fields.iter().all(|field| is_digits(field)) || !is_up_to(month, 12) || !is_up_to(day, 31) {
+        return Some(value);
+    }
+    if date == text {
+        return Some(Value::Text { text: format!("{year}-{month:0>2}-{day:0>2} 00:00:00 +0000 UTC"), expanded: false });
+    }
+    // A time after a T needs a zone, and one after a space must have none.
+    let has_zone = time.contains(['Z', '+', '-']);
+    let is_time = time.matches(':').count() >= 2 && time.bytes().all(|b| b.is_ascii_digit() || b":.Z+-".contains(&b));
+    (!is_time || has_zone == text.contains(' ')).then_some(value)
+}
+
+/// The documents of a file, which Compose merges like separate files. Each keeps its line numbers. Those after
+/// [`DOCUMENTS_MAX`] stay in the last, where [`parse`] reports them.
+pub(crate) fn documents(text: &str) -> Vec<String> {
+    let (mut all, mut current, mut has_content) = (Vec::new(), String::new(), false);
+    for (line, number) in text.split_inclusive('\n').zip(0..) {
+        let marked = line.strip_prefix("---").filter(|rest| rest.is_empty() || rest.starts_with(char::is_whitespace));
+        if marked.is_some() && has_content && all.len() + 1 < DOCUMENTS_MAX {
+            all.push(std::mem::replace(&mut current, "\n".repeat(number)));
+            has_content = false;
+        }
+        let content = marked.unwrap_or(line).trim_start_matches('\u{feff}').trim();
+        has_content |= !content.is_empty() && !content.starts_with(['#', '%']);
+        current.push_str(line);
+    }
+    all.extend((has_content || all.is_empty()).then_some(current));
+    all
 }
 
 fn integer(text: &str) -> Option<i64> {

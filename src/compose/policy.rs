@@ -37,7 +37,7 @@ fn list<T: FromStr<Err = String>>(context: &mut Context<'_>, rule: &Node, at: &s
 fn in_full(context: &mut Context<'_>, party: Party, rule: &Node, at: &str) -> Party {
     let Party::Service(name) = &party else { return party };
     if context.root.get("services").is_some_and(|services| services.get(name).is_some()) {
-        return Party::Service(format!("{}_{name}", context.stack));
+        return Party::Service(context.service_name(name));
     }
     if !name.contains('_') {
         let message =

@@ -16,7 +16,10 @@ pub(crate) fn name(env: &Environment) -> Option<&str> {
 /// The project name that Compose uses without `-p`: `COMPOSE_PROJECT_NAME`, else the last `name:` of the files, else the
 /// name of the directory. The last two are normalized, which can leave nothing of them.
 pub fn project_name(files: &[SourceFile], env: &Environment, reader: &dyn Files) -> String {
-    let in_files = || files.iter().rev().find_map(|file| written(file, env)).map(|name| normalized(&name));
+    let in_files = || {
+        let mut documents = files.iter().rev().flat_map(|file| parse::documents(&file.text).into_iter().rev());
+        documents.find_map(|text| written(&text, env)).map(|name| normalized(&name))
+    };
     let of_directory = || {
         let directory = paths::join(&paths::of_client(reader.directory()), ".");
         normalized(directory.rsplit('/').next().unwrap_or_default())
@@ -25,7 +28,7 @@ pub fn project_name(files: &[SourceFile], env: &Environment, reader: &dyn Files)
 }
 
 /// Keeps the characters that Compose allows in a project name.
-pub(crate) fn normalized(name: &str) -> String {
+fn normalized(name: &str) -> String {
     let kept = name.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '-', "");
     kept.trim_start_matches(['_', '-']).to_owned()
 }
@@ -47,7 +50,7 @@ pub(crate) fn with_name<'e>(
             Some(name.map_or_else(|| project_name(files, env, reader), str::to_owned))
         }
         Some(name) if used => Some(name.to_owned()),
-        None if used => files.iter().rev().find_map(|file| written(file, env)),
+        None if used => files.iter().rev().find_map(|file| written(&file.text, env)),
         Some(_) | None => None,
     };
     match name {
@@ -61,8 +64,8 @@ pub(crate) fn with_name<'e>(
 }
 
 /// The name in a file; what is wrong with the file is told when it is read for good.
-fn written(file: &SourceFile, env: &Environment) -> Option<String> {
-    let root = parse::parse(&file.text, 0, &mut Report::default())?;
+fn written(text: &str, env: &Environment) -> Option<String> {
+    let root = parse::parse(text, 0, &mut Report::default())?;
     let name = expand(root.get("name").and_then(Node::as_text)?, env, &mut Vec::new()).ok()?;
     Some(name).filter(|name| !name.is_empty())
 }

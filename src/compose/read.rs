@@ -155,7 +155,16 @@ impl<'a> Reader<'a> {
     /// Files that override one another, and what they include, in canonical form. `trail`: the files that led here.
     /// `None`, or anything at all in the errors of the report: do not use it.
     pub fn set(&mut self, files: &[SourceFile], around: &Arc<Surroundings>, trail: &Trail) -> Option<Node> {
-        let mut roots: Vec<Node> = files.iter().filter_map(|file| self.parsed(file, around)).collect();
+        let mut roots = Vec::new();
+        for file in files {
+            if !self.report.is_compose() {
+                roots.extend(self.parsed(file, around));
+                continue;
+            }
+            for text in parse::documents(&file.text) {
+                roots.extend(self.parsed(&SourceFile { name: file.name.clone(), text }, around));
+            }
+        }
         let end = self.written.len();
         let mut parts = Parts::default();
         for root in &mut roots {
@@ -174,7 +183,7 @@ impl<'a> Reader<'a> {
                 Some(base) => {
                     same_version(&base, &root, self.report);
                     warn_of_other_volumes(&base, &root, self.report);
-                    Some(merge(schema::TOP, base, root))
+                    Some(merge(self.report.dialect, schema::TOP, base, root))
                 }
             };
         }
@@ -253,21 +262,33 @@ impl<'a> Reader<'a> {
         let piles: Vec<_> = files.iter().map(|file| self.layers(*file, name)).collect();
         let mut piles: Vec<Vec<Layer>> = piles.into_iter().collect::<Option<_>>()?;
         marks::take_away(&mut piles.iter_mut().flatten().map(|layer| &mut layer.node).collect::<Vec<_>>());
+        if self.report.is_compose() {
+            piles.iter_mut().flatten().skip(1).for_each(|layer| drop_nulls(&mut layer.node));
+        }
         let profiles = self.profiles_of(&mut piles)?;
         if !self.profiles.is_on(name, profiles) {
             return None;
         }
         let piles: Vec<_> = piles.into_iter().map(|pile| self.pile(name, pile)).collect();
         let piles: Vec<Node> = piles.into_iter().collect::<Option<_>>()?;
-        piles.into_iter().reduce(|base, over| merge(schema::SERVICE, base, over)).map(entry)
+        let mut service =
+            piles.into_iter().reduce(|base, over| merge(self.report.dialect, schema::SERVICE, base, over))?;
+        // Compose reads env files after merging, so that `environment` of any file overrides them.
+        if self.report.is_compose() {
+            self.resolver().service(&mut service, &join("services", name));
+        }
+        Some(entry(service))
     }
 
     /// What one file says of a service, with what it extends, in canonical form.
     fn pile(&mut self, name: &str, layers: Vec<Layer>) -> Option<Node> {
         let layers: Vec<_> = layers.into_iter().map(|layer| self.layer(layer)).collect();
         let layers: Vec<Node> = layers.into_iter().collect::<Option<_>>()?;
-        let mut service = layers.into_iter().reduce(|base, over| merge(schema::SERVICE, base, over))?;
-        self.resolver().service(&mut service, &join("services", name));
+        let mut service =
+            layers.into_iter().reduce(|base, over| merge(self.report.dialect, schema::SERVICE, base, over))?;
+        if !self.report.is_compose() {
+            self.resolver().service(&mut service, &join("services", name));
+        }
         Some(service)
     }
 
@@ -289,11 +310,22 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Settles the file's version: any of 3. A file without one follows the newest rules.
+/// For Compose, a service or a key without a value overrides nothing. A null command selects the image's.
+fn drop_nulls(service: &mut Node) {
+    if service.is_null() {
+        service.value = Value::Map(Map::default());
+    }
+    let has_meaning = |key: &str| matches!(key, "command" | "entrypoint") || key.starts_with("x-");
+    if let Some(map) = service.as_map_mut() {
+        map.0.retain(|entry| !entry.node.is_null() || entry.node.is_reset() || has_meaning(&entry.key));
+    }
+}
+
+/// Settles the file's version: any of 3. Compose ignores it. A file without one follows the newest rules.
 pub(crate) fn version(root: &mut Node, report: &mut Report) -> Option<()> {
     let pos = root.pos;
     let map = root.as_map_mut()?;
-    let version = match map.get("version").filter(|node| !node.is_reset()) {
+    let version = match map.get("version").filter(|node| !node.is_reset() && !report.is_compose()) {
         Some(node) => known_version(node, pos, report)?,
         None => VERSION_DEFAULT.to_owned(),
     };
@@ -313,7 +345,7 @@ fn known_version(node: &Node, root: Pos, report: &mut Report) -> Option<String> 
         (_, Some(Err(_)) | None) => {
             let pos = if node.pos.line == 0 { root } else { node.pos };
             let message = format!(
-                "unsupported version \"{}\"; write the file for version 3 and remove this line",
+                "unsupported version \"{}\"; use swarm deploy, or write the file for version 3 and remove this line",
                 parse::brief(text)
             );
             report.error(pos, "version", message);

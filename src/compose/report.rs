@@ -150,6 +150,11 @@ impl Report {
         self.warnings.extend(note.map(|note| (pos, note)));
     }
 
+    /// Whether a warning at `pos` contains `text`.
+    pub fn has_warning(&self, pos: Pos, text: &str) -> bool {
+        self.warnings.iter().any(|(at, note)| *at == pos && note.message.contains(text))
+    }
+
     pub fn failed(&self) -> bool {
         !self.errors.is_empty()
     }

@@ -6,13 +6,13 @@
 
 use super::budget::VALUE_BYTES;
 use super::host::security_option;
-use super::interpolate::join;
+use super::interpolate::{Environment, join};
 use super::local_mounts::{self, Base};
 use super::origin::Origins;
 use super::parse::brief;
 use super::report::Report;
 use super::value::{Entry, Map, Mark, Node, Value};
-use super::{Files, paths, words};
+use super::{Files, SourceFile, compose_rules, dotenv, paths, words};
 use swarm_core::seccomp;
 
 /// Most bytes of an environment file.
@@ -184,12 +184,22 @@ impl Resolver<'_> {
     fn environment(&mut self, service: &mut Map, path: &str) {
         let mut all = Vec::new();
         let files = service.get("env_file").filter(|files| !files.is_reset()).cloned();
-        for file in files.iter().flat_map(Node::items) {
-            self.env_file(file, &join(path, "env_file"), &mut all);
-        }
         let own = service.get("environment").cloned();
-        let mut all = Map::from_entries(all.into_iter().chain(own.iter().flat_map(Node::entries).cloned()));
-        self.fill_empty(&mut all, path);
+        let entries = own.iter().flat_map(Node::entries).cloned();
+        let mut all = if self.report.is_compose() {
+            // A reset removes the service's own value, and uncovers that of an env file.
+            let (reset, entries): (Vec<_>, Vec<_>) = entries.partition(|entry| entry.node.is_reset());
+            let values = entries.iter().filter_map(|entry| Some((entry.key.clone(), entry.node.as_text()?.to_owned())));
+            all = self.dotenv_files(files.clone(), Some(&values.collect()), &join(path, "env_file"));
+            Map::from_entries(reset.into_iter().chain(all).chain(entries))
+        } else {
+            for file in files.iter().flat_map(Node::items) {
+                self.env_file(file, &join(path, "env_file"), &mut all);
+            }
+            let mut all = Map::from_entries(all.into_iter().chain(entries));
+            self.fill_empty(&mut all, path);
+            all
+        };
         self.fill(&mut all);
         // What the service resets or overrides is gone from the earlier files already; their environment files stay.
         if let Some(pos) = own.as_ref().or(files.as_ref()).map(|node| node.pos) {
@@ -275,9 +285,13 @@ impl Resolver<'_> {
     fn labels(&mut self, service: &mut Map, path: &str) {
         let Some(files) = service.remove("label_file") else { return };
         let mut all = Vec::new();
-        for file in files.items() {
-            for (name, value) in self.pairs(file, &join(path, "label_file")) {
-                all.push(Entry { key: name, pos: file.pos, node: Node::text(file.pos, value.unwrap_or_default()) });
+        if self.report.is_compose() {
+            all = self.dotenv_files(Some(files.clone()), None, &join(path, "label_file"));
+        } else {
+            for file in files.items() {
+                for (name, value) in self.pairs(file, &join(path, "label_file")) {
+                    all.push(Entry { key: name, pos: file.pos, node: Node::text(file.pos, value.unwrap_or_default()) });
+                }
             }
         }
         all.extend_from_slice(service.get("labels").map_or(&[][..], Node::entries));
@@ -285,39 +299,68 @@ impl Resolver<'_> {
         service.put("labels", files.pos, Node::new(files.pos, Value::Map(all)));
     }
 
-    /// The lines of a file of `NAME=value`; what is wrong with it goes to the report.
-    fn pairs(&mut self, file: &Node, path: &str) -> Vec<words::Variable> {
+    /// The variables of env or label files, as Compose reads them. With `own`, the service's variables, references see
+    /// the caller's and these before those of the files.
+    fn dotenv_files(&mut self, mut files: Option<Node>, own: Option<&Environment>, path: &str) -> Vec<Entry> {
+        let (mut all, mut earlier) = (Vec::new(), Environment::new());
+        if let Some(files) = &mut files {
+            let name = |file: &Node| file.get("path").unwrap_or(file).as_text().unwrap_or_default().to_owned();
+            compose_rules::unique(files, |file| self.origins.of(file.pos).path(&name(file)));
+        }
+        for file in files.iter().flat_map(Node::items) {
+            let first = all.len();
+            if file.get("format").is_some_and(|format| !format.is_zero()) {
+                self.env_file(file, path, &mut all);
+            } else if let Some(source) = self.source(file, path) {
+                let outer = own.map_or(Vec::new(), |own| vec![&*self.origins.of(file.pos).env, own]);
+                let read = dotenv::service_file(&source, &outer, &earlier).unwrap_or_else(|errors| {
+                    errors.iter().for_each(|error| self.report.error(file.pos, path, error.to_string()));
+                    dotenv::Variables::default()
+                });
+                read.warnings.iter().for_each(|warning| self.report.warn(file.pos, path, warning.to_string()));
+                // The text has been charged; references add to it.
+                let bytes = read.environment.values().map(String::len).sum::<usize>();
+                if self.report.spend(bytes.saturating_sub(source.text.len()), file.pos, path).is_none() {
+                    break;
+                }
+                let entry = |(key, value)| Entry { key, pos: file.pos, node: Node::text(file.pos, value) };
+                all.extend(read.environment.into_iter().map(entry));
+            }
+            earlier.extend(
+                all[first..].iter().filter_map(|entry| Some((entry.key.clone(), entry.node.as_text()?.to_owned()))),
+            );
+        }
+        all
+    }
+
+    /// The text of an env or label file. `None` if an optional file is missing, or after an error.
+    fn source(&mut self, file: &Node, path: &str) -> Option<SourceFile> {
         let optional = file.get("required").and_then(Node::as_bool) == Some(false);
-        let Some(name) = file.get("path").unwrap_or(file).as_text() else { return Vec::new() };
-        let full = self.origins.of(file.pos).path(name);
-        if self.report.budget.is_exceeded() {
-            return Vec::new();
-        }
+        let full = self.origins.of(file.pos).path(file.get("path").unwrap_or(file).as_text()?);
+        self.report.spend(0, file.pos, path)?;
         let read = self.files.read(&full);
-        if self.report.spend(read.as_deref().map_or(0, cost_of_lines), file.pos, path).is_none() {
-            return Vec::new();
-        }
-        let lines = match read {
-            Err(_) if optional => return Vec::new(),
+        self.report.spend(read.as_deref().map_or(0, cost_of_lines), file.pos, path)?;
+        let text = match read {
+            Err(_) if optional => return None,
             Err(why) => Err(format!("cannot read {full}: {why}")),
             Ok(bytes) if bytes.len() > ENV_FILE_BYTES_MAX => {
                 Err(format!("{full} is longer than {ENV_FILE_BYTES_MAX} bytes"))
             }
-            Ok(bytes) => match super::decode(&bytes) {
-                Ok(text) => {
-                    let values = text.lines().zip(1..).filter(|(text, _)| !text.trim_start().starts_with('#'));
-                    for (line, (_, why)) in
-                        values.filter_map(|(text, line)| Some((line, super::lookalike(text.trim_start())?)))
-                    {
-                        self.report.warn(file.pos, path, format!("{}:{line}: {why}", brief(&full)));
-                    }
-                    words::env_file(&text).map_err(|(line, why)| format!("{}:{line}: {why}", brief(&full)))
-                }
-                Err(why) => Err(format!("cannot read {full}: {why}")),
-            },
+            Ok(bytes) => super::decode(&bytes).map_err(|why| format!("cannot read {full}: {why}")),
         };
-        lines.unwrap_or_else(|message| {
-            self.report.error(file.pos, path, message);
+        let text = text.map_err(|message| self.report.error(file.pos, path, message)).ok()?;
+        Some(SourceFile { name: brief(&full), text })
+    }
+
+    /// The lines of a file of `NAME=value`, taken literally. Errors go to the report.
+    fn pairs(&mut self, file: &Node, path: &str) -> Vec<words::Variable> {
+        let Some(SourceFile { name, text }) = self.source(file, path) else { return Vec::new() };
+        let values = text.lines().zip(1..).filter(|(text, _)| !text.trim_start().starts_with('#'));
+        for (line, (_, why)) in values.filter_map(|(text, line)| Some((line, super::lookalike(text.trim_start())?))) {
+            self.report.warn(file.pos, path, format!("{name}:{line}: {why}"));
+        }
+        words::env_file(&text).unwrap_or_else(|(line, why)| {
+            self.report.error(file.pos, path, format!("{name}:{line}: {why}"));
             Vec::new()
         })
     }

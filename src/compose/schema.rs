@@ -13,6 +13,8 @@ pub(crate) struct Key {
     pub name: &'static str,
     pub kind: Kind,
     pub standing: Standing,
+    /// Replaces `standing` in the Compose dialect.
+    pub in_compose: Option<Standing>,
     pub merge: Merge,
     /// Zero, false and empty mean something of their own: the canonical form keeps them.
     pub keep: bool,
@@ -25,9 +27,28 @@ impl Key {
         self.fine = values;
         self
     }
+
+    /// The Compose dialect takes this key, which is a `kind`.
+    const fn but_compose_takes(mut self, kind: Kind) -> Self {
+        (self.kind, self.merge) = (kind, Merge::Deep);
+        self.in_compose = Some(Standing::Honoured);
+        self
+    }
+
+    const fn but_compose_ignores(mut self, why: &'static str) -> Self {
+        self.in_compose = Some(Standing::Ignored(why));
+        self
+    }
+
+    /// The Compose dialect takes these values of a key that is refused.
+    const fn but_compose_allows(mut self, values: &'static [&'static str]) -> Self {
+        self.in_compose = Some(self.standing);
+        self.but_fine(values)
+    }
 }
 
 /// What becomes of a key. Some that are honoured are not in every value: see `unserved`.
+#[derive(Clone, Copy)]
 pub(crate) enum Standing {
     Honoured,
     /// Accepted with a warning: the text says what to do instead.
@@ -42,6 +63,10 @@ pub(crate) enum Merge {
     /// Scalars are replaced, lists appended, mappings merged key by key.
     Deep,
     Replace,
+    /// Compose appends instead.
+    ReplaceInStack,
+    /// Replaced, but Compose merges items with the same subnet.
+    Subnets,
     /// By published port, protocol and address.
     Ports,
     /// Items of a list are mappings, told apart by this member; the later replaces the earlier.
@@ -128,7 +153,7 @@ pub(crate) use objects::TLS_SECRETS;
 use objects::{CONFIG, NETWORK, SECRET, VOLUME};
 
 const fn merged(name: &'static str, kind: Kind, merge: Merge) -> Key {
-    Key { name, kind, standing: Standing::Honoured, merge, keep: false, fine: &[] }
+    Key { name, kind, standing: Standing::Honoured, in_compose: None, merge, keep: false, fine: &[] }
 }
 
 const fn key(name: &'static str, kind: Kind) -> Key {
@@ -180,11 +205,7 @@ pub(crate) static SERVICE: &[Key] = &[
     ignored("cgroup_parent", Text, "ignored; set limits with deploy.resources.limits"),
     merged("command", Words, Merge::Replace),
     merged("configs", FileReferences, Merge::By("source")),
-    ignored(
-        "container_name",
-        Text,
-        "ignored; containers are named after their service and slot, and are reachable by the service name",
-    ),
+    key("container_name", Text),
     ignored("credential_spec", Anything, "ignored; applies only to Windows containers"),
     key("depends_on", DependsOn),
     key("deploy", ObjectOrNull(DEPLOY)),
@@ -213,7 +234,8 @@ pub(crate) static SERVICE: &[Key] = &[
     key("labels", Pairs { nulls: false }),
     key("links", Texts),
     merged("logging", Object(LOGGING), Merge::Logging),
-    ignored("mac_address", Text, "ignored; set mac_address under one of the service's networks"),
+    ignored("mac_address", Text, "ignored; set mac_address under one of the service's networks")
+        .but_compose_takes(Text),
     key("mem_limit", Bytes),
     key("mem_reservation", Bytes),
     key("network_mode", Text),
@@ -247,42 +269,43 @@ pub(crate) static SERVICE: &[Key] = &[
     key("userns_mode", Text),
     merged("volumes", Volumes, Merge::By("target")),
     key("working_dir", Text),
-    refused("annotations", "use labels"),
-    refused("attach", "remove it"),
+    refused("annotations", "use labels").but_compose_takes(Pairs { nulls: false }),
+    refused("attach", "remove it").but_compose_takes(Bool),
     refused("blkio_config", "remove it"),
     key("cgroup", Text),
-    refused("cpu_count", "use deploy.resources.limits.cpus"),
-    refused("cpu_percent", "use deploy.resources.limits.cpus"),
-    refused("cpu_period", "use deploy.resources.limits.cpus"),
-    refused("cpu_quota", "use deploy.resources.limits.cpus"),
+    refused("cpu_count", "use deploy.resources.limits.cpus").but_compose_takes(Int),
+    refused("cpu_percent", "use deploy.resources.limits.cpus")
+        .but_compose_ignores("ignored; applies only to Windows containers"),
+    refused("cpu_period", "use deploy.resources.limits.cpus").but_compose_takes(Int),
+    refused("cpu_quota", "use deploy.resources.limits.cpus").but_compose_takes(Int),
     refused("cpu_rt_period", "remove it"),
     refused("cpu_rt_runtime", "remove it"),
     key("cpu_shares", Count),
     key("cpuset", Scalar),
     refused("x-placement", "set it under deploy, or on the volume"),
     refused("x-replace-after", "set it under deploy"),
-    refused("develop", "remove it"),
+    refused("develop", "remove it").but_compose_takes(Anything),
     key("device_cgroup_rules", Texts),
-    merged("gpus", TextOrList(REQUEST), Merge::Replace),
+    merged("gpus", TextOrList(REQUEST), Merge::ReplaceInStack),
     refused("log_driver", "use logging.driver"),
     refused("log_opt", "use logging.options"),
     kept("mem_swappiness", Count),
     key("memswap_limit", Scalar),
     refused("models", "remove it"),
     refused("net", "use networks"),
-    refused("oom_kill_disable", "remove it"),
+    refused("oom_kill_disable", "remove it").but_compose_ignores("ignored; cgroup v2 cannot disable the OOM killer"),
     key("post_start", List(&Object(HOOK))),
     refused("pre_start", "run it as a service in replicated-job mode, and wait for it with depends_on"),
     key("pre_stop", List(&Object(HOOK))),
     refused("provider", "remove it"),
     key("pull_policy", Text),
     refused("pull_refresh_after", "use pull_policy: always"),
-    refused("runtime", "remove it"),
+    refused("runtime", "containers run in the built-in runtime; remove it").but_compose_allows(&["runc"]),
     refused("storage_opt", "remove it"),
-    refused("use_api_socket", "remove it"),
+    refused("use_api_socket", "remove it").but_compose_allows(&["false"]),
     key("uts", Text),
     refused("volume_driver", "set driver on the volume under the top-level volumes:"),
-    refused("volumes_from", "use a named volume that both services mount"),
+    refused("volumes_from", "use a named volume that both services mount").but_compose_takes(Texts),
 ];
 
 /// `extends`, long form.
@@ -421,18 +444,20 @@ static PLACEMENT: &[Key] =
 
 static PREFERENCE: &[Key] = &[key("spread", Text)];
 
+const NO_NETWORK_ORDER: &str = "ignored; networks are attached in the order of their names";
+
 /// One network of a service.
 pub(crate) static ATTACHMENT: &[Key] = &[
-    merged("aliases", Texts, Merge::Replace),
+    merged("aliases", Texts, Merge::ReplaceInStack),
     key("driver_opts", Options),
     key("interface_name", Text),
     key("ipv4_address", Text),
     key("ipv6_address", Text),
     key("mac_address", Text),
     refused("x-policy", "set it on the service, or on the network's top-level definition"),
-    refused("gw_priority", "remove it"),
+    refused("gw_priority", "remove it").but_compose_ignores(NO_NETWORK_ORDER),
     refused("link_local_ips", "remove it"),
-    refused("priority", "remove it"),
+    refused("priority", "remove it").but_compose_ignores(NO_NETWORK_ORDER),
 ];
 
 /// One secret or config of a service, long form.

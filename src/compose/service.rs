@@ -23,11 +23,15 @@ use swarm_core::spec::unheeded_log_options;
 /// Mode of a secret's or config's file when nothing is said (docker: 0444).
 const FILE_MODE_DEFAULT: u32 = 0o444;
 
+/// Docker restarts a container almost at once, and backs off while it keeps failing.
+const COMPOSE_RESTART_DELAY: Duration = Duration::from_secs(1);
+const COMPOSE_RESTART_BACKOFF_MAX: Duration = Duration::from_secs(30);
+
 /// The service that `entry` describes; what is wrong goes to the report.
 pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService {
     let path = join("services", &entry.key);
     let node = &entry.node;
-    let name = format!("{}_{}", context.stack, entry.key);
+    let name = context.service_name(&entry.key);
     let deploy = node.get("deploy");
     let at = join(&path, "deploy");
     let mut image = text(node, "image");
@@ -49,7 +53,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     stateful::apply_placement(context, deploy, &at, &mut container.mounts);
     let mut resources = resources(context, node, &path);
     gpus::reserve(&mut resources.reservations.generic, gpus.count);
-    let mut restart = restart(context, node, deploy, &path, is_job);
+    let mut restart = restart(context, entry, &path, is_job);
     if is_job && restart.condition == RestartCondition::Any {
         let long = deploy.and_then(|deploy| deploy.get("restart_policy")?.get("condition"));
         let key = if long.is_some() { "deploy.restart_policy.condition" } else { "restart" };
@@ -190,6 +194,7 @@ fn swap(context: &mut Context<'_>, service: &Node, path: &str, memory: i64) -> O
     let text = node.as_text().unwrap_or_default();
     let wrong = match (text, units::bytes(text)) {
         ("-1", _) if memory > 0 => return Some(-1),
+        ("-1", _) if context.report.is_compose() => return None,
         (_, Some(0)) => return None,
         (_, Some(all)) if memory > 0 && all >= memory => return Some(all - memory),
         (_, Some(_)) if memory > 0 => {
@@ -217,10 +222,18 @@ fn memory(node: Option<&Node>) -> i64 {
 }
 
 /// `deploy.restart_policy`, else what `restart` says, as docker takes it.
-fn restart(context: &mut Context<'_>, node: &Node, deploy: Option<&Node>, path: &str, is_job: bool) -> RestartPolicy {
+fn restart(context: &mut Context<'_>, service: &Entry, path: &str, is_job: bool) -> RestartPolicy {
+    let (node, deploy, is_compose) = (&service.node, service.node.get("deploy"), context.report.is_compose());
     let short = node.get("restart").filter(|restart| !restart.is_zero());
-    let unless_said = if is_job { RestartCondition::OnFailure } else { RestartCondition::Any };
-    let default = RestartPolicy { condition: unless_said, ..RestartPolicy::default() };
+    let unless_said = match is_compose {
+        true if context.awaited.contains(service.key.as_str()) => RestartCondition::None,
+        false if !is_job => RestartCondition::Any,
+        true | false => RestartCondition::OnFailure,
+    };
+    let mut default = RestartPolicy { condition: unless_said, ..RestartPolicy::default() };
+    if is_compose && deploy.and_then(|deploy| deploy.get("restart_policy")?.get("delay")).is_none() {
+        (default.delay, default.backoff_max) = (COMPOSE_RESTART_DELAY, COMPOSE_RESTART_BACKOFF_MAX);
+    }
     if let Some(policy) = deploy.and_then(|deploy| deploy.get("restart_policy")) {
         let at = join(path, "deploy.restart_policy");
         if let Some(short) = short {
@@ -230,10 +243,14 @@ fn restart(context: &mut Context<'_>, node: &Node, deploy: Option<&Node>, path: 
             ("any", RestartCondition::Any),
             ("on-failure", RestartCondition::OnFailure),
             ("none", RestartCondition::None),
+            ("no", RestartCondition::None),
+            ("always", RestartCondition::Any),
+            ("unless-stopped", RestartCondition::Any),
         ];
+        let words = if is_compose { &words[..] } else { &words[..3] };
         return RestartPolicy {
             condition: match policy.get("condition").filter(|condition| !condition.is_zero()) {
-                Some(condition) => word(context, Some(condition), &join(&at, "condition"), &words),
+                Some(condition) => word(context, Some(condition), &join(&at, "condition"), words),
                 None => unless_said,
             },
             delay: duration(Some(policy), "delay").unwrap_or(default.delay),
@@ -245,6 +262,11 @@ fn restart(context: &mut Context<'_>, node: &Node, deploy: Option<&Node>, path: 
     let Some(short) = short else { return default };
     let text = short.as_text().unwrap_or_default();
     let (name, attempts) = text.split_once(':').unwrap_or((text, ""));
+    let name = match name {
+        "none" if is_compose => "no",
+        "any" if is_compose => "always",
+        name => name,
+    };
     let attempts = if attempts.is_empty() { Some(0) } else { attempts.parse().ok() };
     match (name, attempts) {
         ("no", Some(0)) => RestartPolicy { condition: RestartCondition::None, ..default },

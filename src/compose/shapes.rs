@@ -2,6 +2,7 @@
 //!
 //! The other half of `normal`, which calls it. Ports and volumes have a file of their own, `forms`.
 
+use super::budget::VALUE_BYTES;
 use super::interpolate::join;
 use super::normal::{Normal, alone, single};
 use super::schema::{self, Kind};
@@ -34,6 +35,14 @@ impl Normal<'_> {
                 for (index, item) in self.list(&Kind::Text, node, path)?.items().iter().enumerate() {
                     let text = item.as_text().unwrap_or_default();
                     match text.split_once('=').or_else(|| text.split_once(':')) {
+                        Some((name, addresses)) if self.report.is_compose() => {
+                            self.report.spend(
+                                addresses.matches(',').count() * (VALUE_BYTES + name.len()),
+                                item.pos,
+                                path,
+                            )?;
+                            items.extend(addresses.split(',').map(|address| host(item.pos, name, address)));
+                        }
                         Some((name, address)) => items.push(host(item.pos, name, address)),
                         None => {
                             self.report.warn(

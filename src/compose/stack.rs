@@ -173,6 +173,7 @@ pub(crate) fn build(
         root,
         stack: name,
         origins,
+        awaited: depends::awaited(root),
         local_mounts: Vec::new(),
         report,
         used_networks: BTreeSet::new(),
@@ -190,7 +191,7 @@ pub(crate) fn build(
     for (entry, service) in declared.iter().zip(&mut services) {
         service.build = builds::read(&mut context, entry, origins);
         let Some(dropped) = dropped.get(&entry.key) else { continue };
-        let dropped: BTreeSet<String> = dropped.iter().map(|key| format!("{name}_{key}")).collect();
+        let dropped: BTreeSet<String> = dropped.iter().map(|key| context.service_name(key)).collect();
         service.spec.depends_on.retain(|dependency| !dropped.contains(&dependency.service));
     }
     for found in unsupported::find(root) {
@@ -261,7 +262,7 @@ fn network(context: &mut Context<'_>, name: String, node: &Node, path: &str) -> 
     let flag = |key| node.get(key).and_then(Node::as_bool) == Some(true);
     if let Some(driver) = node.get("driver") {
         let word = driver.as_text().unwrap_or_default();
-        if word == "bridge" {
+        if word == "bridge" && !context.report.is_compose() {
             let message = "a bridge network is local to one host; an overlay network is created instead";
             context.report.warn(driver.pos, &join(path, "driver"), message);
         } else if let Some(trouble) = driver_trouble(word) {
@@ -321,10 +322,12 @@ fn auxiliary(context: &mut Context<'_>, item: &Node, path: &str) -> BTreeMap<Str
 
 fn contents(context: &mut Context<'_>, stack: &mut Stack, origins: &Origins, files: &dyn Files) {
     let root = context.root;
+    // Compose does not read secrets and configs that no service uses.
+    let is_compose = context.report.is_compose();
     let of_builds = builds::secret_keys(root);
     for entry in root.get("secrets").map_or(&[][..], Node::entries) {
         // A secret that only builds use stays on the client.
-        if of_builds.contains(entry.key.as_str()) && !context.used_secrets.contains(&entry.key) {
+        if (is_compose || of_builds.contains(entry.key.as_str())) && !context.used_secrets.contains(&entry.key) {
             continue;
         }
         let name = context.full_name("secrets", &entry.key);
@@ -339,6 +342,9 @@ fn contents(context: &mut Context<'_>, stack: &mut Stack, origins: &Origins, fil
         }
     }
     for entry in root.get("configs").map_or(&[][..], Node::entries) {
+        if is_compose && !context.used_configs.contains(&entry.key) {
+            continue;
+        }
         let name = context.full_name("configs", &entry.key);
         if external(&entry.node) {
             if context.used_configs.contains(&entry.key) {

@@ -1,7 +1,21 @@
 //! Durations and sizes as docker writes them: `1m30s`, `64m`.
 
+use std::time::Duration;
 use swarm_core::units::parse_size;
 pub(crate) use swarm_core::units::{format_duration as duration_text, parse_duration as duration};
+
+/// A duration that starts with weeks or days, which only Compose accepts: `1w2d12h`.
+pub(crate) fn long_duration(text: &str) -> Option<Duration> {
+    let (mut rest, mut total) = (text, Duration::ZERO);
+    for (unit, hours) in [('w', 7 * 24), ('d', 24)] {
+        if let Some((count, after)) = rest.split_once(unit) {
+            (rest, total) = (after, total.checked_add(duration(&format!("{count}h"))?.checked_mul(hours)?)?);
+        }
+    }
+    let total =
+        total.checked_add(if rest.is_empty() && !text.is_empty() { Duration::ZERO } else { duration(rest)? })?;
+    i64::try_from(total.as_nanos()).is_ok().then_some(total)
+}
 
 /// `64m`, `1.5g`, `1024`, `1e3`, `10kb`, `1GiB`: powers of 1024, not negative, rounded down.
 pub(crate) fn bytes(text: &str) -> Option<i64> {

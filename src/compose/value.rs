@@ -251,6 +251,11 @@ impl Node {
 
 /// The shortest text that reads back as `value`; exponents from 1e21 up and below 1e-4, as docker prints them.
 pub(crate) fn float_text(value: f64) -> String {
+    float_text_up_to(value, 1e21)
+}
+
+/// [`float_text`] with exponents from `plain_max` up.
+pub(crate) fn float_text_up_to(value: f64, plain_max: f64) -> String {
     let size = value.abs();
     if !value.is_finite() {
         return if value.is_nan() {
@@ -262,7 +267,7 @@ pub(crate) fn float_text(value: f64) -> String {
         }
         .to_owned();
     }
-    if size != 0.0 && !(1e-4..1e21).contains(&size) {
+    if size != 0.0 && !(1e-4..plain_max).contains(&size) {
         let text = format!("{value:e}");
         return match text.split_once('e') {
             Some((digits, power)) => {

@@ -67,6 +67,59 @@ fn double_quoted(chars: &mut std::str::Chars<'_>, word: &mut String, docker: boo
     }
 }
 
+/// Splits a command as Compose does. `\t` and `\n` are escapes, and `$(…)` and backquotes group words. An unquoted
+/// `; & | < >` ends the command, and is returned with the words before it.
+pub(crate) fn split_like_compose(text: &str) -> Result<(Vec<String>, Option<char>), &'static str> {
+    let (mut words, mut word) = (Vec::new(), None::<String>);
+    // What closes the open quote, and whether the text is inside backquotes.
+    let (mut closer, mut in_backquotes) = (None, false);
+    let mut chars = text.chars();
+    while let Some(c) = chars.next() {
+        if words.len() > WORDS_MAX {
+            return Err("it has more than 50000 words");
+        }
+        let is_bare = closer.is_none() && !in_backquotes;
+        let kept = match c {
+            '\\' if closer != Some('\'') => match chars.next().ok_or("it ends in a backslash")? {
+                't' => Some('\t'),
+                'n' => Some('\n'),
+                escaped => Some(escaped),
+            },
+            ' ' | '\t' | '\r' | '\n' if is_bare => {
+                words.extend(word.take());
+                continue;
+            }
+            ';' | '&' | '|' | '<' | '>' if is_bare => {
+                let is_descriptor =
+                    |word: &String| c == '>' && !word.is_empty() && word.bytes().all(|b| b.is_ascii_digit());
+                words.extend(word.filter(|word| !is_descriptor(word)));
+                return Ok((words, Some(c)));
+            }
+            '"' | '\'' if closer.is_none_or(|closer| closer == c) => {
+                closer = closer.xor(Some(c));
+                None
+            }
+            '`' if closer.is_none() => {
+                in_backquotes = !in_backquotes;
+                Some(c)
+            }
+            '(' if is_bare && word.as_ref().is_some_and(|word| word.ends_with('$')) => {
+                closer = Some(')');
+                Some(c)
+            }
+            ')' if closer == Some(')') => closer.take(),
+            '(' | ')' if is_bare || closer == Some(')') => return Err("it has an unquoted parenthesis"),
+            c => Some(c),
+        };
+        word.get_or_insert_default().extend(kept);
+    }
+    if closer.is_some() || in_backquotes {
+        return Err("a quote or $( is not closed");
+    }
+    words.extend(word);
+    Ok((words, None))
+}
+
 /// One line of an environment file: `KEY=value`, or `KEY` alone, which takes the value of the caller's environment.
 pub(crate) type Variable = (String, Option<String>);
 

@@ -38,7 +38,7 @@ pub(crate) static TLS_SECRETS: &[Key] = &[key("certificate", Text), key("key", T
 
 static IPAM: &[Key] = &[
     ignored("driver", Text, "ignored; subnets are allocated by the cluster"),
-    merged("config", List(&Object(SUBNET)), Merge::Replace),
+    merged("config", List(&Object(SUBNET)), Merge::Subnets),
     refused("options", "remove it"),
 ];
 

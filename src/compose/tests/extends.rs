@@ -121,7 +121,7 @@ fn what_is_reset_on_top_is_not_checked_below() {
 #[test]
 fn errors_and_warnings_name_the_place_in_the_file_where_the_key_stands() {
     let memory =
-        project(&[("/elsewhere/x.yml", "services:\n  x: {image: x, hostname: '${GONE}', container_name: y}\n")]);
+        project(&[("/elsewhere/x.yml", "services:\n  x: {image: x, hostname: '${GONE}', cgroup_parent: y}\n")]);
     let said = refused(&["services: {web: {extends: {file: lib/common.yml, service: broken}}}\n"], &memory);
     assert_eq!(
         said,
@@ -135,7 +135,7 @@ fn errors_and_warnings_name_the_place_in_the_file_where_the_key_stands() {
         said[0].starts_with("/elsewhere/x.yml:2:27: services.x.hostname: the variable GONE is not set"),
         "{said:?}"
     );
-    assert!(said[1].starts_with("/elsewhere/x.yml:2:38: services.x.container_name: ignored"), "{said:?}");
+    assert!(said[1].starts_with("/elsewhere/x.yml:2:38: services.x.cgroup_parent: ignored"), "{said:?}");
     let mut named = sources(&["services: {web: {extends: {file: lib/common.yml, service: broken}}}\n"]);
     named[0].name = "deploy/shop/stack.yml".to_owned();
     let said = config(&named, &environment(), &memory).unwrap_err();

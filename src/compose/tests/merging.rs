@@ -76,7 +76,7 @@ fn files_of_different_versions_do_not_mix() {
     let said = config(&files, &environment(), &memory()).unwrap_err();
     assert_eq!(
         said[0].to_string(),
-        "stack2.yml:1:1: version: the files have different versions, 3.7 and 3.8; make them the same"
+        "stack2.yml:1:1: version: the files have different versions, 3.7 and 3.8; make them the same; swarm deploy accepts this"
     );
 }
 

@@ -44,7 +44,7 @@ fn a_probe_that_is_none_is_an_error_at_its_place() {
 
 #[test]
 fn a_key_that_is_not_honoured_says_what_to_use() {
-    service_error("cpu_quota: 1000", "5: services.web.cpu_quota: not supported: use deploy.resources.limits.cpus");
+    service_error("log_driver: local", "5: services.web.log_driver: not supported: use logging.driver");
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn ignored_keys_are_named_one_by_one() {
         "isolation: hyperv\ncontainer_name: w\nexpose: [80]\nmac_address: '02:00:00:00:00:01'\nprivileged: true",
     ));
     let paths: Vec<_> = said.iter().filter_map(|line| line.split(": ").nth(1)).collect();
-    let keys = ["isolation", "container_name", "mac_address"];
+    let keys = ["isolation", "mac_address"];
     assert_eq!(paths, keys.map(|key| format!("services.web.{key}")));
     assert!(said[0].starts_with("stack.yml:4:5: "), "{said:?}");
 }

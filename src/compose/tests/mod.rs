@@ -3,6 +3,7 @@
 mod backup;
 mod build;
 mod canonical;
+mod dialect;
 mod docker;
 mod extends;
 mod forms;
@@ -10,6 +11,7 @@ mod host;
 mod include;
 mod interpolation;
 mod limits;
+mod local_mounts;
 mod marks;
 mod merging;
 mod messages;
@@ -35,6 +37,57 @@ impl Files for Memory {
 
     fn read(&self, path: &str) -> Result<Vec<u8>, String> {
         self.0.get(path).cloned().ok_or_else(|| "No such file or directory".to_owned())
+    }
+}
+
+/// A project in any directory and dialect.
+pub(super) struct Project {
+    pub directory: &'static str,
+    pub dialect: Dialect,
+    /// Absolute paths and contents.
+    pub files: &'static [(&'static str, &'static str)],
+}
+
+pub(super) const COMPOSE: Project = Project { directory: "/project", dialect: Dialect::Compose, files: &[] };
+pub(super) const STACK: Project = Project { dialect: Dialect::Stack, ..COMPOSE };
+
+impl Files for Project {
+    fn directory(&self) -> &str {
+        self.directory
+    }
+
+    fn read(&self, path: &str) -> Result<Vec<u8>, String> {
+        let found = self.files.iter().find(|(name, _)| *name == path);
+        found.map(|(_, text)| text.as_bytes().to_vec()).ok_or_else(|| "No such file or directory".to_owned())
+    }
+
+    fn dialect(&self) -> Dialect {
+        self.dialect
+    }
+}
+
+impl Project {
+    #[track_caller]
+    pub fn load(&self, texts: &[&str]) -> Loaded {
+        load(Some("shop"), &sources(texts), &environment(), self).expect("the files are valid")
+    }
+
+    /// The last service by name, which is `web` in most tests.
+    #[track_caller]
+    pub fn web(&self, texts: &[&str]) -> StackService {
+        self.load(texts).stack.services.pop().expect("a service")
+    }
+
+    #[track_caller]
+    pub fn warnings(&self, texts: &[&str]) -> Vec<String> {
+        self.load(texts).warnings.iter().map(ToString::to_string).collect()
+    }
+
+    /// All errors, one on each line.
+    #[track_caller]
+    pub fn errors(&self, text: &str) -> String {
+        let errors = load(Some("shop"), &sources(&[text]), &environment(), self).expect_err("the file is invalid");
+        errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
     }
 }
 

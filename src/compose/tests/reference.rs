@@ -7,7 +7,7 @@ const HEAD: &str = "\
 # Compose file reference
 <!-- Generated from src/compose/schema.rs: REGENERATE=1 cargo test -p compose reference -->
 
-Every key that `swarm stack deploy` and `swarm stack config` know. See [the guide](deploy.md#compose-files) for merging,
+Every key that `swarm deploy` and the `swarm stack` commands know. See [the guide](deploy.md#compose-files) for merging,
 variables and examples. An unknown key is an error, unless its name starts with `x-`. Those are ignored, with a
 warning if they resemble one of the extensions below or are at the wrong level.
 ";
@@ -74,11 +74,15 @@ const EXTENSIONS: &[(&str, &str)] = &[
 
 /// Keys that the schema accepts, but of which later stages reject some or all values.
 const RESTRICTED: &[(&str, &str)] = &[
-    ("external_links", "Rejected by `stack deploy`. Use an external network and `aliases`."),
+    ("external_links", "Rejected at deployment. Use an external network and `aliases`."),
     ("network_mode", "Only `bridge`, `default`, `host`, `none` and `service:NAME`."),
+    ("container_name", "A DNS alias on each of the service's networks. Containers are named after their tasks."),
     ("ipc", "Not `service:NAME` or `container:NAME`."),
     ("pid", "Not `service:NAME` or `container:NAME`."),
-    ("pull_policy", "Not `daily`, `weekly` or `every_*`. `build` [builds](images.md#building) at every deploy."),
+    (
+        "pull_policy",
+        "`daily`, `weekly` and `every_*` mean `always` for `swarm deploy`; `stack deploy` rejects them. `build` [builds](images.md#building) at every deploy.",
+    ),
     ("build.additional_contexts", "Not `service:NAME`."),
     ("security_opt", "[Seccomp and AppArmor profiles](security.md#container-isolation), but no SELinux labels."),
     ("logging.driver", "One of the [log drivers](daemon.md#log-drivers)."),
@@ -90,11 +94,34 @@ const RESTRICTED: &[(&str, &str)] = &[
     ),
     ("gpus[].options", "Rejected unless empty."),
     ("deploy.resources.reservations.devices[].options", "Rejected unless empty."),
-    ("<network>.driver", "Only `overlay` and `macvlan`. `bridge` creates an overlay network, with a warning."),
+    (
+        "<network>.driver",
+        "Only `overlay` and `macvlan`. `bridge` creates an overlay network, and `stack deploy` warns of that.",
+    ),
     ("<volume>.driver", "Only `local`."),
     ("<secret>.driver", "Rejected unless empty."),
     ("<secret>.driver_opts", "Rejected unless empty."),
 ];
+
+/// Keys that only the Compose dialect takes.
+const COMPOSE_ONLY: &[(&str, &str)] = &[
+    ("annotations", "Become container labels. `labels` overrides them."),
+    ("attach", NO_EFFECT),
+    ("develop", NO_EFFECT),
+    ("cpu_quota", CPU_LIMIT),
+    ("cpu_period", CPU_LIMIT),
+    ("cpu_count", CPU_LIMIT),
+    ("mac_address", "Applies to the service's first network by name."),
+    ("runtime", "Only `runc`."),
+    ("use_api_socket", "Only `false`."),
+    (
+        "volumes_from",
+        "Mounts the volumes that the file lists for another service, but not those that its image declares. An \
+         anonymous one becomes the volume `SERVICE-TARGET`.",
+    ),
+];
+const NO_EFFECT: &str = "No effect, as with `docker compose up -d`.";
+const CPU_LIMIT: &str = "Set the CPU limit, unless `cpus` does: the quota divided by the period, or else the count.";
 
 /// The keys of the mappings inside a value, and what their path adds to the value's.
 fn nested(kind: &Kind) -> Option<(String, &'static [Key])> {
@@ -184,11 +211,19 @@ fn page() -> String {
     mappings("<file>", schema::TOP, &mut all);
     let (mut supported, mut ignored, mut rejected) = (Vec::new(), Vec::new(), Vec::new());
     let (mut known, mut extensions, mut harmless) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    let mut compose_only = Vec::new();
     for (parent, keys) in all {
         let mut names = Vec::new();
         for key in keys {
             let path = join(&parent, key.name);
-            harmless.extend(key.fine.iter().map(|value| format!("{path}: {value}")));
+            match key.in_compose {
+                None => harmless.extend(key.fine.iter().map(|value| format!("{path}: {value}"))),
+                Some(Standing::Ignored(message)) => compose_only.push((path.clone(), message)),
+                Some(Standing::Honoured | Standing::Refused(_)) => {
+                    let described = COMPOSE_ONLY.iter().find(|(described, _)| *described == path);
+                    compose_only.push((path.clone(), described.expect("the key is in COMPOSE_ONLY").1));
+                }
+            }
             match key.standing {
                 Standing::Ignored(message) => ignored.push((path, message.trim_start_matches("ignored; "))),
                 Standing::Refused(message) => rejected.push((path, message)),
@@ -221,6 +256,8 @@ fn page() -> String {
         &table("Under | Keys", supported),
         "\n## Restricted keys\n",
         &table("Key | Restriction", rows(RESTRICTED)),
+        "\n## Only with swarm deploy\nThe `swarm stack` commands ignore or reject these keys, as listed in the next two sections.\n\n",
+        &table("Key | With `swarm deploy`", by_message(compose_only)),
         &format!("\n## Ignored with a warning\nThese values cause no warning: {}.\n\n", code(harmless)),
         &table("Key | Reason", by_message(ignored)),
         "\n## Rejected\n",
