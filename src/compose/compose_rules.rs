@@ -42,6 +42,11 @@ pub(crate) fn apply(root: &mut Node, report: &mut Report) {
         if let Some(check) = disabled.and_then(Node::as_map_mut) {
             check.remove("test");
         }
+        // The engine ignores the options of this driver, which an override file often leaves behind.
+        let logging = service.get_mut("logging").filter(|logging| text(logging, "driver") == "none");
+        if let Some(logging) = logging.and_then(Node::as_map_mut) {
+            logging.remove("options");
+        }
     }
     literal::escape_templates(root, report);
 }

@@ -157,6 +157,7 @@ fn files_and_documents_merge_as_in_compose() {
 fn keys_of_compose_are_mapped() {
     let lines = "cpu_quota: 25000\ncpu_period: 50000\nannotations: {a: b, c: d}\nlabels: {c: e}\nattach: false\n\
                  develop: {watch: []}\nruntime: runc\nmac_address: '02:00:00:00:00:01'\nmemswap_limit: -1\n\
+                 logging: {driver: none, options: {max-file: 2}}\n\
                  volumes: ['/a:/a:cached']\nextra_hosts: ['h:10.0.0.1,10.0.0.2']";
     assert_eq!(COMPOSE.warnings(&[&service(lines)]), [""; 0]);
     let StackService { spec, networks, .. } = COMPOSE.web(&[&service(lines)]);
