@@ -162,7 +162,9 @@ impl<'a> Reader<'a> {
             let text = text.split(" #").next().unwrap_or_default();
             // All white space separates here, and what is in quotes is meant.
             let is_stray = |(at, _): &(usize, String)| {
-                !text[*at..].starts_with(char::is_whitespace) && !text[..*at].contains(['"', '\''])
+                // For Compose, only an ordinary space starts a comment.
+                let hides_comment = self.dialect == Dialect::Compose && text[*at..].trim_start().starts_with('#');
+                (hides_comment || !text[*at..].starts_with(char::is_whitespace)) && !text[..*at].contains(['"', '\''])
             };
             let stray = super::lookalike(text).filter(is_stray).map(|(_, why)| why);
             if let Some(why) = stray.clone().filter(|_| self.told.warnings.len() < NOTES_MAX) {

@@ -36,9 +36,8 @@ pub(crate) fn unescape(text: &str) -> String {
 fn escape(node: &mut Node, path: &[&str], report: &mut Report) {
     match (&mut node.value, path) {
         (Value::Text { text, .. }, []) if is_template(text) && !is_task_template(text) => {
-            if report.spend(text.matches("{{").count() * ESCAPED.len(), node.pos, "").is_some() {
-                *text = text.replace("{{", ESCAPED);
-            }
+            let Some(()) = report.spend(text.matches("{{").count() * ESCAPED.len(), node.pos, "") else { return };
+            *text = text.replace("{{", ESCAPED);
         }
         (Value::List(items), ["*", rest @ ..]) => items.iter_mut().for_each(|item| escape(item, rest, report)),
         (Value::Map(map), [key, rest @ ..]) => {

@@ -49,6 +49,12 @@ fn a_comment_in_dot_env_needs_a_value_and_a_space() {
 }
 
 #[test]
+fn a_no_break_space_before_a_comment_is_reported() {
+    let project = Project { files: &[("/project/a.env", "A=2\u{a0}# each\n")], ..COMPOSE };
+    assert!(project.warnings(&[&service("env_file: a.env")])[0].contains("a.env:1:1: a no-break space"));
+}
+
+#[test]
 fn values_are_those_of_compose() {
     for (written, expected) in [
         ("'a$ $1 $(b) $$'", "A=a$ $1 $(b) $"),
