@@ -57,9 +57,9 @@ stage() {
     install -Dm 644 -t "$tree/lib/systemd/system" packaging/systemd/*
     install -Dm 644 packaging/sysusers.conf "$tree/lib/sysusers.d/swarm.conf"
     install -Dm 644 packaging/needrestart.conf "$tree/etc/needrestart/conf.d/swarm.conf"
-    install -Dm 644 src/swarm/completion/swarm.bash "$tree/share/bash-completion/completions/swarm"
-    install -Dm 644 src/swarm/completion/swarm.zsh "$tree/share/zsh/site-functions/_swarm"
-    install -Dm 644 src/swarm/completion/swarm.fish "$tree/share/fish/vendor_completions.d/swarm.fish"
+    install -Dm 644 src/cli/program/completion/swarm.bash "$tree/share/bash-completion/completions/swarm"
+    install -Dm 644 src/cli/program/completion/swarm.zsh "$tree/share/zsh/site-functions/_swarm"
+    install -Dm 644 src/cli/program/completion/swarm.fish "$tree/share/fish/vendor_completions.d/swarm.fish"
     install -Dm 644 -t "$tree/share/swarm/monitoring" packaging/monitoring/*
     install -Dm 644 LICENSE "$tree/share/doc/$package/LICENSE"
     third_party_licenses | gzip -9n > "$tree/share/doc/$package/third-party-licenses.gz"

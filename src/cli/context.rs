@@ -3,6 +3,7 @@
 use crate::client::Client;
 use crate::client::endpoint::Endpoint;
 use crate::error::Result;
+use crate::program::Program;
 
 /// What commands get to work with.
 #[derive(Clone, Debug)]
@@ -12,6 +13,7 @@ pub struct Context {
     pub name: String,
     /// The command as it was typed, without its flags: `swarm container exec`.
     pub command: String,
+    pub program: &'static Program,
 }
 
 impl Context {

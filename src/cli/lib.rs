@@ -3,8 +3,8 @@
 //! - [`commands`] holds the flags and the logic of each command.
 //! - [`client`] finds the daemon and sends requests to it.
 //! - [`output`] prints tables, templates and progress.
-//!
-//! The top-level command tree is in the binary (crate `swarm`), because it also includes `daemon` and `dev`.
+//! - [`program`] is the entry and the command tree of both binaries.
+//! - [`platform`] holds what differs between Linux, macOS and Windows.
 
 // First, because its `eprintln!` applies to the modules below.
 #[macro_use]
@@ -15,6 +15,8 @@ pub mod commands;
 mod context;
 pub mod error;
 pub mod json;
+pub mod platform;
+pub mod program;
 pub mod tls;
 mod units;
 

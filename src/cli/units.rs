@@ -79,18 +79,7 @@ pub fn go_time(text: &str) -> String {
 
 /// Seconds since 1970 in the zone of this machine, and the zone's short name.
 fn local(seconds: i64) -> Option<(OffsetDateTime, String)> {
-    // SAFETY: `tm` is plain data, for which zeros are a value.
-    let mut broken_down: libc::tm = unsafe { std::mem::zeroed() };
-    // SAFETY: both pointers are to values that live here, and nothing else writes them.
-    if unsafe { libc::localtime_r(&seconds, &mut broken_down) }.is_null() {
-        return None;
-    }
-    let zone = match broken_down.tm_zone.is_null() {
-        true => String::new(),
-        // SAFETY: not null, and then a text of the C library's own that ends with a zero and is never freed.
-        false => unsafe { std::ffi::CStr::from_ptr(broken_down.tm_zone) }.to_string_lossy().into_owned(),
-    };
-    let offset = time::UtcOffset::from_whole_seconds(i32::try_from(broken_down.tm_gmtoff).ok()?).ok()?;
+    let (offset, zone) = crate::platform::time_zone(seconds)?;
     Some((OffsetDateTime::from_unix_timestamp(seconds).ok()?.to_offset(offset), zone))
 }
 

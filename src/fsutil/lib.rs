@@ -3,7 +3,6 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 /// File mode: only the owner may read and write.
@@ -31,7 +30,7 @@ pub fn replace(path: &Path, temporary: &Path, contents: &[u8], mode: u32, fsync:
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         Ok(()) | Err(_) => {}
     }
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(temporary)?;
+    let mut file = with_mode(mode).write(true).create_new(true).open(temporary)?;
     let written = file.write_all(contents).and_then(|()| if fsync == Fsync::Never { Ok(()) } else { file.sync_all() });
     drop(file);
     if let Err(error) = written.and_then(|()| fs::rename(temporary, path)) {
@@ -39,7 +38,7 @@ pub fn replace(path: &Path, temporary: &Path, contents: &[u8], mode: u32, fsync:
         return Err(error);
     }
     match path.parent() {
-        Some(directory) if fsync == Fsync::FileAndDirectory => File::open(directory)?.sync_all(),
+        Some(directory) if fsync == Fsync::FileAndDirectory => sync_directory(directory),
         Some(_) | None => Ok(()),
     }
 }
@@ -48,8 +47,24 @@ pub fn replace(path: &Path, temporary: &Path, contents: &[u8], mode: u32, fsync:
 pub fn remove(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed.and_then(|()| path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())),
+        removed => removed.and_then(|()| path.parent().map_or(Ok(()), sync_directory)),
     }
+}
+
+#[cfg(unix)]
+fn with_mode(mode: u32) -> OpenOptions {
+    std::os::unix::fs::OpenOptionsExt::mode(&mut OpenOptions::new(), mode).clone()
+}
+
+/// On Windows, a file inherits the access list of its directory.
+#[cfg(windows)]
+fn with_mode(_: u32) -> OpenOptions {
+    OpenOptions::new()
+}
+
+/// Windows cannot open a directory as a file.
+fn sync_directory(directory: &Path) -> io::Result<()> {
+    if cfg!(windows) { Ok(()) } else { File::open(directory)?.sync_all() }
 }
 
 /// `path` with `.new` appended: the usual name of a temporary file.

@@ -16,7 +16,7 @@ const FILE_LINES_MAX: usize = 1000;
 const FILE_LINES_TARGET: usize = 500;
 
 /// The crates of the workspace, by the name of their folder in `src/`.
-const CRATES: [&str; 19] = [
+const CRATES: [&str; 20] = [
     "controller",
     "helper",
     "api-types",
@@ -34,6 +34,7 @@ const CRATES: [&str; 19] = [
     "api",
     "engine",
     "cli",
+    "client",
     "sim",
     "swarm",
 ];
@@ -61,7 +62,7 @@ struct Imports {
 }
 
 /// The import table of the design.
-const IMPORTS: [Imports; 19] = [
+const IMPORTS: [Imports; 20] = [
     Imports {
         name: "core",
         ours: &[],
@@ -154,6 +155,7 @@ const IMPORTS: [Imports; 19] = [
         never: &["axum", "raft", "redb", "quinn", "prost", "rtnetlink", "libcontainer"],
         only: None,
     },
+    Imports { name: "client", ours: &["api-types", "cli"], never: &[], only: Some(&[]) },
     Imports { name: "sim", ours: &["core"], never: &["tokio"], only: Some(&["bytes", "rand", "serde_json"]) },
     Imports {
         name: "swarm",

@@ -3,9 +3,9 @@
 use crate::client::Client;
 use crate::client::endpoint::{DEFAULT_HOST, Endpoint, Host};
 use crate::error::{CliError, Result};
+use crate::platform;
 use std::fs::File;
 use std::io::{ErrorKind, Read as _, Seek as _, SeekFrom};
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -30,7 +30,7 @@ pub async fn connect_or_start(endpoint: Endpoint) -> Result<Client> {
         }
         other => return other,
     };
-    if !nix::unistd::geteuid().is_root() {
+    if !cfg!(target_os = "linux") || platform::user_id() != Some(0) {
         return Err(CliError::Connect { host: host.to_string(), cause: refused });
     }
     if uses_defaults(host) && has_unit() {
@@ -122,10 +122,7 @@ fn spawn(host: &Host, log: &Path) -> Result<Child> {
     }
     command.env_remove(crate::commands::backup::PASSPHRASE_VARIABLE);
     command.stdin(Stdio::null()).stdout(file).stderr(again);
-    // SAFETY: between fork and exec only setsid is called, which is async-signal-safe and allocates nothing.
-    unsafe {
-        command.pre_exec(|| nix::unistd::setsid().map(drop).map_err(std::io::Error::from));
-    }
+    platform::detach(&mut command);
     command.spawn().map_err(|error| CliError::usage(format!("cannot start the daemon: {error}")))
 }
 

@@ -2,10 +2,10 @@
 //! what else is in it as it is.
 
 use crate::error::{CliError, Result};
+use crate::platform;
 use pki::write_private_file;
 use serde::Serialize as _;
 use serde_json::{Map, Value};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -88,7 +88,7 @@ pub fn change(change: impl FnOnce(&mut Map<String, Value>)) -> Result<PathBuf> {
 
 fn write(path: &Path, config: &Value) -> std::io::Result<()> {
     if let Some(folder) = path.parent() {
-        std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+        platform::create_private_directory(folder)?;
     }
     let mut text = Vec::new();
     // As docker writes it.
@@ -116,7 +116,7 @@ pub fn folder() -> Option<PathBuf> {
         return Some(named.clone());
     }
     let set = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    set("DOCKER_CONFIG").or_else(|| Some(set("HOME")?.join(".docker")))
+    set("DOCKER_CONFIG").or_else(|| Some(platform::home()?.join(".docker")))
 }
 
 /// What the user wants by default, by docker's name for it, such as `psFormat` or `detachKeys`.

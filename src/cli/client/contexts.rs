@@ -6,12 +6,12 @@
 use crate::client::endpoint::{Endpoint, Host};
 use crate::error::{CliError, Result};
 use crate::json::{flag, text};
+use crate::platform;
 use crate::tls::{self, ClientTls, Pair};
 use pki::write_private_file;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 /// The context without a file: what flags and variables say, or this host.
@@ -70,9 +70,9 @@ pub struct Store {
 
 impl Store {
     pub fn open() -> Result<Self> {
-        let home = std::env::var_os("HOME").filter(|home| !home.is_empty());
-        let home = home.ok_or_else(|| CliError::usage("HOME is not set: contexts are stored in ~/.swarm"))?;
-        Ok(Self { folder: PathBuf::from(home).join(".swarm") })
+        let missing =
+            || CliError::usage(format!("{} is not set: contexts are stored in ~/.swarm", platform::HOME_VARIABLE));
+        Ok(Self { folder: platform::home().ok_or_else(missing)?.join(".swarm") })
     }
 
     pub fn place(&self, name: &str) -> PathBuf {
@@ -251,7 +251,7 @@ fn write(path: &Path, contents: &[u8]) -> Result<()> {
 }
 
 fn make(folder: &Path) -> Result<()> {
-    let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
+    let made = platform::create_private_directory(folder);
     made.map_err(|error| CliError::file("create", folder, &error))
 }
 
@@ -265,7 +265,7 @@ fn remove(folder: &Path) -> Result<()> {
 
 /// The context in use. Without a home there is none.
 pub fn current() -> Result<Option<String>> {
-    match std::env::var_os("HOME") {
+    match platform::home() {
         Some(_) => Store::open()?.current(),
         None => Ok(None),
     }
@@ -274,7 +274,7 @@ pub fn current() -> Result<Option<String>> {
 /// The daemon that a context names, and what is shown to it.
 pub fn endpoint(name: &str) -> Result<Endpoint> {
     let (host, tls) = Store::open()?.endpoint(name)?;
-    Ok(Endpoint { host, tls, token: None })
+    Ok(Endpoint::new(host, tls))
 }
 
 #[cfg(test)]

@@ -4,15 +4,14 @@ use crate::client::config_file;
 use crate::client::contexts;
 use crate::client::ssh;
 use crate::error::{CliError, Result};
+use crate::platform;
 use crate::tls::{self, ClientTls, Pair};
 use clap::Args;
-use nix::unistd::{Gid, Group};
 use std::io::ErrorKind;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use swarm_core::Sensitive;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, CertificateError};
@@ -94,6 +93,11 @@ pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
 impl Endpoint {
+    /// Without a token.
+    pub fn new(host: Host, tls: Option<ClientTls>) -> Self {
+        Self { host, tls, token: None }
+    }
+
     /// A connection to the daemon.
     ///
     /// # Errors
@@ -102,7 +106,7 @@ impl Endpoint {
         let failed = |cause| CliError::Connect { host: self.host.to_string(), cause };
         let address = match &self.host {
             Host::Unix(path) => {
-                let stream = UnixStream::connect(path).await.map_err(|cause| match cause.kind() {
+                let stream = platform::connect_socket(path).await.map_err(|cause| match cause.kind() {
                     ErrorKind::PermissionDenied => {
                         CliError::Denied { host: self.host.to_string(), remedy: remedy(path) }
                     }
@@ -139,12 +143,9 @@ impl Endpoint {
 
 /// What lets this user open a socket that he may not open.
 fn remedy(socket: &Path) -> String {
-    let gid = std::fs::metadata(socket).ok().map(|found| Gid::from_raw(found.gid())).filter(|gid| gid.as_raw() != 0);
-    let group = gid.and_then(|gid| Group::from_gid(gid).ok().flatten());
-    match group {
+    match platform::group_of(socket) {
         Some(group) => format!(
-            "run it as root, or become a member of the socket's group: usermod -aG {} $USER, then log in again",
-            group.name
+            "run it as root, or become a member of the socket's group: usermod -aG {group} $USER, then log in again"
         ),
         None => "run it as root, or let a group use the socket: groupadd swarm, usermod -aG swarm $USER, restart the daemon, then log in again".to_owned(),
     }
@@ -233,7 +234,7 @@ impl EndpointArgs {
             Host::Tcp(_) if wanted => Some(self.client_tls(verifies)?),
             Host::Tcp(_) | Host::Unix(_) | Host::Ssh(_) => None,
         };
-        Ok(Endpoint { host, tls, token: None })
+        Ok(Endpoint::new(host, tls))
     }
 
     fn client_tls(&self, verifies: bool) -> Result<ClientTls> {

@@ -5,12 +5,12 @@ use crate::client::{Client, Streams};
 use crate::error::{CliError, Result};
 use crate::output::logs::{Output, Reader};
 use crate::output::terminal::{self, Raw};
+use crate::platform::Resizes;
 use api_types::detach::{DetachKeys, Watch};
 use bytes::BytesMut;
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::signal::unix::{SignalKind, signal};
 
 /// Bytes of the input that are sent at a time.
 const INPUT_BYTES: usize = 32 << 10;
@@ -143,7 +143,7 @@ async fn follow_size(client: &Client, path: &str) -> Infallible {
         client.post(&path, &[("h", Some(&rows)), ("w", Some(&columns))], None).await.is_ok()
     };
     // Subscribe before the size is read, or a change during the first request would be lost.
-    let changes = signal(SignalKind::window_change());
+    let changes = Resizes::listen();
     // It has its terminal a moment after it is started.
     for _ in 0..RESIZE_TRIES {
         if resize().await {
@@ -152,11 +152,11 @@ async fn follow_size(client: &Client, path: &str) -> Infallible {
         tokio::time::sleep(RESIZE_PAUSE).await;
     }
     let Ok(mut changes) = changes else { return std::future::pending().await };
-    while changes.recv().await.is_some() {
+    loop {
+        changes.next().await;
         // The next change tries again.
         resize().await;
     }
-    std::future::pending().await
 }
 
 /// The streams, with the size of the window kept on the way.

@@ -11,6 +11,7 @@ pub mod containers;
 pub mod content;
 pub mod contexts;
 mod dial;
+pub mod doctor;
 mod drain;
 pub mod dry_run;
 pub mod events;

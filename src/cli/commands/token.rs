@@ -6,13 +6,13 @@ use crate::commands::common::each;
 use crate::error::{CliError, Result};
 use crate::json::{flag, set, text};
 use crate::output::table::{Output, Table, write_out};
+use crate::platform;
 use crate::units::{ago, parse_duration_ns};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use pki::{NodeKey, pem, write_private_file};
 use serde_json::{Value, json};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use time::OffsetDateTime;
 
@@ -137,7 +137,7 @@ async fn create(client: &Client, args: CreateArgs) -> Result<()> {
 
 /// Makes the folder. What is in it already may be what another daemon is reached with.
 fn prepare(folder: &Path) -> Result<()> {
-    let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
+    let made = platform::create_private_directory(folder);
     made.map_err(|error| CliError::file("create", folder, &error))?;
     match FILES.iter().map(|name| folder.join(name)).find(|path| path.exists()) {
         Some(path) => Err(CliError::hinted(

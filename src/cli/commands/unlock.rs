@@ -5,8 +5,8 @@ use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::json::{flag, int, text};
 use crate::output::table::write_out;
+use crate::platform::{Input, InputMode};
 use clap::Args;
-use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use serde_json::json;
 use std::io::{BufRead as _, IsTerminal as _};
 
@@ -74,19 +74,15 @@ pub async fn unlock(context: &Context) -> Result<()> {
 /// A line of standard input; of a terminal without showing it.
 fn read_key() -> Result<String> {
     let input = std::io::stdin();
-    let before = if input.is_terminal() { tcgetattr(&input).ok() } else { None };
-    if let Some(mut hidden) = before.clone() {
+    let hidden = input.is_terminal().then(|| InputMode::set(Input::Hidden)).transpose();
+    let hidden = hidden.map_err(|error| CliError::usage(format!("cannot turn off terminal echo: {error}")))?;
+    if hidden.is_some() {
         eprint!("Enter unlock key: ");
-        hidden.local_flags.remove(LocalFlags::ECHO);
-        tcsetattr(&input, SetArg::TCSANOW, &hidden)
-            .map_err(|error| CliError::usage(format!("cannot turn off terminal echo: {error}")))?;
     }
     let mut key = String::new();
     let read = input.lock().read_line(&mut key);
-    if let Some(before) = before {
+    if hidden.is_some() {
         eprintln!();
-        tcsetattr(&input, SetArg::TCSANOW, &before)
-            .map_err(|error| CliError::usage(format!("cannot restore the terminal settings: {error}")))?;
     }
     read.map_err(|error| CliError::usage(format!("cannot read the key: {error}")))?;
     Ok(key.trim().to_owned())

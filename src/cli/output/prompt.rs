@@ -1,7 +1,7 @@
 //! Questions before what cannot be undone.
 
 use crate::error::{CliError, Result};
-use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
+use crate::platform::{self, Input, InputMode};
 use std::io::{BufRead as _, Read as _};
 
 /// Asks on standard error, so that standard output stays data; only `y` is yes. What answers may be no terminal.
@@ -27,17 +27,14 @@ pub fn line(question: &str) -> Result<String> {
 
 /// Asks for a line that the terminal does not show.
 pub fn secret(question: &str) -> Result<String> {
-    let stdin = std::io::stdin();
-    let fault =
-        |error: nix::errno::Errno| CliError::usage(format!("cannot turn off terminal echo for the password: {error}"));
-    let before = tcgetattr(&stdin).map_err(fault)?;
-    let mut hidden = before.clone();
-    hidden.local_flags.remove(LocalFlags::ECHO);
-    tcsetattr(&stdin, SetArg::TCSAFLUSH, &hidden).map_err(fault)?;
+    let _hidden = InputMode::set(Input::Hidden)
+        .map_err(|error| CliError::usage(format!("cannot turn off terminal echo for the password: {error}")))?;
+    // What was typed ahead has been shown.
+    platform::discard_input();
     let answer = line(question);
-    let restored = tcsetattr(&stdin, SetArg::TCSAFLUSH, &before).map_err(fault);
+    platform::discard_input();
     eprintln!();
-    restored.and(answer)
+    answer
 }
 
 fn is_yes(answer: &str) -> bool {

@@ -1,4 +1,4 @@
-//! `swarm doctor`, and the quick checks before `init` and `join`.
+//! The checks of `swarm doctor`. The command is [`cli::commands::doctor`].
 //!
 //! The checks run in the daemon if one responds (`POST /swarm/doctor`), since it has root, its own data directory and
 //! the cluster's keys. Otherwise they run in this process. [`facts`] gathers and [`judge`] decides.
@@ -6,43 +6,22 @@
 mod facts;
 mod judge;
 mod peers;
-mod report;
 #[cfg(test)]
 mod tests;
 mod userns;
 
 use api::backend::{DoctorRequest, Failure};
-use clap::{Args, ValueEnum};
-use cli::Context;
-use cli::client::Client;
-use cli::commands::cluster::{self, SwarmCommand};
+use cli::commands::doctor::{Request, report};
 use cli::error::{CliError, Result};
-use cli::output::table::write_out;
 use engine::shipping::JournalLimit;
 use ipnet::Ipv4Net;
 use judge::Ranges;
 use node::node::MemberStatus;
 use overlay::preflight::{self, HostRoute};
-use report::{Check, Report, Status, Topic};
+use report::{Check, Report, Topic};
 use std::path::{Path, PathBuf};
 use swarm_core::fabric::FabricState;
 use swarm_core::model::ClusterSpec;
-
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum Format {
-    Text,
-    Json,
-}
-
-#[derive(Debug, Args)]
-pub struct DoctorArgs {
-    /// Also test the control port of this node, for example a manager before joining (repeatable)
-    #[arg(long = "peer", value_name = "HOST[:PORT]")]
-    peers: Vec<String>,
-    /// Output format; json lists every result
-    #[arg(long, value_enum, default_value_t = Format::Text)]
-    format: Format,
-}
 
 /// What the daemon knows, where the checks run in one.
 #[derive(Default)]
@@ -57,82 +36,9 @@ pub struct Subject {
     pub proxy_fault: Option<String>,
 }
 
-pub async fn run(context: &Context, args: DoctorArgs) -> Result<()> {
-    let request = DoctorRequest { peers: args.peers, ..DoctorRequest::default() };
-    let report = match async { ask(&context.client().await?, &request).await }.await {
-        Ok(report) => report,
-        Err(error) => {
-            let reason = match (&error, context.endpoint.host.socket()) {
-                (CliError::Connect { .. }, Some(_)) => "no daemon is running",
-                (CliError::Denied { .. }, Some(_)) => "this user may not use the daemon's socket",
-                (_, Some(_)) if error.is_not_found() => "the daemon runs an older version",
-                _ if error.is_not_found() => {
-                    let hint = "upgrade it, or run \"swarm doctor\" on its host";
-                    return Err(CliError::hinted("this daemon does not support the command", hint));
-                }
-                _ => return Err(error),
-            };
-            let mut checks = examine_here(request).await?.checks;
-            checks.push(Topic("ports").skipped(format!("this node's peers, because {reason}")));
-            Report::new(checks)
-        }
-    };
-    write_out(&match args.format {
-        Format::Text => report.render(),
-        Format::Json => format!("{}\n", serde_json::json!(report)),
-    });
-    if report.healthy { Ok(()) } else { Err(CliError::Exit(1)) }
-}
-
-/// Runs a cluster command. `init` and `join` run the quick checks first.
-pub async fn run_checked(context: &Context, command: SwarmCommand) -> Result<()> {
-    let Some(pools) = command.pools_to_check() else { return cluster::run(context, command).await };
-    // The daemon rejects a pool that does not parse.
-    let pools = pools.iter().filter_map(|pool| pool.parse().ok()).collect();
-    let request = DoctorRequest { quick: true, pools, ..DoctorRequest::default() };
-    let checks = quick_checks(context, request.clone()).await?;
-    print_problems(&checks);
-    if checks.iter().any(|check| check.status == Status::Failed) {
-        let hint = "\"swarm doctor\" runs all checks; if a check is wrong, pass --skip-checks";
-        return Err(CliError::hinted("containers cannot run on this host; nothing was changed", hint));
-    }
-    let joins = matches!(command, SwarmCommand::Join(_));
-    cluster::run(context, command).await?;
-    if joins {
-        // Only a member knows the cluster's subnets.
-        print_problems(&quick_checks(context, request).await.unwrap_or_default());
-    }
-    Ok(())
-}
-
-/// Empty where they cannot run. If that is for want of a daemon or of permission, the command itself says so.
-async fn quick_checks(context: &Context, request: DoctorRequest) -> Result<Vec<Check>> {
-    let may_start_daemon = context.endpoint.host.socket().is_some() && nix::unistd::geteuid().is_root();
-    match context.client().await {
-        Ok(client) => Ok(ask(&client, &request).await.map(|report| report.checks).unwrap_or_default()),
-        Err(CliError::Connect { .. }) if may_start_daemon => Ok(examine_here(request).await?.checks),
-        Err(_) => Ok(Vec::new()),
-    }
-}
-
-fn print_problems(checks: &[Check]) {
-    for check in checks.iter().filter(|check| check.status >= Status::Warning) {
-        let label = if check.status == Status::Failed { "Error" } else { "Warning" };
-        eprintln!("{label}: {}: {}\n  Remedy: {}", check.name, check.message, check.remedy);
-    }
-}
-
-async fn ask(client: &Client, request: &DoctorRequest) -> Result<Report> {
-    let pools: Vec<String> = request.pools.iter().map(Ipv4Net::to_string).collect();
-    let mut query = vec![("quick", request.quick.then_some("1"))];
-    query.extend(pools.iter().map(|pool| ("pool", Some(pool.as_str()))));
-    query.extend(request.peers.iter().map(|peer| ("peer", Some(peer.as_str()))));
-    let response = client.post("/swarm/doctor", &query, None).await?;
-    serde_json::from_value(response)
-        .map_err(|error| CliError::usage(format!("cannot read the daemon's report: {error}")))
-}
-
-async fn examine_here(request: DoctorRequest) -> Result<Report> {
+/// Runs the checks for a command that no daemon has answered.
+pub async fn examine_here(Request { quick, pools, peers }: Request) -> Result<Report> {
+    let request = DoctorRequest { quick, pools, peers, ..DoctorRequest::default() };
     let data_dir = crate::daemon::configured_data_dir().map_err(CliError::usage)?;
     let report = examine(Subject { data_dir, ..Subject::default() }, request).await;
     report.map_err(|failure| CliError::usage(failure.to_string()))

@@ -1,139 +1,105 @@
-//! Layout of `--help`: command groups, flag headings and examples. The text of each command and flag is its doc comment.
+//! Tests of the whole command tree, with the arguments of `daemon` and `dev`.
 
-mod examples;
-#[cfg(test)]
 mod reference;
-#[cfg(test)]
-mod tests;
 
 use clap::Command;
-use std::fmt::Write as _;
+use cli::program::help::GROUPS;
+use cli::program::help::examples::{self, EXAMPLES};
 
-/// Headings, each with the names listed under it.
-type Sections = &'static [(&'static str, &'static str)];
-
-/// The top-level commands. Every visible command is in exactly one group.
-const GROUPS: Sections = &[
-    ("Common commands", "init join status ui stack service node ps logs exec run"),
-    (
-        "Cluster",
-        "machine join-token leave update upgrade token image-policy backup notify ca unlock unlock-key rebalance events audit inspect",
-    ),
-    ("Services and stacks", "task route network volume secret config"),
-    (
-        "Containers",
-        "container create start stop restart kill rm attach cp stats top port pause unpause rename wait diff export",
-    ),
-    ("Images", "image images build pull push tag rmi load save import commit history login logout"),
-    ("This host", "daemon doctor info version system dev completion man"),
-];
-
-/// Flag headings for services and containers. A name also covers the flags that extend it: `dns` covers `--dns-add`.
-const WORKLOAD_FLAGS: Sections = &[
-    (
-        "Container",
-        "entrypoint args env user group workdir hostname domainname container-label annotation tty interactive attach \
-         init stop runtime isolation",
-    ),
-    (
-        "Scheduling",
-        "mode replicas autoscale max-concurrent constraint placement-pref priority replace-after at-most-one depends-on \
-         schedule",
-    ),
-    (
-        "Networking",
-        "publish route expose network endpoint-mode balance allow ip ip6 mac-address link dns host add-host",
-    ),
-    ("Storage, secrets and configs", "mount volume volumes-from tmpfs storage-opt secret config"),
-    (
-        "Resources",
-        "limit reserve generic-resource cpu cpus cpuset memory pids-limit shm-size oom ulimit blkio device gpus",
-    ),
-    ("Health checks", "health no-healthcheck readiness liveness"),
-    ("Restarts", "restart"),
-    ("Updates and rollbacks", "update canary rollback"),
-    (
-        "Security and namespaces",
-        "cap privileged read-only security-opt sysctl cgroup-parent cgroupns ipc pid userns uts",
-    ),
-    ("Logging", "log"),
-];
-
-const CLUSTER_FLAGS: Sections = &[
-    ("Networking", "advertise-addr listen-addr data-path default-addr-pool"),
-    ("Scheduling", "availability placement preemption rebalance dispatcher-heartbeat replace-after restart-grace"),
-    ("Elected managers", "managers manager"),
-    ("Security", "autolock cert-expiry external-ca"),
-    ("Certificates of routes", "acme"),
-    ("History and Raft", "task-history-limit spec-history-limit max-snapshots snapshot-interval"),
-    ("Recovery", "force-new-cluster restore passphrase-file discard-newer"),
-];
-
-const DAEMON_FLAGS: Sections = &[
-    ("API", "host group tlscacert tlscert tlskey tls-san"),
-    ("Overlay network", "data-path-shards no-big-tso"),
-    ("Logging", "log"),
-];
-
-/// Adds groups, headings and examples to the command tree. Does not change how arguments are parsed.
-pub fn lay_out(root: Command) -> Command {
-    let template = root_template(&root);
-    decorate(root, "").help_template(template)
+fn command() -> Command {
+    crate::PROGRAM.command()
 }
 
-/// clap lists all subcommands under one heading, so the groups are written into the template.
-fn root_template(root: &Command) -> String {
-    let (header, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
-    let width = root.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or(0);
-    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
-    for (heading, names) in GROUPS {
-        let _ = writeln!(template, "\n{header}{heading}:{header:#}");
-        for command in names.split(' ').filter_map(|name| root.find_subcommand(name)) {
-            let (name, about) = (command.get_name(), command.get_about().cloned().unwrap_or_default());
-            let _ = writeln!(template, "  {literal}{name:width$}{literal:#}  {about}");
+fn find<'a>(root: &'a Command, path: &str) -> Option<&'a Command> {
+    path.split_whitespace().try_fold(root, |parent, name| parent.find_subcommand(name))
+}
+
+fn help(line: &str) -> String {
+    command().try_get_matches_from(line.split(' ')).expect_err("help ends parsing").to_string()
+}
+
+#[test]
+fn the_command_line_is_consistent() {
+    command().debug_assert();
+    for line in ["swarm daemon --validate=true", "swarm dev up --nodes 2"] {
+        let words: Vec<_> = line.split(' ').map(Into::into).collect();
+        crate::PROGRAM.read(&words).unwrap_or_else(|error| panic!("{line}: {error}"));
+    }
+}
+
+#[test]
+fn every_command_and_flag_says_what_it_is_for() {
+    fn look(command: &clap::Command, path: &str, silent: &mut Vec<String>) {
+        let path = format!("{path} {}", command.get_name());
+        if command.get_about().is_none() {
+            silent.push(path.clone());
+        }
+        let flags = command.get_arguments().filter(|arg| !arg.is_positional() && !arg.is_hide_set());
+        silent.extend(flags.filter(|arg| arg.get_help().is_none()).map(|arg| format!("{path} --{}", arg.get_id())));
+        command.get_subcommands().filter(|below| !below.is_hide_set()).for_each(|below| look(below, &path, silent));
+    }
+    let mut silent = Vec::new();
+    look(&command(), "", &mut silent);
+    assert_eq!(silent, Vec::<String>::new());
+}
+
+#[test]
+fn every_visible_command_is_in_exactly_one_group() {
+    let root = command();
+    let mut visible: Vec<&str> = root.get_subcommands().filter(|c| !c.is_hide_set()).map(Command::get_name).collect();
+    let mut grouped: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| names.split(' ')).collect();
+    visible.sort_unstable();
+    grouped.sort_unstable();
+    assert_eq!(grouped, visible);
+}
+
+#[test]
+fn help_shows_groups_headings_and_examples_in_order() {
+    for (line, parts) in [
+        ("swarm --help", &["Common commands:\n  init ", "This host:\n", "Global options:\n", "Examples:\n"][..]),
+        ("swarm service create --help", &["Options:\n", "Scheduling:\n", "--replicas", "Logging:\n", "Examples:\n"]),
+        ("swarm container run --help", &["Networking:\n", "--publish", "Resources:\n", "Examples:\n  swarm run "]),
+    ] {
+        let text = help(line);
+        let positions: Option<Vec<usize>> = parts.iter().map(|part| text.find(part)).collect();
+        assert!(positions.is_some_and(|positions| positions.is_sorted()), "{line}:\n{text}");
+    }
+    assert!(!help("swarm container update --help").contains("--autolock"), "that example is for `swarm update`");
+}
+
+#[test]
+fn every_example_parses_and_uses_its_command() {
+    for (path, examples) in EXAMPLES {
+        assert!(find(&command(), path).is_some(), "no command {path}");
+        assert!(examples.lines().any(|line| line.starts_with(&format!("swarm {path}"))), "{path}");
+        for line in examples.lines().filter(|line| !line.starts_with('#')) {
+            command().try_get_matches_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}: {error}"));
         }
     }
-    let _ = write!(template, "\n{header}Global options:{header:#}\n{{options}}{{after-help}}\n\n");
-    template + "Run \"swarm COMMAND --help\" for a command's options and examples."
 }
 
-/// `path` is the command's name with those of its parents, without `swarm`.
-fn decorate(mut command: Command, path: &str) -> Command {
-    // `container run` and `swarm init` are also top-level commands.
-    let key = ["container ", "swarm "].iter().find_map(|group| path.strip_prefix(group));
-    let key = key.filter(|_| path != "container update").unwrap_or(path);
-    for (heading, names) in flag_sections(key) {
-        command = with_heading(command, heading, names);
-    }
-    if let Some(examples) = examples::of(key) {
-        let header = *command.get_styles().get_header();
-        let lines: String = examples.lines().map(|line| format!("\n  {line}")).collect();
-        command = command.after_help(format!("{header}Examples:{header:#}{lines}"));
-    }
-    command.mut_subcommands(|child| {
-        let path = format!("{path} {}", child.get_name());
-        decorate(child, path.trim_start())
-    })
-}
+/// One list per release, with a line `COMMAND | FLAGS` per command. A hidden alias is enough to keep an entry working.
+const RELEASED: [&str; 2] = [include_str!("released/0.1.0.txt"), include_str!("released/0.2.0.txt")];
 
-fn flag_sections(path: &str) -> Sections {
-    match path {
-        "service create" | "service update" | "run" | "create" => WORKLOAD_FLAGS,
-        "init" | "update" => CLUSTER_FLAGS,
-        "daemon" => DAEMON_FLAGS,
-        _ => &[],
-    }
-}
-
-/// clap orders headings by their first flag, and `mut_arg` moves a flag to the end, so they appear in call order.
-fn with_heading(mut command: Command, heading: &'static str, names: &str) -> Command {
-    for name in names.split(' ') {
-        let covers = |long: &str| long.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'));
-        let flags = command.get_arguments().filter(|arg| arg.get_long().is_some_and(covers));
-        for id in flags.map(|arg| arg.get_id().clone()).collect::<Vec<_>>() {
-            let position = command.get_arguments().filter(|arg| arg.get_help_heading() == Some(heading)).count();
-            command = command.mut_arg(id, |arg| arg.help_heading(heading).display_order(position));
+#[test]
+fn every_released_command_and_flag_still_exists() {
+    let mut root = command();
+    root.build();
+    let mut missing = Vec::new();
+    for list in RELEASED {
+        for line in list.lines() {
+            let (path, flags) = line.split_once('|').expect("COMMAND | FLAGS");
+            let Some(command) = find(&root, path) else {
+                missing.push(path.to_owned());
+                continue;
+            };
+            let names = command
+                .get_arguments()
+                .flat_map(|arg| arg.get_all_aliases().unwrap_or_default().into_iter().chain(arg.get_long()));
+            let known: Vec<String> = names.map(|name| format!("--{name}")).collect();
+            let gone = flags.split_whitespace().filter(|flag| !known.iter().any(|name| name == flag));
+            missing.extend(gone.map(|flag| format!("{path}{flag}")));
         }
     }
-    command
+    assert_eq!(missing, Vec::<String>::new());
 }

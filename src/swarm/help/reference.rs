@@ -95,7 +95,7 @@ fn row(arg: &Arg) -> String {
 }
 
 fn render() -> String {
-    let mut root = crate::command_line::command();
+    let mut root = super::command();
     root.build();
     let mut groups: Vec<(&str, Vec<&str>)> =
         GROUPS.iter().map(|(heading, names)| (*heading, names.split(' ').collect())).collect();

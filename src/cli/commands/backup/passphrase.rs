@@ -5,7 +5,6 @@ use crate::error::{CliError, Result};
 use crate::output::prompt;
 use clap::Args;
 use std::io::{IsTerminal as _, Read as _};
-use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 use swarm_core::Sensitive;
 
@@ -46,7 +45,7 @@ impl PassphraseArgs {
     fn supplied(&self) -> Result<Option<Vec<u8>>> {
         match &self.passphrase_file {
             Some(path) => read(path).map(Some),
-            None => Ok(std::env::var_os(PASSPHRASE_VARIABLE).map(|value| value.into_vec())),
+            None => Ok(std::env::var_os(PASSPHRASE_VARIABLE).map(|value| value.into_encoded_bytes())),
         }
     }
 }

@@ -3,11 +3,11 @@
 use super::arguments::{Arguments, csv_field};
 use super::{platforms, process};
 use crate::error::{CliError, Result};
+use crate::platform;
 use clap::ValueEnum;
 use std::fmt;
 use std::fs::File;
 use std::io::Seek as _;
-use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::process::Stdio;
 use swarm_core::constraint::architecture;
@@ -253,9 +253,7 @@ impl Builder {
 
     /// Runs a command with all its output in the log or on standard error: standard output is for our result.
     async fn run(&self, command: &mut Command, request: &Request<'_>) -> std::result::Result<(), String> {
-        let output = || {
-            request.log.map_or_else(|| std::io::stderr().as_fd().try_clone_to_owned().map(File::from), File::try_clone)
-        };
+        let output = || request.log.map_or_else(|| platform::duplicate(&std::io::stderr()), File::try_clone);
         let status = async { process::run(command.stdout(output()?).stderr(output()?)).await };
         match status.await {
             Ok(status) if status.success() => Ok(()),

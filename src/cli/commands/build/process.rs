@@ -1,9 +1,7 @@
 //! Child processes and temporary files that do not outlive an interrupted command.
 
 use crate::error::{CliError, Result};
-use futures_util::future::select_all;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use crate::platform::{self, Signal, Signals};
 use std::fs::File;
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
@@ -11,7 +9,6 @@ use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
-use tokio::signal::unix::{SignalKind, signal};
 
 /// How long an interrupted builder may take to clean up before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,18 +20,13 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 ///
 /// Signal handlers stay installed for the life of the process, so `work` must be all that is left to do.
 pub async fn interruptible(work: impl Future<Output = Result<()>>) -> Result<()> {
-    let mut numbers = vec![libc::SIGINT, libc::SIGTERM];
+    let mut wanted = vec![Signal::Int, Signal::Term];
     // Under nohup, SIGHUP must stay ignored.
-    numbers.extend(std::io::stderr().is_terminal().then_some(libc::SIGHUP));
-    let mut signals = Vec::new();
-    for number in numbers {
-        let mut stream = signal(SignalKind::from_raw(number))
-            .map_err(|error| CliError::usage(format!("cannot install signal handlers: {error}")))?;
-        signals.push(Box::pin(async move { stream.recv().await.map(|()| number) }));
-    }
+    wanted.extend(std::io::stderr().is_terminal().then_some(Signal::Hup));
+    let mut signals = Signals::listen(&wanted)?;
     tokio::select! {
         biased;
-        (number, ..) = select_all(signals) => Err(CliError::exit(i64::from(128 + number.unwrap_or(0)))),
+        signal = signals.next() => Err(signal.exit()),
         done = work => done,
     }
 }
@@ -44,8 +36,7 @@ struct Running(Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let Some(pid) = self.0.id().and_then(|pid| i32::try_from(pid).ok()) else { return };
-        let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
+        let _ = platform::terminate(&mut self.0);
         let deadline = Instant::now() + STOP_TIMEOUT;
         while matches!(self.0.try_wait(), Ok(None)) && Instant::now() < deadline {
             std::thread::sleep(STOP_POLL_INTERVAL);
@@ -85,8 +76,7 @@ fn no_scratch(error: std::io::Error) -> CliError {
 
 /// A directory that only this user can read.
 pub fn scratch_directory() -> Result<TempDir> {
-    let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-    tempfile::Builder::new().prefix("swarm-build-").permissions(private).tempdir_in(scratch_root()).map_err(no_scratch)
+    platform::private_tempdir("swarm-build-", &scratch_root()).map_err(no_scratch)
 }
 
 /// A file without a name.

@@ -8,6 +8,7 @@ use crate::error::{CliError, Result};
 use crate::json::{int, text};
 use crate::output::progress::{Board, bar};
 use crate::output::table::write_out;
+use crate::platform;
 use crate::units::human_size;
 use clap::Args;
 use futures_util::StreamExt as _;
@@ -15,7 +16,6 @@ use futures_util::stream::BoxStream;
 use hyper::Method;
 use serde_json::{Value, json};
 use std::fs::File;
-use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use tokio_util::io::ReaderStream;
 
@@ -253,8 +253,8 @@ pub(super) fn open_archive(path: Option<&Path>) -> Result<File> {
                     "specify a file with -i, or use < FILE",
                 ));
             }
-            let owned = std::io::stdin().as_fd().try_clone_to_owned();
-            File::from(owned.map_err(|error| CliError::usage(format!("cannot read standard input: {error}")))?)
+            let owned = platform::duplicate(&std::io::stdin());
+            owned.map_err(|error| CliError::usage(format!("cannot read standard input: {error}")))?
         }
     })
 }

@@ -11,24 +11,20 @@ use crate::error::{CliError, EXIT_USAGE, Result};
 use crate::json::{text, texts};
 use crate::output::escape;
 use crate::output::table::write_out;
+use crate::platform::{self, Signal, Signals};
 use crate::units::parse_duration_ns;
 use clap::Args;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
-use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::time::Duration;
-use tokio::signal::unix::{self, SignalKind};
 
 /// Between attempts to take a lock that is held.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Exit statuses as in a shell.
 const EXIT_CANNOT_EXECUTE: u8 = 126;
 const EXIT_NOT_FOUND: u8 = 127;
-const EXIT_SIGNAL_BASE: i64 = 128;
 
 #[derive(Debug, Args)]
 pub struct LockArgs {
@@ -61,11 +57,11 @@ pub async fn run(client: &Client, args: LockArgs) -> Result<()> {
         write_out("lock released\n");
         return Ok(());
     };
-    let (id, mut signals) = (new_id(), Signals::new()?);
+    let (id, mut signals) = (new_id(), Signals::listen(&[Signal::Int, Signal::Term]).map_err(own_failure)?);
     let (request, is_local) = request(client, &args, &id).await.map_err(own_failure)?;
     let acquired = tokio::select! {
         acquired = acquire(client, &request, &id, args.no_wait) => acquired.map_err(own_failure),
-        signal = signals.next() => Err(CliError::exit(EXIT_SIGNAL_BASE + signal as i64)),
+        signal = signals.next() => Err(signal.exit()),
     };
     if let Err(error) = acquired {
         // Most likely it was never granted.
@@ -100,7 +96,7 @@ fn own_failure(error: CliError) -> CliError {
 
 /// The request for the lock, and whether this process runs on the node that is locked.
 async fn request(client: &Client, args: &LockArgs, id: &str) -> Result<(Value, bool)> {
-    let host = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
+    let host = platform::host_name().unwrap_or_default();
     let is_own_daemon = matches!(client.host(), Host::Unix(_));
     let name = args.node.as_deref().unwrap_or(if is_own_daemon { "self" } else { &host });
     // Not retried, so that a worker's daemon is an error at once.
@@ -156,35 +152,14 @@ fn progress(line: &str) {
     }
 }
 
-struct Signals {
-    interrupt: unix::Signal,
-    terminate: unix::Signal,
-}
-
-impl Signals {
-    fn new() -> Result<Self> {
-        let listen =
-            |kind| unix::signal(kind).map_err(|e| CliError::flag(format!("cannot install signal handlers: {e}")));
-        Ok(Self { interrupt: listen(SignalKind::interrupt())?, terminate: listen(SignalKind::terminate())? })
-    }
-
-    async fn next(&mut self) -> Signal {
-        tokio::select! {
-            _ = self.interrupt.recv() => Signal::SIGINT,
-            _ = self.terminate.recv() => Signal::SIGTERM,
-        }
-    }
-}
-
 async fn execute(command: &mut tokio::process::Command, signals: &mut Signals) -> io::Result<ExitStatus> {
     let mut child = command.spawn()?;
-    let pid = child.id().and_then(|pid| i32::try_from(pid).ok()).map(Pid::from_raw);
     loop {
         tokio::select! {
             status = child.wait() => return status,
             // A terminal sends SIGINT to the command too.
-            signal = signals.next() => if let (Signal::SIGTERM, Some(pid)) = (signal, pid) {
-                kill(pid, signal)?;
+            signal = signals.next() => if signal == Signal::Term {
+                platform::terminate(&mut child)?;
             },
         }
     }
@@ -192,10 +167,10 @@ async fn execute(command: &mut tokio::process::Command, signals: &mut Signals) -
 
 /// This process's result, and whether the command was killed by a signal.
 fn exit_status(program: &OsString, ended: io::Result<ExitStatus>) -> (Result<()>, bool) {
-    match ended.map(|status| (status.code(), status.signal())) {
+    match ended.map(|status| (status.code(), platform::killed_by(status))) {
         Ok((Some(0), _)) => (Ok(()), false),
         Ok((Some(code), _)) => (Err(CliError::exit(code.into())), false),
-        Ok((None, signal)) => (Err(CliError::exit(EXIT_SIGNAL_BASE + i64::from(signal.unwrap_or_default()))), true),
+        Ok((None, signal)) => (Err(platform::exit_by_signal(signal.unwrap_or_default())), true),
         Err(error) => {
             let code = if error.kind() == io::ErrorKind::NotFound { EXIT_NOT_FOUND } else { EXIT_CANNOT_EXECUTE };
             (Err(CliError::Coded { message: format!("cannot run {}: {error}", program.display()), code }), false)

@@ -108,8 +108,6 @@ fn path(name: &str, below: &str) -> String {
 
 /// Who uses this program, for the history: `ann@host`; whoever became root with sudo is named by the name of before.
 fn author() -> String {
-    let own = || nix::unistd::User::from_uid(nix::unistd::getuid()).ok().flatten().map(|user| user.name);
-    let user = std::env::var("SUDO_USER").ok().filter(|user| !user.is_empty()).or_else(own);
-    let host = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok());
-    [user, host].into_iter().flatten().collect::<Vec<_>>().join("@")
+    let user = std::env::var("SUDO_USER").ok().filter(|user| !user.is_empty()).or_else(crate::platform::user_name);
+    [user, crate::platform::host_name()].into_iter().flatten().collect::<Vec<_>>().join("@")
 }

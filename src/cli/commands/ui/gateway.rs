@@ -127,7 +127,7 @@ impl Gateway {
             let message = "this link is not valid or has been used: run \"swarm ui\" for a new one";
             return Err((StatusCode::UNAUTHORIZED, message.into()));
         }
-        let is_trusted = |uid| uid == 0 || uid == nix::unistd::geteuid().as_raw();
+        let is_trusted = |uid| uid == 0 || Some(uid) == crate::platform::user_id();
         if session.code_is_public && !peer::uid(client, self.address).is_some_and(is_trusted) {
             let message = "this link is for the user who ran \"swarm ui\"; to open it as another, use --no-open";
             return Err((StatusCode::FORBIDDEN, message.into()));

@@ -92,8 +92,8 @@ fn opener() -> Option<String> {
 
 fn open(opener: &str, link: &str) {
     let mut command = tokio::process::Command::new(opener);
-    // In a process group of its own, the browser survives Ctrl-C.
-    command.arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+    command.arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    crate::platform::detach(command.as_std_mut());
     if let Err(error) = command.spawn() {
         eprintln!("Cannot start {opener}: {error}. Open the link in your browser.");
     }

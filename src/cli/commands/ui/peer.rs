@@ -40,7 +40,7 @@ mod tests {
         let server = listener.local_addr().expect("it is bound");
         let stream = TcpStream::connect(server).expect("it listens");
         let client = stream.local_addr().expect("it is connected");
-        assert_eq!(uid(client, server), Some(nix::unistd::geteuid().as_raw()));
+        assert_eq!(uid(client, server), crate::platform::user_id());
         stream.shutdown(std::net::Shutdown::Both).expect("it is open");
         assert_eq!(uid(client, server), None);
     }

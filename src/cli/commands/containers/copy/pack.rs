@@ -1,10 +1,10 @@
 //! Files of this host as a tar archive.
 
 use crate::client::Upload;
+use crate::platform;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use std::io::{BufWriter, Write};
-use std::os::unix::fs::FileTypeExt as _;
 use std::path::PathBuf;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -36,7 +36,7 @@ fn fill(tar: &mut tar::Builder<impl Write>, path: PathBuf, name: String) -> std:
     while let Some((path, name)) = rest.pop() {
         let named = |error: std::io::Error| std::io::Error::new(error.kind(), format!("{}: {error}", path.display()));
         let kind = path.symlink_metadata().map_err(named)?.file_type();
-        if kind.is_socket() {
+        if platform::is_socket(kind) {
             eprintln!("skipping {}: it is a socket", path.display());
         } else if kind.is_dir() {
             tar.append_dir(&name, &path).map_err(named)?;

@@ -2,12 +2,12 @@
 
 use crate::error::{CliError, Result};
 use crate::json::{list, text, texts};
+use crate::platform;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek as _};
-use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 use swarm_core::platform::ImagePlatform;
 
@@ -34,7 +34,7 @@ pub struct Member {
 impl Read for Member {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let wanted = buffer.len().min(usize::try_from(self.size).unwrap_or(usize::MAX));
-        let count = self.file.read_at(&mut buffer[..wanted], self.offset)?;
+        let count = platform::read_at(&self.file, &mut buffer[..wanted], self.offset)?;
         if count == 0 && wanted > 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }

@@ -4,14 +4,14 @@
 mod names;
 mod place;
 
-use crate::command_line;
+use super::Program;
+use crate::Context;
+use crate::client::contexts;
+use crate::client::endpoint::EndpointArgs;
+use crate::commands::service::options::split_words;
+use crate::output::table::write_out;
 use clap::Args;
 use clap_complete::Shell;
-use cli::Context;
-use cli::client::contexts;
-use cli::client::endpoint::EndpointArgs;
-use cli::commands::service::options::split_words;
-use cli::output::table::write_out;
 use place::{Expected, Place};
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ pub struct CompleteArgs {
 type Candidate = (String, String);
 
 /// The script of a shell.
-pub fn script(shell: Shell) -> String {
+pub fn script(program: &Program, shell: Shell) -> String {
     match shell {
         Shell::Bash => include_str!("swarm.bash").to_owned(),
         Shell::Zsh => include_str!("swarm.zsh").to_owned(),
@@ -38,7 +38,7 @@ pub fn script(shell: Shell) -> String {
         other => {
             // Through memory: the generator takes a reader that goes away for a fault of its own.
             let mut script = Vec::new();
-            clap_complete::generate(other, &mut command_line::command(), "swarm", &mut script);
+            clap_complete::generate(other, &mut program.command(), "swarm", &mut script);
             String::from_utf8_lossy(&script).into_owned()
         }
     }
@@ -50,7 +50,7 @@ pub async fn run(context: &Context, args: CompleteArgs) {
     let words =
         if args.shell == Shell::Bash { of_line(args.words.first().map_or("", String::as_str)) } else { args.words };
     let Some((current, before)) = words.split_last() else { return };
-    let mut root = command_line::command();
+    let mut root = context.program.command();
     root.build();
     let place = Place::find(&root, before, current);
     let mut candidates = Vec::new();
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn every_shell_has_a_script() {
         for shell in Shell::value_variants() {
-            let asks = script(*shell).contains(&format!("__complete {shell} --"));
+            let asks = script(&crate::program::CLIENT, *shell).contains(&format!("__complete {shell} --"));
             assert_eq!(asks, SHELLS.contains(shell), "{shell}");
         }
     }

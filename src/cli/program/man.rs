@@ -1,8 +1,8 @@
 //! `swarm man`: the manual pages, made of the same words as `--help`.
 
-use crate::command_line;
+use super::Program;
+use crate::error::{CliError, Result};
 use clap::Args;
-use cli::error::{CliError, Result};
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -12,8 +12,8 @@ pub struct ManArgs {
     dir: PathBuf,
 }
 
-pub fn run(args: &ManArgs) -> Result<()> {
+pub fn run(program: &Program, args: &ManArgs) -> Result<()> {
     let written =
-        std::fs::create_dir_all(&args.dir).and_then(|()| clap_mangen::generate_to(command_line::command(), &args.dir));
+        std::fs::create_dir_all(&args.dir).and_then(|()| clap_mangen::generate_to(program.command(), &args.dir));
     written.map_err(|error| CliError::file("write man pages to", &args.dir, &error))
 }

@@ -1,6 +1,6 @@
 //! The result of the checks, as the API returns it and as it is printed.
 
-use cli::output::escape;
+use crate::output::escape;
 use serde::{Deserialize, Serialize};
 use std::fmt::Write as _;
 

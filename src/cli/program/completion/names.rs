@@ -1,10 +1,10 @@
 //! Names of objects, as the daemon knows them at this moment.
 
 use super::Candidate;
-use cli::Context;
-use cli::client::{Client, Query};
-use cli::error::Result;
-use cli::json::{list, text, texts};
+use crate::Context;
+use crate::client::{Client, Query};
+use crate::error::Result;
+use crate::json::{list, text, texts};
 use serde_json::Value;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ impl Kind {
             }
             Self::Route => {
                 let one =
-                    |route: &Value| (cli::commands::service::routes::name(route), text(route, "/Service").to_owned());
+                    |route: &Value| (crate::commands::service::routes::name(route), text(route, "/Service").to_owned());
                 list(&client.get("/routes").await?, "/Routes").iter().map(one).collect()
             }
             Self::RouteHost => named(list(&client.get("/routes").await?, "/Routes").to_vec(), "/Host", "/Service"),
@@ -96,7 +96,7 @@ impl Kind {
             Self::Image => {
                 let images = list_of("/images/json", &[]).await?;
                 let tags = images.iter().flat_map(|image| texts(image, "/RepoTags"));
-                tags.map(|tag| (cli::commands::common::familiar(&tag).to_owned(), String::new())).collect()
+                tags.map(|tag| (crate::commands::common::familiar(&tag).to_owned(), String::new())).collect()
             }
             Self::Stack => {
                 let services = list_of("/services", &[]).await?;
@@ -114,7 +114,7 @@ pub async fn ask(context: &Context, kinds: &[Kind]) -> Vec<Candidate> {
         out.extend(kind.ask(&client).await.unwrap_or_default());
     }
     out.retain(|(name, _)| !name.is_empty());
-    out.sort_by(|(a, _), (b, _)| cli::commands::common::natural(a, b));
+    out.sort_by(|(a, _), (b, _)| crate::commands::common::natural(a, b));
     out.dedup_by(|(a, _), (b, _)| a == b);
     out
 }

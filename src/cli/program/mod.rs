@@ -1,20 +1,27 @@
-//! The command line: which daemon is asked, how flags are read, and how a command ends. The commands themselves are in
-//! [`crate::tree`].
+//! The program's entry: reads the command line, selects the daemon, runs the command and reports how it ended.
+//!
+//! The commands are listed in [`tree`]. Both binaries, with and without the daemon, are a [`Program`].
 
-use crate::completion;
-use crate::tree::{self, Command};
-use crate::{daemon, dev, help};
+mod completion;
+pub mod help;
+mod man;
+mod tree;
+
+use crate::Context;
+use crate::client::config_file;
+use crate::client::endpoint::{DEFAULT_HOST, Endpoint, EndpointArgs, Host};
+use crate::commands::doctor;
+use crate::error::{CliError, EXIT_USAGE, Result};
+use crate::output::table::write_out;
+use api_types::browser::Page;
 use clap::builder::{TypedValueParser as _, ValueParser};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches as _, Parser};
-use cli::Context;
-use cli::client::config_file;
-use cli::client::endpoint::{DEFAULT_HOST, Endpoint, EndpointArgs, Host};
-use cli::error::{CliError, EXIT_USAGE, Result};
-use cli::output::table::write_out;
+use futures_util::future::BoxFuture;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use tree::Command;
 
 /// Docker's names.
 const LEVELS: [&str; 5] = ["debug", "info", "warn", "error", "fatal"];
@@ -46,59 +53,115 @@ struct Cli {
     command: Command,
 }
 
-/// Runs the program. The hidden subcommand `shim` is not handled here: see `main.rs`.
-pub fn run() -> ExitCode {
-    let words: Vec<OsString> = std::env::args_os().collect();
-    let read = read(&words).and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, typed(&matches))));
-    let (cli, command) = match read {
-        Ok(read) => read,
-        Err(error) => return usage(&error),
-    };
-    if let Some(folder) = cli.config {
-        config_file::use_folder(folder);
-    }
-    match cli.command {
-        Command::Daemon(args) => daemon::run(args),
-        Command::Dev(args) => match dev::run(args) {
-            Ok(code) => code,
-            Err(error) => {
-                eprintln!("swarm dev: {}", swarm_core::error::chain(&error));
-                ExitCode::FAILURE
-            }
-        },
-        Command::Completion { shell } => {
-            write_out(&completion::script(shell));
-            ExitCode::SUCCESS
-        }
-        asked => {
-            if cli.debug || cli.log_level == "debug" {
-                start_log();
-            }
-            report(open(&asked, command, &cli.endpoint).and_then(|context| block_on(asked, context)))
-        }
+/// What a binary adds to the client commands.
+pub struct Program {
+    pub dashboard: Page,
+    /// `None` in the client-only binary.
+    pub node: Option<NodeCommands>,
+}
+
+/// What only a binary with the daemon can do.
+pub struct NodeCommands {
+    pub daemon: NodeCommand,
+    pub dev: NodeCommand,
+    /// Runs the checks of `swarm doctor` in this process.
+    pub examine: fn(doctor::Request) -> BoxFuture<'static, Result<doctor::report::Report>>,
+}
+
+/// A command of the tree whose arguments and code are in the daemon's crate.
+pub struct NodeCommand {
+    pub arguments: fn(clap::Command) -> clap::Command,
+    pub run: fn(&ArgMatches) -> clap::error::Result<ExitCode>,
+}
+
+impl NodeCommands {
+    fn get(&self, name: &str) -> &NodeCommand {
+        if name == "daemon" { &self.daemon } else { &self.dev }
     }
 }
+
+impl std::fmt::Debug for Program {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Program").finish_non_exhaustive()
+    }
+}
+
+impl Program {
+    /// Runs the command of this process's arguments.
+    pub fn run(&'static self) -> ExitCode {
+        crate::platform::with_console(|| {
+            let words: Vec<OsString> = std::env::args_os().collect();
+            self.run_words(&words).unwrap_or_else(|error| usage(&error))
+        })
+    }
+
+    fn run_words(&'static self, words: &[OsString]) -> clap::error::Result<ExitCode> {
+        let matches = self.read(words)?;
+        let cli = Cli::from_arg_matches(&matches)?;
+        if let Some(folder) = cli.config {
+            config_file::use_folder(folder);
+        }
+        Ok(match (cli.command, matches.subcommand()) {
+            (Command::Daemon | Command::Dev, Some((name, arguments))) => match &self.node {
+                Some(node) => (node.get(name).run)(arguments)?,
+                None => report(Err(CliError::hinted(
+                    format!("\"swarm {name}\" is not available: this binary is only the client"),
+                    "run it on a Linux host; \"swarm machine add USER@HOST\" installs swarm on one",
+                ))),
+            },
+            (Command::Completion { shell }, _) => {
+                write_out(&completion::script(self, shell));
+                ExitCode::SUCCESS
+            }
+            (asked, _) => {
+                if cli.debug || cli.log_level == "debug" {
+                    start_log();
+                }
+                report(open(self, &asked, typed(&matches), &cli.endpoint).and_then(|context| block_on(asked, context)))
+            }
+        })
+    }
+
+    /// All commands, as help, completions and man pages show them.
+    pub fn command(&self) -> clap::Command {
+        help::lay_out(as_docker_reads(self.tree(), |arg| arg))
+    }
+
+    /// Reads a command line as docker does.
+    ///
+    /// In help and completions a boolean flag has no value; what is read may have one (`--quiet=false`). Error messages
+    /// are those of the former.
+    pub fn read(&self, words: &[OsString]) -> clap::error::Result<ArgMatches> {
+        as_docker_reads(self.tree(), with_value).try_get_matches_from(words).map_err(|error| {
+            let shown = self.command().try_get_matches_from(words);
+            shown.err().unwrap_or(error)
+        })
+    }
+
+    fn tree(&self) -> clap::Command {
+        Cli::command().mut_subcommands(|command| {
+            let about = command.get_about().cloned().unwrap_or_default();
+            match (command.get_name(), &self.node) {
+                (name @ ("daemon" | "dev"), Some(node)) => (node.get(name).arguments)(command).about(about),
+                // Whatever follows, the error is that the command is not available.
+                ("daemon" | "dev", None) => {
+                    let rest = Arg::new("rest").num_args(0..).allow_hyphen_values(true).hide(true);
+                    command.about(format!("{about} (Linux only)")).disable_help_flag(true).arg(rest)
+                }
+                _ => command,
+            }
+        })
+    }
+}
+
+/// The client-only program, for tests.
+#[cfg(test)]
+const CLIENT: Program = Program { dashboard: Page(&[]), node: None };
 
 /// Nothing that the client tells of itself is less than `debug`: warnings and errors are its answers.
 fn start_log() {
     let log = tracing_subscriber::fmt().with_max_level(tracing::Level::DEBUG).with_writer(std::io::stderr);
     log.with_ansi(false).without_time().with_target(false).init();
-}
-
-/// All commands, as help, completions and man pages show them.
-pub fn command() -> clap::Command {
-    help::lay_out(as_docker_reads(Cli::command(), |arg| arg))
-}
-
-/// Reads a command line as docker does.
-///
-/// In help and completions a truth is a flag without a value; what is read may have one (`--quiet=false`). Words about
-/// what is wrong are those of the former.
-fn read(words: &[OsString]) -> clap::error::Result<ArgMatches> {
-    as_docker_reads(Cli::command(), with_value).try_get_matches_from(words).map_err(|error| {
-        let shown = command().try_get_matches_from(words);
-        shown.err().unwrap_or(error)
-    })
 }
 
 /// Docker's ways, for every command: what follows a flag that takes a value is its value (`--replicas -1` is a wrong
@@ -151,14 +214,14 @@ fn typed(matches: &ArgMatches) -> String {
 }
 
 /// What a command works with.
-fn open(asked: &Command, command: String, args: &EndpointArgs) -> Result<Context> {
+fn open(program: &'static Program, asked: &Command, command: String, args: &EndpointArgs) -> Result<Context> {
     let name = args.context()?;
     let endpoint = match (args.endpoint(&name), asked) {
         // One that cannot be used must not keep the user from mending it.
-        (Err(_), Command::Context(_)) => Endpoint { host: Host::parse(DEFAULT_HOST, 0)?, tls: None, token: None },
+        (Err(_), Command::Context(_)) => Endpoint::new(Host::parse(DEFAULT_HOST, 0)?, None),
         (endpoint, _) => endpoint?,
     };
-    Ok(Context { endpoint, name, command })
+    Ok(Context { endpoint, name, command, program })
 }
 
 fn block_on(command: Command, context: Context) -> Result<()> {
@@ -212,30 +275,20 @@ mod tests {
 
     fn read_line(line: &str) -> std::result::Result<Command, String> {
         let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-        let matches = read(&words).map_err(|error| error.to_string())?;
+        let matches = CLIENT.read(&words).map_err(|error| error.to_string())?;
         Cli::from_arg_matches(&matches).map(|cli| cli.command).map_err(|error| error.to_string())
     }
 
     #[test]
     fn the_command_line_is_consistent() {
-        as_docker_reads(Cli::command(), with_value).debug_assert();
-        command().debug_assert();
+        as_docker_reads(CLIENT.tree(), with_value).debug_assert();
+        CLIENT.command().debug_assert();
     }
 
     #[test]
-    fn every_command_and_flag_says_what_it_is_for() {
-        fn look(command: &clap::Command, path: &str, silent: &mut Vec<String>) {
-            let path = format!("{path} {}", command.get_name());
-            if command.get_about().is_none() {
-                silent.push(path.clone());
-            }
-            let flags = command.get_arguments().filter(|arg| !arg.is_positional() && !arg.is_hide_set());
-            silent.extend(flags.filter(|arg| arg.get_help().is_none()).map(|arg| format!("{path} --{}", arg.get_id())));
-            command.get_subcommands().filter(|below| !below.is_hide_set()).for_each(|below| look(below, &path, silent));
-        }
-        let mut silent = Vec::new();
-        look(&command(), "", &mut silent);
-        assert_eq!(silent, Vec::<String>::new());
+    fn the_client_takes_any_arguments_for_the_commands_of_a_node() {
+        assert!(matches!(read_line("swarm daemon --data-dir /x -H tcp://:1"), Ok(Command::Daemon)));
+        assert!(matches!(read_line("swarm dev up --help"), Ok(Command::Dev)));
     }
 
     #[test]
@@ -251,7 +304,7 @@ mod tests {
     #[test]
     fn a_flag_without_a_value_may_say_true_or_false() {
         let quiet = |flag: &str| match read_line(&format!("swarm node ls {flag}")) {
-            Ok(Command::Node(cli::commands::node::NodeCommand::Ls(args))) => Ok(args.quiet),
+            Ok(Command::Node(crate::commands::node::NodeCommand::Ls(args))) => Ok(args.quiet),
             Ok(other) => panic!("{other:?}"),
             Err(error) => Err(error),
         };
@@ -267,7 +320,7 @@ mod tests {
 
     #[test]
     fn of_a_flag_given_twice_the_last_one_counts() {
-        let Ok(Command::Node(cli::commands::node::NodeCommand::Ls(args))) =
+        let Ok(Command::Node(crate::commands::node::NodeCommand::Ls(args))) =
             read_line("swarm node ls --format a --format b -f name=x -f name=y")
         else {
             panic!("it is understood")

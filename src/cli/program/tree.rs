@@ -1,19 +1,19 @@
 //! Every command there is: ours under the names of docker's, at the top and in docker's groups.
 
-use crate::man;
-use crate::{completion, daemon, dev, doctor};
-use clap::Subcommand;
-use cli::Context;
-use cli::commands::cluster::SwarmCommand;
-use cli::commands::containers::{self, ContainerCommand, TopContainerCommand};
-use cli::commands::contexts::{self, ContextCommand};
-use cli::commands::image::{self, ImageCommand, TopImageCommand};
-use cli::commands::system::{self, SystemCommand};
-use cli::commands::unsupported::Unserved;
-use cli::commands::{
+use super::{completion, man};
+use crate::Context;
+use crate::commands::cluster::SwarmCommand;
+use crate::commands::containers::{self, ContainerCommand, TopContainerCommand};
+use crate::commands::contexts::{self, ContextCommand};
+use crate::commands::doctor;
+use crate::commands::image::{self, ImageCommand, TopImageCommand};
+use crate::commands::system::{self, SystemCommand};
+use crate::commands::unsupported::Unserved;
+use crate::commands::{
     content, events, info, inspect, login, network, node, route, service, stack, task, token, ui, version, volume,
 };
-use cli::error::Result;
+use crate::error::Result;
+use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -27,7 +27,7 @@ pub enum Command {
     Node(node::NodeCommand),
     /// Add hosts to the cluster or remove them, over SSH
     #[command(subcommand)]
-    Machine(cli::commands::machine::MachineCommand),
+    Machine(crate::commands::machine::MachineCommand),
     /// Manage services
     #[command(subcommand)]
     Service(service::ServiceCommand),
@@ -60,7 +60,7 @@ pub enum Command {
     Image(ImageCommand),
     /// Require signed images, and let a scanner veto them
     #[command(subcommand)]
-    ImagePolicy(cli::commands::image_policy::ImagePolicyCommand),
+    ImagePolicy(crate::commands::image_policy::ImagePolicyCommand),
     /// Manage containers
     #[command(subcommand)]
     Container(ContainerCommand),
@@ -87,9 +87,9 @@ pub enum Command {
     /// Open the dashboard in a browser
     Ui(ui::UiArgs),
     /// Show who did what and when
-    Audit(cli::commands::audit::AuditArgs),
+    Audit(crate::commands::audit::AuditArgs),
     /// Install a new swarm binary on all nodes, one at a time
-    Upgrade(cli::commands::upgrade::UpgradeArgs),
+    Upgrade(crate::commands::upgrade::UpgradeArgs),
     /// Show information about this host and its cluster
     Info(info::InfoArgs),
     /// Show the client and daemon versions
@@ -101,11 +101,11 @@ pub enum Command {
     #[command(flatten)]
     Elsewhere(Elsewhere),
     /// Run the daemon for this host
-    Daemon(daemon::DaemonArgs),
+    Daemon,
     /// Check this host and its ports to other nodes; exit with 1 if a check fails
     Doctor(doctor::DoctorArgs),
     /// Run a multi-host test cluster on this machine
-    Dev(dev::DevArgs),
+    Dev,
     /// Print a shell completion script
     Completion {
         /// Shell to print the script for
@@ -136,7 +136,7 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
     match command {
         Command::Cluster(command) | Command::Swarm(command) => doctor::run_checked(context, command).await,
         Command::Node(command) => node::run(context, command).await,
-        Command::Machine(command) => cli::commands::machine::run(context, command).await,
+        Command::Machine(command) => crate::commands::machine::run(context, command).await,
         Command::Service(command) => service::run(context, command).await,
         Command::Stack(command) => stack::run(context, command).await,
         Command::Task(command) => task::run(context, command).await,
@@ -147,7 +147,7 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
         Command::Token(command) => token::run(context, command).await,
         Command::Volume(command) => volume::run(context, command).await,
         Command::Image(command) => image::run(context, command).await,
-        Command::ImagePolicy(command) => cli::commands::image_policy::run(context, command).await,
+        Command::ImagePolicy(command) => crate::commands::image_policy::run(context, command).await,
         Command::Container(command) => containers::run(context, command).await,
         Command::System(command) => system::run(context, command).await,
         Command::Context(command) => contexts::run(context, command),
@@ -158,21 +158,21 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
         Command::TopImage(command) => image::run(context, ImageCommand::Top(command)).await,
         Command::Inspect(args) => inspect::run(context, args).await,
         Command::Events(args) => events::run(context, args).await,
-        Command::Ui(args) => ui::run(context, args, crate::DASHBOARD).await,
-        Command::Audit(args) => cli::commands::audit::run(context, args).await,
-        Command::Upgrade(args) => cli::commands::upgrade::run(context, args).await,
+        Command::Ui(args) => ui::run(context, args, context.program.dashboard).await,
+        Command::Audit(args) => crate::commands::audit::run(context, args).await,
+        Command::Upgrade(args) => crate::commands::upgrade::run(context, args).await,
         Command::Info(args) => info::run(context, args).await,
         Command::Version(args) => version::run(context, args).await,
         Command::Login(args) => login::login(&context.client().await?, args).await,
         Command::Logout(args) => login::logout(args).await,
         Command::Elsewhere(command) => elsewhere(context, command),
         Command::Doctor(args) => doctor::run(context, args).await,
-        Command::Man(args) => man::run(&args),
+        Command::Man(args) => man::run(context.program, &args),
         Command::Complete(args) => {
             completion::run(context, args).await;
             Ok(())
         }
-        Command::Daemon(_) | Command::Dev(_) | Command::Completion { .. } => Ok(()),
+        Command::Daemon | Command::Dev | Command::Completion { .. } => Ok(()),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The examples at the end of a command's help. A test parses every one of them.
 
 /// Command path, and its example lines: commands and `#` comments.
-pub(super) const EXAMPLES: &[(&str, &str)] = &[
+pub const EXAMPLES: &[(&str, &str)] = &[
     (
         "",
         "# Create a cluster, deploy a stack and check on it\n\
@@ -144,6 +144,6 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("dev up", "swarm dev up --nodes 3\nswarm dev exec 1 -- swarm node ls\nswarm dev down"),
 ];
 
-pub(super) fn of(path: &str) -> Option<&'static str> {
+pub fn of(path: &str) -> Option<&'static str> {
     EXAMPLES.iter().find(|(name, _)| *name == path).map(|(_, lines)| *lines)
 }

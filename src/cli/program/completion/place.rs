@@ -154,7 +154,7 @@ mod tests {
     fn expected(line: &str) -> String {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let (current, before) = words.split_last().expect("a word");
-        let mut root = crate::command_line::command();
+        let mut root = crate::program::CLIENT.command();
         root.build();
         let place = Place::find(&root, before, current);
         let shown = match place.expected {
