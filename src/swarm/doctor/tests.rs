@@ -1,5 +1,6 @@
 use super::facts::{Boot, Cgroups, Disk, Kernel, Nft, Security, Storage, Trial};
 use super::peers::Peer;
+use super::report::Status;
 use super::*;
 use Status::{Failed, Skipped, Warning};
 use node::ports::{CheckError, Reachability};

@@ -16,6 +16,8 @@ use tokio::process::Command;
 
 /// Names the builder when `--builder` does not.
 const BUILDER_VARIABLE: &str = "SWARM_BUILDER";
+const REWRITE_FLAG: &str = "--rewrite-timestamp";
+const EPOCH_VARIABLE: &str = "SOURCE_DATE_EPOCH";
 /// What makes the docker CLI use another daemon than that of its current context.
 const DOCKER_HOST_VARIABLES: [&str; 4] = ["DOCKER_HOST", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH"];
 
@@ -62,6 +64,8 @@ impl Driver {
             return Err(error.to_owned());
         }
         match field("Driver:").ok_or("the docker command has no buildx plugin")? {
+            // The package podman-docker. Its "buildx build" cannot export an archive.
+            "podman" => Err("the docker command is Podman".to_owned()),
             "docker" if !description.contains("org.mobyproject.buildkit.worker.snapshotter") => Ok(Self::Classic),
             "docker-container" if field("Name:") == field("Endpoint:") => Ok(Self::Implicit),
             _ => Ok(Self::Exporting),
@@ -166,7 +170,7 @@ impl Builder {
     /// Builds an image and writes it to the archive. The error says why not.
     pub async fn build(&self, request: &Request<'_>) -> std::result::Result<(), String> {
         let archive = request.archive.to_str().ok_or("the temporary directory's name is not valid UTF-8")?;
-        let epoch = std::env::var("SOURCE_DATE_EPOCH").ok().filter(|epoch| !epoch.is_empty());
+        let epoch = std::env::var(EPOCH_VARIABLE).ok().filter(|epoch| !epoch.is_empty());
         let id = match self.driver {
             Some(Driver::Exporting | Driver::Implicit) => {
                 let rewrite = if epoch.is_some() { ",rewrite-timestamp=true" } else { "" };
@@ -194,7 +198,13 @@ impl Builder {
         epoch: Option<String>,
     ) -> std::result::Result<String, String> {
         let timestamp = |seconds: &str| format!("--timestamp={seconds}");
-        let id = self.build_in_store(request, epoch.as_deref().map(timestamp).into_iter().collect()).await?;
+        let mut flags = Vec::new();
+        if let Some(epoch) = epoch {
+            // Since Buildah 1.41 and Podman 5.6, which read the variable themselves and pass it to the Dockerfile.
+            let has_rewrite = process::query(&mut self.command(&["build", "--help"])).await?.contains(REWRITE_FLAG);
+            flags.push(if has_rewrite { REWRITE_FLAG.to_owned() } else { timestamp(&epoch) });
+        }
+        let id = self.build_in_store(request, flags).await?;
         let (found, created) = self.inspect(&id).await?;
         if found == request.platform.architecture {
             return Ok(id);
@@ -240,6 +250,10 @@ impl Builder {
     async fn run_build(&self, request: &Request<'_>, flags: &[String]) -> std::result::Result<(), String> {
         let mut command = self.command(if self.tool == Tool::Buildx { &["buildx", "build"] } else { &["build"] });
         command.args(&request.arguments.flags).args(flags);
+        if flags.iter().any(|flag| flag.starts_with("--timestamp=")) {
+            // Newer versions of Buildah reject the two together.
+            command.env_remove(EPOCH_VARIABLE);
+        }
         command.arg(format!("--platform={}", platforms::name(request.platform))).args(["--", request.context]);
         command.envs(request.arguments.env.iter().map(|(name, value)| (name, value.expose())));
         // An attestation records the time of the build, so the result would differ each time.
@@ -278,6 +292,7 @@ mod tests {
         assert_eq!(driver("prod", "docker-container", ""), Ok(Driver::Implicit));
         assert_eq!(driver("mine", "docker-container", ""), Ok(Driver::Exporting));
         assert_eq!(driver("prod", "", "Error:  Cannot connect\n"), Err("Cannot connect".to_owned()));
+        assert_eq!(driver("default", "podman", ""), Err("the docker command is Podman".to_owned()));
         assert!(Driver::parse("Usage: docker\n").is_err());
     }
 }

@@ -4,6 +4,7 @@
 //! A transcript is commands and what they print. `REGENERATE=1` writes them anew: read the difference before it is
 //! committed. Where docker is to print something else, a line `# docker differs: why` stands before the command.
 
+mod builders;
 mod completion;
 mod copies;
 mod credentials;
