@@ -89,6 +89,9 @@ impl CliError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Hinted { hint, .. } => Some(hint.clone()),
+            Self::Connect { .. } if !cfg!(target_os = "linux") => {
+                Some("select a cluster with -H ssh://USER@HOST or \"swarm context use\"".to_owned())
+            }
             Self::Connect { .. } => {
                 let hint =
                     "start one with \"swarm init\", \"swarm join\" or \"swarm daemon\", or connect to another with -H";

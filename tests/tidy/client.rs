@@ -42,3 +42,36 @@ fn the_client_takes_the_api_types_without_axum() {
         assert!(!read(path).lines().any(|line| line.contains("api-types") && line.contains("server")), "{path}");
     }
 }
+
+/// Compiling for Windows would be exact, but needs a cross toolchain and minutes. `make test-windows` does that.
+#[test]
+fn only_the_platform_module_of_the_client_uses_one_system_s_interfaces() {
+    const CRATES: [&str; 9] = ["api-types", "backup", "cli", "client", "compose", "core", "pki", "systemctl", "wire"];
+    const NAMES: [&str; 10] = [
+        "nix",
+        "libc",
+        "windows_sys",
+        "os::unix",
+        "os::linux",
+        "os::fd",
+        "os::windows",
+        "signal::unix",
+        "net::UnixStream",
+        "UnixListener",
+    ];
+    let is_part = |c: char| c.is_alphanumeric() || c == '_';
+    let mut found = Vec::new();
+    for source in tidy::sources(&root()).expect("the source tree is readable") {
+        let is_client = CRATES.iter().any(|name| source.path.starts_with(&format!("src/{name}/")));
+        if is_client && source.is_rust() && !source.is_test() && !source.path.starts_with("src/cli/platform/") {
+            let code = source.code();
+            let uses = |name: &&&str| {
+                let is_whole =
+                    |at: usize| !code[..at].ends_with(is_part) && !code[at + name.len()..].starts_with(is_part);
+                code.match_indices(**name).any(|(at, _)| is_whole(at))
+            };
+            found.extend(NAMES.iter().filter(uses).map(|name| format!("{}: {name}", source.path)));
+        }
+    }
+    assert_eq!(found, [""; 0], "move this into cli::platform, with a version for each system");
+}

@@ -1,5 +1,5 @@
 //! Where docker's client keeps the credentials for registries: its configuration file, or the helper programs that the file
-//! names (`credsStore`, `credHelpers`; protocol of docker-credential-helpers).
+//! names (`credsStore`, `credHelpers`; protocol of docker-credential-helpers). Those in `DOCKER_AUTH_CONFIG` come first.
 
 use crate::client::config_file;
 use crate::error::{CliError, Result};
@@ -16,6 +16,8 @@ use tokio::process::Command;
 pub const DEFAULT_KEY: &str = "https://index.docker.io/v1/";
 pub const DEFAULT_REGISTRY: &str = "docker.io";
 
+/// The `auths` of a configuration file, as CI systems pass them.
+const CONFIG_VARIABLE: &str = "DOCKER_AUTH_CONFIG";
 /// For a helper to answer: it may ask a person for a passphrase.
 const HELPER_TIME_MAX: Duration = Duration::from_secs(60);
 /// Bytes of a helper's answer.
@@ -39,8 +41,13 @@ fn hostname(server: &str) -> &str {
 
 /// The credentials for a registry, as API `AuthConfig`; none when none are kept.
 pub async fn find(server: &str) -> Result<Option<Value>> {
-    let Some((path, config)) = config_file::read()? else { return Ok(None) };
     let key = key(server);
+    match of_variable(&std::env::var(CONFIG_VARIABLE).unwrap_or_default(), key) {
+        Ok(None) => {}
+        Ok(found) => return Ok(found),
+        Err(why) => eprintln!("WARNING: ignoring {CONFIG_VARIABLE}: {why}"),
+    }
+    let Some((path, config)) = config_file::read()? else { return Ok(None) };
     if let Some(helper) = helper(&config, key) {
         let answer = Helper::named(helper)?.run("get", key).await?;
         if let Some(found) = answer.map(|answer| of_helper(&answer, key)).transpose()? {
@@ -60,6 +67,14 @@ fn helper<'a>(config: &'a Value, key: &str) -> Option<&'a str> {
 /// What is under a key, in any of the ways that versions of docker wrote it.
 fn under<'a>(map: &'a Map<String, Value>, key: &str) -> Option<&'a Value> {
     map.get(key).or_else(|| map.iter().find(|(known, _)| self::key(known) == key).map(|(_, value)| value))
+}
+
+/// The error does not quote the text, which is secret.
+fn of_variable(text: &str, key: &str) -> std::result::Result<Option<Value>, &'static str> {
+    match text.trim() {
+        "" => Ok(None),
+        text => of_file(&serde_json::from_str(text).map_err(|_| "not valid JSON")?, key),
+    }
 }
 
 fn of_file(config: &Value, key: &str) -> std::result::Result<Option<Value>, &'static str> {
@@ -154,9 +169,13 @@ impl Helper {
     /// on a failure, which are for people.
     async fn run(&self, action: &str, input: &str) -> Result<Option<Value>> {
         let failed = |why: String| CliError::usage(format!("{} {action}: {why}", self.0));
-        let mut command = Command::new(&self.0);
-        command.arg(action).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        let mut child = command.spawn().map_err(|error| failed(error.to_string()))?;
+        let mut spawned = Err(std::io::ErrorKind::NotFound.into());
+        for suffix in crate::platform::PROGRAM_SUFFIXES {
+            let mut command = Command::new(format!("{}{suffix}", self.0));
+            command.arg(action).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+            spawned = spawned.or_else(|_| command.spawn());
+        }
+        let mut child = spawned.map_err(|error| failed(error.to_string()))?;
         let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
         let talk = async {
             if let Some(mut stdin) = stdin {

@@ -2,6 +2,7 @@
 
 use crate::client::config_file;
 use crate::client::contexts;
+use crate::client::pool::Pool;
 use crate::client::ssh;
 use crate::error::{CliError, Result};
 use crate::platform;
@@ -9,6 +10,7 @@ use crate::tls::{self, ClientTls, Pair};
 use clap::Args;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use swarm_core::Sensitive;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -87,6 +89,7 @@ pub struct Endpoint {
     pub tls: Option<ClientTls>,
     /// An access token, where the user gave one: it restricts, also at the unix socket.
     pub token: Option<Sensitive<String>>,
+    pub(super) pool: Arc<Pool>,
 }
 
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -95,10 +98,15 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 impl Endpoint {
     /// Without a token.
     pub fn new(host: Host, tls: Option<ClientTls>) -> Self {
-        Self { host, tls, token: None }
+        Self { host, tls, token: None, pool: Arc::default() }
     }
 
-    /// A connection to the daemon.
+    /// The same credentials for `host`, without any connection of this one.
+    pub fn at(&self, host: Host) -> Self {
+        Self { token: self.token.clone(), ..Self::new(host, self.tls.clone()) }
+    }
+
+    /// A connection of its own to the daemon. Over SSH, that is a login.
     ///
     /// # Errors
     /// [`CliError::Connect`] when nobody listens or this user may not; words when the two do not trust each other.
@@ -118,6 +126,8 @@ impl Endpoint {
             Host::Tcp(address) => address,
         };
         let stream = TcpStream::connect(address).await.map_err(failed)?;
+        // Otherwise a body or a keystroke waits for the acknowledgement of what was sent before.
+        stream.set_nodelay(true).map_err(failed)?;
         let Some(ClientTls(settings)) = &self.tls else { return Ok(Box::new(stream)) };
         let name = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
         let name = ServerName::try_from(name.trim_matches(['[', ']']).to_owned())

@@ -2,7 +2,6 @@
 //!
 //! Answers stay JSON on purpose (see [`crate::json`]): generated models drop fields they do not know,
 //! such as the host address of a published port, and an update made with them would lose those.
-//! One connection per request: commands make few of them.
 
 pub(crate) mod autostart;
 pub mod config_file;
@@ -10,6 +9,8 @@ pub mod contexts;
 pub(crate) mod credentials;
 pub mod endpoint;
 pub(crate) mod filter;
+pub(crate) mod multiplex;
+mod pool;
 pub(crate) mod registry_auth;
 pub(crate) mod signals;
 pub(crate) mod ssh;
@@ -23,7 +24,6 @@ use futures_util::{Stream, StreamExt, stream::BoxStream};
 use http_body_util::{BodyExt, BodyStream, Full, StreamBody, combinators::UnsyncBoxBody};
 use hyper::body::{Frame, Incoming};
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use std::convert::Infallible;
@@ -40,7 +40,7 @@ const LINE_BYTES_MAX: usize = 16 << 20;
 /// Unreserved characters of RFC 3986, section 2.3, stay as they are.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-type Body = UnsyncBoxBody<Bytes, std::io::Error>;
+pub(crate) type Body = UnsyncBoxBody<Bytes, std::io::Error>;
 
 /// Parameters of a request, without those that are none.
 pub type Query<'a> = &'a [(&'a str, Option<&'a str>)];
@@ -70,8 +70,16 @@ impl Client {
     /// [`CliError::Connect`] when nobody listens.
     pub async fn connect(endpoint: Endpoint) -> Result<Self> {
         let mut client = Self { endpoint, prefix: String::new() };
-        let response = client.send(Method::GET, "/_ping", &[], &[], empty()).await?;
-        let header = response.headers().get("api-version").and_then(|value| value.to_str().ok());
+        let headers = match client.endpoint.log_in().await? {
+            Some(headers) => headers,
+            None => {
+                let (head, body) = client.send(Method::GET, "/_ping", &[], &[], empty()).await?.into_parts();
+                // A connection is reused only after its response has been read.
+                client.collect(body).await?;
+                head.headers
+            }
+        };
+        let header = headers.get("api-version").and_then(|value| value.to_str().ok());
         let server = header.and_then(|text| {
             let (major, minor) = text.split_once('.')?;
             Some((major.parse().ok()?, minor.parse().ok()?))
@@ -224,12 +232,7 @@ impl Client {
             request = request.header(*name, value);
         }
         let request = request.body(body).map_err(|error| CliError::usage(format!("request for {path}: {error}")))?;
-        let io = self.endpoint.dial().await?;
-        let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io)).await;
-        let (mut sender, connection) = handshake.map_err(|error| self.broken(chain(&error)))?;
-        // Ends with the connection; its failure is seen by the request as well.
-        tokio::spawn(connection.with_upgrades());
-        let response = sender.send_request(request).await.map_err(|error| self.broken(chain(&error)))?;
+        let response = self.endpoint.send(request).await?;
         if response.status().is_success() || response.status() == StatusCode::SWITCHING_PROTOCOLS {
             return Ok(response);
         }
@@ -272,7 +275,7 @@ fn encode(query: Query<'_>) -> String {
     if pairs.is_empty() { String::new() } else { format!("?{}", pairs.join("&")) }
 }
 
-fn empty() -> Body {
+pub(crate) fn empty() -> Body {
     full(Bytes::new())
 }
 
@@ -325,7 +328,7 @@ mod tests {
 
     #[tokio::test]
     async fn objects_may_be_cut_anywhere() {
-        let endpoint = Endpoint { host: Host::Tcp("x:1".into()), tls: None, token: None };
+        let endpoint = Endpoint::new(Host::Tcp("x:1".into()), None);
         let client = Client { endpoint, prefix: String::new() };
         let chunks = ["{\"a\":", "1}\r\n{\"a\"", ":2}"].map(|chunk| Ok(Bytes::from_static(chunk.as_bytes())));
         let stream = objects(futures_util::stream::iter(chunks).boxed(), client);

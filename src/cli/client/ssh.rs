@@ -1,6 +1,7 @@
-//! A daemon on another machine, through `ssh`: as docker does it, each connection is a `system dial-stdio` over there.
+//! A daemon on another machine, through `ssh`, which runs `swarm system dial-stdio` there. See also [`super::multiplex`].
 
 use crate::error::{CliError, Result};
+use crate::platform::{self, Tether};
 use std::pin::Pin;
 use std::process::Stdio;
 use std::task::{Context, Poll};
@@ -17,6 +18,8 @@ pub struct Target {
     socket: Option<String>,
     /// ssh must fail instead of asking for a password or about a host key.
     unattended: bool,
+    /// The name whose settings in `~/.ssh/config` apply, if that is not `host`.
+    alias: Option<String>,
     /// Replaces the arguments of ssh.
     arguments: Option<Vec<String>>,
 }
@@ -46,13 +49,19 @@ impl Target {
             port,
             socket,
             unattended: false,
+            alias: None,
             arguments: None,
         })
     }
 
     /// The same user, port and socket on another host, for a connection that the user has not asked for.
-    pub(crate) fn unattended_at(&self, host: std::net::IpAddr) -> Self {
-        Self { host: host.to_string(), unattended: true, ..self.clone() }
+    pub(crate) fn unattended_at(&self, host: &str) -> Self {
+        Self { host: host.to_owned(), unattended: true, ..self.clone() }
+    }
+
+    /// As [`Self::unattended_at`], with the key, user and jump host that `~/.ssh/config` has for this host.
+    pub(crate) fn unattended_with_settings_at(&self, host: &str) -> Self {
+        Self { alias: Some(self.host.clone()), ..self.unattended_at(host) }
     }
 
     /// The same daemon, reached by running ssh with exactly these arguments.
@@ -64,14 +73,16 @@ impl Target {
     pub(crate) fn destination(&self) -> Vec<String> {
         let user = self.user.iter().flat_map(|user| ["-l".to_owned(), user.clone()]);
         let port = self.port.iter().flat_map(|port| ["-p".to_owned(), port.to_string()]);
-        user.chain(port).chain(["--".to_owned(), self.host.clone()]).collect()
+        let address = self.alias.iter().map(|_| format!("-oHostName={}", self.host));
+        let name = self.alias.as_ref().unwrap_or(&self.host).clone();
+        user.chain(port).chain(address).chain(["--".to_owned(), name]).collect()
     }
 
     fn command(&self) -> Vec<String> {
         if let Some(arguments) = &self.arguments {
             return arguments.clone();
         }
-        let mut words = vec!["-o".to_owned(), "ConnectTimeout=30".to_owned(), "-T".to_owned()];
+        let mut words = ["-oConnectTimeout=30", "-oServerAliveInterval=15", "-T"].map(str::to_owned).to_vec();
         words.extend(self.unattended.then(|| "-oBatchMode=yes".to_owned()));
         words.extend(self.destination());
         words.push("swarm".to_owned());
@@ -83,12 +94,20 @@ impl Target {
 
     /// A connection to the daemon over there. What ssh has to say it says to the user.
     pub fn dial(&self) -> std::io::Result<Connection> {
+        Connection::of(self.ssh().spawn()?)
+    }
+
+    /// A connection that survives Ctrl-C, so that a command can forward the signal or clean up. Drop the tether when
+    /// the login is complete: until then, ssh does not notice that this process has ended.
+    pub(crate) fn log_in(&self) -> std::io::Result<(Connection, Tether)> {
+        let (ssh, tether) = platform::spawn_ignoring_interrupts(&mut self.ssh())?;
+        Ok((Connection::of(ssh)?, tether))
+    }
+
+    fn ssh(&self) -> Command {
         let mut ssh = Command::new("ssh");
         ssh.args(self.command()).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        let mut ssh = ssh.spawn()?;
-        let gone = || std::io::Error::other("cannot open pipes to ssh");
-        let (input, output) = (ssh.stdin.take(), ssh.stdout.take().ok_or_else(gone)?);
-        Ok(Connection { input, output, _ssh: ssh })
+        ssh
     }
 }
 
@@ -107,6 +126,13 @@ pub struct Connection {
     input: Option<ChildStdin>,
     output: ChildStdout,
     _ssh: Child,
+}
+
+impl Connection {
+    fn of(mut ssh: Child) -> std::io::Result<Self> {
+        let output = ssh.stdout.take().ok_or_else(|| std::io::Error::other("cannot open pipes to ssh"))?;
+        Ok(Self { input: ssh.stdin.take(), output, _ssh: ssh })
+    }
 }
 
 impl AsyncRead for Connection {

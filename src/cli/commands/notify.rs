@@ -137,8 +137,11 @@ pub async fn run(context: &Context, command: NotifyCommand) -> Result<()> {
 
 impl AddArgs {
     fn request(&self) -> Result<Value> {
-        let address =
-            if self.address == "-" { read_line(Path::new("/dev/stdin"))? } else { self.address.trim().to_owned() };
+        let address = if self.address == "-" {
+            line_of(Path::new("standard input"), std::io::read_to_string(std::io::stdin()))?
+        } else {
+            self.address.trim().to_owned()
+        };
         let kind = self.kind.as_deref().unwrap_or(kind_of(&address).as_str());
         if self.interval.is_some() && kind != ChannelKind::Heartbeat.as_str() {
             return Err(CliError::hinted("only a heartbeat has an interval", "add --type heartbeat"));
@@ -153,9 +156,13 @@ impl AddArgs {
     }
 }
 
-/// Without the byte order mark and the line break that editors add.
 fn read_line(path: &Path) -> Result<String> {
-    let text = std::fs::read_to_string(path).map_err(|error| CliError::file("read", path, &error))?;
+    line_of(path, std::fs::read_to_string(path))
+}
+
+/// Without the byte order mark and the line break that editors add.
+fn line_of(path: &Path, text: std::io::Result<String>) -> Result<String> {
+    let text = text.map_err(|error| CliError::file("read", path, &error))?;
     let line = Some(text.trim_start_matches('\u{feff}').trim()).filter(|line| !line.is_empty());
     line.map(str::to_owned).ok_or_else(|| CliError::usage(format!("{} is empty", path.display())))
 }

@@ -8,7 +8,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::Path;
-use std::process::{Command, ExitStatus};
+use std::process::{Command, ExitStatus, Stdio};
 use time::UtcOffset;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -17,6 +17,10 @@ pub use std::os::fd::AsFd as Stream;
 pub(super) use tokio::signal::unix::Signal as Listener;
 
 pub const HOME_VARIABLE: &str = "HOME";
+/// Whether OpenSSH can run several commands over one login.
+pub const HAS_SSH_CONTROL_MASTER: bool = true;
+/// What is appended to a program's name, in turn, to find it in `PATH`.
+pub const PROGRAM_SUFFIXES: &[&str] = &[""];
 
 pub fn duplicate(stream: &impl Stream) -> io::Result<File> {
     stream.as_fd().try_clone_to_owned().map(File::from)
@@ -103,6 +107,38 @@ pub fn detach(command: &mut Command) {
     unsafe {
         command.pre_exec(|| nix::unistd::setsid().map(drop).map_err(io::Error::from));
     }
+}
+
+/// While it exists, a child is terminated if this process ends for any reason.
+pub struct Tether {
+    _watcher: tokio::process::Child,
+    /// Closed after the watcher has been killed.
+    _pipe: io::PipeWriter,
+}
+
+/// Starts a child that can use the terminal but ignores Ctrl-C.
+pub fn spawn_ignoring_interrupts(command: &mut tokio::process::Command) -> io::Result<(tokio::process::Child, Tether)> {
+    let spawn = |command: &mut tokio::process::Command| {
+        use nix::sys::signal::{SIGINT, SigHandler};
+        // SAFETY: between fork and exec only signal is called, which is async-signal-safe and installs no handler here.
+        unsafe { command.pre_exec(|| Ok(nix::sys::signal::signal(SIGINT, SigHandler::SigIgn).map(drop)?)) };
+        command.kill_on_drop(true).spawn()
+    };
+    let (child, (reader, writer)) = (spawn(command)?, io::pipe()?);
+    let mut watcher = tokio::process::Command::new("/bin/sh");
+    watcher.args(["-c", "read -r _; kill \"$0\""]).args(child.id().map(|pid| pid.to_string()));
+    let watcher = spawn(watcher.stdin(reader).stdout(Stdio::null()).stderr(Stdio::null()))?;
+    Ok((child, Tether { _watcher: watcher, _pipe: writer }))
+}
+
+/// An absolute path as text that starts at one root and has `/` between its parts.
+pub fn to_slashed(path: &Path) -> String {
+    path.to_string_lossy().into_owned()
+}
+
+/// The inverse of [`to_slashed`].
+pub fn from_slashed(path: &str) -> std::path::PathBuf {
+    path.into()
 }
 
 pub async fn connect_socket(path: &Path) -> io::Result<tokio::net::UnixStream> {

@@ -15,11 +15,15 @@ use std::time::Duration;
 use time::{OffsetDateTime, UtcOffset};
 use tokio::signal::windows::{CtrlBreak, CtrlC, CtrlClose, ctrl_break, ctrl_c, ctrl_close};
 use windows_sys::Win32::System::Console as console;
+use windows_sys::Win32::System::JobObjects as jobs;
 use windows_sys::Win32::System::Threading::CREATE_NEW_PROCESS_GROUP;
 
 pub use std::os::windows::io::AsHandle as Stream;
 
 pub const HOME_VARIABLE: &str = "USERPROFILE";
+pub const HAS_SSH_CONTROL_MASTER: bool = false;
+/// Without a suffix, only `.exe` is found.
+pub const PROGRAM_SUFFIXES: &[&str] = &["", ".cmd", ".bat"];
 
 const CODE_PAGE_UTF8: u32 = 65001;
 /// The console reports a new size only among the keys, which go to the container unparsed.
@@ -169,6 +173,40 @@ pub fn killed_by(_: ExitStatus) -> Option<i32> {
 
 pub fn detach(command: &mut Command) {
     command.creation_flags(CREATE_NEW_PROCESS_GROUP);
+}
+
+/// Empty: here the child ends with this process also after this is dropped.
+pub struct Tether;
+
+pub fn spawn_ignoring_interrupts(command: &mut tokio::process::Command) -> io::Result<(tokio::process::Child, Tether)> {
+    let child = command.creation_flags(CREATE_NEW_PROCESS_GROUP).kill_on_drop(true).spawn()?;
+    let mut limits = jobs::JOBOBJECT_EXTENDED_LIMIT_INFORMATION::default();
+    limits.BasicLimitInformation.LimitFlags = jobs::JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE;
+    let (class, size) = (jobs::JobObjectExtendedLimitInformation, size_of_val(&limits) as u32);
+    // The job's handle is closed only by the end of this process. If a call fails, the child still ends with its input.
+    // SAFETY: the pointers are null or to `limits`, whose size is passed, and the child's handle is open.
+    unsafe {
+        let job = jobs::CreateJobObjectW(std::ptr::null(), std::ptr::null());
+        jobs::SetInformationJobObject(job, class, (&raw const limits).cast(), size);
+        jobs::AssignProcessToJobObject(job, child.raw_handle().unwrap_or_default());
+    }
+    Ok((child, Tether))
+}
+
+/// `C:\a` is `/C:/a`, and `\\server\share` is `/server/share`.
+pub fn to_slashed(path: &Path) -> String {
+    let path = path.to_string_lossy().replace('\\', "/");
+    format!("/{}", path.trim_start_matches("//?/UNC").trim_start_matches("//?").trim_start_matches('/'))
+}
+
+pub fn from_slashed(path: &str) -> std::path::PathBuf {
+    let path = path.trim_start_matches('/').replace('/', r"\");
+    match path.split_once(':') {
+        Some((_, "")) => format!(r"{path}\"),
+        Some(_) => path,
+        None => format!(r"\\{path}"),
+    }
+    .into()
 }
 
 pub async fn connect_socket(_: &Path) -> io::Result<tokio::io::DuplexStream> {

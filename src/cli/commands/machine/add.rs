@@ -36,8 +36,8 @@ pub struct AddArgs {
     /// else worker]
     #[arg(long, value_enum)]
     role: Option<Role>,
-    /// Install this release tarball, verified by the SHA256SUMS next to it (once per architecture) [default: this
-    /// binary]
+    /// Install this release tarball, a file or a URL, verified by the SHA256SUMS next to it (once per architecture)
+    /// [default: this binary, on Linux]
     #[arg(long, value_name = "TARBALL")]
     from: Vec<PathBuf>,
     /// Let "swarm upgrade" replace the binary on these hosts
@@ -122,7 +122,7 @@ pub async fn run(context: &Context, args: &AddArgs) -> Result<()> {
 
 /// Returns what to print at the end. The failures of single hosts are in `progress`.
 async fn add(context: &Context, args: &AddArgs, progress: &Progress) -> Result<String> {
-    let releases = Release::load(&args.from)?;
+    let releases = Release::load(&args.from, context.program.node.is_some())?;
     let (mut cluster, saved) = match &args.new {
         Some(name) => (None, select::saved_address(name, &args.hosts)?),
         None => (select::current(context).await?, None),

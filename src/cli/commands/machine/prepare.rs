@@ -38,6 +38,13 @@ pub async fn install(
             progress.set(name, &format!("checking the host, keeping the installed {binary}"));
             shell.try_run(&[&["swarm"], &doctor[..]].concat(), b"").await?
         }
+        None if releases.is_empty() => {
+            let architecture = facts.platform.rsplit(' ').next().unwrap_or_default();
+            return Err(CliError::hinted(
+                "swarm is not installed on the host, and this binary is only the client",
+                format!("pass --from with the file or URL of swarm-{}-linux-{architecture}.tar.gz", crate::VERSION),
+            ));
+        }
         None => {
             let release = releases.iter().find(|release| release.platform == facts.platform).ok_or_else(|| {
                 let available: Vec<&str> = releases.iter().map(|release| release.platform.as_str()).collect();

@@ -1,4 +1,4 @@
-//! What is installed on a host: a release tarball, or this binary with the units and the installer.
+//! What is installed on a host: a release tarball from a file or a URL, or this binary with the units and the installer.
 
 use crate::error::{CliError, Result};
 use sha2::{Digest as _, Sha256};
@@ -32,9 +32,9 @@ pub struct Release {
 }
 
 impl Release {
-    /// The given tarballs, verified; or this binary if there are none.
-    pub fn load(tarballs: &[PathBuf]) -> Result<Vec<Self>> {
-        if tarballs.is_empty() {
+    /// The given tarballs, verified. Without any, this binary if it `has_daemon`.
+    pub fn load(tarballs: &[PathBuf], has_daemon: bool) -> Result<Vec<Self>> {
+        if tarballs.is_empty() && has_daemon {
             let binary = Path::new("/proc/self/exe");
             let archive = pack(&read(binary)?).map_err(|error| CliError::file("pack", binary, &error))?;
             return Ok(vec![Self::new(std::env::consts::ARCH, archive)]);
@@ -56,9 +56,12 @@ impl Release {
             let expected = "a release tarball, swarm-VERSION-linux-ARCH.tar.gz";
             return Err(CliError::flag(format!("--from {}: expected {expected}", path.display())));
         };
+        let (sums, read): (PathBuf, fn(&Path) -> _) = match path.to_str().filter(|text| is_url(text)) {
+            Some(url) => (format!("{}SHA256SUMS", url.trim_end_matches(&*name)).into(), download),
+            None => (path.with_file_name("SHA256SUMS"), read),
+        };
         let release = Self::new(architecture, read(path)?);
-        let sums = path.with_file_name("SHA256SUMS");
-        let hint = "copy the tarball and its SHA256SUMS from the release into one directory";
+        let hint = "the tarball and the SHA256SUMS of its release must be in one directory";
         let listed = read(&sums).map_err(|error| CliError::hinted(error.to_string(), hint))?;
         let problem = match checksum_of(&String::from_utf8_lossy(&listed), &name) {
             Some(expected) if expected.eq_ignore_ascii_case(&release.sha256) => return Ok(release),
@@ -75,6 +78,25 @@ fn read(path: &Path) -> Result<Vec<u8>> {
     match read.map_err(|error| CliError::file("read", path, &error))? as u64 {
         0..=FILE_BYTES_MAX => Ok(bytes),
         _ => Err(CliError::usage(format!("{} is larger than 1 GiB", path.display()))),
+    }
+}
+
+fn is_url(text: &str) -> bool {
+    text.starts_with("https://") || text.starts_with("http://")
+}
+
+/// With curl, which macOS and Windows include, and which uses the system's CAs and the proxy variables.
+fn download(url: &Path) -> Result<Vec<u8>> {
+    let failed = |why: &str| format!("cannot download {}: {why}", url.display());
+    let mut curl = std::process::Command::new("curl");
+    curl.args(["--fail", "--silent", "--show-error", "--globoff", "--location", "--proto-redir", "=https"]);
+    curl.args(["--connect-timeout", "30", "--speed-time", "60", "--max-filesize", &FILE_BYTES_MAX.to_string()]);
+    let output = curl.arg(url).output().map_err(|error| {
+        CliError::hinted(failed(&format!("cannot run curl: {error}")), "install curl, or pass a downloaded file")
+    })?;
+    match output.status.success() {
+        true => Ok(output.stdout),
+        false => Err(CliError::usage(failed(String::from_utf8_lossy(&output.stderr).trim()))),
     }
 }
 
@@ -114,7 +136,7 @@ mod tests {
         let tarballs = [dir.path().join(name)];
         std::fs::write(&tarballs[0], "content").unwrap();
         let platform =
-            || Release::load(&tarballs).map(|all| all[0].platform.clone()).map_err(|error| error.to_string());
+            || Release::load(&tarballs, true).map(|all| all[0].platform.clone()).map_err(|error| error.to_string());
         assert!(platform().unwrap_err().contains("cannot read"));
         let with_sums = |text: String| {
             std::fs::write(dir.path().join("SHA256SUMS"), text).unwrap();
@@ -126,6 +148,44 @@ mod tests {
         for text in [format!("00  a\n{sum}  {name}"), format!("\u{feff}{} *{name}\r\n\r\n", sum.to_uppercase())] {
             assert_eq!(with_sums(text).as_deref(), Ok("Linux aarch64"));
         }
-        assert!(Release::load(&[tarballs[0].clone(), tarballs[0].clone()]).is_err());
+        assert!(Release::load(&[tarballs[0].clone(), tarballs[0].clone()], true).is_err());
+    }
+
+    #[test]
+    fn a_client_has_no_binary_of_its_own() {
+        assert!(Release::load(&[], false).unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_download_must_match_the_checksum_next_to_it() {
+        use std::io::{BufRead as _, BufReader, Write as _};
+        if prereq::program("curl").is_none() {
+            return;
+        }
+        let name = "swarm-1.0.0-linux-x86_64.tar.gz";
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                let lines = BufReader::new(&stream).lines().map(|line| line.unwrap());
+                let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+                let (status, body) = match head[0].split(['/', ' ']).collect::<Vec<_>>()[2..4] {
+                    ["unlisted", "SHA256SUMS"] => (404, String::new()),
+                    [_, "SHA256SUMS"] => (200, format!("{}  {name}\n", hex::encode(Sha256::digest("intact")))),
+                    [directory, _] => (200, directory.to_owned()),
+                    _ => unreachable!(),
+                };
+                write!(stream, "HTTP/1.0 {status} -\r\n\r\n{body}").unwrap();
+            }
+        });
+        let load = |directory: &str| {
+            let loaded = Release::load(&[format!("http://{address}/{directory}/{name}").into()], false);
+            loaded.map(|mut all| all.remove(0).archive).map_err(|error| error.to_string())
+        };
+        assert_eq!(load("intact").unwrap(), b"intact");
+        assert!(load("damaged").unwrap_err().contains("does not match its checksum"));
+        assert!(
+            load("unlisted").unwrap_err().starts_with(&format!("cannot download http://{address}/unlisted/SHA256SUMS"))
+        );
     }
 }

@@ -1,5 +1,7 @@
 //! A root shell on another host, through one shared connection of the system's `ssh`.
 //!
+//! OpenSSH for Windows cannot share one, so there each step is a login.
+//!
 //! The remote command line is a constant. The script, its arguments and any secret arrive on standard input, so the
 //! login shell interprets none of them, and neither `ps` nor sudo's log shows a secret.
 
@@ -8,6 +10,7 @@ use crate::client::endpoint::{DEFAULT_HOST, Endpoint, Host};
 use crate::client::ssh::Target;
 use crate::error::{CliError, Result};
 use crate::output::escape;
+use crate::platform;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -32,7 +35,10 @@ pub struct Shell {
     pub uses_sudo: bool,
     /// Holds the connection. It ends when its standard input closes, so also when this process is killed.
     _master: Child,
-    directory: tempfile::TempDir,
+    /// Of the control socket, if there is one.
+    directory: Option<tempfile::TempDir>,
+    /// Whether a step may ask for a password.
+    steps_prompt: bool,
 }
 
 /// The result of a step.
@@ -63,11 +69,11 @@ impl Shell {
     /// Logs in. Unless `may_prompt` is set, ssh fails where it would ask for a password or about a host key.
     pub async fn open(target: &Target, may_prompt: bool) -> Result<Self> {
         // Not TMPDIR: the path of a socket is limited to about 100 bytes.
-        let directory = tempfile::Builder::new().prefix("swarm-ssh.").tempdir_in("/tmp");
+        let create = || tempfile::Builder::new().prefix("swarm-ssh.").tempdir_in("/tmp");
+        let directory = platform::HAS_SSH_CONTROL_MASTER.then(create).transpose();
         let directory = directory.map_err(|error| CliError::file("create a directory in", "/tmp".as_ref(), &error))?;
-        let mut words = control_options(&directory);
-        let options = ["ControlMaster=yes", "ControlPersist=no", "ConnectTimeout=15", "ServerAliveInterval=15"];
-        words.extend(options.map(|option| format!("-o{option}")));
+        let mut words = control_options(directory.as_ref(), "yes");
+        words.extend(["-oControlPersist=no", "-oConnectTimeout=15", "-oServerAliveInterval=15"].map(str::to_owned));
         words.extend((!may_prompt).then(|| "-oBatchMode=yes".to_owned()));
         words.extend(target.destination());
         words.push(format!("sh -c 'echo {MARKER}$(id -u); exec cat'"));
@@ -84,7 +90,8 @@ impl Shell {
             let message = format!("the login printed {:?}", line.chars().take(80).collect::<String>());
             CliError::hinted(message, "log in as a user whose shell prints nothing when it is not interactive")
         })?;
-        Ok(Self { target: target.clone(), uses_sudo: uid != "0", _master: master, directory })
+        let steps_prompt = may_prompt && directory.is_none();
+        Ok(Self { target: target.clone(), uses_sudo: uid != "0", _master: master, directory, steps_prompt })
     }
 
     /// Runs a step of `host.sh`. Fails only if it cannot be run or does not end.
@@ -123,21 +130,25 @@ impl Shell {
     pub async fn client(&self) -> Result<Client> {
         let dial = format!("sh -c 'PATH=/usr/local/bin:$PATH; exec swarm -H {DEFAULT_HOST} system dial-stdio'");
         let host = Host::Ssh(self.target.with_arguments(self.command(&dial)));
-        Client::connect(Endpoint { host, tls: None, token: None }).await
+        Client::connect(Endpoint::new(host, None)).await
     }
 
     fn command(&self, remote: &str) -> Vec<String> {
-        let mut words = control_options(&self.directory);
-        words.extend(["-oControlMaster=no", "-oBatchMode=yes"].map(str::to_owned));
+        let mut words = control_options(self.directory.as_ref(), "no");
+        words.extend((!self.steps_prompt).then(|| "-oBatchMode=yes".to_owned()));
         words.extend(self.target.destination());
         words.push(if self.uses_sudo { format!("sudo -n {remote}") } else { remote.to_owned() });
         words
     }
 }
 
-fn control_options(directory: &tempfile::TempDir) -> Vec<String> {
-    let socket = format!("-oControlPath={}/socket", directory.path().display());
-    vec![socket, "-T".to_owned(), "-oClearAllForwardings=yes".to_owned(), "-oRemoteCommand=none".to_owned()]
+fn control_options(directory: Option<&tempfile::TempDir>, is_master: &str) -> Vec<String> {
+    let mut words = ["-T", "-oClearAllForwardings=yes", "-oRemoteCommand=none"].map(str::to_owned).to_vec();
+    if let Some(directory) = directory {
+        words.push(format!("-oControlPath={}/socket", directory.path().display()));
+        words.push(format!("-oControlMaster={is_master}"));
+    }
+    words
 }
 
 fn spawn(words: &[String]) -> Result<Child> {

@@ -47,8 +47,14 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    pub fn new(page: Page, upstream: Arc<Upstream>, context: String, address: SocketAddr, opens_browser: bool) -> Self {
-        Self { page, upstream, context, address, session: Mutex::new(Session::new(opens_browser)) }
+    pub fn new(
+        page: Page,
+        upstream: Arc<Upstream>,
+        context: String,
+        address: SocketAddr,
+        code_is_public: bool,
+    ) -> Self {
+        Self { page, upstream, context, address, session: Mutex::new(Session::new(code_is_public)) }
     }
 
     fn session(&self) -> MutexGuard<'_, Session> {

@@ -1,6 +1,7 @@
 //! `swarm ui`: serves the dashboard on loopback and forwards its requests to the current context.
 
 mod gateway;
+mod opener;
 mod peer;
 mod upstream;
 
@@ -10,9 +11,9 @@ use api_types::browser::Page;
 use clap::Args;
 use gateway::Gateway;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use opener::Opener;
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
-use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -52,12 +53,13 @@ pub async fn run(context: &Context, args: UiArgs, page: Page) -> Result<()> {
 
     let upstream = Arc::new(Upstream::new(context.endpoint.clone()));
     tokio::spawn(upstream.clone().supervise(session));
-    let opener = opener().filter(|_| !args.no_open);
-    let gateway = Arc::new(Gateway::new(page, upstream, context.name.clone(), address, opener.is_some()));
+    let opener = Opener::find().filter(|_| !args.no_open);
+    let is_public = opener.as_ref().is_some_and(Opener::exposes_link);
+    let gateway = Arc::new(Gateway::new(page, upstream, context.name.clone(), address, is_public));
     eprintln!("Serving the dashboard for {}. This link works once. Press Ctrl-C to stop.", context.endpoint.host);
     let link = gateway.print_link();
     if let Some(opener) = opener {
-        open(&opener, &link);
+        opener.open(&link);
     }
 
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
@@ -81,20 +83,4 @@ pub async fn run(context: &Context, args: UiArgs, page: Page) -> Result<()> {
         });
     }
     Ok(())
-}
-
-/// The program that opens a link on this user's desktop, if there is one. Under sudo it would run the browser as root.
-fn opener() -> Option<String> {
-    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let desktop = || variable("DISPLAY").or_else(|| variable("WAYLAND_DISPLAY")).map(|_| "xdg-open".to_owned());
-    variable("BROWSER").or_else(desktop).filter(|_| variable("SUDO_UID").is_none())
-}
-
-fn open(opener: &str, link: &str) {
-    let mut command = tokio::process::Command::new(opener);
-    command.arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    crate::platform::detach(command.as_std_mut());
-    if let Err(error) = command.spawn() {
-        eprintln!("Cannot start {opener}: {error}. Open the link in your browser.");
-    }
 }

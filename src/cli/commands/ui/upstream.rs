@@ -1,6 +1,8 @@
 //! Forwards the dashboard's requests to a manager, and fails over to another when it stops responding.
 
 use crate::client::endpoint::{Endpoint, Host};
+use crate::client::{self, empty};
+use crate::json::{list, text};
 use api_types::browser::{self, SESSION_PATH, SUBPROTOCOL};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
@@ -8,7 +10,6 @@ use futures_util::stream::FuturesUnordered;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, BodyStream, Full, Limited, StreamBody};
 use hyper::body::Incoming;
-use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{
     ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL,
     SEC_WEBSOCKET_VERSION, SET_COOKIE, TRANSFER_ENCODING, UPGRADE,
@@ -19,8 +20,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
-use swarm_core::error::chain;
+use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -31,9 +31,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Failed health checks in a row before other managers are tried.
 const FAILURES_MAX: u32 = 2;
-/// How long an idle connection is reused. The daemon closes it after 100 s.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The largest description of a session, in bytes.
+/// The largest response that is read as JSON, in bytes.
 const SESSION_BYTES_MAX: usize = 1 << 20;
 
 pub fn full(bytes: Bytes) -> Body {
@@ -49,17 +47,16 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// One manager, and the idle connections to it. They are reused because each new one may start `ssh`.
+/// One manager, with its connections.
 struct Manager {
     endpoint: Endpoint,
-    idle: Mutex<Vec<(Instant, SendRequest<Body>)>>,
     /// Ends everything that was forwarded to it.
     lost: CancellationToken,
 }
 
 impl Manager {
     fn new(endpoint: Endpoint) -> Arc<Self> {
-        Arc::new(Self { endpoint, idle: Mutex::default(), lost: CancellationToken::new() })
+        Arc::new(Self { endpoint, lost: CancellationToken::new() })
     }
 
     fn broken(&self, cause: &str) -> String {
@@ -74,47 +71,28 @@ impl Manager {
         }
     }
 
-    async fn connection(&self) -> Result<SendRequest<Body>, String> {
-        let idle = {
-            let mut idle = lock(&self.idle);
-            idle.retain(|(since, sender)| since.elapsed() < IDLE_TIMEOUT && sender.is_ready());
-            idle.pop()
-        };
-        if let Some((_, sender)) = idle {
-            return Ok(sender);
-        }
-        let io = self.endpoint.dial().await.map_err(|error| error.to_string())?;
-        let (sender, connection) = handshake(TokioIo::new(io)).await.map_err(|error| self.broken(&chain(&error)))?;
-        tokio::spawn(connection.with_upgrades());
-        Ok(sender)
+    async fn send(&self, request: Builder, body: client::Body) -> Result<Response<Incoming>, String> {
+        let request = request.body(body).map_err(|error| error.to_string())?;
+        self.endpoint.send(request).await.map_err(|error| error.to_string())
     }
 
-    /// Sends a request once. It is never repeated, since it may have been executed.
-    async fn send(self: &Arc<Self>, request: Builder, body: Body) -> Result<Response<Incoming>, String> {
-        let request = request.body(body).map_err(|error| error.to_string())?;
-        let mut sender = self.connection().await?;
-        let response = sender.send_request(request).await.map_err(|error| self.broken(&chain(&error)))?;
-        let manager = self.clone();
-        tokio::spawn(async move {
-            if sender.ready().await.is_ok() {
-                lock(&manager.idle).push((Instant::now(), sender));
-            }
-        });
-        Ok(response)
+    async fn get(&self, path: &str) -> Option<Value> {
+        let get = async { read_json(self.send(self.request().uri(path), empty()).await?.map(Body::new)).await };
+        timeout(PROBE_TIMEOUT, get).await.ok()?.ok()
     }
 
     /// The response to `GET /ui/session`, if this is a manager that has a leader.
-    async fn probe(self: &Arc<Self>) -> Option<Value> {
-        let probe = async {
-            let response = self.send(self.request().uri(SESSION_PATH), full(Bytes::new())).await?;
-            read_json(response.map(Body::new)).await
-        };
-        timeout(PROBE_TIMEOUT, probe).await.ok()?.ok().filter(|session| session["HasLeader"] == true)
+    async fn probe(&self) -> Option<Value> {
+        self.get(SESSION_PATH).await.filter(|session| session["HasLeader"] == true)
+    }
+
+    async fn cluster_id(&self) -> Option<String> {
+        self.get("/info").await?["Swarm"]["Cluster"]["ID"].as_str().map(str::to_owned)
     }
 
     /// Unlike a probe, this does not wait for a quorum.
-    async fn responds(self: &Arc<Self>) -> bool {
-        let ping = self.send(self.request().uri("/_ping"), full(Bytes::new()));
+    async fn responds(&self) -> bool {
+        let ping = self.send(self.request().uri("/_ping"), empty());
         matches!(timeout(PROBE_TIMEOUT, ping).await, Ok(Ok(_)))
     }
 }
@@ -157,7 +135,7 @@ impl Upstream {
             }
         }
         let mut response = tokio::select! {
-            response = manager.send(forwarded, Body::new(body)) => response?,
+            response = manager.send(forwarded, body.map_err(std::io::Error::other).boxed_unsync()) => response?,
             () = &mut over => return Err(manager.broken("it does not respond; the request may have been executed")),
         };
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
@@ -180,70 +158,123 @@ impl Upstream {
 
     /// Checks the current manager for ever, and replaces it when it fails. `session` is its first response.
     pub async fn supervise(self: Arc<Self>, mut session: Value) {
-        // The checks have a connection of their own.
-        let (mut checked, mut failures) = (Manager::new(self.context.clone()), 0);
+        let (mut failures, cluster) = (0, Manager::new(self.context.clone()).cluster_id().await);
+        // Kept during an outage, so that each is logged in to once.
+        let mut others = Vec::new();
         loop {
+            let current = lock(&self.current).clone();
             sleep(PROBE_INTERVAL).await;
-            if let Some(response) = checked.probe().await {
+            if let Some(response) = current.probe().await {
                 (session, failures) = (response, 0);
+                others.clear();
                 continue;
             }
             failures += 1;
             if failures < FAILURES_MAX {
                 continue;
             }
-            if let Some(other) = self.find_healthy(&session, &checked.endpoint.host).await {
-                eprintln!("The manager at {} is unavailable; using {}.", checked.endpoint.host, other.endpoint.host);
-                self.switch_to(&other.endpoint);
-                (checked, failures) = (other, 0);
-            } else if !checked.responds().await {
+            if others.is_empty() {
+                let hosts =
+                    candidates(&self.context, &session).into_iter().filter(|host| *host != current.endpoint.host);
+                others = hosts.map(|host| Manager::new(self.context.at(host))).collect();
+            }
+            if let Some(other) = find_healthy(&others, cluster.as_deref()).await {
+                eprintln!("The manager at {} is unavailable; using {}.", current.endpoint.host, other.endpoint.host);
+                self.switch_to(other);
+                (failures, others) = (0, Vec::new());
+            } else if !current.responds().await {
                 // A silent host closes no stream, and the page would wait for events.
-                self.switch_to(&checked.endpoint);
+                self.switch_to(Manager::new(self.context.at(current.endpoint.host.clone())));
             }
         }
     }
 
-    fn switch_to(&self, endpoint: &Endpoint) {
-        std::mem::replace(&mut *lock(&self.current), Manager::new(endpoint.clone())).lost.cancel();
-    }
-
-    async fn find_healthy(&self, session: &Value, failed: &Host) -> Option<Arc<Manager>> {
-        let managers = session["Managers"].as_array().into_iter().flatten().filter(|manager| manager["Self"] != true);
-        let addresses = managers.filter_map(|manager| manager["Address"].as_str()?.parse().ok());
-        let hosts = addresses.filter_map(|address| sibling(&self.context, address)).chain([self.context.host.clone()]);
-        let probe = |host| async move {
-            let manager = Manager::new(Endpoint { host, ..self.context.clone() });
-            manager.probe().await.map(|_| manager)
-        };
-        let probes: FuturesUnordered<_> = hosts.filter(|host| host != failed).map(probe).collect();
-        probes.filter_map(std::future::ready).next().await
+    fn switch_to(&self, manager: Arc<Manager>) {
+        std::mem::replace(&mut *lock(&self.current), manager).lost.cancel();
     }
 }
 
-/// How the context's credentials reach the manager at `address`, if they do.
-fn sibling(context: &Endpoint, address: IpAddr) -> Option<Host> {
-    match &context.host {
-        Host::Tcp(own) if context.tls.is_some() => {
-            Some(Host::Tcp(SocketAddr::new(address, browser::split_host(own).1.parse().ok()?).to_string()))
+/// The first that has a leader. A name or a private address may lead to another cluster, so the ID is compared,
+/// unless the first manager did not report one.
+async fn find_healthy(managers: &[Arc<Manager>], cluster: Option<&str>) -> Option<Arc<Manager>> {
+    let probe = |manager: Arc<Manager>| async move {
+        manager.probe().await?;
+        (cluster.is_none() || manager.cluster_id().await.as_deref() == cluster).then_some(manager)
+    };
+    let probes: FuturesUnordered<_> = managers.iter().cloned().map(probe).collect();
+    probes.filter_map(std::future::ready).next().await
+}
+
+/// Where the context's credentials may reach a manager. An advertised address is often private, so the host name is
+/// tried too, which DNS or `~/.ssh/config` can map to a public one.
+fn candidates(context: &Endpoint, session: &Value) -> Vec<Host> {
+    let mut hosts = vec![context.host.clone()];
+    for manager in list(session, "/Managers").iter().filter(|manager| manager["Self"] != true) {
+        let Ok(address) = text(manager, "/Address").parse::<IpAddr>() else { continue };
+        let name = Some(text(manager, "/Name")).filter(|name| is_host_name(name));
+        match &context.host {
+            Host::Tcp(own) if context.tls.is_some() => {
+                let Ok(port) = browser::split_host(own).1.parse() else { continue };
+                hosts.push(Host::Tcp(SocketAddr::new(address, port).to_string()));
+                hosts.extend(name.map(|name| Host::Tcp(format!("{name}:{port}"))));
+            }
+            Host::Ssh(target) => {
+                let address = address.to_string();
+                hosts.extend(
+                    [target.unattended_at(&address), target.unattended_with_settings_at(&address)].map(Host::Ssh),
+                );
+                hosts.extend(name.map(|name| Host::Ssh(target.unattended_at(name))));
+            }
+            Host::Tcp(_) | Host::Unix(_) => {}
         }
-        Host::Ssh(target) => Some(Host::Ssh(target.unattended_at(address))),
-        Host::Tcp(_) | Host::Unix(_) => None,
     }
+    hosts
+}
+
+/// ssh may pass a name to a shell, in a `ProxyCommand`.
+fn is_host_name(name: &str) -> bool {
+    name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_'))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
-    fn only_tls_and_ssh_reach_other_managers() {
-        let other = |host: &str, has_tls: bool| {
+    fn tls_and_ssh_reach_other_managers_by_address_and_by_name() {
+        let others = |host: &str, has_tls: bool, name: &str| {
             let tls = has_tls.then(|| crate::tls::client(None, None).expect("it needs no files"));
-            let context = Endpoint { host: Host::parse(host, 2376).expect("it is valid"), tls, token: None };
-            sibling(&context, IpAddr::from([0xfd00, 0, 0, 0, 0, 0, 0, 2])).map(|host| host.to_string())
+            let context = Endpoint::new(Host::parse(host, 2376).expect("it is valid"), tls);
+            let own = json!({ "Name": "host1", "Address": "fd00::1", "Self": true });
+            let session = json!({ "Managers": [own, { "Name": name, "Address": "fd00::2", "Self": false }] });
+            let describe = |host: &Host| match host {
+                Host::Ssh(target) => target.destination().join(" "),
+                _ => host.to_string(),
+            };
+            candidates(&context, &session).iter().skip(1).map(describe).collect::<Vec<_>>()
         };
-        assert_eq!(other("tcp://host1:7000", true).as_deref(), Some("tcp://[fd00::2]:7000"));
-        assert_eq!(other("ssh://me@host1:2222", false).as_deref(), Some("ssh://me@[fd00::2]:2222"));
-        assert_eq!((other("tcp://host1", false), other("unix:///a.sock", false)), (None, None));
+        assert_eq!(others("tcp://host1:7000", true, "host2"), ["tcp://[fd00::2]:7000", "tcp://host2:7000"]);
+        let ssh = ["-l me -- fd00::2", "-l me -oHostName=fd00::2 -- prod", "-l me -- host2"];
+        assert_eq!(others("ssh://me@prod", false, "host2"), ssh);
+        assert_eq!(others("ssh://me@prod", false, "$(x)"), ssh[..2]);
+        assert!(others("tcp://host1", false, "host2").is_empty() && others("unix:///a", false, "host2").is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_manager_of_another_cluster_is_not_used() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let managers = [Manager::new(Endpoint::new(Host::Tcp(listener.local_addr().unwrap().to_string()), None))];
+        tokio::spawn(async move {
+            let body = json!({ "HasLeader": true, "Swarm": { "Cluster": { "ID": "staging" } } }).to_string();
+            let service = hyper::service::service_fn(|_| {
+                std::future::ready(Ok::<_, hyper::Error>(Response::new(Full::<Bytes>::from(body.clone()))))
+            });
+            let stream = TokioIo::new(listener.accept().await.unwrap().0);
+            hyper::server::conn::http1::Builder::new().serve_connection(stream, service).await
+        });
+        assert!(find_healthy(&managers, Some("production")).await.is_none());
+        assert!(find_healthy(&managers, Some("staging")).await.is_some());
     }
 }

@@ -60,7 +60,7 @@ impl World {
             std::fs::write(&pair.key, pem("PRIVATE KEY", key.to_pkcs8().expose())).unwrap();
         }
         let tls = tls::client(Some(&file("ca.pem")), shown.map(|_| &pair)).unwrap();
-        let endpoint = Endpoint { host: Host::Tcp(self.address.to_string()), tls: Some(tls), token: None };
+        let endpoint = Endpoint::new(Host::Tcp(self.address.to_string()), Some(tls));
         endpoint.dial().await.unwrap()
     }
 
@@ -192,7 +192,7 @@ async fn an_operator_s_own_authority_vouches_for_whom_it_likes() {
     );
     let dial = async |ca: Option<&Path>, own: Option<&Pair>| {
         let tls = Some(tls::client(ca, own).unwrap());
-        Endpoint { host: Host::Tcp(address.to_string()), tls, token: None }.dial().await
+        Endpoint::new(Host::Tcp(address.to_string()), tls).dial().await
     };
     let ca = file("ca.pem");
     let _client = dial(Some(&ca), Some(&pair("client"))).await.unwrap();

@@ -110,3 +110,25 @@ fn a_login_that_cannot_ask_says_what_to_give() {
     }
     assert!(daemon.take_requests().is_empty());
 }
+
+#[test]
+fn docker_auth_config_comes_before_the_file() {
+    let daemon = Daemon::start();
+    // ann:file
+    std::fs::create_dir(daemon.home().join(".docker")).expect("it is new");
+    let file = json!({ "auths": { SERVER: { "auth": "YW5uOmZpbGU=" } } }).to_string();
+    std::fs::write(daemon.home().join(".docker/config.json"), file).expect("it is writable");
+    // ci:variable
+    let variable = |server: &str| json!({ "auths": { server: { "auth": "Y2k6dmFyaWFibGU=" } } }).to_string();
+    for (value, password, warning) in [
+        (variable(SERVER), "variable", ""),
+        (variable("other.test"), "file", ""),
+        ("{secret".to_owned(), "file", "WARNING: ignoring DOCKER_AUTH_CONFIG: not valid JSON\n"),
+    ] {
+        let words = ["push", "host:5000/team/web:1"].map(str::to_owned);
+        let mut command = crate::command(&daemon.host(), &daemon, &swarm(), &words);
+        let done = command.env("DOCKER_AUTH_CONFIG", &value).output().expect("it runs");
+        assert_eq!(String::from_utf8_lossy(&done.stderr), warning, "{value}");
+        assert_eq!(daemon.take_auths()[0]["password"], password, "{value}");
+    }
+}

@@ -2,7 +2,8 @@
 
 use super::fault;
 use crate::error::{CliError, Result};
-use std::path::{Path, PathBuf};
+use crate::platform::{from_slashed, to_slashed};
+use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 
 /// Links that are followed one after the other; a circle has more.
 const LINKS_MAX: usize = 40;
@@ -91,10 +92,10 @@ pub fn put(source: &Source, destination: &Found) -> Result<Put> {
     }
 }
 
-/// The absolute path of a word, which still says whether it is a directory.
+/// The absolute path of a word, as [`to_slashed`] writes it, which still says whether it is a directory.
 fn absolute(word: &str) -> Result<String> {
     let here = std::env::current_dir().map_err(|error| fault("find", Path::new("."), &error))?;
-    let whole = if word.starts_with('/') { word.to_owned() } else { format!("{}/{word}", here.display()) };
+    let (whole, word) = (to_slashed(&here.join(word)), &word.replace(MAIN_SEPARATOR, "/"));
     let ending = if split(word).1 == "." {
         "/."
     } else if word.ends_with('/') {
@@ -113,8 +114,8 @@ pub fn source(word: &str, follow: bool) -> Result<(Source, PathBuf)> {
     let path = absolute(word)?;
     let missing = |error: std::io::Error| fault("read", Path::new(word), &error);
     let found = match follow || is_entered(&path) {
-        true => std::fs::canonicalize(&path).map_err(missing)?,
-        false => PathBuf::from(&path),
+        true => std::fs::canonicalize(from_slashed(&path)).map_err(missing)?,
+        false => from_slashed(&path),
     };
     let is_dir = found.symlink_metadata().map_err(missing)?.is_dir();
     if !is_dir && is_entered(&path) {
@@ -130,10 +131,12 @@ pub fn source(word: &str, follow: bool) -> Result<(Source, PathBuf)> {
 pub fn local(word: &str) -> Result<Found> {
     let mut path = absolute(word)?;
     for _ in 0..LINKS_MAX {
-        match std::fs::symlink_metadata(&path) {
+        match std::fs::symlink_metadata(from_slashed(&path)) {
             Ok(found) if found.is_symlink() => {
-                let target = std::fs::read_link(&path).map_err(|error| fault("read", Path::new(&path), &error))?;
-                path = join(&split(&path).0, &target.to_string_lossy());
+                let target = std::fs::read_link(from_slashed(&path))
+                    .map_err(|error| fault("read", &from_slashed(&path), &error))?;
+                let joined = to_slashed(&from_slashed(&split(&path).0).join(&target));
+                path = if target.is_absolute() { joined } else { clean(&joined) };
             }
             Ok(found) if found.is_dir() || found.is_file() => {
                 return Ok(Found { path, is_dir: Some(found.is_dir()) });
@@ -144,8 +147,9 @@ pub fn local(word: &str) -> Result<Found> {
                 )));
             }
             Err(_) => {
-                let folder = split(&path).0;
-                if !Path::new(&folder).is_dir() {
+                let folder = from_slashed(&split(&path).0);
+                if !folder.is_dir() {
+                    let folder = folder.display();
                     return Err(CliError::usage(format!("invalid output path: directory \"{folder}\" does not exist")));
                 }
                 return Ok(Found { path, is_dir: None });

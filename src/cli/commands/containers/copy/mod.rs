@@ -55,9 +55,9 @@ pub struct CopyArgs {
     to: String,
 }
 
-/// `CONTAINER:PATH`. A path here with a colon in it begins with a slash or a dot.
+/// `CONTAINER:PATH`. A path here with a colon in it is absolute or begins with a dot.
 fn in_container(word: &str) -> Option<(&str, &str)> {
-    let (container, path) = word.split_once(':').filter(|_| !word.starts_with('/'))?;
+    let (container, path) = word.split_once(':').filter(|_| !Path::new(word).has_root())?;
     (!container.starts_with('.')).then_some((container, path))
 }
 

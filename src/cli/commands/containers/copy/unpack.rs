@@ -5,6 +5,7 @@
 
 use super::destination::Put;
 use crate::error::{CliError, Result};
+use crate::platform::from_slashed;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use std::io::{Read, Write};
@@ -16,7 +17,7 @@ use tokio_util::io::{StreamReader, SyncIoBridge};
 /// Unpacks what is called `from` in the archive as `put` says.
 pub async fn unpack(archive: BoxStream<'static, std::io::Result<Bytes>>, from: String, put: Put) -> Result<()> {
     let archive = SyncIoBridge::new(StreamReader::new(archive));
-    let folder = PathBuf::from(&put.folder);
+    let folder = from_slashed(&put.folder);
     let work = move || if from == put.name { extract(archive, &folder) } else { renamed(archive, &from, &put) };
     let done = tokio::task::spawn_blocking(work).await;
     let done = done.map_err(|error| CliError::usage(format!("the copy was interrupted: {error}")))?;
@@ -28,7 +29,7 @@ fn renamed(archive: impl Read + Send, from: &str, put: &Put) -> std::io::Result<
     let (reader, writer) = std::io::pipe()?;
     std::thread::scope(|scope| {
         let renaming = scope.spawn(move || rename(archive, from, &put.name, writer));
-        let extracted = extract(reader, Path::new(&put.folder));
+        let extracted = extract(reader, &from_slashed(&put.folder));
         let renamed = renaming
             .join()
             .unwrap_or_else(|_| Err(std::io::Error::other("internal error while renaming the archive's entries")));
