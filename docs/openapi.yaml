@@ -649,6 +649,52 @@ paths:
           description: Started. The status is 409 if an active run is in the way.
           schema: {type: object, properties: {Iteration: {type: integer}, Warnings: {type: array, items: {type: string}}}}
         default: {$ref: "#/responses/error"}
+  /services/{id}/one-off:
+    post:
+      operationId: ServiceOneOff
+      summary: Creates a job that runs [one command](debug.md#run-a-command) with a service's settings.
+      description: >-
+        The job's container is created but not started. Attach to it, start it with `POST /services/{id}/run` on the job,
+        and remove the job when it has ended.
+      x-access: stack write
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - name: body
+          in: body
+          required: true
+          schema:
+            type: object
+            properties:
+              Cmd: {type: array, items: {type: string}}
+              Entrypoint: {type: array, items: {type: string}, description: One empty string removes the entrypoint}
+              Env: {type: array, items: {type: string}}
+              User: {type: string}
+              WorkingDir: {type: string}
+              Tty: {type: boolean}
+              OpenStdin: {type: boolean}
+              Debug:
+                type: object
+                description: Runs this image in the network and PID namespaces of one of the service's tasks
+                properties: {Image: {type: string}, Task: {type: string}}
+      responses:
+        "201":
+          description: The job
+          schema:
+            type: object
+            properties: {ID: {type: string}, Name: {type: string}, Warnings: {type: array, items: {type: string}}}
+        default: {$ref: "#/responses/error"}
+  /containers/{id}/forward:
+    post:
+      operationId: ContainerForward
+      summary: Connects to [a TCP port in a container](debug.md#reach-a-private-port).
+      description: "Needs `Upgrade: tcp`. The connection then carries the port's bytes, without framing."
+      x-access: stack write
+      parameters:
+        - {$ref: "#/parameters/id"}
+        - {name: port, in: query, type: integer, required: true}
+      responses:
+        "101": {description: Connected}
+        default: {$ref: "#/responses/error"}
   /rehearsal:
     post:
       operationId: DryRun
@@ -707,6 +753,17 @@ paths:
       responses:
         "200": {description: The logs, schema: {type: string, format: binary}}
         default: {$ref: "#/responses/error"}
+  /stacks/{id}/volumes:
+    get:
+      operationId: StackVolumes
+      summary: Lists a stack's volumes, also after the stack has been removed.
+      x-access: stack read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200":
+          description: The volumes
+          schema: {type: array, items: {type: object, properties: {Name: {type: string}, HasData: {type: boolean}}}}
+        default: {$ref: "#/responses/error"}
   /stacks/{id}/deploy:
     post:
       operationId: StackDeploy
@@ -716,6 +773,7 @@ paths:
       parameters:
         - {$ref: "#/parameters/id"}
         - {$ref: "#/parameters/dryRun"}
+        - {name: commit, in: query, type: string, description: The commit that the revision records}
         - name: body
           in: body
           required: true
@@ -727,6 +785,7 @@ paths:
               - type: object
                 properties:
                   Prune: {type: boolean, description: Remove the stack's services that are not listed}
+                  TTL: {type: integer, description: "Nanoseconds until the stack is [removed](deploy.md#previews)"}
                   RegistryAuth:
                     type: object
                     description: A value of `X-Registry-Auth` for each service name
@@ -1811,6 +1870,8 @@ definitions:
     properties:
       Revision: {type: integer}
       Restores: {type: integer, description: The revision that a rollback went back to}
+      Time: {type: string, format: date-time, description: The manager's clock after the commit}
+      ExpiresAt: {type: string, format: date-time}
       Objects:
         type: array
         items:
@@ -1829,6 +1890,7 @@ definitions:
       Version: {type: object, properties: {Index: {type: integer}}}
       CreatedAt: {type: string, format: date-time}
       UpdatedAt: {type: string, format: date-time}
+      ExpiresAt: {type: string, format: date-time}
       Name: {type: string}
       Revisions: {type: array, items: {$ref: "#/definitions/StackRevision"}, description: Newest first}
   StackRevision:
@@ -1836,7 +1898,9 @@ definitions:
     properties:
       Revision: {type: integer}
       WrittenAt: {type: string, format: date-time}
-      Author: {type: string}
+      Author: {type: string, description: What the client said of itself}
+      Caller: {type: string, description: Who the manager authenticated}
+      Commit: {type: string}
       Found: {type: boolean, description: "The state before a deploy, when other commands had changed the stack"}
       Restores: {type: integer}
       Services: {type: array, items: {$ref: "#/definitions/ServiceSpec"}}
@@ -2529,6 +2593,17 @@ definitions:
       Balance: {type: string, enum: [round-robin, source-hash, least-connections]}
       Policy: {$ref: "#/definitions/Policy"}
       MinAvailable: {type: integer}
+      KeepData: {type: boolean, description: "Keeps the image's volumes for each slot, and binds the task to a writable host directory"}
+      Files:
+        type: array
+        description: "[Uploaded files](internals/storage.md#project-files). A volume that is mounted at the target receives them."
+        items:
+          type: object
+          properties:
+            Source: {type: string, description: The path in the project}
+            Target: {type: string}
+            Image: {type: string, description: A cluster image with its digest}
+            File: {type: string, description: "The name of the file, if the source is not a directory"}
       Endpoints: {type: object, additionalProperties: {$ref: "#/definitions/Probe"}}
       Backups: {type: array, items: {$ref: "#/definitions/BackupPolicy"}}
       Autoscale:

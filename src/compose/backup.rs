@@ -9,46 +9,73 @@ use super::value::Node;
 use swarm_core::control::backup::check_schedules;
 use swarm_core::model::{BackupMode, BackupPolicy, MountSource, Retention, ServiceSpec};
 
-/// Gives each volume's policy to the service that it names, or else to all that write to the volume.
-pub(crate) fn attach(context: &mut Context<'_>, services: &mut [StackService]) {
-    for entry in context.root.get("volumes").map_or(&[][..], Node::entries) {
-        let Some(node) = entry.node.get("x-backup") else { continue };
-        let (path, name) = (join(&join("volumes", &entry.key), "x-backup"), context.full_name("volumes", &entry.key));
-        let (policy, named) = (policy(context, node, &path, &name), text(node, "service"));
+/// The `x-backup` of a volume.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VolumeBackup {
+    pub policy: BackupPolicy,
+    /// The full name of the service that runs its commands, if the file names one.
+    service: Option<String>,
+    /// `FILE:LINE`.
+    pub place: String,
+}
+
+impl VolumeBackup {
+    pub const NOT_MOUNTED: &str = "no service mounts the volume, so it is not backed up";
+
+    /// Gives the policy to the service that it names, or else to all that write to the volume. Returns whether there is one.
+    ///
+    /// # Errors
+    /// If the policy does not suit those services.
+    pub fn attach(&self, services: &mut [StackService]) -> Result<bool, String> {
+        let (policy, name) = (&self.policy, &self.policy.volume);
         let mut users: Vec<&mut ServiceSpec> = services.iter_mut().map(|service| &mut service.spec).collect();
-        users.retain(|spec| mounts(spec, &name).next().is_some());
-        if !named.is_empty() {
-            users.retain(|spec| spec.name == context.service_name(&named));
-        }
+        users.retain(|spec| mounts(spec, name).next().is_some());
+        users.retain(|spec| self.service.as_ref().is_none_or(|named| spec.name == *named));
         // Readers and jobs cannot be relied on to run its commands.
         let is_writer =
-            |spec: &ServiceSpec| !spec.mode.is_job() && mounts(spec, &name).any(|is_read_only| !is_read_only);
+            |spec: &ServiceSpec| !spec.mode.is_job() && mounts(spec, name).any(|is_read_only| !is_read_only);
         if users.iter().any(|spec| is_writer(spec)) {
             users.retain(|spec| is_writer(spec));
         }
+        users.iter().try_for_each(|spec| swarm_core::spec::backup_policy(spec, policy))?;
+        check_schedules(policy).map_err(|refusal| refusal.to_string())?;
         let has_commands =
             [&policy.command, &policy.before, &policy.after, &policy.verify].iter().any(|it| !it.is_empty());
-        let fault = users.iter().find_map(|spec| swarm_core::spec::backup_policy(spec, &policy).err());
-        if let Some(why) = fault.or_else(|| Some(check_schedules(&policy).err()?.to_string())) {
-            context.report.error(node.pos, &path, why);
+        if has_commands && users.len() > 1 {
+            return Err(
+                "several services write to the volume; name the one that runs the commands with service:".into()
+            );
         }
-        match users.len() {
-            0 if named.is_empty() => {
-                context.report.warn(node.pos, &path, "no service mounts the volume, so it is not backed up")
+        users.iter_mut().for_each(|spec| spec.backups.push(policy.clone()));
+        Ok(!users.is_empty())
+    }
+}
+
+/// Attaches each volume's policy. Returns those that may be meant for a volume that `swarm deploy` creates.
+pub(crate) fn attach(context: &mut Context<'_>, services: &mut [StackService]) -> Vec<VolumeBackup> {
+    let mut unattached = Vec::new();
+    for entry in context.root.get("volumes").map_or(&[][..], Node::entries) {
+        let Some(node) = entry.node.get("x-backup") else { continue };
+        let (path, name) = (join(&join("volumes", &entry.key), "x-backup"), context.full_name("volumes", &entry.key));
+        let named = text(node, "service");
+        let backup = VolumeBackup {
+            policy: policy(context, node, &path, &name),
+            service: (!named.is_empty()).then(|| context.service_name(&named)),
+            place: format!("{}:{}", context.report.files.get(node.pos.file).map_or("", String::as_str), node.pos.line),
+        };
+        let is_mounted = services.iter().any(|service| mounts(&service.spec, &name).next().is_some());
+        match backup.attach(services) {
+            Ok(true) => {}
+            Ok(false) if !is_mounted && context.report.is_compose() => unattached.push(backup),
+            Ok(false) if named.is_empty() => context.report.warn(node.pos, &path, VolumeBackup::NOT_MOUNTED),
+            Ok(false) => {
+                let message = format!("no service \"{}\" mounts the volume", brief(&named));
+                context.report.error(node.pos, &join(&path, "service"), message);
             }
-            0 => context.report.error(
-                node.pos,
-                &join(&path, "service"),
-                format!("no service \"{}\" mounts the volume", brief(&named)),
-            ),
-            2.. if has_commands => context.report.error(
-                node.pos,
-                &path,
-                "several services write to the volume; name the one that runs the commands with service:",
-            ),
-            _ => users.into_iter().for_each(|spec| spec.backups.push(policy.clone())),
+            Err(why) => context.report.error(node.pos, &path, why),
         }
     }
+    unattached
 }
 
 /// Whether each of the service's mounts of the volume is read-only.

@@ -74,6 +74,8 @@ pub(crate) fn container(context: &mut Context<'_>, service: &str, node: &Node, p
         endpoints: endpoints(context, node, path),
         liveness: probe(context, node, path, "x-liveness"),
         pull_auth: None,
+        files: Vec::new(),
+        keep_data: false,
     }
 }
 

@@ -83,6 +83,7 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
             force_update: 0,
             at_most_one: lease(context, deploy, &join(&at, "x-at-most-one")),
             network_of: networks::lender(context, node, &path),
+            one_off: None,
         },
         mode,
         update: update(context, deploy.and_then(|deploy| deploy.get("update_config")), &join(&at, "update_config")),
@@ -113,12 +114,16 @@ pub(crate) fn service(context: &mut Context<'_>, entry: &Entry) -> StackService 
     let networks = networks::attachments(context, entry, &path);
     let secrets = file_uses(context, node, "secrets", &path);
     let configs = file_uses(context, node, "configs", &path);
-    let order = deploy.and_then(|deploy| deploy.get("update_config")?.get("order"));
-    let has_update_order = order.is_some_and(|order| !order.is_zero());
+    let has_order = |key| deploy.and_then(|deploy| deploy.get(key)?.get("order")).is_some_and(|order| !order.is_zero());
+    let (has_update_order, has_rollback_order) = (has_order("update_config"), has_order("rollback_config"));
+    if let (Some(update), Some(rollback), false) = (&spec.update, &mut spec.rollback, has_rollback_order) {
+        rollback.order = update.order;
+    }
     StackService {
         spec,
         has_replicas: count(deploy, "replicas").is_some(),
         has_update_order,
+        has_rollback_order,
         networks,
         secrets,
         configs,

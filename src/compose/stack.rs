@@ -40,6 +40,8 @@ pub struct Stack {
     pub services: Vec<StackService>,
     /// Mounts of paths on the client, in the order of the files. Empty in [`super::Dialect::Stack`].
     pub local_mounts: Vec<LocalMount>,
+    /// Of volumes that no service mounts yet. Empty in [`super::Dialect::Stack`].
+    pub unattached_backups: Vec<super::VolumeBackup>,
 }
 
 /// A service whose networks, secrets and configs are known by name.
@@ -52,6 +54,8 @@ pub struct StackService {
     pub has_replicas: bool,
     /// The files give `deploy.update_config.order`.
     pub has_update_order: bool,
+    /// Whether the file sets `deploy.rollback_config.order`. If not, a rollback has the order of an update.
+    pub has_rollback_order: bool,
     pub networks: Vec<Attachment>,
     pub secrets: Vec<FileUse>,
     pub configs: Vec<FileUse>,
@@ -186,7 +190,7 @@ pub(crate) fn build(
     }
     let mut services: Vec<StackService> = declared.iter().map(|entry| service::service(&mut context, entry)).collect();
     networks::link(&mut context, &mut services);
-    super::backup::attach(&mut context, &mut services);
+    let unattached_backups = super::backup::attach(&mut context, &mut services);
     let dropped = depends::break_cycles(root, context.report);
     for (entry, service) in declared.iter().zip(&mut services) {
         service.build = builds::read(&mut context, entry, origins);
@@ -209,6 +213,7 @@ pub(crate) fn build(
         external_configs: BTreeSet::new(),
         services,
         local_mounts: std::mem::take(&mut context.local_mounts),
+        unattached_backups,
     };
     declared_networks(&mut context, &mut stack);
     unused::warn(&mut context);

@@ -76,6 +76,7 @@ fn state() -> FabricState {
         stack: String::new(),
         routing: Default::default(),
         named: Vec::new(),
+        acts_for: None,
     };
     s.services.insert(ServiceId(1), web);
     s.endpoints.insert(TaskId(1), endpoint(ME, 5, &[1, 9], true));

@@ -106,7 +106,8 @@ impl Share {
         for member in members {
             // A service that has left the network is not in the state, but its tasks are called after it.
             let by_task = || member.endpoint.name.rsplitn(3, '.').last().filter(|_| id != ServiceId(0));
-            let name = service.map(|service| service.name.as_str()).or_else(by_task).unwrap_or_default();
+            let name =
+                service.map(|it| it.acts_for.as_deref().unwrap_or(&it.name)).or_else(by_task).unwrap_or_default();
             let places = member.endpoint.attachments.iter().filter(|place| place.network == plan.net.id);
             for addr in places.flat_map(|place| place.addrs()) {
                 match slot(member.endpoint.node) {

@@ -228,7 +228,7 @@ impl World {
         let fails = wanted.iter().any(|task| !steady(task)) || !stays_up(view, &service.spec.task);
         // A failing version may be tried for ever by a policy that says so, and one without a place waits.
         let up = wanted.iter().all(|task| task.is_up());
-        let held = service.canaries().is_some();
+        let held = service.canaries().is_some() || dependency::release::awaited(view, service).is_some();
         // The update leaves a task alone whose node is away, or could not take a replacement that needs its volume.
         let is_blocked = wanted.iter().any(|task| {
             let node = task.node.and_then(|id| view.node(id));

@@ -208,10 +208,15 @@ fn change(rng: &mut StdRng, asks: Asks, view: &View, spec: &mut ServiceSpec, par
         Part::Priority => spec.task.placement.priority = rng.random_range(-1..=2),
         Part::Dependencies => {
             let conditions = [DependencyCondition::Started, DependencyCondition::Healthy];
-            let others = view.services().map(|service| service.spec.name.clone());
-            let other = others.filter(|name| *name != spec.name).choose(rng);
-            let dependency =
-                |service| Dependency { service, condition: some(rng, &conditions).unwrap_or_default(), optional: true };
+            let others = view.services().filter(|service| service.spec.name != spec.name);
+            let jobs_only = rng.random_bool(0.5);
+            let other = others.filter(|service| !jobs_only || service.spec.mode.is_job()).choose(rng);
+            let condition = if jobs_only { Some(DependencyCondition::Completed) } else { some(rng, &conditions) };
+            let dependency = |other: &std::sync::Arc<Service>| Dependency {
+                service: other.spec.name.clone(),
+                condition: condition.unwrap_or_default(),
+                optional: true,
+            };
             spec.depends_on = other.into_iter().map(dependency).collect();
         }
         Part::Environment => container.env = vec![format!("N={}", rng.random_range(0..100))],

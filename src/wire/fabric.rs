@@ -121,6 +121,7 @@ fn service_to_wire((id, service): (&ServiceId, &FabricService)) -> pb::FabricSer
         balance: unless_default(&service.balance),
         policy: service.policy.to_wire(),
         stack: service.stack.clone(),
+        acts_for: service.acts_for.clone(),
         routing: unless_default(&service.routing),
     }
 }
@@ -136,6 +137,7 @@ fn service_from_wire(pb: pb::FabricService) -> Result<(ServiceId, FabricService)
         balance: or_default(pb.balance)?,
         policy: Wire::from_wire(pb.policy)?,
         stack: pb.stack,
+        acts_for: pb.acts_for,
         routing: or_default(pb.routing)?,
     };
     Ok((Wire::from_wire(pb.id)?, service))

@@ -116,8 +116,10 @@ message!(ContainerSpec => pb::ContainerSpec {
     image, labels, command, args, hostname, domainname, env, dir, user, groups, tty, open_stdin, read_only, mounts,
     stop_signal, stop_grace_period, health_check, hosts, secrets, configs, init, sysctls, cap_add, cap_drop,
     ulimits, oom_score_adj, no_new_privileges, privileged, shm_size_bytes, post_start, pre_stop, readiness, liveness,
-    pull_auth, seccomp_profile, apparmor_profile, endpoints; dns; seccomp, host, pull_policy
+    pull_auth, seccomp_profile, apparmor_profile, endpoints, files, keep_data; dns; seccomp, host, pull_policy
 });
+message!(FilesMount => pb::FilesMount { source, target, image, file });
+message!(OneOff => pb::OneOff { service, beside });
 
 impl Wire for Probe {
     type Pb = pb::Probe;
@@ -208,7 +210,7 @@ message!(Placement => pb::Placement {
 message!(NetworkTarget => pb::NetworkTarget { target, aliases, driver_options, address, address6 });
 message!(LogDriver => pb::LogDriver { name, options });
 message!(TaskSpec => pb::TaskSpec {
-    networks, log_driver, force_update, at_most_one, network_of; container, resources, restart, placement
+    networks, log_driver, force_update, at_most_one, network_of, one_off; container, resources, restart, placement
 });
 enumeration!(FailureAction => pb::FailureAction { Pause, Continue, Rollback });
 enumeration!(UpdateOrder => pb::UpdateOrder { StopFirst, StartFirst });
@@ -270,16 +272,16 @@ impl Wire for ContentVersion {
 impl ListItem for ContentVersion {}
 message!(Service => pb::Service {
     id, previous_spec, spec_version, previous_spec_version, update_status, job, history, scaled, removing,
-    revision, paused, host_node, token_images, held;
+    revision, paused, host_node, token_images, held, image_volumes, awaits_client;
     meta, spec, spec_written, endpoint; runs
 });
 
 message!(StackNetwork => pb::StackNetwork { id, name, own });
 message!(StackContent => pb::StackContent { name, labels; content });
 message!(StackRevision => pb::StackRevision {
-    number, written, author, found, restores, services, networks, contents, free_replicas
+    number, written, author, found, restores, services, networks, contents, free_replicas, caller, commit
 });
-message!(Stack => pb::Stack { id, name, revisions; meta });
+message!(Stack => pb::Stack { id, name, revisions, expires; meta });
 
 enumeration!(TaskState => pb::TaskState {
     New, Pending, Assigned, Accepted, Preparing, Ready, Starting, Running, Complete, Shutdown, Failed, Rejected,
@@ -287,7 +289,9 @@ enumeration!(TaskState => pb::TaskState {
 });
 enumeration!(Health => pb::Health { None, Starting, Healthy, Unhealthy });
 message!(ContainerStatus => pb::ContainerStatus { container_id, pid, exit_code, oom_killed, health, ready, endpoints });
-message!(TaskStatus => pb::TaskStatus { state, timestamp, message, err, container, host_ports, pulled, image_volumes; ; pause });
+message!(TaskStatus => pb::TaskStatus {
+    state, timestamp, message, err, container, host_ports, pulled, image_volumes, conflicts; ; pause
+});
 enumeration!(PauseState => pb::PauseState { Unpaused, Changing, Paused });
 message!(ImagePull => pb::ImagePull { request, image, policy, auth, restricted });
 message!(PullResult => pb::PullResult { request, error });

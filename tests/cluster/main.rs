@@ -48,6 +48,7 @@ mod pause;
 mod power_cut;
 mod problems;
 mod profiles;
+mod project;
 mod prometheus;
 mod registries;
 mod rejoin;

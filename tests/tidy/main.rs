@@ -233,6 +233,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "allocator",
             "backup",
             "copies",
+            "dependency",
             "feature",
             "image",
             "image_policy",
@@ -251,7 +252,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("controller", &["store"]),
     ("copies", &["feature", "spec", "store", "volume"]),
-    ("dependency", &["store"]),
+    ("dependency", &["plan", "store"]),
     ("dispatch", &["fabric", "feature", "lease", "store"]),
     ("distribution", &["access", "dispatch", "feature", "image", "store"]),
     ("dns", &["fabric"]),
@@ -321,7 +322,7 @@ const CORE_IMPORTS: &[(&str, &[&str])] = &[
             "volume_move",
         ],
     ),
-    ("rehearsal", &["leader", "store"]),
+    ("rehearsal", &["dependency", "leader", "store"]),
     (
         "restore",
         &[

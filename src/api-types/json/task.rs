@@ -79,6 +79,7 @@ pub fn write_task(task: &Task, view: &View, now: WallTime, shared: &mut Shared, 
         .opt("NodeID", task.node.map(|node| shared.node(node)))
         .nest("Status", |fields| {
             let warnings = swarm_core::control::image_volume_warnings(task).map(|(warning, _)| warning);
+            let warnings = warnings.chain(swarm_core::control::conflict_warning(task));
             status(&task.status, &obstacle(task, view, now), fields).filled("Warnings", warnings.collect::<Vec<_>>())
         })
         .set("DesiredState", desired_word(task))

@@ -32,6 +32,7 @@ const NAMED: &[(&str, &str, &str, Class)] = &[
     ("GET", "exec/*/ws", "exec.start", Class::Access),
     ("POST", "containers/*/attach", "container.attach", Class::Access),
     ("GET", "containers/*/attach/ws", "container.attach", Class::Access),
+    ("POST", "containers/*/forward", "container.forward", Class::Access),
     ("GET", "containers/*/archive", "container.copy-from", Class::Access),
     ("PUT", "containers/*/archive", "container.copy-to", Class::Access),
     ("POST", "commit", "container.commit", Class::Host),

@@ -16,6 +16,7 @@ use serde_json::Value;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use swarm_core::access::Scope;
 use swarm_core::audit_log::{BATCH_MAX, Class, Outcome, Record};
+use swarm_core::audit_log::{User, UserKind};
 use swarm_core::feature;
 use swarm_core::model::{LABEL_NAMESPACE, Labels, stack_of};
 use swarm_core::store::{Change, Txn, View};
@@ -29,6 +30,7 @@ const PARAMETERS: &[(&str, &str, &str)] = &[
     ("container.create", "name", ""),
     ("container.rename", "", "name"),
     ("container.kill", "", "signal"),
+    ("container.forward", "", "port"),
     ("container.copy-from", "", "path"),
     ("container.copy-to", "", "path"),
     ("container.commit", "container", "repo"),
@@ -46,9 +48,9 @@ const PARAMETERS: &[(&str, &str, &str)] = &[
     ("cluster-image.publish", "name", "digest"),
 ];
 
-/// The requests of `run` and `exec`, whose responses do not wait for the commit of their records.
-const NOT_AWAITED: [&str; 5] =
-    ["container.create", "container.attach", "container.start", "container.exec", "exec.start"];
+/// The requests of `run`, `exec` and `port-forward`, whose responses do not wait for the commit of their records.
+const NOT_AWAITED: [&str; 6] =
+    ["container.forward", "container.create", "container.attach", "container.start", "container.exec", "exec.start"];
 
 /// The record of a request that is being served. Dropping it before [`Entry::finish`] records an unknown outcome.
 pub(crate) struct Entry {
@@ -143,6 +145,17 @@ impl Entry {
         }
     }
 
+    /// Who was authenticated, such as `token ci`.
+    pub fn caller(&self) -> String {
+        let User { kind, name, login } = &self.draft().record.user;
+        match kind {
+            UserKind::Token => format!("token {name}"),
+            UserKind::Certificate => format!("certificate {name}"),
+            UserKind::Unix if !login.is_empty() => login.clone(),
+            UserKind::Unix | UserKind::Node | UserKind::Anonymous => name.clone(),
+        }
+    }
+
     /// Replaces an ID with the name, while the object still exists, and adds its stack.
     fn resolve(&self, view: &View, record: &mut Record) {
         let text = record.object.as_str();
@@ -201,6 +214,12 @@ impl Entry {
         let privileged = |flag: &Value| if *flag == true { ", privileged" } else { "" };
         match record.action.as_str() {
             "container.exec" => record.detail = command(&body["Cmd"]) + privileged(&body["Privileged"]),
+            "service.one-off" => {
+                let image =
+                    body["Debug"]["Image"].as_str().map(|image| format!("debug with {}: ", without_password(image)));
+                let program = if body["Entrypoint"].is_array() { &body["Entrypoint"] } else { &body["Cmd"] };
+                record.detail = image.unwrap_or_default() + &command(program);
+            }
             "container.create" => {
                 record.detail = without_password(text("Image")) + privileged(&body["HostConfig"]["Privileged"]);
             }

@@ -451,6 +451,9 @@ pub trait Containers: Send + Sync + 'static {
     /// The streams of its program from now on.
     fn attach<'a>(&'a self, id: &'a str, request: AttachRequest) -> Answer<'a, AttachSession>;
 
+    /// A TCP connection to one of its ports, from inside its network namespace.
+    fn dial_port<'a>(&'a self, id: &'a str, port: u16) -> Answer<'a, AttachSession>;
+
     /// What is at a path; a link is not followed unless the path ends with a slash.
     fn path_stat<'a>(&'a self, id: &'a str, path: &'a str) -> Answer<'a, PathStat>;
 

@@ -18,6 +18,7 @@ pub mod metrics;
 pub mod networks;
 pub mod nodes;
 pub mod notifications;
+pub mod one_off;
 pub mod plugins;
 pub mod quotas;
 pub mod rebalance;

@@ -168,7 +168,7 @@ pub async fn inspect(call: Call, name: &str) -> Outcome {
         spec.task.container.stop_grace_period = Some(spec.task.container.stop_grace());
         if !spec.mode.is_job() {
             spec.update.get_or_insert_default();
-            spec.rollback.get_or_insert_default();
+            spec.rollback = Some(spec.rollback_config());
         }
     }
     ok(call.write(Answer::Service, write_service(&service, &view, call.ports.cluster.now(), Fields::new())))

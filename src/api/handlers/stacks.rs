@@ -24,7 +24,7 @@ use swarm_core::model::{
     ConfigSpec, ContentId, NetworkSpec, SecretSpec, ServiceMode, Stack, StackContent, StackRevision,
 };
 use swarm_core::store::{Conflict, View};
-use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, StackId};
+use swarm_core::{ConfigId, NetworkId, SecretId, Sensitive, StackId, copies};
 
 /// Bytes of a stack as JSON: as many secrets and configs as the cluster holds (48 MiB), in base64.
 const STACK_BODY_BYTES_MAX: usize = 72 * 1024 * 1024;
@@ -33,6 +33,24 @@ pub async fn inspect(call: Call, name: &str) -> Outcome {
     let brief = call.query.strict_flag("brief")?;
     let view = call.view().await?;
     ok(write_stack(control::find_stack(&view, name)?, brief))
+}
+
+/// The volumes that belong to the stack, which outlive it.
+pub async fn volumes(call: Call, name: &str) -> Outcome {
+    if !call.scope.has(Some(name)) {
+        return Err(call.scope.outside(&format!("stack {name}")).into());
+    }
+    let view = call.unscoped.cluster.read().await?;
+    let reported = view.disks().flat_map(|disk| disk.copies.keys());
+    let all: BTreeSet<&String> = reported.chain(view.volumes().map(|volume| &volume.name)).collect();
+    let write = |volume: &String| {
+        // Without a report, as after a restore, a record is taken for data.
+        let has_data = copies::with_data(&view, volume).next().is_some() || view.copies(volume).next().is_none();
+        json!({ "Name": volume, "HasData": has_data })
+    };
+    let is_own =
+        |volume: &&String| view.volume_owner(volume).map_or(volume.starts_with(&format!("{name}_")), |it| it == name);
+    ok(all.into_iter().filter(is_own).map(write).collect::<Vec<_>>())
 }
 
 pub async fn forget(call: Call, name: &str) -> Outcome {
@@ -46,6 +64,8 @@ struct Wish {
     /// The version of the stack that it is based on; `None`: whatever there is.
     expected: Option<u64>,
     prune: bool,
+    /// The time after which the stack is removed.
+    ttl: Option<std::time::Duration>,
     networks: Vec<NetworkSpec>,
     secrets: Vec<SecretSpec>,
     configs: Vec<ConfigSpec>,
@@ -77,6 +97,7 @@ impl Wish {
             author: body.string("Author")?,
             expected: body.opt_u64("Version")?,
             prune: body.bool("Prune")?,
+            ttl: body.duration("TTL")?,
             networks,
             secrets: body.objects("Secrets")?.into_iter().map(secret).collect::<Result<_, ApiError>>()?,
             configs: body.objects("Configs")?.into_iter().map(config).collect::<Result<_, ApiError>>()?,
@@ -90,6 +111,7 @@ impl Wish {
     fn decide(&self, mut deployment: Deployment, pins: &Admitted, id: &mut dyn FnMut() -> u128) -> Decided {
         // Copied one at a time: all at once would double the memory of a large stack.
         let services = || self.services.iter().cloned();
+        deployment.expire_after(self.ttl)?;
         if self.prune {
             let names = services().map(|mut service| service.string("Name"));
             let names = names.collect::<Result<Vec<String>, _>>()?;
@@ -222,6 +244,7 @@ async fn attempt(
     let begin = || {
         let mut deployment = Deployment::begin(&view, name, expected, call.ports.cluster.now())?;
         deployment.again_after(begun.before.clone());
+        deployment.attribute(&call.audit.caller(), call.query.text("commit"))?;
         Ok(deployment)
     };
     let (deployed, mut warnings, of_policy) = decide_and_admit(call, &view, begin, decide).await?;
@@ -247,7 +270,8 @@ async fn attempt(
             Err(error) => return Err(error.into()),
         }
     }
-    ok(write_deployed(&deployed).filled("Warnings", warnings)).map(Some)
+    ok(write_deployed(&deployed).set("Time", rfc3339_ms(call.ports.cluster.now())).filled("Warnings", warnings))
+        .map(Some)
 }
 
 fn write_deployed(deployed: &Deployed) -> Fields {
@@ -262,7 +286,7 @@ fn write_deployed(deployed: &Deployed) -> Fields {
         Fields::new().set("Action", action).set("Kind", kind).set("ID", id).set("Name", done.name.as_str())
     });
     let fields = Fields::new().set("Revision", deployed.revision).opt("Restores", deployed.restores);
-    fields.set("Objects", objects.collect::<Vec<_>>())
+    fields.opt("ExpiresAt", deployed.expires.map(rfc3339_ms)).set("Objects", objects.collect::<Vec<_>>())
 }
 
 /// `brief` leaves out the objects of each revision.
@@ -274,6 +298,7 @@ fn write_stack(stack: &Stack, brief: bool) -> Fields {
         .set("CreatedAt", rfc3339_ms(stack.meta.created.wall))
         .set("UpdatedAt", rfc3339_ms(stack.meta.updated.wall))
         .set("Name", stack.name.as_str())
+        .opt("ExpiresAt", stack.expires.map(rfc3339_ms))
         .set("Revisions", stack.revisions.iter().map(write).collect::<Vec<_>>())
 }
 
@@ -283,6 +308,8 @@ fn write_revision_header(revision: &StackRevision) -> Fields {
         .set("Revision", revision.number)
         .set("WrittenAt", rfc3339_ms(revision.written))
         .filled("Author", revision.author.as_str())
+        .filled("Caller", revision.caller.as_str())
+        .filled("Commit", revision.commit.as_str())
         .filled("Found", revision.found)
         .opt("Restores", revision.restores)
 }

@@ -10,9 +10,9 @@ use crate::Server;
 use crate::handlers::image_policy;
 use crate::handlers::{
     audit, backup, certificates, cluster_images, configs, containers, disk_usage, doctor, dry_run, events, exec,
-    images, maintenance, metrics, networks, nodes, notifications, plugins, quotas, rebalance, registry, route_logs,
-    routes, secrets, service_history, services, session, stack_logs, stacks, status, swarm, system, tasks, tokens,
-    unsupported, upgrade, usage, volumes, watch,
+    images, maintenance, metrics, networks, nodes, notifications, one_off, plugins, quotas, rebalance, registry,
+    route_logs, routes, secrets, service_history, services, session, stack_logs, stacks, status, swarm, system, tasks,
+    tokens, unsupported, upgrade, usage, volumes, watch,
 };
 use futures_util::future::BoxFuture;
 use swarm_core::model::Duty;
@@ -155,6 +155,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "services/*/update"         Write(Stacks),  Never     => services::update(call, name);
     POST   "services/*/promote"        Write(Stacks),  Never     => service_history::promote(call, name);
     POST   "services/*/run"            Write(Stacks),  Never     => services::run(call, name);
+    POST   "services/*/one-off"        Write(Stacks),  Never     => one_off::create(call, name);
     POST   "services/*/pause"          Write(Stacks),  Never     => services::pause(call, name, true);
     POST   "services/*/unpause"        Write(Stacks),  Never     => services::pause(call, name, false);
     DELETE "services/*"                Write(Stacks),  Never     => services::remove(call, name);
@@ -162,6 +163,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "rehearsal"                 Write(Stacks),  Never     => dry_run::several(call);
     GET    "stacks/*"                  Read(Stacks),   Never     => stacks::inspect(call, name);
     GET    "stacks/*/logs"             Read(Stacks),   Never     => stack_logs::logs(call, name);
+    GET    "stacks/*/volumes"          Read(Stacks),   Never     => stacks::volumes(call, name);
     POST   "stacks/*/deploy"           Write(Stacks),  Never     => stacks::deploy(call, name);
     POST   "stacks/*/plan"             Write(Stacks),  Never     => stacks::file::plan(call, name);
     POST   "stacks/*/apply"            Write(Stacks),  Never     => stacks::file::apply(call, name);
@@ -227,6 +229,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     PUT    "containers/*/archive"      Write(Stacks),  Container => containers::archive::write(call, name);
     GET    "containers/*/export"       Write(Stacks),  Container => containers::archive::export(call, name);
     POST   "containers/*/attach"       Write(Stacks),  Container => containers::attach::attach(call, name);
+    POST   "containers/*/forward"      Write(Stacks),  Container => containers::forward::forward(call, name);
     POST   "containers/*/resize"       Write(Stacks),  Container => containers::attach::resize(call, name);
     POST   "containers/*/exec"         Write(Stacks),  Container => exec::create(call, server, name);
     POST   "containers/*/kill"         Write(Stacks),  Container => containers::lifecycle::kill(call, name);

@@ -148,6 +148,10 @@ impl Containers for FakeLocal {
         Box::pin(async { Ok(AttachSession { output, input: Some(input) }) })
     }
 
+    fn dial_port<'a>(&'a self, id: &'a str, _: u16) -> Answer<'a, AttachSession> {
+        self.attach(id, AttachRequest { stdin: true, stdout: true, stderr: false })
+    }
+
     fn path_stat<'a>(&'a self, _: &'a str, path: &'a str) -> Answer<'a, PathStat> {
         Box::pin(async move { found(path) })
     }

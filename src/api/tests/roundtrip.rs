@@ -422,6 +422,7 @@ fn task() -> impl Strategy<Value = TaskSpec> {
             force_update,
             at_most_one: None,
             network_of: String::new(),
+            one_off: None,
         }
     })
 }

@@ -112,11 +112,11 @@ impl Endpoint {
     }
 
     async fn negotiate(&self, target: &Target, ssh: &mut Ssh) -> Result<HeaderMap> {
-        let (io, login) = target.log_in().map_err(|cause| CliError::Connect { host: self.host.to_string(), cause })?;
+        let (io, _tether) =
+            target.log_in().map_err(|cause| CliError::Connect { host: self.host.to_string(), cause })?;
         let mut sender = self.handshake(io).await?;
         let offer = Request::get(OFFER).header(HOST, "swarm").body(empty()).expect("the request is valid");
         let mut response = sender.send_request(offer).await.map_err(|error| self.broken(&error))?;
-        drop(login);
         let headers = std::mem::take(response.headers_mut());
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             let io = TokioIo::new(hyper::upgrade::on(response).await.map_err(|error| self.broken(&error))?);

@@ -64,11 +64,13 @@ pub fn differs(object: &Value) -> bool {
     text(object, "/Action") != "update" || flag(object, "/ContentChanged") || object["Before"] != object["After"]
 }
 
+/// The objects that would be created, changed and removed.
+pub fn objects(told: &Value) -> String {
+    list(told, "/Objects").iter().filter(|object| differs(object)).map(|object| line(object, differences)).collect()
+}
+
 fn page(told: &Value) -> Result<String> {
-    let mut out = String::new();
-    for object in list(told, "/Objects").iter().filter(|object| differs(object)) {
-        out += &line(object, differences);
-    }
+    let mut out = objects(told);
     let rows: Vec<Value> = list(told, "/Tasks").iter().map(row).collect();
     if !rows.is_empty() {
         out += &ACTIONS.render(&rows, &Output::default())?;

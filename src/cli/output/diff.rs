@@ -68,6 +68,12 @@ fn walk(path: &mut Vec<String>, before: &Value, after: &Value, whole: bool, out:
     if path.ends_with(&[EXTENSION.to_owned(), "Routes".to_owned()]) {
         return out.push(routes::difference(before, after));
     }
+    if path.ends_with(&[EXTENSION.to_owned(), "Files".to_owned()]) {
+        let [old, new] = [before, after].map(|files| crate::json::list(files, ""));
+        let differing = old.iter().filter(|it| !new.contains(it)).chain(new.iter().filter(|it| !old.contains(it)));
+        let sources: BTreeSet<&str> = differing.map(|files| text(files, "/Source")).collect();
+        return out.extend(sources.into_iter().map(|source| format!("files of {source}")));
+    }
     let is_extension = path.last().is_some_and(|key| key == EXTENSION);
     let fields = |value: &Value| match value {
         Value::Null if is_extension || whole => Some(Map::new()),

@@ -11,6 +11,7 @@ use crate::Context;
 use crate::client::config_file;
 use crate::client::endpoint::{DEFAULT_HOST, Endpoint, EndpointArgs, Host};
 use crate::commands::doctor;
+use crate::commands::stack::project::git;
 use crate::error::{CliError, EXIT_USAGE, Result};
 use crate::output::table::write_out;
 use api_types::browser::Page;
@@ -90,7 +91,10 @@ impl Program {
     /// Runs the command of this process's arguments.
     pub fn run(&'static self) -> ExitCode {
         crate::platform::with_console(|| {
-            let words: Vec<OsString> = std::env::args_os().collect();
+            let mut words: Vec<OsString> = std::env::args_os().collect();
+            if words.first().is_some_and(|program| git::is_helper(program)) {
+                words.splice(1..1, ["git-remote", "serve"].map(OsString::from));
+            }
             self.run_words(&words).unwrap_or_else(|error| usage(&error))
         })
     }

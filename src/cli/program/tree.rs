@@ -31,6 +31,15 @@ pub enum Command {
     /// Manage services
     #[command(subcommand)]
     Service(service::ServiceCommand),
+    /// Build and deploy the Compose project in this directory
+    Deploy(stack::project::ProjectArgs),
+    /// Set up deploys by "git push"
+    #[command(subcommand)]
+    GitRemote(stack::project::git::GitRemoteCommand),
+    /// Forward local ports to a service's task, on any node
+    PortForward(service::forward::ForwardArgs),
+    /// Run a tools image in the PID and network namespaces of a service's task, on any node
+    Debug(service::one_off::DebugArgs),
     /// Manage stacks
     #[command(subcommand)]
     Stack(stack::StackCommand),
@@ -138,6 +147,10 @@ pub async fn dispatch(command: Command, context: &Context) -> Result<()> {
         Command::Node(command) => node::run(context, command).await,
         Command::Machine(command) => crate::commands::machine::run(context, command).await,
         Command::Service(command) => service::run(context, command).await,
+        Command::Deploy(args) => stack::project::run(context, args).await,
+        Command::GitRemote(command) => stack::project::git::run(context, command),
+        Command::PortForward(args) => service::forward::run(&context.client().await?, args).await,
+        Command::Debug(args) => service::one_off::debug(&context.client().await?, args).await,
         Command::Stack(command) => stack::run(context, command).await,
         Command::Task(command) => task::run(context, command).await,
         Command::Route(command) => route::run(context, command).await,

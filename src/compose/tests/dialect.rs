@@ -262,3 +262,12 @@ fn expansions_of_the_compose_dialect_are_charged_to_the_budget() {
     let documents = vec![service(""); 17].join("---\n");
     assert!(COMPOSE.errors(&documents).contains("at most 16 YAML documents"));
 }
+
+#[test]
+fn a_rollback_has_the_order_of_the_update_unless_the_file_sets_one() {
+    use swarm_core::model::UpdateOrder::{StartFirst, StopFirst};
+    for (rollback, expected) in [("{parallelism: 2}", StartFirst), ("{order: stop-first}", StopFirst)] {
+        let file = service(&format!("deploy: {{update_config: {{order: start-first}}, rollback_config: {rollback}}}"));
+        assert_eq!(COMPOSE.web(&[&file]).spec.rollback_config().order, expected);
+    }
+}

@@ -37,7 +37,8 @@ fn owned_sources(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
 
 /// A warning if the spec lets a new task start on a volume while the old one still uses it.
 pub fn start_first_warning(spec: &ServiceSpec) -> Option<String> {
-    let (place, name) = (spec::start_first(spec)?, owned_sources(spec).next()?);
+    let (place, name) =
+        (spec::start_first(spec)?, owned_sources(spec).find(|name| !spec.task.container.has_files_in(name))?);
     Some(format!(
         "{place}.Order is start-first, so two tasks will use volume {name} at the same time; that can corrupt a \
          database: use stop-first"
@@ -120,12 +121,18 @@ pub fn anchor(view: &View, task: &Task) -> Option<Claim> {
 }
 
 /// The node that the task must return to, because its one-replica service has written to a host directory there. `None`
-/// if the node is lost, drained or ruled out by the task's constraints.
+/// if the task's constraints rule the node out. Without `keep_data`, also if the node is lost or drained.
 pub fn host_node(view: &View, task: &Task) -> Option<NodeId> {
     let service = view.service(task.service).filter(|_| spec::writes_host_directory(&task.spec.container))?;
-    let node = view.node(service.host_node.filter(|_| is_singleton(&service.spec))?)?;
+    let (id, is_bound) = (service.host_node.filter(|_| is_singleton(&service.spec))?, task.spec.container.keep_data);
+    let Some(node) = view.node(id) else {
+        let names_a_node = |constraint: &String| {
+            ["node.id==", "node.hostname=="].iter().any(|start| constraint.replace(' ', "").starts_with(start))
+        };
+        return (is_bound && !task.spec.placement.constraints.iter().any(names_a_node)).then_some(id);
+    };
     let is_available = node.status.state != NodeState::Down && node.spec.availability != Availability::Drain;
-    (is_available && meets_constraints(task, node)).then_some(node.id)
+    ((is_available || is_bound) && meets_constraints(task, node)).then_some(id)
 }
 
 pub(crate) fn meets_constraints(task: &Task, node: &Node) -> bool {

@@ -17,7 +17,7 @@ const RESTRICTED_HINT: &str = "; a stack token can use only images that a regist
     stack, loaded images by their tag, and images that an administrator has deployed in its stack";
 
 impl Distribution {
-    /// Makes the task's image available on this node.
+    /// Makes the task's image and its project files available on this node.
     pub async fn fetch(&self, task: &Task, progress: &Progress) -> Result<(), EngineError> {
         let (container, name) = (&task.spec.container, &task.spec.container.image);
         let group = match container.pull_policy {
@@ -32,6 +32,14 @@ impl Distribution {
         };
         let hint = if task.restricted_image { RESTRICTED_HINT } else { "" };
         let image = result.map_err(|error| EngineError(error + hint))?;
+        for files in &container.files {
+            let need = Need { image: files.image.clone(), restricted: false, ..Need::of(task) };
+            let fetch = self.resolve(need, PullPolicy::Never, None, "", &progress.words);
+            let fetched = progress.given_up.run_until_cancelled(fetch).await.unwrap_or(Err("cancelled".to_owned()));
+            fetched.map_err(|error| {
+                EngineError(format!("cannot get {}: {error}; \"swarm deploy\" uploads it again", files.source))
+            })?;
+        }
         let mut resolved = lock(&self.0.resolved);
         let of_task = resolved.entry(task.id).or_default();
         of_task.retain(|(other, _)| other != name);

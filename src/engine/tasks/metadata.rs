@@ -42,6 +42,12 @@ pub struct Notes {
     /// The volumes whose stamp the task's start changes, each with the copy that it must be if it is recorded.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub stamped: BTreeMap<String, Option<CurrentCopy>>,
+    /// The volumes that get the task's project files when it starts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub synced: Vec<super::project::SyncedVolume>,
+    /// The input closes when a client closes its own, as for a one-off command without a terminal.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stdin_once: bool,
     /// Ports of this node that lead to the container.
     pub ports: Vec<PortConfig>,
     /// How many of the program's words are the entrypoint; the rest is the command.
@@ -128,6 +134,8 @@ impl Notes {
             on_local_networks: false,
             volumes: own.chain(named).collect(),
             stamped: swarm_core::spec::stamped_volumes(task),
+            synced: Vec::new(),
+            stdin_once: task.spec.one_off.is_some() && !task.spec.container.tty,
             ports: attached.host_ports.clone(),
             entrypoint_words: super::spec::entrypoint(task, image).len(),
             exposed: image.config.exposed_ports.clone(),

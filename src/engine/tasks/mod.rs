@@ -20,6 +20,7 @@ pub(crate) mod netns;
 mod pause;
 mod prepare;
 mod probe;
+mod project;
 mod secrets;
 mod shutdown;
 pub(crate) mod spec;
@@ -30,6 +31,7 @@ pub use events::{Check, Checks, Event, Events, now_ns};
 pub use kept_logs::KeptLogs;
 pub use metadata::{NetworkNote, Notes};
 pub use net::{Net, NetSettings};
+pub(crate) use probe::connect;
 pub use secrets::SecretFiles;
 pub use shutdown::stop_all;
 
@@ -253,6 +255,7 @@ impl Engine for LocalEngine {
             }
             let ran_s =
                 if exit.started_at_ms == 0 { 0 } else { exit.finished_at_ms.saturating_sub(exit.started_at_ms) / 1000 };
+            engine.sync_files_after_exit(&id).await;
             engine.tell("die", &id, &[("exitCode", exit.code.to_string()), ("execDuration", ran_s.to_string())]);
             exited(exit)
         })

@@ -71,7 +71,7 @@ async fn get(place: &Place, port: u16, path: &str, host: &str) -> Result<StatusC
 }
 
 /// Where the program listens: at the container's own addresses, as its peers reach it, or at its loopback alone.
-async fn connect(place: &Place, port: u16) -> io::Result<TcpStream> {
+pub(super) async fn connect(place: &Place, port: u16) -> io::Result<TcpStream> {
     let loopback = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
     let mut failed = None;
     for addr in place.addrs.iter().copied().chain(loopback) {
@@ -85,7 +85,7 @@ async fn connect(place: &Place, port: u16) -> io::Result<TcpStream> {
 }
 
 /// `connection refused`, without the number of it.
-fn words_of(error: &io::Error) -> String {
+pub(super) fn words_of(error: &io::Error) -> String {
     let text = error.to_string();
     match error.raw_os_error() {
         Some(_) => text.split(" (os error").next().unwrap_or_default().to_lowercase(),

@@ -5,6 +5,7 @@ use super::{LocalEngine, Notes, blocking, container_id, container_line, contents
 use node::agent::engine::{Contents, EngineError, Prepared};
 use node::agent::probing;
 use overlay::AttachSpec;
+use runtime::container::Status;
 use runtime::image::{Image, Rootfs};
 use runtime::spec::{Mount, MountKind, Propagation};
 use std::collections::BTreeSet;
@@ -18,7 +19,8 @@ impl LocalEngine {
         let image = self.distribution.image_of(task)?;
         // A crash may have left a part of it.
         self.clean_task(task.id).await;
-        let task = &contents::fill(task, given)?;
+        let (task, image_volumes) = super::project::with_image_volumes(task, &image);
+        let task = &contents::fill(&task, given)?;
         let image_health = image.config.healthcheck.clone();
         let mut attach = attachment(task, given);
         // First, because the network namespace needs the root's range of IDs.
@@ -26,10 +28,19 @@ impl LocalEngine {
         let prepare = move || images.prepare_as(&name, &of, false, pool).map_err(|error| EngineError(error.one_line()));
         let rootfs = blocking(prepare).await?;
         let wired = self.wire(task, &mut attach, rootfs.ids).await?;
-        let notes = Notes::new(task, &image, &attach);
+        let mut notes = Notes::new(task, &image, &attach);
         let new_volumes = self.missing_volumes(&notes).await;
         let mut spec = self.specify(&id, &image, &rootfs, task, given, wired).await?;
         spec.userns = super::userns::of(rootfs.ids, &notes);
+        let files = self.provide_files(task, &image, &rootfs).await?;
+        if let Some(userns) = &mut spec.userns {
+            userns.volumes.extend(files.mounts.iter().map(|mount| mount.target.clone()));
+        }
+        spec.mounts.extend(files.mounts);
+        notes.synced = files.synced;
+        if let Some(target) = task.spec.one_off.as_ref().and_then(|one_off| one_off.beside) {
+            self.join_processes(target, &mut spec).await?;
+        }
         new_volumes.iter().for_each(|name| self.events.tell_volume("create", name, &[]));
         notes.put(&mut spec)?;
         self.shipping.configure(&id, task.spec.log_driver.as_ref(), &mut spec)?;
@@ -39,8 +50,19 @@ impl LocalEngine {
         if let Some(kind) = health.as_ref().and_then(probing::unknown_kind) {
             tracing::warn!(task = %task.id, kind, "ignoring the image's health check: unknown type");
         }
-        let image_volumes = spec::image_volumes(&task.spec.container, &image.config.volumes).into_iter().collect();
-        Ok(Prepared { container_id: id, health, image_volumes })
+        Ok(Prepared { container_id: id, health, image_volumes, conflicts: files.conflicts })
+    }
+
+    /// Puts a debug container into the PID namespace of its task, and lets it inspect the processes of other users.
+    async fn join_processes(&self, task: TaskId, spec: &mut runtime::spec::ContainerSpec) -> Result<(), EngineError> {
+        let (Status::Running { pid, .. } | Status::Paused { pid, .. }) =
+            self.containers.status(&container_id(task)).await.map_err(container_line)?
+        else {
+            return Err(EngineError("the task to debug is no longer running".to_owned()));
+        };
+        (spec.joined.pid, spec.namespaces_of_host.pid) = (Some(pid), false);
+        spec.cap_add.push("CAP_SYS_PTRACE".to_owned());
+        Ok(())
     }
 
     /// Volumes, contents and files of the network, and the specification over them.
@@ -67,7 +89,7 @@ impl LocalEngine {
             let mut mounts = contents::put(&given, &files, memory.as_deref())?;
             let own =
                 container.mounts.iter().map(|mount| clean_path(&mount.target)).chain(contents::places(&container));
-            let own: BTreeSet<String> = own.collect();
+            let own: BTreeSet<String> = own.chain(container.files.iter().map(|it| clean_path(&it.target))).collect();
             for (name, text) in [("hosts", hosts), ("resolv.conf", resolv_conf), ("hostname", hostname + "\n")] {
                 if !own.contains(&format!("/etc/{name}")) {
                     mounts.push(Mount { read_only: container.read_only, ..file(&files, name, &text)? });
@@ -96,10 +118,11 @@ impl LocalEngine {
 
     /// A prepared task may have waited for long, so its volumes are checked again.
     pub(super) async fn begin_volume_use(&self, id: &str) -> Result<(), EngineError> {
-        for (name, current) in Notes::of(&self.containers.spec(id).map_err(container_line)?).stamped {
-            self.volumes.begin_use(&name, current).await.map_err(|error| line(&error))?;
+        let notes = Notes::of(&self.containers.spec(id).map_err(container_line)?);
+        for (name, current) in &notes.stamped {
+            self.volumes.begin_use(name, current.clone()).await.map_err(|error| line(&error))?;
         }
-        Ok(())
+        self.sync_files_for_start(id, &notes).await
     }
 
     pub(super) async fn release_network(&self, task: TaskId) {

@@ -11,12 +11,15 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use swarm_core::model::ProbeAction;
 use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Output that is kept (as Docker).
 const OUTPUT_BYTES: usize = 4096;
 /// Bytes read at a time.
 const PIECE_BYTES: usize = 4096;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Code of a check that did not run to its end (as Docker).
 const NOT_RUN: i32 = -1;
@@ -62,6 +65,13 @@ pub(super) async fn probe(containers: &Containers, id: &str, action: &ProbeActio
         ProbeAction::Http { path, host, .. } => net_probe::http(&place, port, path, host, limit).await,
         ProbeAction::Tcp { .. } | ProbeAction::Exec { .. } => net_probe::tcp(&place, port, limit).await,
     }
+}
+
+/// Opens a connection to a port of the container, as a probe does.
+pub(crate) async fn connect(containers: &Containers, id: &str, port: u16) -> Result<TcpStream, EngineError> {
+    let connected = timeout(CONNECT_TIMEOUT, net_probe::connect(&place(containers, id)?, port)).await;
+    let connected = connected.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
+    connected.map_err(|error| EngineError(format!("cannot connect to port {port}: {}", net_probe::words_of(&error))))
 }
 
 /// Where its programs listen.

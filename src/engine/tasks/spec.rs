@@ -180,6 +180,7 @@ pub async fn mounts(place: &Place<'_>, image: &Image) -> Result<Vec<Mount>, Engi
 pub(crate) fn image_volumes(container: &TaskContainer, declared: &[String]) -> BTreeSet<String> {
     let mut places: BTreeSet<String> = declared.iter().map(|path| clean_path(path)).collect();
     let own = container.mounts.iter().map(|mount| clean_path(&mount.target));
+    let own = own.chain(container.files.iter().map(|files| clean_path(&files.target)));
     let files = ["/etc/hosts", "/etc/resolv.conf", "/etc/hostname"].map(str::to_owned);
     for taken in own.chain(contents::places(container)).chain(files) {
         places.remove(&taken);

@@ -47,6 +47,8 @@ pub struct Prepared {
     pub health: Option<HealthConfig>,
     /// The image's `VOLUME` paths that got an anonymous volume.
     pub image_volumes: Vec<String>,
+    /// See [`swarm_core::model::TaskStatus::conflicts`].
+    pub conflicts: Vec<String>,
 }
 
 /// A container that runs.

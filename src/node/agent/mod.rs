@@ -513,6 +513,9 @@ impl Shell {
                 let _ =
                     observations.send(Seen::Worker(id, Observation::ImageVolumes(ready.image_volumes.clone()))).await;
             }
+            if let Some(ready) = result.as_ref().ok().filter(|ready| !ready.conflicts.is_empty()) {
+                let _ = observations.send(Seen::Worker(id, Observation::Conflicts(ready.conflicts.clone()))).await;
+            }
             let _ = observations.send(prepared(id, result)).await;
         });
     }

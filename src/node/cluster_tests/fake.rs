@@ -97,7 +97,12 @@ impl Engine for Shared {
         Box::pin(async move {
             let container = Container { started: 0, exit: watch::Sender::new(None) };
             engine.lock().insert(task.id, container);
-            Ok(Prepared { container_id: task.id.to_string(), health: None, image_volumes: Vec::new() })
+            Ok(Prepared {
+                container_id: task.id.to_string(),
+                health: None,
+                image_volumes: Vec::new(),
+                conflicts: Vec::new(),
+            })
         })
     }
 

@@ -228,6 +228,7 @@ mod tests {
             stack: String::new(),
             routing: Default::default(),
             named: Vec::new(),
+            acts_for: None,
         };
         state.services.insert(ServiceId(1), service);
         for n in 0..tasks {

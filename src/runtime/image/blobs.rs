@@ -10,6 +10,7 @@ use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 /// The directories of blobs.
@@ -21,11 +22,13 @@ const PARTIAL_AGE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 pub(crate) struct BlobStore {
     blobs: PathBuf,
     partial: PathBuf,
+    /// Two writers of one blob would share its temporary file.
+    putting: Arc<Mutex<()>>,
 }
 
 impl BlobStore {
     pub(crate) fn new(dir: &Path) -> Result<Self> {
-        let store = Self { blobs: dir.join("blobs"), partial: dir.join("partial") };
+        let store = Self { blobs: dir.join("blobs"), partial: dir.join("partial"), putting: Arc::default() };
         disk::make_dir(&store.partial)?;
         for algorithm in ALGORITHMS {
             disk::make_dir(&store.blobs.join(algorithm))?;
@@ -68,6 +71,7 @@ impl BlobStore {
 
     /// Stores a small blob for good. The caller has verified it.
     pub(crate) fn put(&self, digest: &Digest, bytes: &[u8]) -> Result<()> {
+        let _putting = self.putting.lock().unwrap_or_else(PoisonError::into_inner);
         if self.read(digest, bytes.len() as u64).is_ok() {
             return Ok(());
         }

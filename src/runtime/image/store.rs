@@ -373,6 +373,11 @@ impl ImageStore {
         chain_ids(&image.diff_ids).iter().map(size).collect()
     }
 
+    /// The directories of an image's layers, lowest first. They last as long as the image.
+    pub fn layer_directories(&self, image: &Image) -> Vec<std::path::PathBuf> {
+        chain_ids(&image.diff_ids).iter().map(|id| self.inner.layers.diff_dir(id)).collect()
+    }
+
     /// Deletes manifests and configurations of images that are gone. What has no digest for a name is being written; what
     /// a killed process left of that goes when the store opens.
     pub(super) fn drop_blobs(&self, state: &State) -> Result<()> {

@@ -5,6 +5,7 @@
 
 mod copy;
 mod device;
+pub mod files;
 mod fill;
 mod hold;
 mod owned;

@@ -129,7 +129,10 @@ impl Volumes {
         })
     }
 
-    async fn locked<T: Send + 'static>(&self, work: impl FnOnce(&Self) -> Result<T> + Send + 'static) -> Result<T> {
+    pub(super) async fn locked<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
         let (this, guard) = (self.clone(), self.changing.clone().lock_owned().await);
         let done = tokio::task::spawn_blocking(move || {
             let _guard = guard;
@@ -149,7 +152,7 @@ impl Volumes {
             return None;
         }
         let is_empty = fs::read_dir(&volume.mountpoint).ok()?.next().is_none();
-        let content = if is_empty { CopyContent::Empty } else { CopyContent::Data };
+        let content = if is_empty || super::files::is_unwritten(&dir) { CopyContent::Empty } else { CopyContent::Data };
         let root = RootId::of(&volume.mountpoint);
         match read(&dir.join(STAMP)) {
             // The stamp is not about this directory, which may be the mount point of a disk that is not mounted.

@@ -446,6 +446,9 @@ pub struct FabricService {
     /// Feature level 3.
     #[prost(message, repeated, tag = "140")]
     pub named: ::prost::alloc::vec::Vec<super::objects::NamedEndpoint>,
+    /// Feature level 3.
+    #[prost(string, optional, tag = "141")]
+    pub acts_for: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FabricEndpoint {

@@ -764,6 +764,30 @@ pub struct ContainerSpec {
     /// Feature level 3.
     #[prost(message, repeated, tag = "140")]
     pub endpoints: ::prost::alloc::vec::Vec<EndpointProbe>,
+    /// Feature level 3.
+    #[prost(message, repeated, tag = "141")]
+    pub files: ::prost::alloc::vec::Vec<FilesMount>,
+    /// Feature level 3.
+    #[prost(bool, tag = "142")]
+    pub keep_data: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FilesMount {
+    #[prost(string, tag = "1")]
+    pub source: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub target: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub image: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub file: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OneOff {
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", optional, tag = "2")]
+    pub beside: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// --- service ---
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -897,6 +921,9 @@ pub struct TaskSpec {
     pub at_most_one: ::core::option::Option<u64>,
     #[prost(string, tag = "9")]
     pub network_of: ::prost::alloc::string::String,
+    /// Feature level 3.
+    #[prost(message, optional, tag = "140")]
+    pub one_off: ::core::option::Option<OneOff>,
 }
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct UpdateConfig {
@@ -1239,6 +1266,12 @@ pub struct Service {
     /// Feature level 3.
     #[prost(bytes = "vec", optional, tag = "140")]
     pub host_node: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// Feature level 3.
+    #[prost(string, repeated, tag = "141")]
+    pub image_volumes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Feature level 3.
+    #[prost(bool, tag = "142")]
+    pub awaits_client: bool,
 }
 /// --- stack ---
 /// `own` is there when the network is the stack's.
@@ -1284,6 +1317,12 @@ pub struct StackRevision {
     /// Feature level 2.
     #[prost(string, repeated, tag = "9")]
     pub free_replicas: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Feature level 3.
+    #[prost(string, tag = "140")]
+    pub caller: ::prost::alloc::string::String,
+    /// Feature level 3.
+    #[prost(string, tag = "141")]
+    pub commit: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Stack {
@@ -1295,6 +1334,9 @@ pub struct Stack {
     pub name: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "4")]
     pub revisions: ::prost::alloc::vec::Vec<StackRevision>,
+    /// Feature level 3.
+    #[prost(int64, optional, tag = "140")]
+    pub expires: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerStatus {
@@ -1336,6 +1378,9 @@ pub struct TaskStatus {
     /// Feature level 3.
     #[prost(string, repeated, tag = "140")]
     pub image_volumes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Feature level 3.
+    #[prost(string, repeated, tag = "141")]
+    pub conflicts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Feature level 2: the node of a running task pulls the image of its replacement. `error` is empty on success.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -97,6 +97,13 @@ fn container(text: &str, number: u64) -> ContainerSpec {
         liveness: Some(probe(ProbeAction::Exec { command: vec![text.into()] })),
         pull_auth: Some(Sensitive::new(text.into())),
         endpoints: Vec::new(),
+        files: vec![FilesMount {
+            source: "./conf".into(),
+            target: "/conf".into(),
+            image: "f@sha256:1".into(),
+            file: "a".into(),
+        }],
+        keep_data: true,
     }
 }
 
@@ -191,6 +198,7 @@ fn service(text: &str, number: u64) -> Service {
             force_update: 12,
             at_most_one: Some(Duration::from_secs(13)),
             network_of: text.into(),
+            one_off: Some(OneOff { service: "web".into(), beside: Some(TaskId(9)) }),
         },
         mode: ServiceMode::ReplicatedJob { max_concurrent: 1, total_completions: number },
         update: Some(update.clone()),
@@ -288,6 +296,8 @@ fn service(text: &str, number: u64) -> Service {
         },
         held: vec![ContentVersion { content: ContentId::Config(ConfigId(3)), version: number }],
         removing: true,
+        awaits_client: true,
+        image_volumes: vec!["/data".into()],
     }
 }
 
@@ -308,9 +318,11 @@ fn stack(text: &str, service: &Service) -> Stack {
             name: text.into(),
             labels: [(text.into(), "v".into())].into(),
         }],
+        caller: "token ci".into(),
+        commit: "0a1b".into(),
     };
     let revisions = vec![revision, StackRevision::default()];
-    Stack { id: StackId(5), meta: Meta::default(), name: text.into(), revisions }
+    Stack { id: StackId(5), meta: Meta::default(), name: text.into(), revisions, expires: Some(WallTime(77)) }
 }
 
 fn monitor(text: &str, number: u64) -> MonitorRecord {
@@ -362,6 +374,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
         }),
         host_ports: service.endpoint.ports.clone(),
         image_volumes: vec![text.into()],
+        conflicts: vec!["/app/a".into()],
     };
     let access = TargetAccess { address: text.into(), secret_key: Sensitive::new(text.into()), ..Default::default() };
     let attempts = Attempts { requested: number, last: Some(WallTime(0)), error: text.into(), ..Attempts::default() };

@@ -39,11 +39,19 @@ impl Builder {
         self.dir.path().join("tmp")
     }
 
+    /// The environment in which `swarm` builds with this Buildah.
+    pub fn variables(&self) -> [(&'static str, String); 4] {
+        [
+            ("CONTAINERS_STORAGE_CONF", self.dir.path().join("storage.conf").display().to_string()),
+            ("TMPDIR", self.scratch().display().to_string()),
+            // RUN instructions then need no cgroup and no bridge on this machine.
+            ("BUILDAH_ISOLATION", "chroot".to_owned()),
+            ("SWARM_BUILDER", "buildah".to_owned()),
+        ]
+    }
+
     fn configure(&self, mut command: Command) -> Command {
-        command.env("CONTAINERS_STORAGE_CONF", self.dir.path().join("storage.conf")).env("TMPDIR", self.scratch());
-        // RUN instructions then need no cgroup and no bridge on this machine.
-        command.env("BUILDAH_ISOLATION", "chroot").env("SWARM_BUILDER", "buildah").env_remove("SOURCE_DATE_EPOCH");
-        command.stdin(Stdio::null());
+        command.envs(self.variables()).env_remove("SOURCE_DATE_EPOCH").stdin(Stdio::null());
         command
     }
 

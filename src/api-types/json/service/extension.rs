@@ -39,6 +39,8 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
         object.object("Readiness")?.map(|probe| read_probe(probe, Probe::of)).transpose()?;
     spec.task.container.liveness = object.object("Liveness")?.map(|probe| read_probe(probe, Probe::of)).transpose()?;
     spec.task.container.endpoints = object.object("Endpoints")?.map(read_endpoints).transpose()?.unwrap_or_default();
+    spec.task.container.files = object.objects("Files")?.into_iter().map(read_files).collect::<Read<_>>()?;
+    spec.task.container.keep_data = object.bool("KeepData")?;
     spec.min_available = object.opt_u64("MinAvailable")?.filter(|count| *count > 0);
     spec.backups = object.objects("Backups")?.into_iter().map(backup::read_policy).collect::<Read<_>>()?;
     if let Some(canary) = object.object("Canary")? {
@@ -54,6 +56,20 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
     spec.endpoint.default_route_ports(&[]);
     read_host(&mut object, &mut spec.task)?;
     object.finish()
+}
+
+fn read_files(mut object: Object) -> Read<FilesMount> {
+    let files = FilesMount {
+        source: object.string("Source")?,
+        target: object.string("Target")?,
+        image: object.string("Image")?,
+        file: object.string("File")?,
+    };
+    object.finish().map(|()| files)
+}
+
+fn write_files(FilesMount { source, target, image, file }: &FilesMount) -> Value {
+    Fields::new().set("Source", source).set("Target", target).set("Image", image).filled("File", file).into()
 }
 
 fn read_canary(mut object: Object, update: &mut UpdateConfig) -> Read<()> {
@@ -149,6 +165,8 @@ pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
         .opt("Readiness", container.readiness.as_ref().map(write_probe))
         .opt("Liveness", container.liveness.as_ref().map(write_probe))
         .opt("Endpoints", Some(&container.endpoints).filter(|all| !all.is_empty()).map(|all| write_endpoints(all)))
+        .filled("Files", container.files.iter().map(write_files).collect::<Vec<_>>())
+        .filled("KeepData", container.keep_data)
         .opt("MinAvailable", spec.min_available)
         .filled("Backups", spec.backups.iter().map(backup::write_policy).collect::<Vec<_>>())
         .opt("Canary", canary.map(write_canary))
@@ -231,6 +249,8 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.task.container.readiness.clone_from(&old.task.container.readiness);
     new.task.container.liveness.clone_from(&old.task.container.liveness);
     new.task.container.endpoints.clone_from(&old.task.container.endpoints);
+    new.task.container.files.clone_from(&old.task.container.files);
+    new.task.container.keep_data = old.task.container.keep_data;
     new.min_available = old.min_available;
     new.backups.clone_from(&old.backups);
     // Such a client could not otherwise remove a mount.

@@ -118,6 +118,7 @@ fn read_task(mut object: Object, view: &View, is_job: bool, warnings: &mut Vec<S
         force_update: object.u64("ForceUpdate")?,
         at_most_one: None,
         network_of: String::new(),
+        one_off: None,
     };
     object.finish()?;
     Ok(task)

@@ -5,6 +5,7 @@ pub mod attach;
 mod cluster_list;
 mod commit;
 mod filter;
+pub mod forward;
 pub mod inspect;
 pub mod lifecycle;
 pub mod list;

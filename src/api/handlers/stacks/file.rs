@@ -170,7 +170,10 @@ pub async fn plan(mut call: Call, name: &str) -> Outcome {
     pin(&mut request, &images);
     let view = call.view().await?;
     let planned = async {
-        let begin = || Deployment::begin(&view, name, None, call.ports.cluster.now());
+        let begin = || {
+            let mut deployment = Deployment::begin(&view, name, None, call.ports.cluster.now())?;
+            deployment.attribute(&call.audit.caller(), "").map(|()| deployment)
+        };
         let fingerprint = Fingerprint::of(&request).with(begin()?.before());
         let wish = Wish::read(Object::root(request)?)?;
         warnings.extend(wish.networks.iter().filter_map(|network| unchanged_network(&view, &loaded, network)));

@@ -38,7 +38,7 @@ pub struct BuildOptions {
     /// Build without the builder's cache
     #[arg(long)]
     no_cache: bool,
-    /// Pull base images even if the builder has them
+    /// Pull base images even if the builder has them; "swarm deploy" also takes the newest image of each tag
     #[arg(long)]
     pull: bool,
 }
@@ -46,6 +46,10 @@ pub struct BuildOptions {
 impl BuildOptions {
     pub(super) fn is_given(&self) -> bool {
         self.builder.is_some() || !self.build_args.is_empty() || self.no_cache || self.pull
+    }
+
+    pub(super) fn pulls(&self) -> bool {
+        self.pull
     }
 
     /// `build` with these flags, which override it.

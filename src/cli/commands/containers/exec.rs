@@ -79,6 +79,13 @@ pub async fn run(client: &Client, args: ExecArgs) -> Result<()> {
 /// In a running task of a service. Which one is told on standard error: the next call may find another.
 pub async fn in_service(client: &Client, args: ServiceExecArgs) -> Result<()> {
     let (name, command) = parted(&args.words)?;
+    let (task, description) = running_task(client, name).await?;
+    eprintln!("{description}");
+    args.options.run(client, container_of(&task)?, command).await
+}
+
+/// A running task of `SERVICE[.SLOT]`, and a line that says which one it is.
+pub async fn running_task(client: &Client, name: &str) -> Result<(Value, String)> {
     let (service, slot) = match service::find(client, name).await {
         Ok(service) => (service, None),
         Err(error) => match name.rsplit_once('.') {
@@ -97,8 +104,7 @@ pub async fn in_service(client: &Client, args: ServiceExecArgs) -> Result<()> {
         )
     })?;
     let (container, node) = (container_of(task)?, names.node(text(task, "/NodeID")));
-    eprintln!("{} on {node}, container {}", names.task(task), short_id(container));
-    args.options.run(client, container, command).await
+    Ok((task.clone(), format!("{} on {node}, container {}", names.task(task), short_id(container))))
 }
 
 pub async fn in_task(client: &Client, args: TaskExecArgs) -> Result<()> {

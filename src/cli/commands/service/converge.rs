@@ -13,18 +13,21 @@ use crate::client::{Client, segment};
 use crate::commands::common::tell;
 use crate::commands::{node, tasks};
 use crate::error::{CliError, Result};
-use crate::json::{int, object, text};
+use crate::json::{int, list, object, text};
 use crate::output::progress::Board;
-use crate::units::go_duration;
+use crate::units::{go_duration, parse_time};
 use serde_json::Value;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use time::OffsetDateTime;
 
 /// Time between two looks at the service (docker's).
 const LOOK_PERIOD: Duration = Duration::from_millis(200);
 /// How long new tasks are watched when the service does not say (docker's default of `Monitor`).
 const MONITOR_DEFAULT: Duration = Duration::from_secs(5);
+/// An unchanged service is watched again if one of its tasks has failed this recently.
+const FAILURE_MEMORY: Duration = Duration::from_secs(60);
 /// Failed services of one command whose last log lines are printed.
 const EXPLAINED_MAX: usize = 5;
 /// How a service's `Waiting` begins while a node pulls the image of an update.
@@ -75,6 +78,8 @@ pub struct Waited {
     pub asked: bool,
     /// It was left as it is: that it was rolled back once is no failure now.
     pub kept: bool,
+    /// The manager's time of the request; empty if it did not say.
+    pub time: String,
 }
 
 /// Waits for several services at the same time.
@@ -85,28 +90,39 @@ pub async fn wait_all(client: &Client, services: &[Waited], quiet: bool, timeout
     let stall = &Stall::new(timeout, Instant::now());
     let board = (!quiet).then(|| RefCell::new(Board::new()));
     let watch = |position: usize| {
-        let Waited { id, name, asked, kept } = &services[position];
+        let Waited { id, name, asked, kept, time } = &services[position];
         let report = Report::new(board.as_ref(), Some(name));
-        (position, Watch { rollback: *asked, ..Watch::new(client, id, report, *asked || *kept, stall) })
+        let unchanged_at = parse_time(time).filter(|_| *kept);
+        (position, Watch { rollback: *asked, unchanged_at, ..Watch::new(client, id, report, *asked || *kept, stall) })
     };
     let mut watches: Vec<(usize, Watch<'_>)> = (0..services.len()).map(watch).collect();
     let (mut failures, mut warnings, mut suspects) = (BTreeMap::new(), BTreeSet::new(), Vec::new());
     while !watches.is_empty() {
         let (mut ended, mut is_hopeless) = (BTreeSet::new(), false);
-        let nodes = node::alive(client).await;
-        for batch in watches.chunks_mut(poll::BATCH_MAX) {
-            // A service that is missing here makes its own requests, and so reports its own error.
-            let ids: Vec<&str> = batch.iter().map(|(_, watch)| watch.id).collect();
-            let mut polled = poll::services(client, &ids).await.unwrap_or_default();
-            for (position, watch) in batch {
-                let result = watch.step(polled.remove(watch.id).zip(nodes.as_ref().ok())).await;
-                warnings.append(&mut watch.warnings);
-                ended.extend((!matches!(result, Ok(false))).then_some(*position));
-                if let Err(error) = result {
-                    suspects.push((services[*position].id.as_str(), watch.suspect.clone()));
-                    is_hopeless |= watch.is_permanent;
-                    failures.insert(*position, CliError::usage(format!("{}: {error}", services[*position].name)));
-                }
+        // A service that is missing here makes its own requests, and so reports its own error.
+        let poll_all = async {
+            let mut polled = BTreeMap::new();
+            for batch in watches.chunks(poll::BATCH_MAX) {
+                let ids: Vec<&str> = batch.iter().map(|(_, watch)| watch.id).collect();
+                polled.append(&mut poll::services(client, &ids).await.unwrap_or_default());
+            }
+            polled
+        };
+        let (nodes, mut polled) = tokio::join!(node::alive(client), poll_all);
+        let dependencies = polled.values().flat_map(|polled| list(&polled.service, "/Spec/Swarm/DependsOn"));
+        let awaited = dependencies.filter(|it| text(it, "/Condition") == "service_completed_successfully");
+        let awaited: BTreeSet<String> = awaited.map(|it| text(it, "/Service").to_owned()).collect();
+        watches.iter_mut().for_each(|(at, watch)| watch.is_awaited |= awaited.contains(&services[*at].name));
+        let has_job = watches.iter().any(|(_, watch)| watch.is_awaited);
+        for (position, watch) in &mut watches {
+            watch.awaits_watched = has_job && !watch.is_awaited;
+            let result = watch.step(polled.remove(watch.id).zip(nodes.as_ref().ok())).await;
+            warnings.append(&mut watch.warnings);
+            ended.extend((!matches!(result, Ok(false))).then_some(*position));
+            if let Err(error) = result {
+                suspects.push((services[*position].id.as_str(), watch.suspect.clone()));
+                is_hopeless |= watch.is_permanent || watch.is_awaited;
+                failures.insert(*position, CliError::usage(format!("{}: {error}", services[*position].name)));
             }
         }
         watches.retain(|(position, _)| !ended.contains(position));
@@ -146,12 +162,19 @@ struct Watch<'a> {
     stall: &'a Stall,
     /// The error of the task that failed last.
     last_error: String,
+    last_error_at: Option<OffsetDateTime>,
     /// For [`last_lines::print`]: the service's version at the first poll, and the task that failed last.
     suspect: (Option<i64>, String),
     /// It has failed, and nothing that the cluster does will change that.
     is_permanent: bool,
     /// Of its tasks; printed when the wait is over.
     warnings: BTreeSet<String>,
+    /// Another service waits for it to complete, so it is not done while it runs.
+    is_awaited: bool,
+    /// A job that it may wait for is being watched beside it.
+    awaits_watched: bool,
+    /// Until the first poll: the manager's time at which a deploy left it unchanged.
+    unchanged_at: Option<OffsetDateTime>,
 }
 
 /// How far a service is.
@@ -166,6 +189,10 @@ struct Progress {
     places: BTreeMap<String, (String, String)>,
     /// Each slot's state and status message, to tell progress by.
     facts: Vec<String>,
+    /// Those of `running` that have completed.
+    completed: usize,
+    /// When the status of a counted task last changed.
+    changed: Option<OffsetDateTime>,
 }
 
 impl<'a> Watch<'a> {
@@ -180,9 +207,13 @@ impl<'a> Watch<'a> {
             failed: None,
             stall,
             last_error: String::new(),
+            last_error_at: None,
             suspect: Default::default(),
             is_permanent: false,
             warnings: BTreeSet::new(),
+            is_awaited: false,
+            awaits_watched: false,
+            unchanged_at: None,
         }
     }
 
@@ -231,11 +262,24 @@ impl<'a> Watch<'a> {
             return Ok(true);
         }
         let monitor = self.monitor(&service);
-        self.note_update(&service)?;
+        if let Err(paused) = self.note_update(&service) {
+            // It names the task that failed, but not the cause.
+            self.look(&service).await.ok();
+            let is_said = paused.to_string().contains(&self.last_error);
+            return Err(if is_said { paused } else { CliError::usage(format!("{paused}: {}", self.last_error)) });
+        }
         let progress = match known {
             Some((tasks, nodes)) => self.count(&service, &tasks, nodes),
             None => self.look(&service).await?,
         };
+        // Tasks that were up before the deploy need not be watched again.
+        if let Some((now, changed)) = self.unchanged_at.take().zip(progress.changed)
+            && progress.running >= progress.wanted
+            && self.last_error_at.is_none_or(|failed| now - failed > FAILURE_MEMORY)
+            && !mode(&service).ends_with("job")
+        {
+            self.since = Instant::now().checked_sub(Duration::try_from(now - changed).unwrap_or_default().min(monitor));
+        }
         let verifying = self.since.map(|since| monitor.saturating_sub(since.elapsed()));
         let now = snapshot(&service, &progress, self.rollback, verifying);
         self.report.progress(&now);
@@ -261,6 +305,10 @@ impl<'a> Watch<'a> {
             // A job that is done stays so.
             (true, None) if mode(&service).ends_with("job") => {
                 self.report.finish(&now, "job complete", "job complete");
+                return Ok(true);
+            }
+            (true, _) if progress.completed > 0 && progress.completed >= progress.wanted => {
+                self.report.finish(&now, "complete", &format!("Service {} completed", self.id));
                 return Ok(true);
             }
             (true, None) => self.since = Some(Instant::now()),
@@ -293,7 +341,14 @@ impl<'a> Watch<'a> {
         self.stall.observe(progress.facts.iter().map(|fact| format!("{} {fact}", self.id)), extra, now);
         // A pull and a health check have time limits of their own. After a failure, a task may be in a crash loop.
         let is_any = |wanted: &str| progress.places.values().any(|(state, _)| state == wanted);
-        let is_working = is_any("starting") || mode(service).ends_with("job") && is_any("running");
+        let is_job = mode(service).ends_with("job") || self.is_awaited;
+        let is_working = is_any("starting") || is_job && is_any("running");
+        // The job that it waits for is watched too, and ends the wait if it stalls.
+        let reasons = progress.places.values().map(|(_, error)| error.as_str()).chain([waiting]);
+        let is_held = reasons.into_iter().any(|reason| reason.contains(" to complete: ") && !reason.contains("failed"));
+        if is_held && self.awaits_watched {
+            return Ok(());
+        }
         if waiting.starts_with(PULLING) || is_working && self.last_error.is_empty() {
             self.stall.restart(now);
         }
@@ -367,10 +422,22 @@ impl<'a> Watch<'a> {
         newest.into_iter().for_each(|task| text(task, "/ID").clone_into(&mut self.suspect.1));
         self.last_error = newest.map(|task| text(task, "/Status/Err").to_owned()).unwrap_or_default();
         let warnings = all.iter().flat_map(|task| crate::json::texts(task, "/Status/Warnings"));
+        // Its data is not meant to last.
+        let warnings = warnings.filter(|warning| !(self.is_awaited && warning.starts_with("the image declares")));
+        self.last_error_at = newest.and_then(|task| parse_time(text(task, "/Status/Timestamp")));
         self.warnings
             .extend(warnings.map(|warning| format!("warning: service {}: {warning}", text(service, "/Spec/Name"))));
-        progress(service, all, nodes)
+        let progress = progress(service, all, nodes);
+        match self.is_awaited && stays_stopped(service) && !mode(service).ends_with("job") {
+            true => Progress { running: progress.completed, ..progress },
+            false => progress,
+        }
     }
+}
+
+/// Whether a task of the service that exits with 0 has done its work.
+fn stays_stopped(service: &Value) -> bool {
+    matches!(text(service, "/Spec/TaskTemplate/RestartPolicy/Condition"), "none" | "on-failure")
 }
 
 /// Counts the newest task of each place: a slot, or a node for global services.
@@ -381,8 +448,11 @@ fn progress(service: &Value, all: &[Value], nodes: &BTreeSet<String>) -> Progres
     let mut newest: BTreeMap<(i64, String), &Value> = BTreeMap::new();
     // Places of a job that ended otherwise than by completing; those that go on are taken out again.
     let mut given_up: BTreeMap<(i64, String), &str> = BTreeMap::new();
+    let has_completed = |task: &Value| !job && stays_stopped(service) && text(task, "/Status/State") == "complete";
     for task in all {
-        let wanted = !matches!(text(task, "/DesiredState"), "shutdown" | "remove" | "orphaned");
+        let desired = text(task, "/DesiredState");
+        let wanted =
+            !matches!(desired, "shutdown" | "remove" | "orphaned") || desired == "shutdown" && has_completed(task);
         let (slot, node) = (tasks::slot(task), text(task, "/NodeID"));
         let key = if global { (0, node.to_owned()) } else { (slot, String::new()) };
         if job && matches!(text(task, "/Status/State"), "failed" | "rejected") && !wanted {
@@ -412,7 +482,9 @@ fn progress(service: &Value, all: &[Value], nodes: &BTreeSet<String>) -> Progres
     let wanted = usize::try_from(wanted).unwrap_or(0);
     let mut progress = Progress { wanted, ..Progress::default() };
     for ((slot, node), task) in &newest {
-        progress.running += usize::from(is_done(task));
+        progress.running += usize::from(is_done(task) || has_completed(task));
+        progress.completed += usize::from(has_completed(task));
+        progress.changed = progress.changed.max(parse_time(text(task, "/Status/Timestamp")));
         let name = if global { node.clone() } else { format!("{slot}/{wanted}") };
         let error = text(task, "/Status/Err").to_owned();
         progress.facts.push(format!("{name} {} {}", text(task, "/Status/State"), text(task, "/Status/Message")));
@@ -435,7 +507,8 @@ fn snapshot<'a>(
     rollback: bool,
     verifying: Option<Duration>,
 ) -> Snapshot<'a> {
-    let is_updating = text(service, "/UpdateStatus/State") == "updating";
+    let has_completed = progress.completed > 0 && progress.completed >= progress.wanted;
+    let is_updating = text(service, "/UpdateStatus/State") == "updating" && !has_completed;
     let is_reached = |state: &&str| progress.places.values().any(|(reached, _)| reached == state);
     let errors = progress.places.iter().map(|(slot, (_, error))| (slot.as_str(), error.as_str()));
     Snapshot {

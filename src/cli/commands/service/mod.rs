@@ -5,12 +5,14 @@ mod canary;
 pub mod converge;
 pub mod create;
 mod extensions;
+pub mod forward;
 mod history;
 mod inspect;
 mod last_lines;
 pub mod list;
 mod lists;
 mod logs;
+pub mod one_off;
 pub mod options;
 pub mod parse;
 mod pause;
@@ -60,7 +62,7 @@ pub enum ServiceCommand {
     History(history::HistoryArgs),
     /// Promote a canary update to the remaining tasks
     Promote(canary::PromoteArgs),
-    /// Run a job now and wait for its result
+    /// Run a job now, or a command in a one-off task with a service's settings, and wait for the result
     Run(run::RunArgs),
     /// Freeze all tasks of services
     Pause(pause::PauseArgs),

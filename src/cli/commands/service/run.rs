@@ -1,9 +1,9 @@
-//! `swarm service run`: runs a job now, and waits for the result.
+//! `swarm service run`: runs a job now, and waits for the result. With a command, see [`one_off`].
 
 use super::options::WaitOptions;
 use super::schedule::is_scheduled;
 use super::stall::Stall;
-use super::{converge, find, path};
+use super::{converge, find, one_off, path};
 use crate::client::{Client, filter};
 use crate::error::{CliError, Result};
 use crate::json::{int, list, text, texts};
@@ -17,11 +17,23 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub struct RunArgs {
     #[command(flatten)]
     wait: WaitOptions,
+    #[command(flatten)]
+    options: one_off::CommandOptions,
     #[arg(value_name = "SERVICE")]
     service: String,
+    /// Command and its arguments, in place of the service's own
+    #[arg(trailing_var_arg = true, value_name = "COMMAND")]
+    command: Vec<String>,
 }
 
 pub async fn run(client: &Client, args: RunArgs) -> Result<()> {
+    if !args.command.is_empty() || args.options.is_given() {
+        if args.command.is_empty() && !args.options.has_entrypoint() {
+            return Err(CliError::flag("--env, --user and --workdir need a COMMAND"));
+        }
+        let WaitOptions { detach, timeout, .. } = args.wait;
+        return one_off::run(client, &args.service, (&args.options, &args.command), detach, timeout).await;
+    }
     let service = find(client, &args.service).await?;
     let id = text(&service, "/ID");
     let started = client.post(&format!("{}/run", path(id)), &[], None).await?;

@@ -5,50 +5,57 @@
 use super::build::{self, Pins};
 use super::files::{FileArgs, Sources, failure, warn};
 use super::images::ImageArgs;
+use super::project::git;
 use super::{BRIEF, author, existing, path};
 use crate::Context;
 use crate::client::Client;
 use crate::client::registry_auth;
 use crate::commands::build::BuildOptions;
+use crate::commands::build::images::Upload;
 use crate::commands::build::process::interruptible;
+use crate::commands::dry_run;
 use crate::commands::image::cluster;
 use crate::commands::service::converge::{self, Waited};
 use crate::commands::service::stall::TimeoutOption;
 use crate::error::{CliError, Result};
-use crate::json::{int, list, set, text, texts};
+use crate::json::{int, list, set, set_some, text, texts};
 use crate::output::table::write_out;
 use clap::Args;
 use compose::{Canonical, Loaded, Places, Stack, StackService};
+use futures_util::future::try_join_all;
 use serde_json::{Map, Value};
 
 #[derive(Debug, Args)]
 pub struct DeployArgs {
     #[command(flatten)]
-    files: FileArgs,
+    pub(super) files: FileArgs,
     /// Build the images of services that have build:, and upload them to the cluster
     #[arg(long)]
-    build: bool,
+    pub(super) build: bool,
     #[command(flatten)]
-    build_options: BuildOptions,
+    pub(super) build_options: BuildOptions,
     /// Remove the stack's services that are no longer in the compose files or whose profile is not enabled
     #[arg(long)]
-    prune: bool,
+    pub(super) prune: bool,
     /// Return at once, without waiting for the services to converge
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = false)]
-    detach: bool,
+    pub(super) detach: bool,
     /// Do not print progress
     #[arg(short, long)]
-    quiet: bool,
+    pub(super) quiet: bool,
     #[command(flatten)]
-    timeout: TimeoutOption,
+    pub(super) timeout: TimeoutOption,
     /// Send your registry credentials to the cluster so that nodes can pull the images
     #[arg(long)]
-    with_registry_auth: bool,
+    pub(super) with_registry_auth: bool,
     #[command(flatten)]
-    images: ImageArgs,
+    pub(super) images: ImageArgs,
     /// Stack name [default: $COMPOSE_PROJECT_NAME, else the name in the compose files]
     #[arg(value_name = "STACK")]
-    stack: Option<String>,
+    pub(super) stack: Option<String>,
+    /// Nanoseconds after which the stack is removed.
+    #[arg(skip)]
+    pub(super) ttl: Option<i64>,
 }
 
 #[derive(Debug, Args)]
@@ -91,6 +98,7 @@ impl DeployArgs {
             with_registry_auth: false,
             images,
             stack,
+            ttl: None,
         }
     }
 
@@ -108,46 +116,79 @@ pub async fn run(context: &Context, args: &DeployArgs) -> Result<()> {
     if building.is_empty() && !args.build && args.build_options.is_given() {
         return Err(CliError::flag("--builder, --build-arg, --no-cache and --pull need --build"));
     }
-    let work = deploy(context, args, &stack, &places, &building);
+    let work = async {
+        let client = &context.client().await?;
+        let response = prepare(client, args, &stack, &places, &building).await?.submit(client).await?;
+        write_out(&lines(&response, false));
+        if args.detach { Ok(()) } else { wait(client, args, &stack, &response).await }
+    };
     if building.is_empty() { work.await } else { interruptible(work).await }
 }
 
-async fn deploy(
-    context: &Context,
+/// A deploy whose images are built and uploaded. No service has changed yet.
+pub(super) struct Request<'a> {
+    route: String,
+    body: Value,
+    commit: Option<String>,
+    places: &'a Places,
+    uploads: Vec<Upload>,
+}
+
+pub(super) async fn prepare<'a>(
+    client: &Client,
     args: &DeployArgs,
     stack: &Stack,
-    places: &Places,
+    places: &'a Places,
     building: &[&StackService],
-) -> Result<()> {
-    let client = &context.client().await?;
+) -> Result<Request<'a>> {
+    let commit = args.files.compose_files.first().and_then(|file| git::commit_of(file));
     let mut body = args.body(client, stack, &build::last_built(client, stack, building, false).await?).await?;
     if args.with_registry_auth {
         set(&mut body, "/RegistryAuth", credentials(stack).await);
     }
-    let route = path(&stack.name, "/deploy");
-    let mut uploads = Vec::new();
+    let mut request = Request { route: path(&stack.name, "/deploy"), body, commit, places, uploads: Vec::new() };
     if !building.is_empty() {
         // Builds take minutes, so the cluster checks the stack first.
-        let checked = client.post(&route, &[("dryRun", Some("objects"))], Some(&body)).await;
-        checked.map_err(|error| explained(places, error))?;
-        uploads = build::build(client, stack, building, &args.build_options, args.quiet).await?;
-        let pins = uploads.iter().map(|upload| (upload.name.clone(), upload.image.reference.clone()));
-        build::pin(&mut body, &pins.collect());
+        request.post(client, Some("objects")).await?;
+        request.uploads = build::build(client, stack, building, &args.build_options, args.quiet).await?;
+        let pins = request.uploads.iter().map(|upload| (upload.name.clone(), upload.image.reference.clone()));
+        build::pin(&mut request.body, &pins.collect());
     }
-    let told = client.post(&route, &[], Some(&body)).await.map_err(|error| explained(places, error))?;
-    // Names move last, so that a rejected deploy leaves them as they were.
-    for upload in &uploads {
-        cluster::publish(client, &upload.image).await.map_err(|error| {
-            let message = format!("the stack is deployed, but {} does not name the new image: {error}", upload.name);
-            CliError::hinted(message, "deploy with --build again")
-        })?;
+    Ok(request)
+}
+
+impl Request<'_> {
+    async fn post(&self, client: &Client, dry_run: Option<&str>) -> Result<Value> {
+        // In the query, which older managers ignore.
+        let query = [("dryRun", dry_run), ("commit", self.commit.as_deref())];
+        client.post(&self.route, &query, Some(&self.body)).await.map_err(|error| explained(self.places, error))
     }
-    texts(&told, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
-    write_out(&lines(&told, false));
-    if args.detach {
-        return Ok(());
+
+    /// What it would create, change and remove.
+    pub(super) async fn changes(&self, client: &Client) -> Result<String> {
+        let changes = dry_run::objects(&self.post(client, Some("objects")).await?);
+        Ok(if changes.is_empty() { "No changes\n".to_owned() } else { changes })
     }
-    converge::wait_all(client, &waited(&told, false), args.quiet, args.timeout).await?;
+
+    pub(super) async fn submit(&self, client: &Client) -> Result<Value> {
+        let response = self.post(client, None).await?;
+        // Names move last, so that a rejected deploy leaves them as they were.
+        let publish = async |upload: &Upload| {
+            cluster::publish(client, &upload.image).await.map_err(|error| {
+                let message =
+                    format!("the stack is deployed, but {} does not name the new image: {error}", upload.name);
+                CliError::hinted(message, "build and deploy again")
+            })
+        };
+        try_join_all(self.uploads.iter().map(publish)).await?;
+        texts(&response, "/Warnings").iter().for_each(|warning| eprintln!("{warning}"));
+        Ok(response)
+    }
+}
+
+/// Waits until what the deploy with this response has asked for is running.
+pub(super) async fn wait(client: &Client, args: &DeployArgs, stack: &Stack, response: &Value) -> Result<()> {
+    converge::wait_all(client, &waited(response, false), args.quiet, args.timeout).await?;
     let has_routes = stack.services.iter().any(|service| !service.spec.endpoint.routes.is_empty());
     if has_routes { crate::commands::route::check_proxies(client, "/Stack", &stack.name).await } else { Ok(()) }
 }
@@ -159,7 +200,7 @@ impl DeployArgs {
     }
 
     /// What is asked for. What must exist already is looked for before, and what exists and stays as it is is told.
-    async fn body(&self, client: &Client, stack: &Stack, built: &Pins) -> Result<Value> {
+    pub(super) async fn body(&self, client: &Client, stack: &Stack, built: &Pins) -> Result<Value> {
         // Whoever deploys the same stack from here on is not overwritten.
         let version = match client.get_with(&path(&stack.name, ""), BRIEF).await {
             Ok(found) => int(&found, "/Version/Index"),
@@ -167,10 +208,13 @@ impl DeployArgs {
             Err(error) => return Err(error),
         };
         check_external(client, stack).await?;
-        existing::tell_networks(client, stack).await?;
-        existing::tell_volumes(client, stack).await?;
         let mut body = api_types::json::stack_request(stack).map_err(|error| CliError::usage(error.to_string()))?;
-        self.images.resolve(client, &stack.name, &mut body, built).await?;
+        tokio::try_join!(
+            existing::tell_networks(client, stack),
+            existing::tell_volumes(client, stack),
+            self.images.resolve(client, &stack.name, &mut body, built),
+        )?;
+        set_some(&mut body, "/TTL", self.ttl);
         build::pin(&mut body, built);
         set(&mut body, "/Author", author());
         set(&mut body, "/Prune", self.prune);
@@ -245,6 +289,7 @@ pub(super) fn waited(told: &Value, asked: bool) -> Vec<Waited> {
         name: text(service, "/Name").to_owned(),
         asked,
         kept: text(service, "/Action") == "keep",
+        time: text(told, "/Time").to_owned(),
     };
     list(told, "/Objects").iter().filter(is_there).map(waited).collect()
 }
@@ -289,7 +334,13 @@ mod tests {
         let words = "Removing service shop_old\nCreating secret shop_key\nUpdating service shop_web (id: x1)\nCreating service shop_api\n";
         assert_eq!(lines(&told, false), words);
         assert!(lines(&told, true).contains("Updating config shop_conf\n"));
-        let service = |name: &str| Waited { id: "x1".to_owned(), name: name.to_owned(), asked: false, kept: false };
+        let service = |name: &str| Waited {
+            id: "x1".to_owned(),
+            name: name.to_owned(),
+            asked: false,
+            kept: false,
+            time: String::new(),
+        };
         assert_eq!(waited(&told, false), [service("shop_web"), service("shop_api")]);
     }
 }

@@ -10,7 +10,7 @@ use crate::output::diff::differences;
 use compose::Stack;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use swarm_core::model::{LABEL_NAMESPACE, MountSource, NetworkSpec};
+use swarm_core::model::{LABEL_NAMESPACE, LABEL_PROJECT_PATH, MountSource, NetworkSpec};
 
 /// Options the cluster gives a network itself begin so.
 const GIVEN_OPTIONS: &str = "com.docker.network.";
@@ -87,6 +87,10 @@ fn of_volume(found: &Value, wanted: &MountSource) -> Vec<String> {
         // Docker has null for none.
         object_mut(&mut before, &format!("/{key}"));
     }
+    // A volume that was made for a path of the project may be mounted by its name later.
+    let mut labels = labels.clone();
+    labels.remove(LABEL_PROJECT_PATH);
+    object_mut(&mut before, "/Labels").remove(LABEL_PROJECT_PATH);
     let driver = if driver.is_empty() { "local" } else { driver };
     differences(&before, &json!({ "Driver": driver, "Labels": labels, "Options": driver_options }))
 }

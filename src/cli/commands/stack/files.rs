@@ -2,7 +2,7 @@
 
 use crate::error::{CliError, Result};
 use clap::Args;
-use compose::{ComposeError, Files, SourceFile, Warning, variables};
+use compose::{ComposeError, Dialect, Files, SourceFile, Variables, Warning, variables_in};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -38,6 +38,15 @@ pub struct Disk {
     directory: String,
     /// Names of the variables of this process.
     exported: BTreeSet<String>,
+    dialect: Dialect,
+    /// Where a file is read that is absent from the directory.
+    pub fallback: Option<PathBuf>,
+}
+
+impl Disk {
+    pub fn root(&self) -> &Path {
+        Path::new(&self.directory)
+    }
 }
 
 impl Files for Disk {
@@ -50,8 +59,13 @@ impl Files for Disk {
     }
 
     fn read(&self, path: &str) -> std::result::Result<Vec<u8>, String> {
-        let file = std::fs::File::open(path).map_err(|error| words(&error))?;
-        bounded(file)
+        let other = || Some(self.fallback.as_ref()?.join(Path::new(path).strip_prefix(self.root()).ok()?));
+        let file = std::fs::File::open(path).or_else(|error| other().map_or(Err(error), std::fs::File::open));
+        bounded(file.map_err(|error| words(&error))?)
+    }
+
+    fn dialect(&self) -> Dialect {
+        self.dialect
     }
 }
 
@@ -97,27 +111,38 @@ impl FileArgs {
     }
 
     pub fn read(&self) -> Result<Sources> {
-        let env = std::env::vars_os();
-        let env = env.filter_map(|(key, value)| Some((key.into_string().ok()?, value.into_string().ok()?)));
-        self.read_in(env.collect())
+        self.read_as(Dialect::Stack)
+    }
+
+    pub fn read_as(&self, dialect: Dialect) -> Result<Sources> {
+        self.sources(environment(), dialect)
     }
 
     /// As if `env` were the environment.
     pub fn read_in(&self, env: BTreeMap<String, String>) -> Result<Sources> {
+        self.sources(env, Dialect::Stack)
+    }
+
+    /// `env` over the files of variables, of which the default one is in `directory`.
+    pub fn variables(&self, env: &BTreeMap<String, String>, directory: &Path, dialect: Dialect) -> Result<Variables> {
+        variables_in(dialect, &self.env_sources(env, directory)?, env).map_err(failure)
+    }
+
+    fn sources(&self, env: BTreeMap<String, String>, dialect: Dialect) -> Result<Sources> {
         let files = self.compose_files.iter().map(|path| source(path)).collect::<Result<_>>()?;
         let directory = self.directory()?;
-        let variables = variables(&self.env_sources(&env, &directory)?, &env).map_err(failure)?;
+        let variables = self.variables(&env, Path::new(&directory), dialect)?;
         warn(&variables.warnings);
         let exported = env.into_keys().collect();
         let mut env = variables.environment;
         if !self.profiles.is_empty() {
             env.insert(PROFILES.to_owned(), self.profiles.join(","));
         }
-        Ok(Sources { files, env, disk: Disk { directory, exported } })
+        Ok(Sources { files, env, disk: Disk { directory, exported, dialect, fallback: None } })
     }
 
     /// The files of variables: those that are named, else `.env` where there is one.
-    fn env_sources(&self, env: &BTreeMap<String, String>, directory: &str) -> Result<Vec<SourceFile>> {
+    fn env_sources(&self, env: &BTreeMap<String, String>, directory: &Path) -> Result<Vec<SourceFile>> {
         let listed =
             env.get(ENV_FILES).map(|paths| paths.split(',').filter(|path| !path.is_empty()).map(PathBuf::from));
         let named = match self.env_files.is_empty() {
@@ -129,8 +154,9 @@ impl FileArgs {
         }
         let off =
             env.get(ENV_FILE_OFF).is_some_and(|off| matches!(off.as_str(), "1" | "t" | "T" | "true" | "True" | "TRUE"));
-        let default = Path::new(directory).join(".env");
-        if off || !default.try_exists().unwrap_or(true) {
+        let default = directory.join(".env");
+        // A Python environment often has that name.
+        if off || default.is_dir() || !default.try_exists().unwrap_or(true) {
             return Ok(Vec::new());
         }
         Ok(vec![source(&default)?])
@@ -145,6 +171,11 @@ impl FileArgs {
         let not_text = |path: PathBuf| CliError::usage(format!("the path {} is not valid UTF-8", path.display()));
         directory.into_os_string().into_string().map_err(|path| not_text(PathBuf::from(path)))
     }
+}
+
+/// This process's variables.
+pub fn environment() -> BTreeMap<String, String> {
+    std::env::vars_os().filter_map(|(key, value)| Some((key.into_string().ok()?, value.into_string().ok()?))).collect()
 }
 
 /// Warnings go to standard error, one a line.

@@ -6,7 +6,7 @@ use crate::error::Result;
 use crate::json::{flag, int, list, text};
 use crate::output::diff::differences;
 use crate::output::table::{Output, Table};
-use crate::units::{ago, ellipsis};
+use crate::units::{ago, ellipsis, short_id};
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -16,8 +16,15 @@ use time::OffsetDateTime;
 const CHANGES_WIDTH: usize = 80;
 
 const REVISIONS: Table = Table {
-    headers: &[("Revision", "REVISION"), ("Written", "WRITTEN"), ("Author", "BY"), ("Changes", "CHANGES")],
-    template: "{{.Revision}}\t{{.Written}}\t{{.Author}}\t{{.Changes}}",
+    headers: &[
+        ("Revision", "REVISION"),
+        ("Written", "WRITTEN"),
+        ("By", "BY"),
+        ("Commit", "COMMIT"),
+        ("Author", "AUTHOR"),
+        ("Changes", "CHANGES"),
+    ],
+    template: "{{.Revision}}\t{{.Written}}\t{{.By}}\t{{.Commit}}\t{{.Changes}}",
     quiet: "Number",
     ..Table::OURS
 };
@@ -57,17 +64,34 @@ fn rows(revisions: &[Value], whole: bool, now: OffsetDateTime) -> Vec<Value> {
             words.push("not deployed as a whole".to_owned());
         }
         words.extend(before.map(|before| changes(before, revision)).unwrap_or_default());
-        let words = words.join("; ");
+        let (words, commit) = (words.join("; "), text(revision, "/Commit"));
         json!({
             "Number": number,
             "Revision": if at == 0 { format!("{number} *") } else { number.to_string() },
             "Current": at == 0,
             "Written": ago(text(revision, "/WrittenAt"), now),
             "Author": text(revision, "/Author"),
+            "Caller": text(revision, "/Caller"),
+            "By": by(text(revision, "/Caller"), text(revision, "/Author")),
+            "Commit": if whole { commit.to_owned() } else { short_commit(commit) },
             "Changes": if whole { words } else { ellipsis(&words, CHANGES_WIDTH) },
         })
     };
     revisions.iter().zip(before).enumerate().map(row).collect()
+}
+
+/// The caller that the manager authenticated, and what the client says of itself if that adds anything.
+fn by(caller: &str, author: &str) -> String {
+    match caller.is_empty() || author.split('@').next() == Some(caller) {
+        true => author.to_owned(),
+        false if author.is_empty() => caller.to_owned(),
+        false => format!("{caller} ({author})"),
+    }
+}
+
+fn short_commit(commit: &str) -> String {
+    let (hash, suffix) = commit.split_at(commit.find('-').unwrap_or(commit.len()));
+    format!("{}{suffix}", short_id(hash))
 }
 
 /// `+service api; web: image web:1 -> web:2; config conf: content changed`, by name.
@@ -109,6 +133,7 @@ mod tests {
             json!({"Revision": 3, "WrittenAt": "2024-05-01T10:00:00Z", "Author": "ann@ops", "Restores": 1,
                 "Services": [service("web", "web:1")], "Configs": [{"Name": "conf", "ContentVersion": 3}]}),
             json!({"Revision": 2, "WrittenAt": "2024-05-01T09:00:00Z", "Author": "bob@ops",
+                "Caller": "token ci", "Commit": "0123456789abcdef0123-dirty",
                 "Services": [service("api", "api:1"), service("web", "web:2")],
                 "Configs": [{"Name": "conf", "ContentVersion": 2}]}),
             json!({"Revision": 1, "WrittenAt": "2024-05-01T08:00:00Z", "Found": true,
@@ -117,11 +142,12 @@ mod tests {
         let now = crate::units::parse_time("2024-05-01T10:02:00Z").unwrap_or(OffsetDateTime::UNIX_EPOCH);
         let table = REVISIONS.render(&rows(&revisions, true, now), &Output::default()).unwrap_or_default();
         let expected = "\
-REVISION WRITTEN BY CHANGES
+REVISION WRITTEN BY COMMIT CHANGES
 3 * 2 minutes ago ann@ops back to 1; -service api; web: image web:2 -> web:1; config conf: content changed
-2 About an hour ago bob@ops +service api; web: image web:1 -> web:2
+2 About an hour ago token ci (bob@ops) 0123456789abcdef0123-dirty +service api; web: image web:1 -> web:2
 1 2 hours ago not deployed as a whole";
         let squeezed = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
         assert_eq!(squeezed(&table), squeezed(expected));
+        assert_eq!(rows(&revisions, false, now)[1]["Commit"], "0123456789ab-dirty");
     }
 }

@@ -7,7 +7,7 @@ use crate::client::filter;
 use crate::commands::service::options::CONTAINER;
 use crate::commands::service::pin;
 use crate::error::Result;
-use crate::json::{list, list_mut, object, text};
+use crate::json::{flag, list, list_mut, object, text};
 use api_types::json::Pinned;
 use clap::{Args, ValueEnum};
 use serde_json::Value;
@@ -31,23 +31,47 @@ pub struct ImageArgs {
     /// never. An image whose name is unchanged keeps its digest unless the lookup finds another
     #[arg(long, value_enum, value_name = "WHEN", default_value_t = ResolveImage::Always, hide_possible_values = true)]
     resolve_image: ResolveImage,
+    /// A service's `pull_policy` decides instead, if it has one. A cluster image is always looked up.
+    #[arg(skip)]
+    follows_policy: bool,
 }
 
 impl ImageArgs {
+    /// As under Compose, a tag that is deployed is looked up again only on request.
+    pub fn as_compose(pull: bool) -> Self {
+        Self { resolve_image: if pull { ResolveImage::Always } else { ResolveImage::Changed }, follows_policy: true }
+    }
+
     /// Puts what the registries say into the services of `body`. Where one does not answer the name stands alone, and the
     /// user is told, unless a service runs a digest of that name: then it fails. The images of `built` are not asked for.
     pub async fn resolve(self, client: &Client, stack: &str, body: &mut Value, built: &Pins) -> Result<()> {
-        let known = match self.resolve_image {
-            ResolveImage::Never => return Ok(()),
-            ResolveImage::Changed => present(client, stack).await?,
-            ResolveImage::Always => BTreeMap::new(),
+        let mut named = list(body, "/Services").iter().filter_map(|spec| wanted(spec, &BTreeMap::new()));
+        if self.resolve_image == ResolveImage::Never || named.all(|image| built.contains_key(&image)) {
+            return Ok(());
+        }
+        let uploaded = async {
+            match self.follows_policy {
+                true => client.list("/cluster-images", &[]).await,
+                false => Ok(Vec::new()),
+            }
         };
+        let (running, uploaded) = &tokio::try_join!(services(client, stack), uploaded)?;
+        let mut known = if self.resolve_image == ResolveImage::Changed { present(running) } else { BTreeMap::new() };
+        for spec in list(body, "/Services").iter().filter(|_| self.follows_policy) {
+            let (name, image) = (text(spec, "/Name"), text(spec, &format!("{CONTAINER}/Image")));
+            let is_uploaded = uploaded.iter().any(|it| flag(it, "/Current") && text(it, "/Name") == image);
+            match text(spec, "/Swarm/PullPolicy") {
+                policy if policy == "always" || is_uploaded => drop(known.remove(name)),
+                "never" => drop(known.insert(name.to_owned(), image.to_owned())),
+                _ => {}
+            }
+        }
         let images = list(body, "/Services").iter().filter_map(|spec| wanted(spec, &known));
         let images: BTreeSet<String> = images.filter(|image| !built.contains_key(image)).collect();
-        let running = &if images.is_empty() { Vec::new() } else { services(client, stack).await? };
+        let option = if self.follows_policy { "pull_policy: never" } else { "--resolve-image changed" };
         let ask = |image: String| async move {
             let was_pinned = running.iter().any(|service| pin::is_pinned(service, &image));
-            let pinned = pin::ask_again(client, &image, was_pinned, "--resolve-image changed").await;
+            let pinned = pin::ask_again(client, &image, was_pinned, option).await;
             pinned.map(|pinned| pinned.map(|pinned| (image, pinned)))
         };
         let found = futures_util::future::try_join_all(images.into_iter().map(ask)).await?;
@@ -68,19 +92,18 @@ fn wanted(spec: &Value, known: &BTreeMap<String, String>) -> Option<String> {
     (!is_known).then(|| image.to_owned())
 }
 
-async fn services(client: &Client, stack: &str) -> Result<Vec<Value>> {
+pub async fn services(client: &Client, stack: &str) -> Result<Vec<Value>> {
     let filters = filter::with(&[], &[("label", of_stack(stack).as_str())])?;
     client.list("/services", &[("filters", filters.as_deref())]).await
 }
 
 /// The images of the stack's services as their files named them, by the names of the services.
-async fn present(client: &Client, stack: &str) -> Result<BTreeMap<String, String>> {
-    let services = services(client, stack).await?;
+fn present(services: &[Value]) -> BTreeMap<String, String> {
     let image = |service: &Value| {
         let named = object(service, "/Spec/Labels")?.get(LABEL_IMAGE)?.as_str()?;
         Some((text(service, "/Spec/Name").to_owned(), named.to_owned()))
     };
-    Ok(services.iter().filter_map(image).collect())
+    services.iter().filter_map(image).collect()
 }
 
 #[cfg(test)]

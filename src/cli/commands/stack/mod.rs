@@ -9,6 +9,7 @@ mod history;
 mod images;
 mod list;
 mod plan;
+pub mod project;
 mod quota;
 mod rollback;
 

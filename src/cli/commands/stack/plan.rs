@@ -1,13 +1,14 @@
 //! `swarm stack plan`: what `stack deploy` would do, asked of the cluster in the same request and not done.
 
-use super::deploy::{DeployArgs, explained};
+use super::deploy::{DeployArgs, explained, loaded};
 use super::path;
 use crate::Context;
 use crate::commands::dry_run::{DRY_RUN, EndOptions};
-use crate::commands::stack::files::FileArgs;
+use crate::commands::stack::files::{FileArgs, warn};
 use crate::commands::stack::images::ImageArgs;
 use crate::error::Result;
 use clap::Args;
+use compose::Loaded;
 
 #[derive(Debug, Args)]
 pub struct PlanArgs {
@@ -27,14 +28,16 @@ pub struct PlanArgs {
 
 pub async fn run(context: &Context, args: PlanArgs) -> Result<()> {
     let PlanArgs { files, prune, images, end, stack } = args;
-    let args = DeployArgs::planned(files, prune, images, stack);
-    let (stack, places) = args.load()?;
-    let client = &context.client().await?;
-    let body = args.planned_body(client, &stack).await?;
-    end.print(
-        &client
-            .post(&path(&stack.name, "/deploy"), &[DRY_RUN], Some(&body))
-            .await
-            .map_err(|error| explained(&places, error))?,
-    )
+    let Loaded { stack, places, warnings } = loaded(&files.read()?, stack.as_deref())?;
+    let args = DeployArgs::planned(files, prune, images, None);
+    let plan = async {
+        let client = &context.client().await?;
+        let body = args.planned_body(client, &stack).await?;
+        let report = client.post(&path(&stack.name, "/deploy"), &[DRY_RUN], Some(&body)).await;
+        end.print(&report.map_err(|error| explained(&places, error))?)
+    };
+    let result = plan.await;
+    // Last, so that a long plan does not push them off the screen.
+    warn(&warnings);
+    result
 }

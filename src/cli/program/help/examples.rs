@@ -4,9 +4,9 @@
 pub const EXAMPLES: &[(&str, &str)] = &[
     (
         "",
-        "# Create a cluster, deploy a stack and check on it\n\
+        "# Create a cluster, deploy the project in this directory and check on it\n\
          swarm init\n\
-         swarm stack deploy -c compose.yml shop\n\
+         swarm deploy\n\
          swarm status",
     ),
     (
@@ -96,6 +96,15 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ),
     ("node top", "swarm node top\n# The containers on one node, largest first\nswarm node top --sort memory host2"),
     ("service top", "swarm service top\n# One sample of each task\nswarm service top --no-stream shop_web"),
+    (
+        "deploy",
+        "swarm deploy --dry-run\n\
+         swarm deploy -f compose.yaml -f production.yaml\n\
+         # A preview that removes itself\n\
+         swarm deploy -p shop-pr-12 --ttl 48h",
+    ),
+    ("port-forward", "swarm port-forward shop_db 15432:5432"),
+    ("debug", "swarm debug shop_web\nswarm debug --image nicolaka/netshoot shop_web.2 ss -tlpn"),
     ("stack plan", "swarm stack plan -c compose.yml shop"),
     ("stack rollback", "swarm stack history shop\nswarm stack rollback --to 3 shop"),
     (

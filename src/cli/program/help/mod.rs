@@ -10,12 +10,12 @@ type Sections = &'static [(&'static str, &'static str)];
 
 /// The top-level commands. Every visible command is in exactly one group.
 pub const GROUPS: Sections = &[
-    ("Common commands", "init join status ui stack service node ps logs exec run"),
+    ("Common commands", "init join deploy status ui stack service node ps logs exec run"),
     (
         "Cluster",
         "machine join-token leave update upgrade token image-policy backup notify ca unlock unlock-key rebalance events audit inspect",
     ),
-    ("Services and stacks", "task route network volume secret config"),
+    ("Services and stacks", "task route network volume secret config debug port-forward git-remote"),
     (
         "Containers",
         "container create start stop restart kill rm attach cp stats top port pause unpause rename wait diff export",

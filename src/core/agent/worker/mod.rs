@@ -43,6 +43,8 @@ pub enum Input {
 pub enum Observation {
     /// Still preparing; words for people.
     Progress(String),
+    /// See [`TaskStatus::conflicts`]. It comes before `Prepared`.
+    Conflicts(Vec<String>),
     /// See [`TaskStatus::image_volumes`]. It comes before `Prepared`.
     ImageVolumes(Vec<String>),
     /// Image, volumes, network and container are there. `health_checked`: it is running only when healthy.
@@ -314,6 +316,7 @@ impl Worker {
                     self.report(wall, id, TaskState::Preparing, &words, String::new(), out);
                 }
             }
+            Observation::Conflicts(paths) => managed.status.conflicts = paths,
             Observation::ImageVolumes(paths) => managed.status.image_volumes = paths,
             Observation::Prepared { container_id, health_checked } => {
                 managed.phase = Phase::Prepared;

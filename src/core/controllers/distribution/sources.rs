@@ -37,11 +37,12 @@ pub(super) struct Search<'a> {
     pub cluster_image: Option<&'a PlatformImage>,
 }
 
-/// Whether the task runs the image, or was asked to pull it ahead of an update.
+/// Whether the task runs or mounts the image, or was asked to pull it ahead of an update.
 fn needs(task: &Task, need: &Need) -> bool {
     let own = Need::of(task);
     let ahead = task.pull.iter().map(|pull| (&pull.image, pull.restricted));
-    let mut wanted = ahead.chain([(&own.image, own.restricted)]);
+    let files = task.spec.container.files.iter().map(|files| (&files.image, false));
+    let mut wanted = ahead.chain([(&own.image, own.restricted)]).chain(files);
     !task.status.state.is_terminal() && own.stack == need.stack && wanted.any(|it| it == (&need.image, need.restricted))
 }
 

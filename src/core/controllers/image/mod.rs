@@ -47,10 +47,11 @@ pub fn is_usable(scope: &Scope, image: &Image) -> bool {
 
 /// The services whose present spec is pinned to a cluster image, each with the reference in its stored form.
 pub fn users(view: &View) -> impl Iterator<Item = (String, &Arc<Service>)> {
-    view.services().filter(|service| !service.removing).filter_map(|service| {
-        let reference = &service.spec.task.container.image;
-        let (image, version) = resolve(view, reference).filter(|_| reference.contains('@'))?;
-        Some((image.reference(version), service))
+    view.services().filter(|service| !service.removing).flat_map(move |service| {
+        service.spec.task.container.images().filter_map(move |reference| {
+            let (image, version) = resolve(view, reference).filter(|_| reference.contains('@'))?;
+            Some((image.reference(version), service))
+        })
     })
 }
 

@@ -70,7 +70,10 @@ fn is_unchanged(old: &TaskSpec, new: &TaskSpec) -> bool {
 /// Denies a stack's token a service that names another stack's cluster image by digest or ID, unless the service was
 /// given that image before.
 pub(crate) fn check_access(view: &View, scope: &Scope, service: &Service) -> Result<(), Denied> {
-    let reference = &service.spec.task.container.image;
+    service.spec.task.container.images().try_for_each(|reference| check_reference(view, scope, service, reference))
+}
+
+fn check_reference(view: &View, scope: &Scope, service: &Service, reference: &String) -> Result<(), Denied> {
     let Some(digits) = id_prefix(Parts::of(reference).digest.unwrap_or(reference)) else { return Ok(()) };
     // A name such as `db` is taken for the start of an ID only if no registry is asked for it.
     if digits.len() < 64 && service.spec.task.container.pull_policy != PullPolicy::Never {
@@ -85,7 +88,10 @@ pub(crate) fn check_access(view: &View, scope: &Scope, service: &Service) -> Res
     // The start of an ID may match an image of its own and still resolve to another on a node.
     let is_own = !usable.is_empty() && digits.len() == 64;
     let mut earlier = view.service(service.id).into_iter().flat_map(|old| kept_specs(old));
-    match foreign.is_empty() || is_own || earlier.any(|spec| spec.task.container.image == *reference) {
+    match foreign.is_empty()
+        || is_own
+        || earlier.any(|spec| spec.task.container.images().any(|other| other == reference))
+    {
         true => Ok(()),
         false => Err(scope.outside(&format!("image {reference}"))),
     }

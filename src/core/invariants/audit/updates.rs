@@ -10,11 +10,11 @@ use std::sync::Arc;
 pub(super) fn going_on(service: &Service) -> Option<(&UpdateStatus, UpdateConfig)> {
     let status = service.update_status.as_ref()?;
     let config = match status.state {
-        UpdateState::Updating | UpdateState::Paused => &service.spec.update,
-        UpdateState::RollbackStarted | UpdateState::RollbackPaused => &service.spec.rollback,
+        UpdateState::Updating | UpdateState::Paused => service.spec.update.clone().unwrap_or_default(),
+        UpdateState::RollbackStarted | UpdateState::RollbackPaused => service.spec.rollback_config(),
         UpdateState::Completed | UpdateState::RollbackCompleted => return None,
     };
-    Some((status, config.clone().unwrap_or_default()))
+    Some((status, config))
 }
 
 /// Counts what was begun since the settings were last written: they may have been wider before. The
@@ -26,7 +26,8 @@ pub(super) fn within_parallelism(view: &View, found: &mut Vec<String>) {
         let coming_up = |task: &&Arc<Task>| {
             // The successor of a task from before a change of ports has the old ports, and waits for its turn again.
             let is_new = task.meta.created.index > service.spec_written.index && plan::is_current(view, service, task);
-            brought_in(task) && task.is_wanted() && is_new
+            // A preempted task is replaced at once, and its successor inherits the origin.
+            brought_in(task) && task.is_wanted() && is_new && task.preempted_by.is_empty()
         };
         let was_away = |task: &Task| {
             let node = task.node.filter(|_| task.slot == 0).map(|id| view.node(id));

@@ -41,6 +41,7 @@ fn service(name: &str, mode: EndpointMode, vips: &[(NetworkId, &str)], alias: &s
         stack: String::new(),
         routing: Default::default(),
         named: Vec::new(),
+        acts_for: None,
     }
 }
 

@@ -105,6 +105,7 @@ pub(super) fn visible_service(service: &Service, on: &impl Fn(NetworkId) -> bool
             balance: service.spec.endpoint.balance,
             policy: service.spec.endpoint.policy.clone(),
             stack: stack_of(&service.spec.labels).unwrap_or_default().to_owned(),
+            acts_for: service.spec.task.one_off.as_ref().map(|one_off| one_off.service.clone()),
             routing: Routing::of(service),
         }
     })

@@ -122,6 +122,9 @@ pub struct FabricService {
     /// The stack it belongs to; empty: none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stack: String,
+    /// Of a one-off job: the name by which policies know it. Feature level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acts_for: Option<String>,
     #[serde(default, skip_serializing_if = "Routing::is_empty")]
     pub routing: Routing,
 }

@@ -20,7 +20,7 @@ pub fn allocate_tasks(view: &View, books: &Books, limit: usize) -> Vec<Change> {
         }
         // A task whose service is gone is about to be removed.
         let Some(service) = view.service(task.service) else { continue };
-        let served = gates.pass(view, service).and_then(|()| match task.spec.network_of.is_empty() {
+        let served = gates.pass(view, service, task).and_then(|()| match task.spec.network_of.is_empty() {
             true => Ok((serve(view, service, task, &mut pools)?, None)),
             false => Ok((Vec::new(), Some(lenders.take(view, service, task)?))),
         });

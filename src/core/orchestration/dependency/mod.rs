@@ -3,12 +3,14 @@
 //! Answers from a view, for the allocator (a task that waits keeps the state `New`: it holds nothing, and its status is
 //! the leader's, which can say what it waits for) and for whoever checks specifications. Once a task of the service
 //! got through, the gate stays open: what happens to the others later is no reason to hold a restart back. Each
-//! iteration of a job has its own first task.
+//! iteration of a job has its own first task. Later versions pass the gate in [`release`].
 
 pub mod network;
+pub mod release;
 
 use crate::ServiceId;
 use crate::model::*;
+use crate::plan::is_current;
 use crate::store::View;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,26 +18,36 @@ use std::sync::Arc;
 /// The gates of one view, each looked at once.
 #[derive(Debug, Default)]
 pub struct Gates {
-    known: BTreeMap<ServiceId, Result<(), String>>,
+    known: BTreeMap<(ServiceId, bool), Result<(), String>>,
 }
 
 impl Gates {
-    /// Whether tasks of the service may go on; if not, what they wait for.
-    pub fn pass(&mut self, view: &View, service: &Service) -> Result<(), String> {
+    /// Whether the task may go on; if not, what it waits for.
+    pub fn pass(&mut self, view: &View, service: &Service, task: &Task) -> Result<(), String> {
         if service.spec.depends_on.is_empty() {
             return Ok(());
         }
-        self.known.entry(service.id).or_insert_with(|| gate(view, service)).clone()
+        let is_new = is_current(view, service, task);
+        let decide = || {
+            gate(view, service)?;
+            let awaited = is_new.then(|| release::awaited(view, service)).flatten();
+            awaited.map_or(Ok(()), |awaited| Err(format!("waiting for {}", awaited.reason)))
+        };
+        self.known.entry((service.id, is_new)).or_insert_with(decide).clone()
     }
 }
 
 /// Whether tasks of the service may go on; if not, what they wait for.
 pub fn gate(view: &View, service: &Service) -> Result<(), String> {
-    if of_this_run(view, service).any(|task| got_through(task)) {
+    // What gets one attempt must not run against a database that the same deploy is about to restart.
+    let is_one_attempt = service.spec.schedule.is_none()
+        && (service.spec.mode.is_job() || service.spec.task.restart.condition == RestartCondition::None);
+    if of_this_run(view, service).any(|task| got_through(task) && (!is_one_attempt || is_current(view, service, task)))
+    {
         return Ok(());
     }
-    let waits: Vec<String> =
-        service.spec.depends_on.iter().filter_map(|dependency| unmet(view, dependency).err()).collect();
+    let dependencies = service.spec.depends_on.iter();
+    let waits: Vec<String> = dependencies.filter_map(|it| unmet(view, it, is_one_attempt).err()).collect();
     if waits.is_empty() { Ok(()) } else { Err(format!("waiting for {}", waits.join(", and for "))) }
 }
 
@@ -62,7 +74,8 @@ fn got_through(task: &Task) -> bool {
     }
 }
 
-fn unmet(view: &View, dependency: &Dependency) -> Result<(), String> {
+/// With `is_strict`, tasks that an update is about to replace do not count. For a completion they never do.
+fn unmet(view: &View, dependency: &Dependency, is_strict: bool) -> Result<(), String> {
     let name = &dependency.service;
     let Some(service) = view.service_by_name(name) else {
         return match dependency.optional {
@@ -85,7 +98,11 @@ fn unmet(view: &View, dependency: &Dependency) -> Result<(), String> {
     if service.is_asleep() {
         return Ok(());
     }
-    let tasks: Vec<&Arc<Task>> = of_this_run(view, service).filter(|task| task.desired < TaskState::Remove).collect();
+    let is_strict = service.job.is_none()
+        && (dependency.condition == DependencyCondition::Completed || is_strict && !is_update_halted(service));
+    let counts =
+        |task: &&Arc<Task>| task.desired < TaskState::Remove && (!is_strict || is_current(view, service, task));
+    let tasks: Vec<&Arc<Task>> = of_this_run(view, service).filter(counts).collect();
     match dependency.condition {
         DependencyCondition::Started => some(name, ("start", "started"), service, &tasks, has_started),
         DependencyCondition::Healthy => {
@@ -93,6 +110,13 @@ fn unmet(view: &View, dependency: &Dependency) -> Result<(), String> {
         }
         DependencyCondition::Completed => completed(name, service, &tasks),
     }
+}
+
+fn is_update_halted(service: &Service) -> bool {
+    let status = service.update_status.as_ref().filter(|status| status.spec_version == service.spec_version);
+    status.is_some_and(|it| {
+        it.completed.is_some() || matches!(it.state, UpdateState::Paused | UpdateState::RollbackPaused)
+    })
 }
 
 /// At least one task is so far.

@@ -35,6 +35,10 @@ impl<'a> Lenders<'a> {
     /// The task whose network a new one goes into, and no other after it; else what it waits for. Of the same slot where
     /// there is one: the numbers differ once the services were scaled at different times.
     pub fn take(&mut self, view: &'a View, service: &Service, task: &Task) -> Result<TaskId, String> {
+        if let Some(id) = task.spec.one_off.as_ref().and_then(|one_off| one_off.beside) {
+            let target = view.task(id).filter(|target| is_there(target) && runs(view, target));
+            return target.map(|_| id).ok_or_else(|| "the task to debug is no longer running".to_owned());
+        }
         // Of the task: one that is what an earlier spec asked for stays it.
         let name = &task.spec.network_of;
         let free = self.known.entry((service.id, name.clone())).or_insert_with(|| Free::of(view, service, name));

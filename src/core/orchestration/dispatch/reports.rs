@@ -21,6 +21,7 @@ impl Dispatch {
             status.bound();
             if feature::level(&self.view) < 3 {
                 status.image_volumes.clear();
+                status.conflicts.clear();
             }
             // An agent speaks for the tasks of its own node only.
             let own = self.view.task(task).is_some_and(|known| known.node == Some(node));
@@ -42,7 +43,7 @@ pub(super) fn report_bytes(status: &TaskStatus) -> usize {
     let container = status.container.as_ref().map_or(0, |container| container.container_id.len());
     let pull_error = status.pulled.as_ref().map_or(0, |pulled| pulled.error.len());
     let ports: usize = status.host_ports.iter().map(|port| 64 + port.name.len()).sum();
-    let paths: usize = status.image_volumes.iter().map(String::len).sum();
+    let paths: usize = status.image_volumes.iter().chain(&status.conflicts).map(String::len).sum();
     200 + status.message.len() + status.err.len() + container + pull_error + ports + paths
 }
 

@@ -3,8 +3,8 @@
 //! Whoever lets `plan` read something of another object adds the rule here. The tests of the leader compare
 //! each step with one that looks at every service, and say so when a rule is missing.
 
-use crate::dependency::network;
-use crate::model::{Disk, Network, Node, Task};
+use crate::dependency::{network, release};
+use crate::model::{Disk, Network, Node, Service, Stack, Task, TaskState, stack_of};
 use crate::store::{Changed, Delta, ObjectRef, View};
 use crate::{NodeId, ServiceId, TaskId, VolumeId, plan};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +20,14 @@ pub(super) fn affected(delta: &Delta, view: &View) -> BTreeSet<ServiceId> {
     services.extend(delta.services.iter().flat_map(Changed::both).map(|service| service.id));
     services.extend(delta.tasks.iter().flat_map(Changed::both).map(|task| task.service));
     services.extend(bereft(delta, view));
+    if may_open_a_release_gate(delta) {
+        services.extend(view.services().filter(|it| !it.spec.depends_on.is_empty()).map(|service| service.id));
+    }
+    let expires = |stack: &Option<Arc<Stack>>| stack.as_ref().and_then(|stack| stack.expires);
+    for stack in delta.stacks.iter().filter(|it| expires(&it.old) != expires(&it.new)).flat_map(|it| it.both().next()) {
+        let own = view.services().filter(|service| stack_of(&service.spec.labels) == Some(&stack.name));
+        services.extend(own.map(|service| service.id));
+    }
     for volume in plan::touched_volumes(delta) {
         services.extend(view.users(ObjectRef::Volume(volume)).map(|service| service.id));
         services.extend(view.tasks_of_volume(volume).map(|task| task.service));
@@ -50,6 +58,14 @@ pub(super) fn affected_records(delta: &Delta, view: &View) -> BTreeSet<VolumeId>
         true => view.volumes().map(|volume| volume.id).collect(),
         false => plan::touched_volumes(delta),
     }
+}
+
+/// A task has completed, or a job or a dependency has changed.
+fn may_open_a_release_gate(delta: &Delta) -> bool {
+    let is_complete = |task: &Option<Arc<Task>>| task.as_ref().is_some_and(|it| it.status.state == TaskState::Complete);
+    let takes_part = |service: &Arc<Service>| release::runs_once(service) || !service.spec.depends_on.is_empty();
+    delta.tasks.iter().any(|task| is_complete(&task.new) && !is_complete(&task.old))
+        || delta.services.iter().any(|service| service.old.is_some() && service.both().any(takes_part))
 }
 
 /// Services with tasks in the network of one that ended or is about to.

@@ -264,7 +264,7 @@ impl Ledger {
         draft.take(plan::reap_networks(&draft.view, self.leaving.iter().copied()).groups);
         let contents = plan::reap_contents(&draft.view, &mut self.contents);
         draft.take(contents.groups);
-        draft.take(plan::reap_stacks(&draft.view, &mut self.stacks).groups);
+        draft.take(plan::reap_stacks(&draft.view, &mut self.stacks, now).groups);
         draft.take(plan::reap_attachments(&draft.view).groups);
         draft.take(plan::reap_volumes(&draft.view).groups);
         for allocate in [

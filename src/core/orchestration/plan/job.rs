@@ -69,7 +69,11 @@ pub(super) fn settle(slot: &Slot) -> Vec<Change> {
 
 /// Desired state of tasks made now.
 fn first_state(view: &View, service: &Service) -> TaskState {
-    if in_the_way(view, service).next().is_some() { TaskState::Ready } else { TaskState::Running }
+    if service.awaits_client || in_the_way(view, service).next().is_some() {
+        TaskState::Ready
+    } else {
+        TaskState::Running
+    }
 }
 
 /// As many slots at work as may be at once, until as many are done as asked for. A slot that was given up is not

@@ -12,6 +12,7 @@ mod backoff;
 mod canary;
 mod contents;
 mod evict;
+mod expiry;
 mod given_up;
 mod global;
 mod job;
@@ -28,6 +29,7 @@ mod slots;
 mod stacks;
 mod start;
 mod task;
+mod unwritten;
 mod update;
 mod version;
 mod volumes;
@@ -188,8 +190,16 @@ fn run_phase<R: RngCore>(view: &View, service: &Service, phase: Phase, now: Wall
             if is_wanted && plan.is_empty() {
                 replace::release_lost(view, service, now, plan);
             }
+            if is_wanted && plan.is_empty() {
+                unwritten::release(view, service, now, plan);
+            }
         }
-        (Phase::Reap, _) => reap::reap_service(view, service, now, plan),
+        (Phase::Reap, is_wanted) => {
+            reap::reap_service(view, service, now, plan);
+            if is_wanted {
+                expiry::expire(view, service, now, plan);
+            }
+        }
         (_, false) => {}
         // Tasks that are lost are replaced all the same. Their nodes hold the replacements back.
         (Phase::Schedule | Phase::Scale | Phase::Update | Phase::Move, true) if service.paused.is_some() => {}

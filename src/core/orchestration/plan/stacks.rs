@@ -3,6 +3,7 @@
 use super::Plan;
 use crate::model::{Labels, Network, Service, stack_of};
 use crate::store::{Change, Changed, Delta, View};
+use crate::{WallTime, control};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -18,12 +19,19 @@ pub fn bereft_stacks(delta: &Delta) -> BTreeSet<String> {
     names
 }
 
-/// Forgets those of the stacks that have nothing any more, with all they were.
-pub fn reap_stacks(view: &View, names: &mut BTreeSet<String>) -> Plan {
+/// Forgets those of the stacks that have nothing any more, with all they were. One that has expired and lost its services
+/// loses the rest too.
+pub fn reap_stacks(view: &View, names: &mut BTreeSet<String>, now: WallTime) -> Plan {
     let mut plan = Plan::default();
     let known: Vec<_> = std::mem::take(names).iter().filter_map(|name| view.stack_by_name(name)).collect();
     if known.is_empty() {
         return plan;
+    }
+    for stack in known.iter().filter(|stack| stack.expires.is_some_and(|expires| expires <= now)) {
+        let [services, rest] = control::stack_parts(view, &stack.name);
+        if services.is_empty() {
+            plan.add(control::remove_stack_parts(view, &rest, now).0.changes);
+        }
     }
     let services = view.services().filter_map(|service| labels_of_service(service));
     let networks = view.networks().filter_map(|network| labels_of_network(network));

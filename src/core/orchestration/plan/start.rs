@@ -23,7 +23,7 @@ pub(super) enum Hold {
 pub(super) fn start(view: &View, service: &Service, now: WallTime, plan: &mut Plan) {
     for slot in plan.slots(view, service).values() {
         for task in slot.wanted().filter(|task| task.desired < TaskState::Running) {
-            if once::not_over(view, service, task).is_some() {
+            if service.awaits_client || once::not_over(view, service, task).is_some() {
                 // What it waits for will be a change.
             } else if let Some((until, _)) = hold(view, service, slot, task, now) {
                 plan.wake(until);

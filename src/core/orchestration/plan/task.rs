@@ -3,6 +3,7 @@
 use super::job;
 use super::slots::SlotKey;
 use super::version::{host_ports, is_current};
+use crate::dependency::release;
 use crate::model::*;
 use crate::store::{Change, Object, View};
 use crate::{TaskId, WallTime};
@@ -36,20 +37,28 @@ pub(super) fn fresh<R: RngCore>(
         restricted_image: service.token_images.contains(&service.spec.task.container.image),
         wake_port: service.spec.wake_port(),
         job_iteration: job::iteration(service),
-        ..Task::new(TaskId::random(rng), service.id, number, Arc::new(service.spec.task.clone()))
+        ..Task::new(TaskId::random(rng), service.id, number, Arc::new(service.task_spec()))
     }
 }
 
-/// A task for a slot that is added. While an update waits for its canaries it is what ran before, as the slots around it.
+/// A task for a slot that is added. While an update waits for its canaries or for a job, it is what ran before, as the
+/// slots around it.
 pub(super) fn added<R: RngCore>(view: &View, service: &Service, slot: SlotKey, rng: &mut R) -> Task {
     let mut new = fresh(service, slot, TaskOrigin::Scale, TaskState::Running, rng);
     let before = service.previous_spec.as_ref().filter(|_| service.canaries().is_some());
     if let Some(before) = before.filter(|before| view.missing(&before.task).is_none()) {
-        new.spec = Arc::new(before.task.clone());
+        let mut spec = before.task.clone();
+        spec.container.keep_image_volumes(&before.name, &service.image_volumes);
+        new.spec = Arc::new(spec);
         new.spec_version = service.previous_spec_version;
         new.host_ports = host_ports(before);
         new.restricted_image = service.token_images.contains(&before.task.container.image);
         new.wake_port = before.wake_port();
+    }
+    let serving =
+        || view.tasks_of_service(service.id).find(|task| task.is_wanted() && !is_current(view, service, task));
+    if let Some(old) = release::awaited(view, service).and_then(|_| serving()) {
+        return Task { origin: new.origin, desired: new.desired, ..successor(view, service, slot, old, rng) };
     }
     new
 }

@@ -14,6 +14,7 @@ use super::slots::{Slot, SlotKey};
 use super::task::{create, desire, fresh};
 use super::version::{is_current, same_container};
 use crate::WallTime;
+use crate::dependency::release;
 use crate::model::*;
 use crate::scheduler;
 use crate::store::{Change, View};
@@ -23,8 +24,7 @@ use std::time::Duration;
 
 /// The settings that hold now: the rollback's while going back.
 fn config(service: &Service) -> UpdateConfig {
-    let config = if is_rollback(service) { &service.spec.rollback } else { &service.spec.update };
-    config.clone().unwrap_or_default()
+    if is_rollback(service) { service.spec.rollback_config() } else { service.spec.update.clone().unwrap_or_default() }
 }
 
 fn is_rollback(service: &Service) -> bool {
@@ -98,7 +98,8 @@ impl Failures {
         let ended = task.ended.unwrap_or(now);
         let monitored =
             self.canaries.is_some() || task.up_since.is_none_or(|up| is_within(up, ended, self.config.monitor));
-        if task.origin != TaskOrigin::Update || !monitored || !is_current(view, service, task) {
+        let has_succeeded = task.status.state == TaskState::Complete && release::runs_once(service);
+        if task.origin != TaskOrigin::Update || has_succeeded || !monitored || !is_current(view, service, task) {
             return;
         }
         status.failures += 1;
@@ -230,6 +231,8 @@ impl<'a> Progress<'a> {
         let once =
             service.spec.task.at_most_one.is_some() || self.outdated.iter().any(|t| t.spec.at_most_one.is_some());
         config.order == UpdateOrder::StartFirst
+            // The stack's files do not show these volumes, so nobody chose to let two tasks share them.
+            && !self.outdated.iter().any(|task| task.spec.container.mounts.iter().any(Mount::is_image_volume))
             && !once
             && !self.is_leaving
             && self.outdated.iter().any(|task| task.is_up())
@@ -296,6 +299,9 @@ pub(super) fn update<R: RngCore>(view: &View, service: &Service, now: WallTime, 
         let reach = canary::reach(service, &mut begun, (&progress, &away), |slot| is_lost(view, slot.key), now, plan);
         if status.as_ref() != Some(&begun) {
             plan.add(vec![Change::ServiceUpdateStatus { service: service.id, status: begun.clone() }]);
+        }
+        if release::awaited(view, service).is_some() {
+            return;
         }
         if let Err(error) = advance(view, service, progress, reach, now, rng, plan) {
             plan.add(vec![halt(view, service, begun, &error)]);

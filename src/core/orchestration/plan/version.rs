@@ -1,6 +1,8 @@
 //! Whether a task is what its service asks for now.
 
-use crate::model::{ContainerSpec, Node, PortConfig, PublishMode, Service, ServiceSpec, Task, TaskSpec, TaskState};
+use crate::model::{
+    ContainerSpec, Mount, Node, PortConfig, PublishMode, Service, ServiceSpec, Task, TaskSpec, TaskState,
+};
 use crate::scheduler;
 use crate::store::View;
 
@@ -51,6 +53,7 @@ pub(super) fn same_container(new: &TaskSpec, old: &TaskSpec) -> bool {
         force_update,
         at_most_one,
         network_of,
+        one_off: _,
     } = new;
     *force_update == old.force_update
         && container.image == old.container.image
@@ -63,10 +66,12 @@ pub(super) fn same_container(new: &TaskSpec, old: &TaskSpec) -> bool {
 }
 
 fn same_but_for_auth(new: &ContainerSpec, old: &ContainerSpec) -> bool {
-    if new.pull_auth == old.pull_auth {
+    if new.pull_auth == old.pull_auth && !old.mounts.iter().any(Mount::is_image_volume) {
         return new == old;
     }
-    *new == ContainerSpec { pull_auth: new.pull_auth.clone(), ..old.clone() }
+    let mut old = ContainerSpec { pull_auth: new.pull_auth.clone(), ..old.clone() };
+    old.mounts.retain(|mount| !mount.is_image_volume() || new.mounts.contains(mount));
+    *new == old
 }
 
 /// A task without a node yet is placed anew when the placement changed.

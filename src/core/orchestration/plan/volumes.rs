@@ -54,7 +54,12 @@ fn adopt(view: &View, claim: &Claim) -> Option<Change> {
         task.job_iteration.is_none()
             && view.tasks_of_volume(claim.id).any(|t| t.service == task.service && t.is_wanted())
     };
-    writers.sort_by_cached_key(|task| (goes_on(task), volume::recency(view, task)));
+    // Of replicas that are scaled down to one, some may never have written to their copies.
+    let runs_on_data = |task: &Task| {
+        let has_data = copies::with_data(view, &claim.name).any(|(node, _)| Some(node) == task.node);
+        has_data && task.is_wanted() && task.status.state == TaskState::Running
+    };
+    writers.sort_by_cached_key(|task| (goes_on(task), runs_on_data(task), volume::recency(view, task)));
     let (home, owner) = (writers.last()?.node?, writers.last()?.service_name.clone());
     let newest = writers.iter().filter(|task| goes_on(task));
     let mut forks: BTreeMap<String, NodeId> =

@@ -9,6 +9,7 @@ use super::once;
 use super::preflight;
 use super::slots::{SlotKey, slots};
 use super::start::{Hold, hold};
+use super::update::is_under_way;
 use super::version::is_current;
 use crate::dispatch::conditions::network_fault;
 use crate::model::{Availability, Node, NodeState, Service, ServiceMode, Task, TaskState, UpdateState};
@@ -139,6 +140,9 @@ pub fn service_reason(view: &View, service: &Service) -> Option<String> {
     }
     if !service.endpoint.pending_reason.is_empty() {
         return Some(service.endpoint.pending_reason.clone());
+    }
+    if let Some(awaited) = crate::dependency::release::awaited(view, service).filter(|_| is_under_way(service)) {
+        return Some(format!("the update is waiting for {}", awaited.reason));
     }
     if let Some(reason) = super::availability::held_back(view, service) {
         return Some(reason);

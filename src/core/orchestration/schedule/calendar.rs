@@ -53,6 +53,9 @@ impl Calendar {
             (true, _) => return Err(syntax("a name takes no arguments")),
         }
         let parser = CronParser::builder().year(Year::Disallowed).sloppy_ranges(true);
+        // As in Vixie cron, either of day and weekday is enough only if neither field starts with a star.
+        let has_star = cron.split_whitespace().rev().step_by(2).take(2).any(|field| field.starts_with('*'));
+        let parser = parser.dom_and_dow(has_star);
         let parsed = parser.fixed_time_rule(FixedTimeRule::NoWildcard).build().parse(cron);
         let cron = parsed.map_err(|error| match error {
             _ if fields == 1 => syntax("unsupported name"),

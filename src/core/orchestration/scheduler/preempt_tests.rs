@@ -63,6 +63,8 @@ fn service(id: u128, priority: i32, once: bool) -> Service {
         host_node: None,
         revision: 1,
         removing: false,
+        awaits_client: false,
+        image_volumes: Vec::new(),
     }
 }
 

@@ -84,10 +84,23 @@ impl NewHomes {
             return Binding::Wait(reason);
         }
         let home = |claim: &Claim| volume::home(view, task, claim).or_else(|| self.homes.get(&claim.id).copied());
-        let mut homes = claims.iter().filter_map(|claim| Some((&claim.name, home(claim)?)));
+        let mut homes: Vec<_> = claims.iter().filter_map(|claim| Some((&claim.name, home(claim)?))).collect();
+        // A volume on a lost node cannot be moved to the others, so it is the one to report.
+        if let Some(lost) = homes.iter().find(|(_, node)| view.is_node_lost(*node)) {
+            homes = vec![*lost];
+        }
+        let mut homes = homes.into_iter();
         let Some((name, node)) = homes.next() else {
             let node = volume::host_node(view, task).filter(|_| task.node.is_none());
-            return node.map_or(Binding::Free, |node| Binding::To(node, "its host directory".to_owned()));
+            let obstacle = |node| volume::obstacle(view, node).filter(|_| task.spec.container.keep_data);
+            return node.map_or(Binding::Free, |node| match obstacle(node) {
+                None => Binding::To(node, "its host directory".to_owned()),
+                Some(obstacle) => Binding::Wait(format!(
+                    "waiting for its host directory on {}, which {obstacle}; to start on another node without that \
+                     data, add the constraint node.hostname==NAME",
+                    view.node_name(node)
+                )),
+            });
         };
         if let Some((other, there)) = homes.find(|(_, there)| *there != node) {
             let (node, there) = (view.node_name(node), view.node_name(there));

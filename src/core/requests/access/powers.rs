@@ -26,6 +26,8 @@ pub(super) fn check(view: &View, scope: &Scope, task: &TaskSpec, before: Option<
         at_most_one: _,
         // Of its own stack or of none: see `dependency::network`.
         network_of: _,
+        // Made from a service that the caller can see.
+        one_off: _,
     } = task;
     let on_a_host =
         |target: &&NetworkTarget| view.network(target.target).is_some_and(|network| network.spec.driver.is_exposed());
@@ -106,6 +108,10 @@ fn check_container(view: &View, scope: &Scope, container: &ContainerSpec) -> Res
         readiness: _,
         endpoints: _,
         liveness: _,
+        // Their images were checked before.
+        files: _,
+        // See `check_kept_volumes`.
+        keep_data: _,
         pull_auth: _,
     } = container;
     if *privileged || post_start.iter().chain(pre_stop).any(|hook| hook.privileged) {
@@ -152,6 +158,14 @@ fn check_mount(view: &View, scope: &Scope, source: &MountSource) -> Result<(), D
             }
         }
         MountSource::Tmpfs { size_bytes: _, mode: _, options: _ } => Ok(()),
+    }
+}
+
+/// Kept volumes are named after their service, so that name must not lead to another stack's data.
+pub(super) fn check_kept_volumes(view: &View, scope: &Scope, spec: &ServiceSpec) -> Result<(), Denied> {
+    match !spec.task.container.keep_data || is_own_volume(view, scope, &format!("{}.{{{{", spec.name)) {
+        true => Ok(()),
+        false => Err(scope.outside(&format!("a volume named after service {}", spec.name))),
     }
 }
 

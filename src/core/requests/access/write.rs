@@ -181,6 +181,7 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
             crate::image::check_access(view, scope, service)?;
             named_as_its_own(view, scope, &service.spec, before)?;
             keeps_backups(view, scope, &service.spec)?;
+            powers::check_kept_volumes(view, scope, &service.spec)?;
             powers::check(view, scope, task, before)
         }
         Object::Network(network) if network.spec.ingress || network.spec.driver.is_exposed() => {

@@ -30,13 +30,18 @@ pub fn data_warnings(before: &View, txns: &[Txn]) -> Vec<String> {
         let known = old.map(|old| hazards(before, &old.spec)).unwrap_or_default();
         let added = hazards(&after, &new.spec).into_iter().filter(|hazard| !known.contains(hazard));
         let replaced = old.into_iter().flat_map(|old| replaced_volumes(before, &old.spec, &new.spec));
+        let hidden = old.into_iter().flat_map(|old| hidden_image_volumes(old, &new.spec));
         let is_ended = |policy: &&BackupPolicy| {
             !after.services().flat_map(|service| &service.spec.backups).any(|other| other.volume == policy.volume)
         };
         let ended = old.into_iter().flat_map(|old| &old.spec.backups).filter(is_ended);
         let ended = ended.map(|policy| format!("volume {} is no longer backed up; its snapshots stay", policy.volume));
         warnings.extend(
-            added.chain(replaced).chain(ended).map(|hazard| format!("warning: service {}: {hazard}", new.spec.name)),
+            added
+                .chain(replaced)
+                .chain(hidden)
+                .chain(ended)
+                .map(|hazard| format!("warning: service {}: {hazard}", new.spec.name)),
         );
     }
     warnings
@@ -44,19 +49,39 @@ pub fn data_warnings(before: &View, txns: &[Txn]) -> Vec<String> {
 
 /// A warning for each `VOLUME` of the task's image that no mount covers, and whether it hides part of a mount.
 pub fn image_volume_warnings(task: &Task) -> impl Iterator<Item = (String, bool)> {
-    task.status.image_volumes.iter().filter(|_| task.job_iteration.is_none()).map(|path| {
+    task.status.image_volumes.iter().filter(|_| task.job_iteration.is_none()).filter_map(|path| {
         let is_above = |mount: &&Mount| {
-            let keeps_data = !mount.read_only && !matches!(mount.source, MountSource::Tmpfs { .. });
+            let keeps_data =
+                !mount.read_only && !mount.is_image_volume() && !matches!(mount.source, MountSource::Tmpfs { .. });
             keeps_data && std::path::Path::new(path).starts_with(clean_path(&mount.target))
         };
         let above = task.spec.container.mounts.iter().find(is_above);
+        if task.spec.container.mounts.iter().any(|mount| mount.is_image_volume() && mount.target == *path) {
+            let warning = format!(
+                "the image declares VOLUME {path}, so data there is kept in a volume of its own, and is not part of \
+                 the mount at {} or its backups",
+                above?.target
+            );
+            return Some((warning, false));
+        }
         let place = above.map(|mount| format!(", not to the mount at {},", mount.target)).unwrap_or_default();
         let warning = format!(
             "the image declares VOLUME {path}, so data there goes to an anonymous volume{place} and is lost with the \
              task; mount a named volume at {path} to keep it"
         );
-        (warning, above.is_some())
+        Some((warning, above.is_some()))
     })
+}
+
+/// A warning if the task runs without the project's version of some files.
+pub fn conflict_warning(task: &Task) -> Option<String> {
+    let paths = Some(&task.status.conflicts).filter(|paths| !paths.is_empty())?;
+    Some(format!(
+        "{} changed both in the project and in the container, and the container's version was kept; copy it into the \
+         project with \"swarm cp\", or, to discard it, empty it in the container and run \"swarm service update --force {}\"",
+        paths.join(", "),
+        task.service_name
+    ))
 }
 
 /// Rejects a service that takes over the volume of one that has left the stack's files and still runs. `left` are the
@@ -113,6 +138,15 @@ fn hazards(view: &View, spec: &ServiceSpec) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for mount in &spec.task.container.mounts {
         match (&mount.source, shared_name(spec, mount)) {
+            (_, Some(name)) if spec.task.container.has_files_in(name) => {
+                found.extend((!mount.read_only && tasks_at_once(spec) > 1).then(|| {
+                    format!(
+                        "tasks on different nodes do not see what the others write to {}; if they only read it, mount \
+                         it with :ro",
+                        mount.target
+                    )
+                }));
+            }
             (_, Some(name)) => {
                 found.extend(replicas_hazard(view, spec, name, mount.read_only));
                 found.extend(second_writer(view, spec, name).filter(|_| !mount.read_only));
@@ -164,6 +198,7 @@ fn replicas_hazard(view: &View, spec: &ServiceSpec, name: &str, read_only: bool)
 }
 
 fn second_writer(view: &View, spec: &ServiceSpec, name: &str) -> Option<String> {
+    let is_server = |spec: &ServiceSpec| is_server(spec) && spec.task.restart.condition != RestartCondition::None;
     let writes = |other: &ServiceSpec| is_server(other) && written(other).any(|volume| volume == name);
     let mut users = view.users(ObjectRef::Volume(VolumeId::of(name)));
     let other = users.find(|user| is_server(spec) && user.spec.name != spec.name && writes(&user.spec))?;
@@ -184,4 +219,21 @@ fn replaced_volumes(view: &View, old: &ServiceSpec, new: &ServiceSpec) -> Vec<St
             .then(|| format!("{} starts empty in volume {next}; its data stays in volume {name}", is.target))
     };
     old.task.container.mounts.iter().filter_map(replaced).collect()
+}
+
+/// The volumes that were kept for the image of `old`, and that a task of `new` no longer mounts.
+fn hidden_image_volumes(old: &Service, new: &ServiceSpec) -> Vec<String> {
+    let mut next = new.task.container.clone();
+    next.keep_image_volumes(&new.name, &old.image_volumes);
+    let name_of = |mount: &Mount| match &mount.source {
+        MountSource::Volume { name, .. } => Some(name.clone()),
+        MountSource::Bind { .. } | MountSource::Tmpfs { .. } => None,
+    };
+    let hidden = |was: &Mount| {
+        let name = name_of(was).filter(|name| Some(name) == kept_volume_name(&new.name, &was.target).as_ref())?;
+        let is_kept = next.mounts.iter().any(|is| name_of(is).as_ref() == Some(&name));
+        let name = name.replace("{{.Task.Slot}}", "SLOT");
+        (!is_kept).then(|| format!("{} no longer has its data, which stays in volume {name}", was.target))
+    };
+    old.task_spec().container.mounts.iter().filter_map(hidden).collect()
 }

@@ -16,6 +16,7 @@ pub mod maintenance;
 mod names;
 mod network;
 mod node;
+mod one_off;
 mod pause;
 mod quota;
 mod reach;
@@ -31,7 +32,7 @@ pub use cluster::{KeyRotation, rotate_join_secrets, update_cluster};
 pub use content::{
     ContentWish, create_config, create_secret, remove_config, remove_secret, update_config, update_secret,
 };
-pub use hazards::{data_warnings, image_volume_warnings};
+pub use hazards::{conflict_warning, data_warnings, image_volume_warnings};
 pub use image_policy::change_image_policy;
 pub use names::fresh_service_name;
 pub use network::{
@@ -39,6 +40,7 @@ pub use network::{
     without_containers,
 };
 pub use node::{check_demotion, only_manager, remove_node, update_node};
+pub use one_off::{OneOffRequest, create_one_off, one_off_spec};
 pub use pause::pause_service;
 pub use quota::set_quota;
 pub use rollback::{promote_service, rollback_service, rollback_service_to};

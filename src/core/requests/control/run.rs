@@ -19,6 +19,9 @@ pub fn run_job(view: &View, id: ServiceId, now: WallTime) -> Result<(Txn, u64), 
             "service {name} is not a job: use \"swarm service update --force {name}\" to restart its tasks"
         ));
     };
+    if service.awaits_client {
+        return Ok((replace(service, Service { awaits_client: false, ..(**service).clone() }, now), job.iteration));
+    }
     if service.paused.is_some() {
         return Err(Refusal::NotNow(format!("job {name} is paused: run \"swarm service unpause {name}\" first")));
     }

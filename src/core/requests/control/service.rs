@@ -79,8 +79,13 @@ pub fn update_service(
     if spec.name != old.spec.name {
         return Err(Refusal::Unsupported("Name: renaming services is not supported"));
     }
+    if old.spec.task.one_off.is_some() {
+        return Err(Refusal::Unsupported("a one-off task cannot be updated: remove it and run the command again"));
+    }
     if std::mem::discriminant(&spec.mode) != std::mem::discriminant(&old.spec.mode) {
-        return Err(Refusal::Unsupported("Mode: service mode change is not allowed"));
+        return Err(Refusal::Unsupported(
+            "Mode: service mode change is not allowed: remove the service first; its volumes stay",
+        ));
     }
     crate::image::pin(view, &mut spec, Some(&old.spec))?;
     let has_new_credentials = spec.task.container.pull_auth != old.spec.task.container.pull_auth;

@@ -200,7 +200,7 @@ fn a_service_keeps_its_name_and_mode() {
     assert_eq!(update(spec("other")), "Name: renaming services is not supported");
     assert_eq!(
         update(ServiceSpec { mode: ServiceMode::Global, ..spec("web") }),
-        "Mode: service mode change is not allowed"
+        "Mode: service mode change is not allowed: remove the service first; its volumes stay"
     );
 }
 

@@ -250,7 +250,14 @@ pub fn release(view: &View, name: &str, now: WallTime) -> Result<Txn, Refusal> {
             node.display_name()
         ));
     }
-    let released: Vec<TaskId> = tasks().map(|task| task.id).collect();
+    Ok(give_up(view, old, now))
+}
+
+/// The transaction of [`release`], without its checks.
+pub(crate) fn give_up(view: &View, old: &Volume, now: WallTime) -> Txn {
+    let name = old.name.as_str();
+    let assigned = view.tasks_of_volume(old.id).filter(|task| task.status.state >= TaskState::Assigned);
+    let released: Vec<TaskId> = assigned.map(|task| task.id).collect();
     let mut release = match released.is_empty() {
         true => write(old, Change::Delete(ObjectRef::Volume(old.id)), now),
         false => replace(Volume { meta: old.meta, released, ..Volume::new(name, old.node) }, now),
@@ -262,5 +269,5 @@ pub fn release(view: &View, name: &str, now: WallTime) -> Result<Txn, Refusal> {
     };
     let given_up = view.copies(name).filter(is_given_up);
     release.changes.extend(given_up.map(|(node, copy)| copies::disown(node, name, copy)));
-    Ok(release)
+    release
 }

@@ -83,7 +83,7 @@ pub fn find(view: &View, confirmed: bool, measured: &Measurements, now: WallTime
     let mut found = Findings::default();
     cluster::examine(view, confirmed, measured, now, &mut found);
     found.problems.extend(data::problems(view, now));
-    for service in view.services().filter(|service| !service.removing) {
+    for service in view.services().filter(|service| !service.removing && service.spec.task.one_off.is_none()) {
         found.services_complete += usize::from(services::examine(view, service, now, &mut found));
     }
     found

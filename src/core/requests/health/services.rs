@@ -3,6 +3,8 @@
 use super::restarts::{self, FAST_PERIOD, RestartLoop};
 use super::{Findings, Kind, Problem, down_node, is_serving, replicas};
 use crate::WallTime;
+use crate::control::conflict_warning;
+use crate::dependency::release;
 use crate::model::*;
 use crate::plan::{ended_slots, held_back, is_current, service_reason, serving, waiting_reason};
 use crate::store::View;
@@ -79,7 +81,7 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
     // A command that is not to be restarted and has completed has done its work.
     let is_short = up + (ended.iter().filter(|task| task.status.state == TaskState::Complete).count() as u64) < wanted;
     let counts = format!("{up}/{wanted} replicas");
-    let is_complete = up >= wanted && looping.is_none();
+    let is_complete = !is_short && looping.is_none();
     if let Some(looping) = looping {
         let is_out = looping.period <= FAST_PERIOD && looping.slots >= wanted || is_short && up == 0;
         found
@@ -104,8 +106,21 @@ pub(super) fn examine(view: &View, service: &Service, now: WallTime, found: &mut
         found.problems.push(Problem { remedy, ..new("update", now, message) });
     } else if let Some(message) = held_back(view, service).filter(|_| !is_short) {
         found.problems.push(new("update", now, message));
+    } else if let Some(message) = failed_job(view, service).filter(|_| !is_short) {
+        let remedy = "deploy a fix, or run \"swarm stack rollback\"".to_owned();
+        found.problems.push(Problem { remedy, ..new("update", now, message) });
+    }
+    let running = || view.tasks_of_service(service.id).filter(|task| task.is_wanted());
+    if let Some((since, message)) = running().find_map(|task| Some((task.meta.created.wall, conflict_warning(task)?))) {
+        found.problems.push(new("files", since, message));
     }
     is_complete
+}
+
+/// Why the service's present version will not start, if that is a job's failure.
+fn failed_job(view: &View, service: &Service) -> Option<String> {
+    let job = release::awaited(view, service).filter(|awaited| release::has_failed(view, awaited.job))?.job;
+    Some(format!("its new version was not started, because {} failed", job.spec.name))
 }
 
 fn is_old(service: &Service, now: WallTime) -> bool {
@@ -219,6 +234,9 @@ fn stopped_update(view: &View, service: &Service) -> Option<String> {
 ///
 /// Jobs and updates in progress have verdicts of their own, such as a rollback.
 pub fn permanent_failure(view: &View, service: &Service) -> Option<String> {
+    if let Some(failure) = failed_job(view, service) {
+        return Some(failure);
+    }
     let is_updating = service.update_status.as_ref().is_some_and(|status| status.completed.is_none());
     let failed =
         || view.tasks_of_service(service.id).filter(|task| has_failed(task) && is_current(view, service, task));

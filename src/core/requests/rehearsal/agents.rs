@@ -1,5 +1,6 @@
 //! Agents to whom nothing goes wrong.
 
+use crate::dependency::release::is_awaited;
 use crate::model::*;
 use crate::store::{Change, View};
 use crate::{ServiceId, WallTime};
@@ -35,7 +36,8 @@ fn next(view: &View, task: &Task) -> Option<TaskStatus> {
     if pulled.as_ref().is_some_and(|new| task.status.pulled.as_ref().is_none_or(|old| old.request != new.request)) {
         return Some(TaskStatus { pulled, ..task.status.clone() });
     }
-    let is_job = view.service(task.service).is_some_and(|service| service.spec.mode.is_job());
+    let is_job =
+        view.service(task.service).is_some_and(|service| service.spec.mode.is_job() || is_awaited(view, service));
     // One state after the other, so that what stops has stopped before what takes its place is up.
     match state {
         TaskState::Ready | TaskState::Starting | TaskState::Running if task.paused => None,

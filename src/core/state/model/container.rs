@@ -208,6 +208,13 @@ pub struct ContainerSpec {
     pub endpoints: Vec<super::EndpointProbe>,
     /// Beyond the API: whether the task is to be replaced.
     pub liveness: Option<Probe>,
+    /// Extension: files of the project. Feature level 3.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<super::FilesMount>,
+    /// Extension: data stays as under Compose. Each slot keeps the volumes that the image declares, and a single replica
+    /// that writes to a host directory is bound to its node. Feature level 3.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keep_data: bool,
     /// Credentials for the registry, base64 of the API's `AuthConfig`; never shown.
     pub pull_auth: Option<crate::Sensitive<String>>,
 }

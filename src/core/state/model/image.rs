@@ -92,11 +92,11 @@ impl ImageVersion {
 }
 
 impl PlatformImage {
-    /// Whether it is for `platform`, of which an empty part matches any.
+    /// Whether it is for `platform`, where an empty part of either matches any.
     pub fn runs_on(&self, platform: &Platform) -> bool {
         let Platform { os, architecture } = platform.clone();
         let wanted = ImagePlatform { os, architecture, variant: String::new() }.normalised();
-        let matches = |wanted: &str, own: &str| wanted.is_empty() || wanted == own;
+        let matches = |wanted: &str, own: &str| wanted.is_empty() || own.is_empty() || wanted == own;
         matches(&wanted.os, &self.platform.os) && matches(&wanted.architecture, &self.platform.architecture)
     }
 

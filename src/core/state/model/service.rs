@@ -175,6 +175,9 @@ pub struct TaskSpec {
     /// Beyond the API: name of the service whose network the tasks are in, each in that of the task of its slot and on
     /// its node; empty: in their own.
     pub network_of: String,
+    /// Feature level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub one_off: Option<super::OneOff>,
 }
 
 /// API `LogDriver`.
@@ -437,6 +440,12 @@ pub struct Service {
     /// Where its one replica last ran with a writable host directory. Set by the store, from feature level 3.
     #[serde(default)]
     pub host_node: Option<crate::NodeId>,
+    /// With `keep_data`: the `VOLUME` paths that its images have declared. Set by the store.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub image_volumes: Vec<String>,
+    /// A one-off job whose task must not start yet, because its client has not attached.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_client: bool,
     /// Removal was asked for: tasks are stopped, then the service goes.
     pub removing: bool,
 }
@@ -484,6 +493,12 @@ impl ServiceSpec {
             backups: Vec::new(),
             min_available: None,
         }
+    }
+
+    /// The settings of a rollback. Without its own, it has the order of an update.
+    pub fn rollback_config(&self) -> UpdateConfig {
+        let order = self.update.as_ref().map(|update| update.order).unwrap_or_default();
+        self.rollback.clone().unwrap_or(UpdateConfig { order, ..UpdateConfig::default() })
     }
 
     /// See [`super::Task::wake_port`].
@@ -534,8 +549,17 @@ impl Service {
             token_images: Vec::new(),
             paused: None,
             host_node: None,
+            image_volumes: Vec::new(),
+            awaits_client: false,
             removing: false,
         }
+    }
+
+    /// The spec of a new task: the service's, with the volumes that are kept for its image.
+    pub fn task_spec(&self) -> TaskSpec {
+        let mut spec = self.spec.task.clone();
+        spec.container.keep_image_volumes(&self.spec.name, &self.image_volumes);
+        spec
     }
 
     /// How many slots a replicated service is to have; `None` in the other modes. What the autoscaler wants goes

@@ -43,6 +43,12 @@ pub struct StackRevision {
     pub written: WallTime,
     /// Who deployed it, as the client told; empty when it did not.
     pub author: String,
+    /// Who the manager authenticated, such as `token ci`. Feature level 3.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub caller: String,
+    /// The project's commit, as the client reported it. Feature level 3.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub commit: String,
     /// It was not deployed as a whole, but found when the next one was: made by docker's command line, or changed by hand.
     pub found: bool,
     /// The revision it brought back.
@@ -110,4 +116,7 @@ pub struct Stack {
     pub name: String,
     /// As it was last deployed, then what it was before, newest first. Never empty.
     pub revisions: Vec<StackRevision>,
+    /// When the leader removes the stack. Feature level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires: Option<WallTime>,
 }

@@ -140,6 +140,10 @@ pub struct TaskStatus {
     /// The image's `VOLUME` paths that got an anonymous volume. Feature level 3.
     #[serde(default)]
     pub image_volumes: Vec<String>,
+    /// Paths in the container whose new version in the project was not applied, because a container had changed them.
+    /// Feature level 3.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conflicts: Vec<String>,
 }
 
 /// A request to the node of a running task: pull the image of the task that is to replace it.
@@ -175,6 +179,7 @@ impl Default for TaskStatus {
             pulled: None,
             pause: PauseState::Unpaused,
             image_volumes: Vec::new(),
+            conflicts: Vec::new(),
         }
     }
 }
@@ -202,6 +207,8 @@ impl TaskStatus {
         }
         self.image_volumes.retain(|path| path.len() <= Self::PATH_BYTES_MAX);
         self.image_volumes.truncate(Self::IMAGE_VOLUMES_MAX);
+        self.conflicts.truncate(Self::IMAGE_VOLUMES_MAX);
+        self.conflicts.iter_mut().for_each(|path| path.truncate(path.floor_char_boundary(Self::PATH_BYTES_MAX)));
     }
 
     /// Cuts one text to its size.

@@ -13,6 +13,7 @@ const OOM_SCORE_ADJ: std::ops::RangeInclusive<i32> = -1000..=1000;
 const HEALTH_INTERVAL_MIN: std::time::Duration = std::time::Duration::from_millis(1);
 
 pub(super) fn container(container: &ContainerSpec) -> Result<(), Refusal> {
+    super::mounts::files(container)?;
     if container.image.is_empty() {
         return invalid("TaskTemplate.ContainerSpec.Image: image reference must be provided");
     }

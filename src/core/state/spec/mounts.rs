@@ -4,6 +4,8 @@ use super::{Refusal, invalid, name_pattern_holds, volume_options};
 use crate::model::*;
 use std::collections::BTreeSet;
 
+const FILES_MOUNTS_MAX: usize = 100;
+
 /// What must hold of mounts. Texts that are `open` are left out: they are filled in on the node, and looked at there.
 pub fn mounts(mounts: &[Mount], open: impl Fn(&str) -> bool) -> Result<(), Refusal> {
     let mut targets = BTreeSet::new();
@@ -62,4 +64,35 @@ pub fn is_tmpfs_option(option: &str) -> bool {
         Some(_) => false,
         None => matches!(option, "exec" | "noexec"),
     }
+}
+
+/// What must hold of a container's project files.
+pub(super) fn files(container: &ContainerSpec) -> Result<(), Refusal> {
+    if container.files.len() > FILES_MOUNTS_MAX {
+        return invalid(format!("Swarm.Files: a service can mount at most {FILES_MOUNTS_MAX} paths of its project"));
+    }
+    let mut targets = BTreeSet::new();
+    for (index, FilesMount { target, image, file, source: _ }) in container.files.iter().enumerate() {
+        let (place, path) = (format!("Swarm.Files[{index}]"), clean_path(target));
+        let is_other_kind = |mount: &Mount| match &mount.source {
+            MountSource::Volume { name, driver_options, subpath, no_copy, .. } => {
+                name.is_empty() || !driver_options.is_empty() || subpath != file || !no_copy
+            }
+            MountSource::Bind { .. } | MountSource::Tmpfs { .. } => true,
+        };
+        if !target.starts_with('/') || path == "/" {
+            return invalid(format!("{place}.Target: must be an absolute path other than /: {target}"));
+        }
+        let mut others = container.mounts.iter().filter(|mount| clean_path(&mount.target) == path);
+        if others.any(is_other_kind) || !targets.insert(path.clone()) {
+            return invalid(format!("{place}.Target: duplicate mount point: {target}"));
+        }
+        if !super::is_reference(image) || !image.contains('@') {
+            return invalid(format!("{place}.Image: must be a cluster image with its digest"));
+        }
+        if file.contains(['/', '\0']) || matches!(file.as_str(), "." | "..") {
+            return invalid(format!("{place}.File: must be a file's name without a directory"));
+        }
+    }
+    Ok(())
 }

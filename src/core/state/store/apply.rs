@@ -50,8 +50,12 @@ pub(super) fn change(view: &mut View, stamp: Stamp, change: &Change, events: &mu
                 if !regresses && !ended_otherwise {
                     task.status = status.clone();
                     note_times(task, stamp);
+                    volumes::keep_image_volumes(task);
                 }
             });
+            if let Some((service, paths)) = volumes::new_image_volumes(view, *task) {
+                edit_service(view, stamp, service, events, |service| service.image_volumes = paths);
+            }
             if let Some((service, node)) = volumes::new_host_node(view, *task) {
                 edit_service(view, stamp, service, events, |service| service.host_node = Some(node));
             }
@@ -430,6 +434,11 @@ fn create(view: &mut View, stamp: Stamp, object: &Object, events: &mut Vec<Event
             share_spec(task, &sibling.spec);
         }
     }
+    if let Object::Service(service) = &mut object
+        && service.spec.task.container.keep_data
+    {
+        Arc::make_mut(service).image_volumes = volumes::recorded_image_volumes(view, &service.spec.name);
+    }
     put(view, object.clone(), None);
     events.push(Event::Created(object));
     Ok(())
@@ -493,6 +502,7 @@ fn stamped(object: &Object, old: Option<&Object>, meta: Meta) -> Object {
                 service.spec_written = meta.updated;
             }
             service.host_node = service_of(old).map_or(service.host_node, |old| old.host_node);
+            service_of(old).into_iter().for_each(|old| service.image_volumes.clone_from(&old.image_volumes));
             service.paused = service_of(old).map_or(service.paused, |old| old.paused);
             let old = service_of(old).and_then(|old| old.update_status.as_ref());
             if let Some(status) = &mut service.update_status {

@@ -150,6 +150,9 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if !spec.task.container.endpoints.is_empty() {
         feature::require_level(view, 3, "Swarm.Endpoints")?;
     }
+    if spec.task.container.keep_data || !spec.task.container.files.is_empty() {
+        feature::require_level(view, 3, "\"swarm deploy\"")?;
+    }
     for policy in &spec.backups {
         feature::require_level(view, 3, "Swarm.Backups")?;
         if view.backup_target(crate::TargetId::of(&policy.target)).is_none() {

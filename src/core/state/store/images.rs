@@ -84,9 +84,9 @@ impl<'a> Named<'a> {
     pub fn in_view(view: &'a View) -> Self {
         let of_stacks = view.stacks().flat_map(|stack| &stack.revisions).flat_map(|revision| &revision.services);
         let specs = view.services().flat_map(|service| kept_specs(service)).chain(of_stacks).map(|spec| &spec.task);
-        let mut all: BTreeSet<&str> = specs.map(|spec| spec.container.image.as_str()).collect();
+        let mut all: BTreeSet<&str> = specs.flat_map(|spec| spec.container.images()).map(String::as_str).collect();
         for task in view.tasks() {
-            all.insert(&task.spec.container.image);
+            all.extend(task.spec.container.images().map(String::as_str));
             all.extend(task.pull.as_ref().map(|pull| pull.image.as_str()));
         }
         let mut named = Self::default();

@@ -259,15 +259,15 @@ fn rename(view: &mut View, old: Option<&Object>, new: Option<&Object>) {
 fn reindex_task(view: &mut View, old: Option<&Arc<Task>>, new: Option<&Arc<Task>>, id: TaskId) {
     shift(&mut view.tasks_by_service, old.map(|task| task.service), new.map(|task| task.service), id);
     shift(&mut view.tasks_by_node, old.and_then(|task| task.node), new.and_then(|task| task.node), id);
-    // The volumes of a task never change.
-    match (old, new) {
-        (None, Some(task)) => {
-            spec::local_volumes(task).iter().for_each(|one| shift(&mut view.tasks_by_volume, None, Some(one.id), id));
+    // Mounts are only ever added to a task.
+    let mounts = |task: Option<&Arc<Task>>| task.map(|task| task.spec.container.mounts.len());
+    if mounts(old) != mounts(new) {
+        for one in old.into_iter().flat_map(|task| spec::local_volumes(task)) {
+            shift(&mut view.tasks_by_volume, Some(one.id), None, id);
         }
-        (Some(task), None) => {
-            spec::local_volumes(task).iter().for_each(|one| shift(&mut view.tasks_by_volume, Some(one.id), None, id));
+        for one in new.into_iter().flat_map(|task| spec::local_volumes(task)) {
+            shift(&mut view.tasks_by_volume, None, Some(one.id), id);
         }
-        (Some(_), Some(_)) | (None, None) => {}
     }
     let networks = |task: Option<&Arc<Task>>| task.into_iter().flat_map(|task| attached(task)).collect::<Vec<_>>();
     let (was, is) = (networks(old), networks(new));

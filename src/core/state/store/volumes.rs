@@ -3,7 +3,11 @@
 use super::View;
 use crate::model::*;
 use crate::{NodeId, ServiceId, TaskId, feature, spec};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Paths in [`Service::image_volumes`].
+const IMAGE_VOLUMES_MAX: usize = 64;
 
 /// The node's report after these differences.
 pub(super) fn reported(view: &View, node: NodeId, changed: &Copies, gone: &[String]) -> Disk {
@@ -49,4 +53,28 @@ pub(super) fn new_host_node(view: &View, task: TaskId) -> Option<(ServiceId, Nod
     let has_run = matches!(task.status.state, TaskState::Running | TaskState::Complete);
     (has_run && task.is_wanted() && spec::is_singleton(&service.spec) && feature::level(view) >= 3)
         .then_some((service.id, task.node?))
+}
+
+/// Adds the mounts that the task's node has given it for the `VOLUME` paths in its status, so that they bind it.
+pub(super) fn keep_image_volumes(task: &mut Task) {
+    let (container, paths) = (&task.spec.container, &task.status.image_volumes);
+    if container.keep_data && paths.iter().any(|path| container.mounts.iter().all(|mount| mount.target != *path)) {
+        Arc::make_mut(&mut task.spec).container.keep_image_volumes(&task.service_name, paths);
+    }
+}
+
+/// The task's service and its new [`Service::image_volumes`], if the task's status adds to them. None is ever dropped,
+/// because a rollback may bring its image back.
+pub(super) fn new_image_volumes(view: &View, task: TaskId) -> Option<(ServiceId, Vec<String>)> {
+    let task = view.task(task).filter(|task| task.spec.container.keep_data)?;
+    let known = &view.service(task.service)?.image_volumes;
+    let added = task.status.image_volumes.iter().filter(|path| !known.contains(path));
+    let all: Vec<String> = known.iter().chain(added).take(IMAGE_VOLUMES_MAX).cloned().collect();
+    (all.len() > known.len()).then_some((task.service, all))
+}
+
+/// The paths of the volumes that an earlier service of this name has left. O(volumes).
+pub(super) fn recorded_image_volumes(view: &View, service: &str) -> Vec<String> {
+    let paths: BTreeSet<String> = view.volumes().filter_map(|volume| kept_volume_path(service, &volume.name)).collect();
+    paths.into_iter().take(IMAGE_VOLUMES_MAX).collect()
 }

@@ -84,6 +84,21 @@ pub async fn attach(containers: &Containers, id: &str, options: AttachOptions) -
     Ok(AttachSession { output: attached_output(output), input })
 }
 
+/// A TCP connection to a port of the container.
+pub async fn connect(containers: &Containers, id: &str, port: u16) -> Result<AttachSession, Failure> {
+    let stream = crate::tasks::connect(containers, id, port).await.map_err(|error| Failure::Conflict(error.0))?;
+    let _ = stream.set_nodelay(true);
+    let ((reader, mut writer), (input, mut chunks)) = (stream.into_split(), mpsc::channel::<Bytes>(INPUT_AHEAD));
+    // Dropping the writer closes its direction.
+    tokio::spawn(async move {
+        while let Some(chunk) = chunks.recv().await
+            && writer.write_all(&chunk).await.is_ok()
+        {}
+    });
+    let output = ReaderStream::new(reader).take_while(|chunk| std::future::ready(chunk.is_ok()));
+    Ok(AttachSession { output: output.map(|chunk| Ok((LogStream::Stdout, chunk?))).boxed(), input: Some(input) })
+}
+
 /// As [`attach`], of a container that is yet to run. A client that goes before has no part in it.
 pub fn attach_later(mut attached: oneshot::Receiver<Attached>, stdin: bool) -> AttachSession {
     let (input, pieces) = mpsc::channel(INPUT_AHEAD);

@@ -186,9 +186,17 @@ impl Containers for BoundLocal {
         Box::pin(async move {
             match self.standalone.get(id) {
                 Some(seen) => standalone::attach(self, &seen, request).await,
-                None => exec::attach(&self.engine.containers, id, exec::options(request, true)).await,
+                None => {
+                    let containers = &self.engine.containers;
+                    let stdin_once = containers.spec(id).is_ok_and(|spec| crate::tasks::Notes::of(&spec).stdin_once);
+                    exec::attach(containers, id, exec::options(request, !stdin_once)).await
+                }
             }
         })
+    }
+
+    fn dial_port<'a>(&'a self, id: &'a str, port: u16) -> Answer<'a, AttachSession> {
+        Box::pin(exec::connect(&self.engine.containers, id, port))
     }
 
     fn path_stat<'a>(&'a self, id: &'a str, path: &'a str) -> Answer<'a, PathStat> {

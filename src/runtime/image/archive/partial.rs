@@ -79,6 +79,9 @@ impl ImageStore {
             check_digest(&format!("the configuration of {shown}"), expected, &source.config)?;
         }
         let config = ConfigFile::parse(&source.config, &shown)?;
+        // Project files are for every processor.
+        let is_files = config.architecture.is_empty()
+            && config.to_public().labels.contains_key(swarm_core::model::LABEL_FILES_IMAGE);
         let diff_ids = config.rootfs.diff_ids;
         if diff_ids.len() != source.layers.len() {
             let reason = format!("it has {} layers, its configuration {}", source.layers.len(), diff_ids.len());
@@ -86,7 +89,7 @@ impl ImageStore {
         }
         let platform = format!("{}/{}", if config.os.is_empty() { "linux" } else { &config.os }, config.architecture);
         let platform = config.variant.filter(|v| !v.is_empty()).map_or(platform.clone(), |v| format!("{platform}/{v}"));
-        if platform.len() > 64 || crate::image::Platform::parse(&platform).is_err() {
+        if platform.len() > 64 || !is_files && crate::image::Platform::parse(&platform).is_err() {
             return Err(ImageError::BadManifest { what: shown, reason: "it names no valid platform".to_owned() });
         }
         let chain_ids = chain_ids(&diff_ids);

@@ -31,6 +31,12 @@ pub struct Member {
     pub size: u64,
 }
 
+impl Member {
+    pub fn whole(file: &File) -> io::Result<Self> {
+        Ok(Self { file: Arc::new(file.try_clone()?), offset: 0, size: file.metadata()?.len() })
+    }
+}
+
 impl Read for Member {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let wanted = buffer.len().min(usize::try_from(self.size).unwrap_or(usize::MAX));

@@ -168,6 +168,22 @@ pub async fn upload(
     send(client, images, name, stack, quiet).await
 }
 
+/// Uploads an image of one plain layer, which is given with its diff ID, as a version of `name`. The name does not move.
+pub async fn upload_layer(
+    client: &Client,
+    name: &str,
+    stack: &str,
+    config: &[u8],
+    (diff_id, layer): (&str, &std::fs::File),
+) -> Result<()> {
+    let layer =
+        archive::Member::whole(layer).map_err(|error| CliError::usage(format!("cannot upload {name}: {error}")))?;
+    let platform = ImagePlatform { os: "linux".to_owned(), architecture: String::new(), variant: String::new() };
+    let image =
+        Image { names: Vec::new(), platform, config: config.to_vec(), layers: vec![(diff_id.to_owned(), layer)] };
+    send(client, vec![image], name, Some(stack), true).await.map(drop)
+}
+
 /// Points the name at the upload, and returns the reference that pins a service to it.
 pub async fn publish(client: &Client, uploaded: &Uploaded) -> Result<String> {
     let digest = uploaded.reference.split_once('@').map(|(_, digest)| digest);

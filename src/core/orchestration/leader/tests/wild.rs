@@ -250,6 +250,7 @@ impl Wild {
             force_update: self.count(&[0]),
             at_most_one: self.seldom(Self::time),
             network_of: self.seldom(|w| w.text(&["web", "db"])).unwrap_or_default(),
+            one_off: None,
         }
     }
 

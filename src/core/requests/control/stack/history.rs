@@ -1,16 +1,18 @@
 //! What a stack is, by the labels of what there is, and what it was.
 
 use super::Refusal;
-use crate::StackId;
 use crate::control::service::{HISTORY_BYTES_MAX, spec_bytes};
 use crate::model::*;
 use crate::store::{Change, Object, ObjectRef, Precondition, View};
+use crate::{StackId, WallTime};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The services of a stack, by id.
+/// The services of a stack, by id, without its one-off jobs.
 pub(super) fn services(view: &View, name: &str) -> Vec<Arc<Service>> {
-    let own = |service: &&Arc<Service>| !service.removing && stack_of(&service.spec.labels) == Some(name);
+    let own = |service: &&Arc<Service>| {
+        !service.removing && service.spec.task.one_off.is_none() && stack_of(&service.spec.labels) == Some(name)
+    };
     view.services().filter(own).cloned().collect()
 }
 
@@ -97,6 +99,7 @@ pub(super) fn write(
     name: &str,
     before: StackRevision,
     after: StackRevision,
+    expires: Option<WallTime>,
     id: StackId,
 ) -> (u64, Option<(Vec<Precondition>, Change)>) {
     let old = view.stack_by_name(name);
@@ -123,14 +126,14 @@ pub(super) fn write(
     let revision = revisions.first().map_or(0, |newest| newest.number);
     bound(&mut revisions, view.spec_history_limit());
     match old {
-        Some(old) if old.revisions == revisions => (revision, None),
+        Some(old) if old.revisions == revisions && old.expires == expires => (revision, None),
         Some(old) => {
             let seen = Precondition::Version(ObjectRef::Stack(old.id), old.meta.version);
-            let stack = Stack { revisions, ..(**old).clone() };
+            let stack = Stack { revisions, expires, ..(**old).clone() };
             (revision, Some((vec![seen], Change::Replace(Object::Stack(Arc::new(stack))))))
         }
         None => {
-            let stack = Stack { id, meta: Meta::default(), name: name.to_owned(), revisions };
+            let stack = Stack { id, meta: Meta::default(), name: name.to_owned(), revisions, expires };
             (revision, Some((Vec::new(), Change::Create(Object::Stack(Arc::new(stack))))))
         }
     }

@@ -25,6 +25,7 @@ use crate::store::{Change, Conflict, Object, ObjectRef, Precondition, Store, Txn
 use crate::{ConfigId, NetworkId, SecretId, Sensitive, ServiceId, WallTime};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Estimated bytes of one transaction: a log entry takes 3 MiB, and the estimate may be wrong.
 const TXN_BYTES_MAX: usize = 5 << 19;
@@ -32,6 +33,8 @@ const TXN_BYTES_MAX: usize = 5 << 19;
 const CHANGE_BYTES: usize = 500;
 /// Longest name of who deploys, in bytes.
 const AUTHOR_BYTES_MAX: usize = 256;
+const COMMIT_BYTES_MAX: usize = 80;
+const TTL_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Why nothing of a stack was written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -78,6 +81,8 @@ pub struct Deployed {
     pub revision: u64,
     /// The one that it brings back.
     pub restores: Option<u64>,
+    /// See [`Stack::expires`].
+    pub expires: Option<WallTime>,
 }
 
 /// A deployment in the making.
@@ -95,6 +100,11 @@ pub struct Deployment {
     handover: handover::Handover,
     /// See [`StackRevision::free_replicas`].
     free_replicas: Vec<String>,
+    /// The services that others of this deployment wait for to complete.
+    awaited: BTreeSet<String>,
+    caller: String,
+    commit: String,
+    expires: Option<WallTime>,
 }
 
 impl Deployment {
@@ -115,7 +125,42 @@ impl Deployment {
             done: Vec::new(),
             handover: handover::Handover::default(),
             free_replicas: Vec::new(),
+            awaited: BTreeSet::new(),
+            caller: String::new(),
+            commit: String::new(),
+            expires: view.stack_by_name(name).and_then(|stack| stack.expires),
         })
+    }
+
+    /// Records who was authenticated, and the commit that the client names. Older managers would drop both.
+    pub fn attribute(&mut self, caller: &str, commit: &str) -> Result<(), Refusal> {
+        if commit.len() > COMMIT_BYTES_MAX || !commit.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return spec::invalid(format!("commit: must be at most {COMMIT_BYTES_MAX} printable ASCII characters"));
+        }
+        if crate::feature::level(&self.start) >= 3 {
+            caller[..caller.floor_char_boundary(AUTHOR_BYTES_MAX)].clone_into(&mut self.caller);
+            commit.clone_into(&mut self.commit);
+        }
+        Ok(())
+    }
+
+    /// Sets the time after which the stack is removed, or makes it permanent. A permanent stack never gets one, so that a
+    /// preview under the wrong name does not remove production.
+    pub fn expire_after(&mut self, ttl: Option<Duration>) -> Result<(), Refusal> {
+        if let Some(ttl) = ttl {
+            crate::feature::require_level(&self.start, 3, "TTL")?;
+            if ttl.is_zero() || ttl > TTL_MAX {
+                return spec::invalid("TTL: must be more than 0 and at most 365 days");
+            }
+            if self.expires.is_none() && !self.before.is_empty() {
+                return Err(Refusal::NotNow(format!(
+                    "stack {} exists and does not expire, so it cannot become a preview: deploy under another name",
+                    self.name
+                )));
+            }
+        }
+        self.expires = ttl.map(|ttl| self.now + ttl);
+        Ok(())
     }
 
     /// The state so far: the next part is decided on it.
@@ -278,6 +323,9 @@ impl Deployment {
             super::hazards::check_rename(spec, &left)
                 .map_err(|refusal| of("create", "service", &spec.name, refusal))?;
         }
+        let dependencies = wanted.iter().flat_map(|spec| &spec.depends_on);
+        let awaited = dependencies.filter(|dependency| dependency.condition == DependencyCondition::Completed);
+        self.awaited = awaited.map(|dependency| dependency.service.clone()).collect();
         self.release_ports(&wanted.iter().collect::<Vec<_>>());
         self.in_any_order(wanted, &mut |deployment, spec| deployment.service(spec, ServiceId(id())))
     }
@@ -314,6 +362,10 @@ impl Deployment {
         };
         self.check_own("service", &name, &old.spec.labels)?;
         keep(old, &mut spec);
+        // The deploy could not succeed without another attempt.
+        if self.awaited.contains(&name) && crate::dependency::release::has_failed(&view, old) {
+            spec.task.force_update = old.spec.task.force_update + 1;
+        }
         let done = Done { object: ObjectRef::Service(old.id), name: name.clone(), deed: Deed::Update };
         let made = update_service(&view, old.id, old.meta.version, spec, self.now);
         if made.as_ref().is_ok_and(|txn| leaves(old, txn)) && !self.handover.is_giver(old.id) {
@@ -337,6 +389,8 @@ impl Deployment {
         let mut after = StackRevision {
             written: self.now,
             author: author.to_owned(),
+            caller: self.caller.clone(),
+            commit: self.commit.clone(),
             restores,
             ..history::present(&self.view(), &self.name)
         };
@@ -348,14 +402,20 @@ impl Deployment {
             after.free_replicas.append(&mut self.free_replicas);
             after.free_replicas.sort();
         }
-        let (revision, change) = history::write(&self.start, &self.name, self.before.clone(), after, id);
+        let (revision, change) = history::write(&self.start, &self.name, self.before.clone(), after, self.expires, id);
         let mut rest = joined(self.now, std::mem::take(&mut self.rest));
         share_histories(&mut rest.changes);
         if let Some((preconditions, change)) = change {
             rest.preconditions.extend(preconditions);
             rest.changes.push(change);
         }
-        Ok(Deployed { txns: packed(self.now, self.contents, rest), done: self.done, revision, restores })
+        Ok(Deployed {
+            txns: packed(self.now, self.contents, rest),
+            done: self.done,
+            revision,
+            restores,
+            expires: self.expires,
+        })
     }
 }
 

@@ -21,6 +21,7 @@ impl Deployment {
     /// goes. Ids of what is made anew are drawn from `id`.
     pub fn restore(mut self, to: Option<u64>, author: &str, id: &mut dyn FnMut() -> u128) -> Result<Deployed, Refused> {
         let revision = self.wanted(to)?;
+        self.commit.clone_from(&revision.commit);
         let mut renamed = Renamed::default();
         let view = self.view();
         for service in history::services(&view, &self.name) {

@@ -321,6 +321,7 @@ impl Lab {
             stack: String::new(),
             routing: Default::default(),
             named: Vec::new(),
+            acts_for: None,
         };
         self.state.services.insert(ServiceId(id), service);
     }

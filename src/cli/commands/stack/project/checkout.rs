@@ -1,0 +1,277 @@
+//! Reads the paths that a project mounts: what git ignores, what holds data, and the image that carries the rest.
+
+use crate::client::Client;
+use crate::commands::build::process::scratch_file;
+use crate::commands::image::cluster;
+use crate::error::{CliError, Result};
+use crate::units::binary_size;
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Seek as _};
+use std::path::{Path, PathBuf};
+use swarm_core::model::{FILES_BYTES_MAX, FILES_DEPTH_MAX, FILES_DIRECTORY, FILES_ENTRIES_MAX, LABEL_FILES_IMAGE};
+
+/// They only make git keep a directory, or are left by a file manager.
+const PLACEHOLDERS: [&str; 5] = [".gitkeep", ".keep", ".gitignore", ".empty", ".DS_Store"];
+/// Of PostgreSQL, MySQL and MariaDB, MongoDB, and Redis. Replacing single files in their directories corrupts them.
+const DATABASE_FILES: [&str; 5] = ["PG_VERSION", "ibdata1", "WiredTiger", "dump.rdb", "appendonlydir"];
+/// PostgreSQL 18 keeps its data two directories below its volume.
+const DATABASE_DEPTH: usize = 2;
+
+/// What is at a mounted path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Found {
+    Absent,
+    File,
+    /// A directory with nothing but placeholders.
+    Empty,
+    /// A directory that git ignores, or all of whose content it ignores.
+    Ignored,
+    /// A database's directory, or one that a container has made unreadable.
+    Database,
+    Directory,
+}
+
+/// The project's directory, and the ignore rules of its repository. The user's global rules do not count, so that everybody
+/// deploys the same.
+pub struct Checkout {
+    top: PathBuf,
+    /// Of a pushed commit: has the directories that git ignores.
+    pub work_tree: Option<PathBuf>,
+    rules: RefCell<BTreeMap<PathBuf, Gitignore>>,
+}
+
+fn entries(directory: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
+    let read = |entry: io::Result<fs::DirEntry>| entry.and_then(|entry| Ok((entry.path(), entry.metadata()?)));
+    let mut all = fs::read_dir(directory)?.map(read).collect::<io::Result<Vec<_>>>()?;
+    all.sort_by(|one, other| one.0.cmp(&other.0));
+    Ok(all)
+}
+
+fn name_of(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+}
+
+fn is_env_file(path: &Path, meta: &fs::Metadata) -> bool {
+    meta.is_file() && (name_of(path).starts_with(".env") || name_of(path).ends_with(".env"))
+}
+
+fn is_database(directory: &Path) -> bool {
+    DATABASE_FILES.iter().any(|name| directory.join(name).exists())
+}
+
+impl Checkout {
+    pub fn new(project: &Path) -> Self {
+        let top = project.ancestors().find(|directory| directory.join(".git").exists()).unwrap_or(project);
+        Self { top: top.to_owned(), work_tree: None, rules: RefCell::default() }
+    }
+
+    /// By the rules for this entry alone, whatever holds for its directory.
+    fn matches(&self, path: &Path, is_directory: bool) -> bool {
+        let read = |directory: &Path| {
+            let mut builder = GitignoreBuilder::new(directory);
+            // As git does, it skips a file that is absent and a line that is no pattern.
+            [".git/info/exclude", ".gitignore"].iter().for_each(|name| drop(builder.add(directory.join(name))));
+            builder.build().unwrap_or_else(|_| Gitignore::empty())
+        };
+        let mut rules = self.rules.borrow_mut();
+        let directories = path.ancestors().skip(1).take_while(|directory| directory.starts_with(&self.top));
+        let mut verdicts = directories.filter_map(|directory| {
+            let verdict =
+                rules.entry(directory.to_owned()).or_insert_with(|| read(directory)).matched(path, is_directory);
+            (!verdict.is_none()).then(|| verdict.is_ignore())
+        });
+        verdicts.next().unwrap_or(false)
+    }
+
+    /// Where to read a mounted path from, and what is there.
+    pub fn locate(&self, path: &Path) -> io::Result<(PathBuf, Found)> {
+        let found = self.survey(path)?;
+        if let (Found::Absent | Found::Empty, Some(tree), Ok(below)) =
+            (found, &self.work_tree, path.strip_prefix(&self.top))
+            && Self::new(tree).survey(&tree.join(below))? == Found::Ignored
+        {
+            return Ok((tree.join(below), Found::Ignored));
+        }
+        Ok((path.to_owned(), found))
+    }
+
+    fn survey(&self, path: &Path) -> io::Result<Found> {
+        match fs::metadata(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Found::Absent),
+            Ok(meta) if meta.is_file() => return Ok(Found::File),
+            Ok(meta) if !meta.is_dir() => return Err(io::Error::other("it is neither a file nor a directory")),
+            other => other?,
+        };
+        Ok(match self.survey_directory(path, 0) {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Found::Database,
+            Ok(Found::Directory) if path.ancestors().any(|directory| self.matches(directory, true)) => Found::Ignored,
+            other => other?,
+        })
+    }
+
+    /// A database counts only if there is nothing else that git would keep.
+    fn survey_directory(&self, directory: &Path, depth: usize) -> io::Result<Found> {
+        if is_database(directory) {
+            return Ok(Found::Database);
+        }
+        let mut found = Found::Empty;
+        for (path, meta) in entries(directory)?.iter().filter(|(path, _)| !PLACEHOLDERS.contains(&name_of(path))) {
+            let inner = match meta.is_dir() && depth < DATABASE_DEPTH {
+                true => self.survey_directory(path, depth + 1).unwrap_or(Found::Database),
+                false => Found::Directory,
+            };
+            found = match inner {
+                Found::Database => Found::Database,
+                Found::Directory if !self.matches(path, meta.is_dir()) => return Ok(Found::Directory),
+                _ if inner == Found::Empty || found == Found::Database => found,
+                _ => Found::Ignored,
+            };
+        }
+        Ok(found)
+    }
+
+    /// Packs the file or directory. With `is_filtered`, what git ignores is left out, except for env files. So are databases
+    /// and the paths in `apart`.
+    pub fn pack(&self, path: &Path, image_name: String, is_filtered: bool, apart: &[&Path]) -> Result<Bundle> {
+        let tar = tar::Builder::new(BufWriter::new(scratch_file()?));
+        let mut packer = Packer { checkout: self, is_filtered, apart, tar, contents: Contents::default() };
+        let failed = |error: io::Error| CliError::usage(error.to_string());
+        let file = packer.root(path).map_err(failed)?;
+        let layer = packer.tar.into_inner().and_then(|writer| Ok(writer.into_inner()?)).map_err(failed)?;
+        let (contents, mut hasher) = (packer.contents, Sha256::new());
+        (&layer).rewind().and_then(|()| io::copy(&mut &layer, &mut hasher)).map_err(failed)?;
+        let diff_id = format!("sha256:{:x}", hasher.finalize());
+        // Without an architecture, it is for every node. With its name, it is never another stack's image.
+        let config = json!({
+            "architecture": "",
+            "os": "linux",
+            "config": { "Labels": { LABEL_FILES_IMAGE: image_name } },
+            "rootfs": { "type": "layers", "diff_ids": [diff_id] },
+        });
+        Ok(Bundle { name: image_name, config: config.to_string().into_bytes(), diff_id, layer, file, contents })
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Contents {
+    pub files: usize,
+    pub bytes: u64,
+    /// Relative to the mounted directory.
+    pub left_out: Vec<String>,
+    /// Env files that are packed although git ignores them, unless they are empty. Also relative.
+    pub ignored: Vec<String>,
+    entries: usize,
+}
+
+/// The image of one mounted path. Equal content and modes give an equal image.
+#[derive(Debug)]
+pub struct Bundle {
+    name: String,
+    config: Vec<u8>,
+    diff_id: String,
+    layer: File,
+    /// See [`swarm_core::model::FilesMount::file`].
+    pub file: String,
+    pub contents: Contents,
+}
+
+impl Bundle {
+    pub fn reference(&self) -> String {
+        format!("{}@sha256:{:x}", self.name, Sha256::digest(&self.config))
+    }
+
+    /// The name is never published, so the cluster keeps a version only for as long as a revision needs it.
+    pub async fn upload(&self, client: &Client, stack: &str) -> Result<()> {
+        cluster::upload_layer(client, &self.name, stack, &self.config, (&self.diff_id, &self.layer)).await
+    }
+}
+
+struct Packer<'a> {
+    checkout: &'a Checkout,
+    is_filtered: bool,
+    apart: &'a [&'a Path],
+    tar: tar::Builder<BufWriter<File>>,
+    contents: Contents,
+}
+
+impl Packer<'_> {
+    /// Returns the name of the file, or nothing for a directory.
+    fn root(&mut self, path: &Path) -> io::Result<String> {
+        let (meta, top) = (fs::metadata(path)?, Path::new(FILES_DIRECTORY));
+        if meta.is_dir() {
+            return self.entry(path, &meta, top).map(|()| String::new());
+        }
+        self.tar.append_data(&mut header(tar::EntryType::Directory, 0o755, 0), top, io::empty())?;
+        self.entry(path, &meta, &top.join(name_of(path))).map(|()| name_of(path).to_owned())
+    }
+
+    fn entry(&mut self, path: &Path, meta: &fs::Metadata, name: &Path) -> io::Result<()> {
+        let at = |error: io::Error| io::Error::other(format!("cannot read {}: {error}", path.display()));
+        self.contents.entries += 1;
+        self.contents.bytes += if meta.is_file() { meta.len() } else { 0 };
+        if self.contents.bytes > FILES_BYTES_MAX
+            || self.contents.entries > FILES_ENTRIES_MAX
+            || name.iter().count() > FILES_DEPTH_MAX
+        {
+            let size = binary_size(FILES_BYTES_MAX.cast_signed());
+            return Err(io::Error::other(format!(
+                "it exceeds the limit of {size}, {FILES_ENTRIES_MAX} entries or {FILES_DEPTH_MAX} levels at {}",
+                path.display()
+            )));
+        }
+        let mut original = tar::Header::new_gnu();
+        original.set_metadata(meta);
+        // Windows has no modes. As under Docker Desktop, a script can then be run.
+        let mode = if cfg!(windows) { 0o755 } else { original.mode()? & 0o777 };
+        if meta.is_symlink() {
+            let target = fs::read_link(path).map_err(at)?;
+            return self.tar.append_link(&mut header(tar::EntryType::Symlink, 0o777, 0), name, target);
+        }
+        if meta.is_file() {
+            let content = fs::read(path).map_err(at)?;
+            self.contents.files += 1;
+            let mut header = header(tar::EntryType::Regular, mode, content.len() as u64);
+            return self.tar.append_data(&mut header, name, content.as_slice());
+        }
+        self.tar.append_data(&mut header(tar::EntryType::Directory, mode, 0), name, io::empty())?;
+        for (path, meta) in entries(path).map_err(at)? {
+            let name = name.join(path.file_name().unwrap_or_default());
+            let shown = name.strip_prefix(FILES_DIRECTORY).unwrap_or(&name).display().to_string().replace('\\', "/");
+            if self.is_left_out(&path, &meta) {
+                self.contents.left_out.extend((name_of(&path) != ".git").then_some(shown));
+            } else {
+                let is_ignored = is_env_file(&path, &meta) && meta.len() > 0 && self.checkout.matches(&path, false);
+                self.contents.ignored.extend(is_ignored.then_some(shown));
+                self.entry(&path, &meta, &name)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_left_out(&self, path: &Path, meta: &fs::Metadata) -> bool {
+        let name = name_of(path);
+        name == ".git"
+            // An image layer would take it for a deletion.
+            || name.starts_with(".wh.")
+            || !(meta.is_file() || meta.is_dir() || meta.is_symlink())
+            || self.apart.contains(&path)
+            || self.is_filtered && !is_env_file(path, meta) && self.checkout.matches(path, meta.is_dir())
+            || self.is_filtered && meta.is_dir() && is_database(path)
+    }
+}
+
+fn header(kind: tar::EntryType, mode: u32, size: u64) -> tar::Header {
+    let mut header = tar::Header::new_gnu();
+    header.set_entry_type(kind);
+    header.set_mode(mode);
+    header.set_size(size);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_mtime(0);
+    header
+}

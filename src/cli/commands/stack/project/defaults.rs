@@ -1,0 +1,67 @@
+//! The settings that `swarm deploy` adds, so that services keep their data and update without losing requests.
+
+use crate::error::{CliError, Result};
+use compose::{Stack, StackService, VolumeBackup};
+use std::collections::BTreeSet;
+use swarm_core::model::*;
+use swarm_core::spec::writes_host_directory;
+
+/// Called when the mounts from the project are settled.
+pub fn apply(stack: &mut Stack) {
+    let dependencies = stack.services.iter().flat_map(|service| &service.spec.depends_on);
+    let awaited = dependencies.filter(|dependency| dependency.condition == DependencyCondition::Completed);
+    let awaited: BTreeSet<String> = awaited.map(|dependency| dependency.service.clone()).collect();
+    for service in &mut stack.services {
+        let spec = &mut service.spec;
+        // A migration that uses the database's image must not be bound to a node by that image's `VOLUME`.
+        spec.task.container.keep_data = !spec.mode.is_job() && !awaited.contains(&spec.name);
+        for mount in &mut spec.task.container.mounts {
+            if let MountSource::Volume { name, labels, .. } = &mut mount.source
+                && name.is_empty()
+                && spec.schedule.is_none()
+                && let Some(kept) = kept_volume_name(&spec.name, &mount.target)
+            {
+                *name = kept;
+                labels.insert(LABEL_NAMESPACE.to_owned(), stack.name.clone());
+            }
+        }
+        let Some(port) = spec.endpoint.routes.first().map(|route| route.port) else { continue };
+        spec.task.container.readiness.get_or_insert(Probe::of(ProbeAction::Tcp { port }));
+        if !service.has_update_order && can_run_twice(service) {
+            service.spec.update.get_or_insert_default().order = UpdateOrder::StartFirst;
+            if let Some(rollback) = service.spec.rollback.as_mut().filter(|_| !service.has_rollback_order) {
+                rollback.order = UpdateOrder::StartFirst;
+            }
+        }
+    }
+}
+
+/// Whether a slot's old and new task can run at the same time.
+fn can_run_twice(StackService { spec, networks, .. }: &StackService) -> bool {
+    let container = &spec.task.container;
+    let is_data = |mount: &Mount| {
+        matches!(mount.source, MountSource::Volume { .. })
+            && !mount.read_only
+            && container.files_at(&mount.target).is_none()
+    };
+    !spec.mode.is_job()
+        && !container.mounts.iter().any(is_data)
+        && !writes_host_directory(container)
+        && spec.endpoint.ports.iter().all(|port| port.mode != PublishMode::Host)
+        && networks.iter().all(|network| network.address.is_none() && network.address6.is_none())
+        && spec.task.at_most_one.is_none()
+        && spec.task.placement.max_replicas_per_node == 0
+        && spec.task.resources.reservations.generic.is_empty()
+}
+
+/// Attaches the `x-backup` of the volumes that have only now got their names. `SLOT` in a name stands for every slot.
+pub fn attach_backups(stack: &mut Stack) -> Result<()> {
+    for mut backup in std::mem::take(&mut stack.unattached_backups) {
+        backup.policy.volume = backup.policy.volume.replace(".SLOT-", ".{{.Task.Slot}}-");
+        let failed = |why: String| CliError::usage(format!("{}: x-backup: {why}", backup.place));
+        if !backup.attach(&mut stack.services).map_err(failed)? {
+            eprintln!("warning: {}: {}", backup.place, VolumeBackup::NOT_MOUNTED);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,76 @@
+//! What the cluster has of a stack before a deploy.
+
+use super::super::{images, path};
+use crate::client::Client;
+use crate::error::{CliError, Result};
+use crate::json::{flag, list, text};
+use compose::Stack;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use swarm_core::model::{LABEL_IGNORED_FILES, LABEL_ONE_OFF, clean_path};
+
+#[derive(Debug, Default)]
+pub struct Deployed {
+    /// API `Service`s, without one-off jobs.
+    pub services: Vec<Value>,
+    /// Also those that no service mounts any more. True if one has data, which nodes report with a delay.
+    pub volumes: BTreeMap<String, bool>,
+    pub is_preview: bool,
+}
+
+const MOUNTS: &str = "/Spec/TaskTemplate/ContainerSpec/Mounts";
+const FILES: &str = "/Spec/Swarm/Files";
+
+impl Deployed {
+    pub async fn fetch(client: &Client, stack: &str) -> Result<Self> {
+        let volumes = async {
+            client.list(&path(stack, "/volumes"), &[]).await.map_err(|error| match error {
+                CliError::Daemon { status: 404, .. } => CliError::hinted(
+                    "this cluster does not support \"swarm deploy\"",
+                    "upgrade swarm on all nodes, or use \"swarm stack deploy\"",
+                ),
+                other => other,
+            })
+        };
+        // It serves only a warning, and a new stack has no record.
+        let record = async { Ok(client.get(&path(stack, "?brief=1")).await.unwrap_or_default()) };
+        let (mut services, volumes, record) = tokio::try_join!(images::services(client, stack), volumes, record)?;
+        services.retain(|service| service["Spec"]["Labels"][LABEL_ONE_OFF].is_null());
+        let volumes = volumes.iter().map(|volume| (text(volume, "/Name").to_owned(), flag(volume, "/HasData")));
+        Ok(Self { services, volumes: volumes.collect(), is_preview: record["ExpiresAt"].is_string() })
+    }
+
+    pub fn warn_of_orphans(&self, stack: &Stack) {
+        for name in self.services.iter().map(|service| text(service, "/Spec/Name")) {
+            if stack.services.iter().all(|service| service.spec.name != name) {
+                eprintln!("warning: service {name} is not in the files and keeps running; --prune removes it");
+            }
+        }
+    }
+
+    pub fn has_data(&self, volume: &str) -> bool {
+        self.volumes.get(volume) == Some(&true)
+    }
+
+    pub fn mounts(&self) -> impl Iterator<Item = &Value> {
+        self.services.iter().flat_map(|service| list(service, MOUNTS))
+    }
+
+    /// The files that were uploaded for this path of the project.
+    pub fn files(&self, name: &str) -> Option<&Value> {
+        self.services.iter().flat_map(|service| list(service, FILES)).find(|files| text(files, "/Source") == name)
+    }
+
+    /// Whether the service mounts something at `target`. `None` if it does not exist.
+    pub fn has_target(&self, service: &str, target: &str) -> Option<bool> {
+        let service = self.services.iter().find(|it| text(it, "/Spec/Name") == service)?;
+        let mut all = list(service, MOUNTS).iter().chain(list(service, FILES));
+        Some(all.any(|mount| clean_path(text(mount, "/Target")) == clean_path(target)))
+    }
+
+    /// See [`LABEL_IGNORED_FILES`].
+    pub fn ignored_files(&self) -> impl Iterator<Item = String> {
+        let labels = self.services.iter().filter_map(|service| service["Spec"]["Labels"][LABEL_IGNORED_FILES].as_str());
+        labels.flat_map(|label| serde_json::from_str::<Vec<String>>(label).unwrap_or_default())
+    }
+}

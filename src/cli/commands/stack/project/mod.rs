@@ -1,0 +1,148 @@
+//! `swarm deploy`: deploys a project with Compose's meaning.
+//!
+//! It finds the files, loads them in [`Dialect::Compose`], adapts the stack to a cluster and hands it to
+//! [`super::deploy`], which `swarm stack deploy` uses too.
+
+mod checkout;
+mod defaults;
+mod deployed;
+mod discover;
+pub mod git;
+mod mounts;
+mod urls;
+
+use super::deploy::{self, DeployArgs};
+use super::files::{FileArgs, warn};
+use super::images::ImageArgs;
+use super::{build, path};
+use crate::Context;
+use crate::client::Client;
+use crate::commands::build::BuildOptions;
+use crate::commands::build::process::interruptible;
+use crate::commands::dry_run::{DRY_RUN, DryRunOptions};
+use crate::commands::image::cluster;
+use crate::commands::service::stall::TimeoutOption;
+use crate::commands::token::lifetime;
+use crate::error::Result;
+use crate::output::table::write_out;
+use clap::Args;
+use compose::{Dialect, Loaded, Places, Stack};
+use futures_util::future::try_join_all;
+use std::path::PathBuf;
+
+#[derive(Debug, Args)]
+pub struct ProjectArgs {
+    /// Compose file; later files override earlier ones (repeatable) [default: $COMPOSE_FILE, else compose.yaml or
+    /// docker-compose.yml and its override file, in this directory or above]
+    #[arg(short, long = "file", value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Name of the stack [default: $COMPOSE_PROJECT_NAME, else the name in the files, else that of their directory]
+    #[arg(short, long, value_name = "NAME")]
+    project_name: Option<String>,
+    /// File of variables to substitute in the compose files (repeatable) [default: .env next to the first one]
+    #[arg(long = "env-file", value_name = "FILE")]
+    env_files: Vec<PathBuf>,
+    /// Enable a compose profile, or * for all (repeatable) [default: $COMPOSE_PROFILES]
+    #[arg(long = "profile", value_name = "NAME")]
+    profiles: Vec<String>,
+    /// Use the last builds instead of building
+    #[arg(long)]
+    no_build: bool,
+    #[command(flatten)]
+    build_options: BuildOptions,
+    /// Remove the stack's services that are no longer in the compose files or whose profile is not enabled
+    #[arg(long, visible_alias = "remove-orphans")]
+    prune: bool,
+    /// Remove the stack after this time, such as 12h or 2d; each deploy sets it anew, and one without it ends the expiry
+    #[arg(long, value_name = "DURATION", value_parser = lifetime)]
+    ttl: Option<i64>,
+    /// Send your registry credentials to the cluster so that nodes can pull the images
+    #[arg(long)]
+    with_registry_auth: bool,
+    #[command(flatten)]
+    dry_run: DryRunOptions,
+    /// Return at once, without waiting for the services to converge
+    #[arg(short, long)]
+    detach: bool,
+    /// Do not print progress
+    #[arg(short, long)]
+    quiet: bool,
+    #[command(flatten)]
+    timeout: TimeoutOption,
+}
+
+pub async fn run(context: &Context, args: ProjectArgs) -> Result<()> {
+    let files = FileArgs { compose_files: args.files, env_files: args.env_files, profiles: args.profiles };
+    let files = discover::complete(files)?;
+    let mut sources = files.read_as(Dialect::Compose)?;
+    sources.disk.fallback = git::pushed().map(|pushed| pushed.work_tree);
+    let name = args.project_name.unwrap_or_else(|| compose::project_name(&sources.files, &sources.env, &sources.disk));
+    let Loaded { mut stack, places, warnings } = deploy::loaded(&sources, Some(&name))?;
+    warn(&warnings);
+    let options = DeployArgs {
+        build: !args.no_build,
+        images: ImageArgs::as_compose(args.build_options.pulls()),
+        files,
+        build_options: args.build_options,
+        prune: args.prune,
+        detach: args.detach,
+        quiet: args.quiet,
+        timeout: args.timeout,
+        with_registry_auth: args.with_registry_auth,
+        stack: Some(name),
+        ttl: args.ttl,
+    };
+    interruptible(async {
+        let client = &context.client().await?;
+        let deployed = deployed::Deployed::fetch(client, &stack.name).await?;
+        let mut checkout = checkout::Checkout::new(sources.disk.root());
+        checkout.work_tree.clone_from(&sources.disk.fallback);
+        let plan = mounts::plan(&mut stack, &checkout, &deployed)?;
+        defaults::apply(&mut stack);
+        defaults::attach_backups(&mut stack)?;
+        plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+        if !options.prune {
+            deployed.warn_of_orphans(&stack);
+        }
+        if deployed.is_preview && options.ttl.is_none() {
+            eprintln!("warning: stack {} is a preview, and a deploy without --ttl makes it permanent", stack.name);
+        }
+        write_out(&plan.table(&stack)?);
+        if args.dry_run.dry_run {
+            return print_dry_run(client, &options, &stack, &places, args.dry_run).await;
+        }
+        let uploads = try_join_all(plan.bundles.iter().map(|bundle| bundle.upload(client, &stack.name)));
+        let building = build::to_build(&stack, options.build);
+        let (request, _) = tokio::try_join!(deploy::prepare(client, &options, &stack, &places, &building), uploads)?;
+        write_out(&request.changes(client).await?);
+        let response = request.submit(client).await?;
+        if !options.detach {
+            deploy::wait(client, &options, &stack, &response).await?;
+        }
+        write_out(&urls::page(client, &stack).await);
+        if let Some(expires) = response["ExpiresAt"].as_str() {
+            write_out(&format!("Stack {} will be removed at {expires}\n", stack.name));
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Prints what a deploy of the last builds would do. It builds and uploads nothing.
+async fn print_dry_run(
+    client: &Client,
+    options: &DeployArgs,
+    stack: &Stack,
+    places: &Places,
+    dry_run: DryRunOptions,
+) -> Result<()> {
+    let mut never_built = Vec::new();
+    for service in build::to_build(stack, options.build) {
+        write_out(&format!("{} would be built; a dry run does not show changes to its sources\n", service.spec.name));
+        let last = cluster::lookup(client, &service.spec.task.container.image).await?;
+        never_built.extend(last.is_none().then_some(service));
+    }
+    let body = options.body(client, stack, &build::last_built(client, stack, &never_built, true).await?).await?;
+    let report = client.post(&path(&stack.name, "/deploy"), &[DRY_RUN], Some(&body)).await;
+    dry_run.print(&report.map_err(|error| deploy::explained(places, error))?)
+}

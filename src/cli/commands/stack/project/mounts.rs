@@ -1,0 +1,397 @@
+//! Decides what each path that a project mounts becomes: uploaded files, a volume, or a path of the node.
+//!
+//! `x-mounts` decides first. Otherwise a path stays what the cluster has for it, and only a new one is judged by what is
+//! in the checkout.
+
+use super::checkout::{Bundle, Checkout, Found};
+use super::deployed::Deployed;
+use crate::error::{CliError, Result};
+use crate::json::{flag, text};
+use crate::output::table::{Output, Table};
+use crate::units::human_size;
+use compose::{LocalMount, MountChoice, Stack};
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use swarm_core::model::*;
+use swarm_core::spec::is_singleton;
+
+/// Entries that the plan names as left out of one path.
+const LEFT_OUT_SHOWN: usize = 5;
+const SLUG_BYTES_MAX: usize = 80;
+
+const MOUNTS: Table = Table {
+    headers: &[("Service", "SERVICE"), ("Source", "SOURCE"), ("Target", "TARGET"), ("Becomes", "BECOMES")],
+    template: "{{.Service}}\t{{.Source}}\t{{.Target}}\t{{.Becomes}}",
+    quiet: "Target",
+    ..Table::OURS
+};
+
+/// One mounted path.
+struct Source<'a> {
+    first: &'a LocalMount,
+    /// Where it is read from.
+    path: PathBuf,
+    found: Found,
+    is_mounted_writable: bool,
+    /// Some service mounts it writable, or may write to it through a mount of a directory above it.
+    is_written: bool,
+    /// The two differ, so that a checkout's files never get among a database's.
+    data_volume: String,
+    files_volume: String,
+}
+
+/// `-src-app` for `./src/app`. It ends with a hash if another path could have the same.
+fn slug(name: &str) -> String {
+    let relative = name.strip_prefix("./").or(name.strip_prefix('.').filter(|rest| rest.is_empty()));
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._/".contains(c);
+    let readable = relative.unwrap_or(name).trim_start_matches(['~', '/']).chars().take(SLUG_BYTES_MAX);
+    let readable: String = readable.map(|c| if is_plain(c) && c != '/' { c } else { '-' }).collect();
+    match relative.filter(|relative| relative.len() <= SLUG_BYTES_MAX && relative.chars().all(is_plain)) {
+        Some("") => String::new(),
+        Some(_) => format!("-{readable}"),
+        None => format!("-{readable}--{}", hex::encode(&Sha256::digest(name)[..4])),
+    }
+}
+
+impl Source<'_> {
+    fn error(&self, problem: &str, remedy: &str) -> CliError {
+        let LocalMount { place, name, .. } = self.first;
+        CliError::hinted(format!("{place}: {name} {problem}; nothing was changed"), remedy.replace("PATH", name))
+    }
+
+    /// What an earlier deploy made of it.
+    fn earlier(&self, deployed: &Deployed) -> Option<MountChoice> {
+        // As `swarm stack deploy` leaves it. The node may have data there.
+        let is_on_host = |mount: &Value| text(mount, "/Source") == self.first.path && !flag(mount, "/ReadOnly");
+        if deployed.files(&self.first.name).is_some() {
+            Some(MountChoice::Files)
+        } else if deployed.mounts().any(|mount| text(mount, "/Source") == self.data_volume) {
+            Some(MountChoice::Volume)
+        } else if deployed.mounts().any(is_on_host) {
+            Some(MountChoice::Host)
+        } else if deployed.has_data(&self.files_volume) && !deployed.has_data(&self.data_volume) {
+            Some(MountChoice::Files)
+        } else {
+            deployed.volumes.contains_key(&self.data_volume).then_some(MountChoice::Volume)
+        }
+    }
+
+    /// What it becomes, and why.
+    fn choose(&self, deployed: &Deployed) -> Result<(MountChoice, &'static str)> {
+        let earlier = self.earlier(deployed).filter(|earlier| {
+            // A file that was forgotten at the first deploy. Nothing can have used the directory in its place.
+            *earlier != MountChoice::Volume || self.found != Found::File || deployed.has_data(&self.data_volume)
+        });
+        let (choice, reason) = match (self.first.choice, earlier, self.found) {
+            (Some(choice), _, _) => (choice, "x-mounts"),
+            (None, Some(choice), _) => (choice, "as deployed before"),
+            (None, None, Found::Absent) => (MountChoice::Volume, "absent here"),
+            (None, None, Found::Empty) => (MountChoice::Volume, "empty here"),
+            (None, None, Found::Database) => (MountChoice::Volume, "holds a database here"),
+            (None, None, _) if self.first.name.starts_with('~') => {
+                let remedy =
+                    "to upload it, add \"x-mounts: {PATH: files}\"; or choose volume, or host for the node's own";
+                return Err(self.error("is in your home directory, which is not uploaded by default", remedy));
+            }
+            (None, None, Found::Ignored) if self.is_written => (MountChoice::Volume, "ignored by git"),
+            (None, None, Found::Ignored | Found::File | Found::Directory) => (MountChoice::Files, ""),
+        };
+        match (choice, self.found) {
+            (MountChoice::Files, Found::Absent) if deployed.files(&self.first.name).is_none() => Err(self.error(
+                "is to be uploaded, and does not exist here",
+                "restore it, or create it empty; what containers have written there is kept",
+            )),
+            (MountChoice::Volume, Found::File) => Err(self.error(
+                "is a file, and a volume is a directory",
+                "add \"x-mounts: {PATH: files}\"; what containers write to the file is kept",
+            )),
+            (MountChoice::Host, _) if !self.first.path.starts_with('/') => {
+                Err(self.error("is not a path of a Linux node", "write the node's absolute path in the mount"))
+            }
+            _ => Ok((choice, reason)),
+        }
+    }
+
+    fn warning(&self, choice: MountChoice) -> Option<String> {
+        let LocalMount { place, name, target, .. } = self.first;
+        let looks_like_a_file =
+            || [name, target].iter().all(|it| Path::new(it).extension().is_some_and(|it| it != "d"));
+        let problem = match self.found {
+            Found::Absent if choice == MountChoice::Files => {
+                return Some(format!("{place}: {name} does not exist here, so the deployed version stays"));
+            }
+            _ if choice != MountChoice::Volume || self.first.choice.is_some() => return None,
+            Found::Absent if looks_like_a_file() => "does not exist, so the container gets an empty directory",
+            Found::Directory | Found::Ignored | Found::Database => "is a volume, so its content here is not uploaded",
+            Found::Absent | Found::Empty | Found::File => return None,
+        };
+        Some(format!("{place}: {name} {problem}; to choose, set \"x-mounts: {{{name}: volume}}\", or files, or host"))
+    }
+}
+
+/// What the mounts from the project have become.
+#[derive(Debug, Default)]
+pub struct Plan {
+    /// To be uploaded.
+    pub bundles: Vec<Bundle>,
+    pub warnings: Vec<String>,
+    /// By service and target: the path in the project, and what it is now.
+    outcomes: BTreeMap<(String, String), (String, String)>,
+}
+
+fn container<'a>(stack: &'a mut Stack, service: &str) -> Option<&'a mut ContainerSpec> {
+    stack.services.iter_mut().find(|it| it.spec.name == service).map(|it| &mut it.spec.task.container)
+}
+
+fn is_writable(stack: &Stack, local: &LocalMount) -> bool {
+    let service = stack.services.iter().filter(|service| service.spec.name == local.service);
+    service.flat_map(|it| &it.spec.task.container.mounts).any(|mount| mount.target == local.target && !mount.read_only)
+}
+
+/// A mount of a directory above another mounted path. Under Compose, its service sees that path through it.
+struct Enclosing<'a> {
+    outer: &'a LocalMount,
+    is_writable: bool,
+    /// The mount that gives that service the same path here.
+    nested: LocalMount,
+    /// The service has no mount at that target.
+    is_free: bool,
+}
+
+fn enclosing<'a>(stack: &Stack, all: &'a [LocalMount], inner: &LocalMount) -> Vec<Enclosing<'a>> {
+    let enclosing = |outer: &'a LocalMount| {
+        let below = Path::new(&inner.path).strip_prefix(&outer.path).ok()?.to_str()?.replace('\\', "/");
+        let target = clean_path(&format!("{}/{below}", outer.target));
+        let mounts = &stack.services.iter().find(|it| it.spec.name == outer.service)?.spec.task.container.mounts;
+        let is_free = mounts.iter().all(|mount| clean_path(&mount.target) != target);
+        let nested = LocalMount { service: outer.service.clone(), target, ..inner.clone() };
+        Some(Enclosing { outer, is_writable: is_writable(stack, outer), nested, is_free })
+    };
+    all.iter().filter(|outer| outer.name != inner.name).filter_map(enclosing).collect()
+}
+
+/// A path, what it becomes, and its mounts.
+struct Decision<'a> {
+    source: Source<'a>,
+    choice: MountChoice,
+    reason: &'static str,
+    mounts: Vec<LocalMount>,
+    enclosing: Vec<Enclosing<'a>>,
+}
+
+impl Decision<'_> {
+    fn volume(&self, deployed: &Deployed) -> Option<&String> {
+        match self.choice {
+            MountChoice::Host => None,
+            MountChoice::Volume => Some(&self.source.data_volume),
+            MountChoice::Files => {
+                Some(&self.source.files_volume).filter(|it| self.source.is_written || deployed.has_data(it))
+            }
+        }
+    }
+
+    /// Returns the mounts that share this directory with the services that mount one above it, and a note for the plan.
+    /// Fails if a new mount would hide what containers have written.
+    fn nest(&self, all: &[Self], deployed: &Deployed, warnings: &mut Vec<String>) -> Result<(Vec<LocalMount>, String)> {
+        let (mut added, mut note) = (Vec::new(), String::new());
+        let (LocalMount { place, name, .. }, is_volume) = (self.source.first, self.choice == MountChoice::Volume);
+        for Enclosing { outer, is_writable, nested, is_free } in &self.enclosing {
+            let Some(above) = all.iter().find(|it| it.source.first.name == outer.name) else { continue };
+            let (Some(volume), false) = (above.volume(deployed), self.source.found == Found::File) else { continue };
+            // A database's volume would bind every service that mounts the source tree to its node.
+            let is_wanted = !self.source.is_mounted_writable || above.choice == MountChoice::Volume;
+            let is_shared = *is_free && *is_writable && is_volume && is_wanted;
+            let is_new = match deployed.has_target(&nested.service, &nested.target) {
+                Some(has_target) => !has_target,
+                None => is_volume && self.source.earlier(deployed).is_none(),
+            };
+            if (is_shared || !is_free) && is_new && deployed.has_data(volume) {
+                let problem = format!("would hide what containers may have written to it in volume {volume}");
+                if self.source.first.choice.is_none() {
+                    let choice = if is_volume { "volume" } else { "files" };
+                    let remedy = format!(
+                        "save {} of {} with \"swarm cp\" if it has data, then add \"x-mounts: {{PATH: {choice}}}\"",
+                        nested.target, nested.service
+                    );
+                    return Err(self.source.error(&problem, &remedy));
+                }
+                warnings.push(format!("{place}: {name} {}", problem.replace("would hide", "hides")));
+            }
+            if is_shared {
+                added.push(nested.clone());
+            } else if *is_free && above.choice == MountChoice::Volume {
+                let (service, outer) = (&outer.service, &outer.name);
+                warnings.push(format!("{place}: {name} is apart from {outer}, so {service} does not see it there"));
+            } else if *is_free && *is_writable && !self.source.is_mounted_writable {
+                note = format!("; not what {} writes to {}", outer.service, nested.target);
+            }
+        }
+        Ok((added, note))
+    }
+}
+
+/// Replaces the stack's mounts from the project. It changes nothing in the cluster.
+pub fn plan(stack: &mut Stack, checkout: &Checkout, deployed: &Deployed) -> Result<Plan> {
+    let (all, mut plan) = (stack.local_mounts.clone(), Plan::default());
+    let mut by_name: BTreeMap<&str, Vec<LocalMount>> = BTreeMap::new();
+    all.iter().for_each(|local| by_name.entry(&local.name).or_default().push(local.clone()));
+    let mut decided = Vec::new();
+    for (name, mounts) in by_name {
+        let Some(first) = all.iter().find(|local| local.name == name) else { continue };
+        let volume = |kind: &str| format!("{}_{kind}{}", stack.name, slug(name));
+        let is_mounted_writable = mounts.iter().any(|local| is_writable(stack, local));
+        let mut source = Source {
+            first,
+            path: PathBuf::from(&first.path),
+            found: Found::Absent,
+            is_mounted_writable,
+            is_written: is_mounted_writable,
+            data_volume: volume("dir"),
+            files_volume: volume("files"),
+        };
+        if first.choice != Some(MountChoice::Host) {
+            let remedy = "to mount the node's own path instead, add \"x-mounts: {PATH: host}\"";
+            let located = checkout.locate(&source.path);
+            (source.path, source.found) =
+                located.map_err(|error| source.error(&format!("cannot be read: {error}"), remedy))?;
+        }
+        let enclosing = enclosing(stack, &all, first);
+        source.is_written |= source.found == Found::Ignored && enclosing.iter().any(|it| it.is_free && it.is_writable);
+        let (choice, reason) = source.choose(deployed)?;
+        plan.warnings.extend(source.warning(choice));
+        decided.push(Decision { source, choice, reason, mounts, enclosing });
+    }
+    let apart = decided.iter().filter(|decision| decision.choice != MountChoice::Files);
+    let apart: Vec<&Path> = apart.map(|decision| Path::new(&decision.source.first.path)).collect();
+    let mut ignored: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+    for decision @ Decision { source, choice, reason, mounts, .. } in &decided {
+        let ((added, note), volume) =
+            (decision.nest(&decided, deployed, &mut plan.warnings)?, decision.volume(deployed));
+        let (outcome, files) = match (choice, deployed.files(&source.first.name)) {
+            (MountChoice::Host, _) => (format!("{} on the node ({reason})", source.first.path), None),
+            (MountChoice::Volume, _) => (format!("volume {} ({reason})", source.data_volume), None),
+            (MountChoice::Files, Some(files)) if source.found == Found::Absent => {
+                let files = ["/Image", "/File"].map(|field| text(files, field).to_owned());
+                ("the files that were uploaded before".to_owned(), Some(files))
+            }
+            (MountChoice::Files, _) => {
+                let bundle = pack(checkout, source, &stack.name, &apart)?;
+                let own = ignored_files(source, &bundle, deployed)?;
+                mounts.iter().for_each(|local| ignored.entry(&local.service).or_default().extend(own.clone()));
+                let described = (describe(&bundle, volume), Some([bundle.reference(), bundle.file.clone()]));
+                plan.bundles.push(bundle);
+                described
+            }
+        };
+        for local in mounts.iter().chain(&added) {
+            let row = (local.name.clone(), format!("{outcome}{note}"));
+            plan.outcomes.insert((local.service.clone(), local.target.clone()), row);
+            if *choice != MountChoice::Host {
+                replace(stack, local, volume, files.clone());
+            }
+        }
+    }
+    for spec in stack.services.iter_mut().map(|service| &mut service.spec) {
+        let names = ignored.get(spec.name.as_str()).filter(|names| !names.is_empty());
+        spec.labels.extend(names.map(|names| (LABEL_IGNORED_FILES.to_owned(), json!(names).to_string())));
+    }
+    Ok(plan)
+}
+
+/// The bundle's env files that git ignores. Fails if the deployed version has one that this checkout lacks, as a fresh
+/// clone does.
+fn ignored_files(source: &Source<'_>, bundle: &Bundle, deployed: &Deployed) -> Result<Vec<String>> {
+    let prefix = format!("{}/", source.first.name);
+    let is_lacking = |name: &String| name.strip_prefix(&prefix).is_some_and(|rest| !source.path.join(rest).exists());
+    if let Some(name) = deployed.ignored_files().find(is_lacking) {
+        let problem = format!("lacks {name}, which git ignores and the deployed version has");
+        return Err(source.error(&problem, "copy that file here; to deploy without its content, create it empty"));
+    }
+    Ok(bundle.contents.ignored.iter().map(|name| format!("{prefix}{name}")).collect())
+}
+
+fn pack(checkout: &Checkout, source: &Source<'_>, stack: &str, apart: &[&Path]) -> Result<Bundle> {
+    let repository = stack.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), " ");
+    let repository: Vec<&str> = repository.split_whitespace().chain(["files"]).collect();
+    // Two stacks may have one repository, so the tag tells both the stack and the path.
+    let tag = hex::encode(&Sha256::digest(&source.files_volume)[..6]);
+    let is_filtered = source.first.choice.is_none() && source.found != Found::Ignored;
+    let packed = checkout.pack(&source.path, format!("{}:{tag}", repository.join("-")), is_filtered, apart);
+    let remedy =
+        "copy large files into the image, have git ignore what is not needed, or add \"x-mounts: {PATH: volume}\"";
+    packed.map_err(|error| source.error(&format!("cannot be uploaded: {error}"), remedy))
+}
+
+fn describe(bundle: &Bundle, volume: Option<&String>) -> String {
+    let (contents, left_out) = (&bundle.contents, &bundle.contents.left_out);
+    let (size, plural) = (human_size(contents.bytes.cast_signed(), 3), if contents.files == 1 { "" } else { "s" });
+    let mut text = format!("{} uploaded file{plural} ({size})", contents.files);
+    text.extend(volume.map(|volume| format!(", with writes kept in volume {volume}")));
+    if !left_out.is_empty() {
+        text += &format!("; left out: {}", left_out[..left_out.len().min(LEFT_OUT_SHOWN)].join(", "));
+    }
+    text.extend(left_out.get(LEFT_OUT_SHOWN..).filter(|it| !it.is_empty()).map(|it| format!(" and {} more", it.len())));
+    text
+}
+
+/// `files` are the image and the file of a [`FilesMount`].
+fn replace(stack: &mut Stack, local: &LocalMount, volume: Option<&String>, files: Option<[String; 2]>) {
+    let labels = [(LABEL_NAMESPACE, &stack.name), (LABEL_PROJECT_PATH, &local.name.replace("{{", "{ {"))];
+    let labels = labels.map(|(key, value)| (key.to_owned(), value.clone())).into();
+    let Some(container) = container(stack, &local.service) else { return };
+    let old = container.mounts.extract_if(.., |mount| mount.target == local.target).last();
+    let (target, file) = (local.target.clone(), files.as_ref().map(|[_, file]| file.clone()).unwrap_or_default());
+    if let Some(name) = volume.cloned() {
+        let (driver, driver_options) = Default::default();
+        let source = MountSource::Volume { name, driver, driver_options, labels, no_copy: true, subpath: file };
+        container.mounts.push(Mount {
+            target: target.clone(),
+            source,
+            read_only: old.is_some_and(|old| old.read_only),
+        });
+    }
+    if let Some([image, file]) = files {
+        container.files.push(FilesMount { source: local.name.clone(), target, image, file });
+    }
+}
+
+impl Plan {
+    /// Every mount of the stack, and what it is in the cluster.
+    pub fn table(&self, stack: &Stack) -> Result<String> {
+        let mut rows = BTreeMap::new();
+        for spec in stack.services.iter().map(|service| &service.spec) {
+            for mount in &spec.task.container.mounts {
+                rows.insert((spec.name.clone(), mount.target.clone()), other_outcome(spec, mount));
+            }
+        }
+        rows.extend(self.outcomes.clone());
+        let row = |((service, target), (source, becomes))| json!({ "Service": service, "Source": source, "Target": target, "Becomes": becomes });
+        let rows: Vec<Value> = rows.into_iter().map(row).collect();
+        if rows.is_empty() { Ok(String::new()) } else { MOUNTS.render(&rows, &Output::default()) }
+    }
+}
+
+fn other_outcome(spec: &ServiceSpec, mount: &Mount) -> (String, String) {
+    let (source, outcome) = match &mount.source {
+        MountSource::Tmpfs { .. } => ("-", "tmpfs".to_owned()),
+        MountSource::Volume { name, .. } if name.is_empty() => ("-", "a new volume for each task".to_owned()),
+        MountSource::Volume { name, .. } if Some(name) == kept_volume_name(&spec.name, &mount.target).as_ref() => {
+            ("-", format!("volume {}, for each replica", name.replace("{{.Task.Slot}}", "SLOT")))
+        }
+        MountSource::Volume { name, .. } => (name.as_str(), format!("volume {name}")),
+        MountSource::Bind { path, .. } if is_docker_socket(path) || is_node_socket(path) => {
+            (path.as_str(), "the node's API socket".to_owned())
+        }
+        MountSource::Bind { path, .. } if !mount.read_only && is_singleton(spec) => {
+            (path.as_str(), "that path on the node, where the service then stays".to_owned())
+        }
+        MountSource::Bind { path, .. } => (path.as_str(), "that path on each task's node".to_owned()),
+    };
+    (source.to_owned(), outcome)
+}
+
+#[cfg(test)]
+#[path = "tests.rs"]
+mod tests;

@@ -1,0 +1,237 @@
+use super::super::super::deploy::loaded;
+use super::super::super::files::FileArgs;
+use super::super::defaults;
+use super::*;
+use crate::json::list;
+use compose::Dialect;
+use std::fs;
+
+struct Project(tempfile::TempDir);
+
+impl Project {
+    /// A name that ends with a slash is a directory.
+    fn with(files: &[(&str, &str)]) -> Self {
+        let project = Self(tempfile::tempdir().unwrap());
+        files.iter().for_each(|(name, text)| project.write(name, text));
+        project
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        let path = self.0.path().join(name);
+        fs::create_dir_all(if name.ends_with('/') { &path } else { path.parent().unwrap() }).unwrap();
+        if !name.ends_with('/') {
+            fs::write(path, text).unwrap();
+        }
+    }
+
+    fn plan(&self, yaml: &str, deployed: &Deployed) -> Result<(Stack, Plan)> {
+        let file = tempfile::Builder::new().prefix(".wh.").tempfile_in(self.0.path()).unwrap();
+        fs::write(&file, yaml).unwrap();
+        let mut stack =
+            loaded(&FileArgs::of(&[file.path().to_owned()]).read_as(Dialect::Compose)?, Some("shop"))?.stack;
+        drop(file);
+        let plan = plan(&mut stack, &Checkout::new(self.0.path()), deployed)?;
+        defaults::apply(&mut stack);
+        defaults::attach_backups(&mut stack)?;
+        Ok((stack, plan))
+    }
+
+    /// What the one mount of the one service becomes.
+    fn outcome(&self, mount: &str, top: &str, deployed: &Deployed) -> String {
+        match self.plan(&format!("services: {{web: {{image: web, volumes: ['{mount}']}}}}\n{top}"), deployed) {
+            Ok((_, plan)) => plan.outcomes.into_values().next().unwrap().1,
+            Err(error) => error.to_string(),
+        }
+    }
+}
+
+fn as_deployed(stack: &Stack) -> Deployed {
+    let request = api_types::json::stack_request(stack).unwrap();
+    Deployed {
+        services: list(&request, "/Services").iter().map(|it| json!({ "Spec": it })).collect(),
+        ..Deployed::default()
+    }
+}
+
+#[test]
+fn a_new_path_is_judged_by_what_the_checkout_has() {
+    let project = Project::with(&[
+        (".gitignore", "/ignored\r\nuploads/*\r\n!uploads/.gitkeep\r\n"),
+        ("conf", "abc"),
+        ("empty/sub/", ""),
+        ("kept/.gitkeep", ""),
+        ("ignored/file", "abc"),
+        ("uploads/photo", "abc"),
+        ("pg/18/docker/PG_VERSION", "18"),
+        ("src/main.py", "abc"),
+    ]);
+    for (mount, expected) in [
+        ("./conf:/x:ro", "1 uploaded file (3B)"),
+        ("./conf:/x", "1 uploaded file (3B), with writes kept in volume shop_files-conf"),
+        ("./src:/x", "1 uploaded file (3B), with writes kept in volume shop_files-src"),
+        ("./data/db:/x", "volume shop_dir-data-db (absent here)"),
+        ("./empty:/x", "volume shop_dir-empty (empty here)"),
+        ("./kept:/x", "volume shop_dir-kept (empty here)"),
+        ("./ignored:/x", "volume shop_dir-ignored (ignored by git)"),
+        ("./ignored:/x:ro", "1 uploaded file (3B)"),
+        ("./uploads:/x", "volume shop_dir-uploads (ignored by git)"),
+        ("./pg:/x", "volume shop_dir-pg (holds a database here)"),
+        (".:/x:ro", "4 uploaded files (46B); left out: ignored, pg/18/docker, uploads/photo"),
+    ] {
+        assert_eq!(project.outcome(mount, "", &Deployed::default()), expected, "{mount}");
+    }
+    let chosen = |mount, choice| project.outcome(mount, &format!("x-mounts: {choice}"), &Deployed::default());
+    assert_eq!(chosen("./src:/x", "{./src: volume}"), "volume shop_dir-src (x-mounts)");
+    assert!(chosen("./ignored:/x", "{./ignored: files}").starts_with("1 uploaded file"));
+    assert!(chosen("./src:/x", "{./src: host}").ends_with("/src on the node (x-mounts)"));
+    assert!(chosen("./conf:/x", "{./conf: volume}").contains("is a file, and a volume is a directory"));
+}
+
+#[test]
+fn a_later_deploy_keeps_the_choice() {
+    let (project, yaml) =
+        (Project::with(&[("src/a", "1")]), "services: {web: {image: web, volumes: [./data:/d, ./src:/s]}}");
+    let deployed = as_deployed(&project.plan(yaml, &Deployed::default()).unwrap().0);
+    project.write("data/file", "local");
+    project.write(".gitignore", "src");
+    assert_eq!(project.outcome("./data:/d", "", &deployed), "volume shop_dir-data (as deployed before)");
+    assert!(project.outcome("./src:/s", "", &deployed).starts_with("1 uploaded file"));
+    assert!(project.plan(yaml, &deployed).unwrap().1.warnings[0].contains("./data is a volume, so its content here"));
+    fs::remove_dir_all(project.0.path().join("src")).unwrap();
+    let (stack, plan) = project.plan(yaml, &deployed).unwrap();
+    assert!(plan.warnings[1].ends_with("./src does not exist here, so the deployed version stays"));
+    assert_eq!(as_deployed(&stack).services, deployed.services);
+
+    // Its node has not reported the first write yet.
+    let after_removal = Deployed { volumes: [("shop_dir-data".to_owned(), false)].into(), ..Deployed::default() };
+    assert_eq!(project.outcome("./data:/d", "", &after_removal), "volume shop_dir-data (as deployed before)");
+    let written = Deployed { volumes: [("shop_files-data".to_owned(), true)].into(), ..Deployed::default() };
+    assert!(project.outcome("./data:/d:ro", "", &written).ends_with("kept in volume shop_files-data"));
+    let mount = json!({ "Type": "bind", "Source": project.0.path().join("data") });
+    let services = vec![json!({ "Spec": { "TaskTemplate": { "ContainerSpec": { "Mounts": [mount] } } } })];
+    let by_stack_deploy = Deployed { services, ..Deployed::default() };
+    assert!(project.outcome("./data:/d", "", &by_stack_deploy).ends_with("on the node (as deployed before)"));
+}
+
+#[test]
+fn only_a_change_of_content_changes_the_services_that_mount_it() {
+    let project = Project::with(&[("a/file", "1"), ("b/file", "1"), (".gitignore", "*.log")]);
+    let yaml = "services: {a: {image: x, volumes: ['./a:/a:ro']}, b: {image: x, volumes: ['./b:/b']}}";
+    let specs = || project.plan(yaml, &Deployed::default()).unwrap().0.services;
+    let first = specs();
+    project.write("a/file", "1");
+    project.write("a/debug.log", "x");
+    assert_eq!(specs(), first);
+    project.write("b/file", "2");
+    let second = specs();
+    assert!(second[0] == first[0] && second[1] != first[1]);
+}
+
+#[test]
+fn a_directory_that_one_service_only_reads_is_filled_through_the_mount_above_it() {
+    let project = Project::with(&[("app.py", "")]);
+    let yaml = "services: {app: {image: x, volumes: ['.:/app']}, proxy: {image: x, volumes: ['./static:/www:ro']}, \
+        db: {image: x, volumes: ['./data:/data']}}";
+    let (_, plan) = project.plan(yaml, &Deployed::default()).unwrap();
+    let of_app = plan.outcomes.iter().filter(|((service, _), _)| service == "shop_app");
+    let of_app: Vec<_> = of_app.map(|((_, target), (source, _))| format!("{source}:{target}")).collect();
+    assert_eq!(of_app, [".:/app", "./static:/app/static"]);
+}
+
+#[test]
+fn a_path_above_the_limit_is_rejected_with_its_line() {
+    let project = Project::with(&[("big/", "")]);
+    fs::File::create(project.0.path().join("big/file")).unwrap().set_len(FILES_BYTES_MAX + 1).unwrap();
+    let error = project.outcome("./big:/x", "", &Deployed::default());
+    assert!(error.contains(":1: ./big cannot be uploaded: it exceeds the limit of 256MiB"), "{error}");
+}
+
+#[test]
+fn paths_that_read_alike_get_different_volumes() {
+    let names = [".", "./a/b", "./a-b", "./a b", "../a/b", "~/a/b", "./.a/b"].map(slug);
+    assert_eq!(names.iter().collect::<std::collections::BTreeSet<_>>().len(), names.len(), "{names:?}");
+    names.iter().for_each(|slug| swarm_core::spec::volume_name(&format!("shop_dir{slug}")).unwrap());
+}
+
+#[test]
+fn a_routed_service_starts_first_unless_two_of_its_tasks_would_collide() {
+    let project = Project::with(&[("src/a", "1")]);
+    for (settings, starts_first) in [
+        ("", true),
+        ("volumes: [./src:/app]", true),
+        ("deploy: {update_config: {parallelism: 2}}", true),
+        ("deploy: {update_config: {order: stop-first}}", false),
+        ("volumes: [./data:/data]", false),
+        ("volumes: [/data]", false),
+        ("volumes: [/srv:/data]", false),
+        ("ports: [{target: 80, published: 8080, mode: host}]", false),
+    ] {
+        let yaml = format!("services: {{web: {{image: x, x-routes: [{{host: a.example, port: 80}}], {settings}}}}}");
+        let spec = project.plan(&yaml, &Deployed::default()).unwrap().0.services.remove(0).spec;
+        assert_eq!(spec.rollback_config().order == UpdateOrder::StartFirst, starts_first, "{settings}");
+        assert_eq!(spec.task.container.readiness.unwrap().action, ProbeAction::Tcp { port: 80 });
+    }
+}
+
+#[test]
+fn a_new_mount_that_would_hide_written_files_needs_a_choice() {
+    let project = Project::with(&[("app/main.py", "")]);
+    let before = "services: {web: {image: x, volumes: ['./app:/app']}}";
+    let mut deployed = as_deployed(&project.plan(before, &Deployed::default()).unwrap().0);
+    let sidecar = before.replace("}}", "}, proxy: {image: x, volumes: ['./app/media:/media:ro']}}");
+    for yaml in [sidecar, before.replace("']", "', './app/media:/app/media']")] {
+        deployed.volumes.insert("shop_files-app".to_owned(), false);
+        assert!(project.plan(&yaml, &deployed).is_ok());
+        deployed.volumes.insert("shop_files-app".to_owned(), true);
+        assert!(project.plan(&yaml, &deployed).unwrap_err().to_string().contains("./app/media would hide"));
+        let (stack, plan) = project.plan(&format!("{yaml}\nx-mounts: {{./app/media: volume}}"), &deployed).unwrap();
+        assert!(plan.warnings[0].contains("./app/media hides"));
+        let later = Deployed { volumes: deployed.volumes.clone(), ..as_deployed(&stack) };
+        assert_eq!(project.plan(&yaml, &later).unwrap().1.warnings, [""; 0]);
+    }
+}
+
+#[test]
+fn the_plan_says_what_nested_mounts_do_not_share() {
+    let project = Project::with(&[("app/media/logo", "")]);
+    let plan = |one: &str, other: &str| {
+        let yaml = format!("services: {{a: {{image: x, volumes: ['{one}']}}, b: {{image: x, volumes: ['{other}']}}}}");
+        project.plan(&yaml, &Deployed::default()).unwrap().1
+    };
+    let outcome = |plan: &Plan, service: &str, target: &str| plan.outcomes[&(service.into(), target.into())].1.clone();
+    let media = outcome(&plan("./app:/app", "./app/media:/m:ro"), "shop_b", "/m");
+    assert!(media.ends_with("; not what shop_a writes to /app/media"), "{media}");
+    assert!(outcome(&plan("./data:/d", "./data/pg:/pg"), "shop_a", "/d/pg").starts_with("volume shop_dir-data-pg"));
+    assert!(plan("./data:/d:ro", "./data/pg:/pg").warnings[0].ends_with("so shop_a does not see it there"));
+}
+
+#[test]
+fn a_checkout_without_a_deployed_env_file_is_rejected() {
+    let project = Project::with(&[("app/main.py", ""), ("app/.env", "A=1"), (".gitignore", ".env")]);
+    let yaml = "services: {web: {image: x, volumes: ['./app:/app:ro']}}";
+    let deployed = as_deployed(&project.plan(yaml, &Deployed::default()).unwrap().0);
+    fs::remove_file(project.0.path().join("app/.env")).unwrap();
+    assert!(project.plan(yaml, &deployed).unwrap_err().to_string().contains("./app lacks ./app/.env, which git"));
+    project.write("app/.env", "");
+    assert_eq!(as_deployed(&project.plan(yaml, &deployed).unwrap().0).ignored_files().count(), 0);
+}
+
+#[test]
+fn a_volume_of_the_plan_is_backed_up_under_its_name() {
+    let yaml = "services: {web: {image: x, volumes: ['./data:/data', './src:/app', /cache]}}\n\
+        volumes: {dir-data: {x-backup: s3}, files-src: {x-backup: s3}, web.SLOT-cache: {x-backup: s3}}";
+    let (stack, _) = Project::with(&[("src/a", "")]).plan(yaml, &Deployed::default()).unwrap();
+    let volumes: Vec<_> = stack.services[0].spec.backups.iter().map(|policy| policy.volume.as_str()).collect();
+    assert_eq!(volumes, ["shop_dir-data", "shop_files-src", "shop_web.{{.Task.Slot}}-cache"]);
+}
+
+#[test]
+fn a_pushed_commit_takes_ignored_directories_from_the_work_tree() {
+    let (commit, tree) =
+        (Project::with(&[]), Project::with(&[(".gitignore", "build"), ("build/a", ""), ("new/a", "")]));
+    let mut checkout = Checkout::new(commit.0.path());
+    checkout.work_tree = Some(tree.0.path().to_owned());
+    let locate = |name: &str| checkout.locate(&commit.0.path().join(name)).unwrap();
+    assert_eq!(locate("build"), (tree.0.path().join("build"), Found::Ignored));
+    assert_eq!(locate("new").1, Found::Absent);
+}

@@ -1,0 +1,61 @@
+//! Where a deployed stack can be reached: its routes and its published ports.
+
+use super::super::images;
+use crate::client::Client;
+use crate::client::endpoint::Host;
+use crate::json::{int, list, text};
+use compose::Stack;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use swarm_core::model::RouteTls;
+
+/// Ports of well-known servers that do not speak HTTP.
+const NOT_HTTP: [i64; 12] = [22, 25, 53, 1433, 1883, 3306, 5432, 5672, 6379, 9092, 11211, 27017];
+
+/// One line for each URL. The deploy has succeeded, so what cannot be found out is left out.
+pub async fn page(client: &Client, stack: &Stack) -> String {
+    let mut lines = BTreeSet::new();
+    for spec in stack.services.iter().map(|service| &service.spec) {
+        for route in &spec.endpoint.routes {
+            let scheme = if route.tls == RouteTls::Off { "http" } else { "https" };
+            lines.insert((spec.name.clone(), format!("{scheme}://{}{}", route.host, route.path)));
+        }
+    }
+    if stack.services.iter().any(|service| !service.spec.endpoint.ports.is_empty()) {
+        let (services, host) = tokio::join!(images::services(client, &stack.name), host(client));
+        for service in services.unwrap_or_default() {
+            let urls = list(&service, "/Endpoint/Ports").iter().filter_map(|port| url(port, &host));
+            lines.extend(urls.map(|url| (text(&service, "/Spec/Name").to_owned(), url)));
+        }
+    }
+    let width = lines.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+    lines.iter().map(|(name, url)| format!("{name:width$}  {url}\n")).collect()
+}
+
+/// The address at which this client reaches a node. Over SSH that may be an alias, so the node's own is used.
+async fn host(client: &Client) -> String {
+    if let Host::Tcp(address) = client.host()
+        && let Some((host, _port)) = address.rsplit_once(':')
+    {
+        return host.to_owned();
+    }
+    match text(&client.get("/info").await.unwrap_or_default(), "/Swarm/NodeAddr") {
+        "" => "localhost".to_owned(),
+        address if address.contains(':') => format!("[{address}]"),
+        address => address.to_owned(),
+    }
+}
+
+fn url(port: &Value, host: &str) -> Option<String> {
+    let published = Some(int(port, "/PublishedPort")).filter(|number| *number > 0)?;
+    let scheme = match (text(port, "/Protocol"), int(port, "/TargetPort")) {
+        ("tcp", 443 | 8443) => "https",
+        ("tcp", target) if !NOT_HTTP.contains(&target) => "http",
+        (protocol, _) => protocol,
+    };
+    Some(match (text(port, "/HostIP"), text(port, "/PublishMode")) {
+        ("" | "0.0.0.0" | "::", "host") => format!("port {published} of each node that runs it"),
+        ("" | "0.0.0.0" | "::", _) => format!("{scheme}://{host}:{published}"),
+        (address, _) => format!("port {published} at {address} on the nodes"),
+    })
+}

@@ -1,0 +1,62 @@
+//! The release gate: a new version of a service waits for the jobs that it depends on, such as a migration.
+//!
+//! It looks through other dependencies, so a proxy in front of the application waits as well. It holds back only tasks of
+//! the new version, never a rollback, and opens for good once one of them has got through.
+
+use super::{got_through, of_this_run, unmet};
+use crate::model::*;
+use crate::plan::{ended_slots, is_current};
+use crate::store::View;
+use std::collections::BTreeSet;
+
+/// A job that a new version waits for.
+#[derive(Clone, Debug)]
+pub struct Awaited<'a> {
+    pub job: &'a Service,
+    /// Continues "waiting for".
+    pub reason: String,
+}
+
+/// Whether the service's tasks are meant to exit and stay stopped.
+pub fn runs_once(service: &Service) -> bool {
+    service.spec.mode.is_job() || service.spec.task.restart.condition != RestartCondition::Any
+}
+
+/// Whether some service waits for this one to complete. O(services).
+pub fn is_awaited(view: &View, service: &Service) -> bool {
+    let awaits = |it: &Dependency| it.condition == DependencyCondition::Completed && it.service == service.spec.name;
+    runs_once(service) && view.services().any(|other| other.spec.depends_on.iter().any(awaits))
+}
+
+/// Whether the present version of a job has failed and is not tried again.
+pub fn has_failed(view: &View, job: &Service) -> bool {
+    let is_failure = |task: &Task| task.status.state != TaskState::Complete && is_current(view, job, task);
+    job.spec.schedule.is_none() && ended_slots(view, job).iter().any(|task| is_failure(task))
+}
+
+/// The job that keeps the service's present version from starting.
+pub fn awaited<'a>(view: &'a View, service: &'a Service) -> Option<Awaited<'a>> {
+    let is_rollback = service.update_status.as_ref().is_some_and(|status| {
+        status.spec_version == service.spec_version
+            && matches!(
+                status.state,
+                UpdateState::RollbackStarted | UpdateState::RollbackPaused | UpdateState::RollbackCompleted
+            )
+    });
+    if service.spec.depends_on.is_empty() || is_rollback {
+        return None;
+    }
+    let (mut seen, mut left, mut found) = (BTreeSet::new(), vec![service], Vec::new());
+    while let Some(next) = left.pop() {
+        for dependency in &next.spec.depends_on {
+            let Some(other) = view.service_by_name(&dependency.service).filter(|it| !it.removing) else { continue };
+            if dependency.condition == DependencyCondition::Completed && runs_once(other) {
+                found.extend(unmet(view, dependency, false).err().map(|reason| Awaited { job: other, reason }));
+            }
+            left.extend(seen.insert(other.id).then_some(&**other));
+        }
+    }
+    let first = found.into_iter().min_by_key(|awaited| !has_failed(view, awaited.job))?;
+    let has_started = of_this_run(view, service).any(|task| got_through(task) && is_current(view, service, task));
+    (!has_started).then_some(first)
+}

@@ -1,0 +1,193 @@
+//! What `swarm deploy` asks of the leader: kept volumes, host directories, project files, one-off jobs and expiry.
+
+use super::volumes::mount;
+use super::world::*;
+use crate::control::{self, Deployment, OneOffRequest};
+use crate::model::*;
+use crate::plan::waiting_reason;
+use crate::store::Change;
+use crate::{NetworkId, NodeId, ServiceId, StackId};
+use std::time::Duration;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn keeping(name: &str) -> ServiceSpec {
+    let mut spec = replicated(name, "app:1", 1);
+    spec.task.container.keep_data = true;
+    spec
+}
+
+fn node_of(world: &World, service: ServiceId) -> Option<u128> {
+    world.only(service).node.map(|node| node.0)
+}
+
+fn set_availability(world: &mut World, node: u128, availability: Availability) {
+    world.edit_node(node, |node| node.spec.availability = availability);
+    world.pass(MINUTE);
+}
+
+#[test]
+fn an_image_s_volume_binds_its_slot_through_updates_and_the_removal_of_the_service() {
+    let mut world = World::upgraded(3);
+    let update = Some(UpdateConfig { order: UpdateOrder::StartFirst, ..UpdateConfig::default() });
+    let db = world.create(ServiceSpec { update, ..keeping("db") });
+    world.settle();
+    let (first, home) = (world.only(db), node_of(&world, db).unwrap());
+    let status = TaskStatus { image_volumes: vec!["/data".to_owned()], ..first.status.clone() };
+    world.change(vec![Change::TaskStatus { task: first.id, status }]);
+    world.update(db, |spec| spec.task.placement.priority = -1);
+    world.pass(MINUTE);
+    assert_eq!(world.only(db).id, first.id, "the added mount does not outdate the task");
+    assert_eq!(world.view().volume_by_name("db.1-data").unwrap().node, NodeId(home));
+
+    world.update(db, |spec| spec.task.container.image = "app:2".to_owned());
+    world.lead();
+    assert!(world.wait(MINUTE, |view| view.tasks_of_service(db).count() == 2));
+    assert!(!world.view().task(first.id).unwrap().is_wanted(), "two tasks must not share the volume");
+    world.pass(MINUTE);
+    assert_eq!(node_of(&world, db), Some(home));
+
+    world.remove(db);
+    set_availability(&mut world, home, Availability::Pause);
+    let again = world.create(keeping("db"));
+    world.pass(MINUTE);
+    assert!(waiting_reason(&world.view(), &world.only(again), world.now).unwrap().contains("volume db.1-data on"));
+}
+
+#[test]
+fn a_host_directory_binds_a_single_replica_until_a_constraint_names_another_node() {
+    let (mut world, mut spec) = (World::upgraded(2), keeping("db"));
+    let source = MountSource::Bind { path: "/srv/db".to_owned(), propagation: String::new(), create: true };
+    spec.task.container.mounts = vec![Mount { target: "/data".to_owned(), source, read_only: false }];
+    let db = world.create(spec);
+    world.settle();
+    let home = node_of(&world, db).unwrap();
+    world.node_state(home, NodeState::Down);
+    world.pass(10 * MINUTE);
+    let reason = waiting_reason(&world.view(), &world.only(db), world.now).unwrap();
+    assert!(reason.starts_with(&format!("waiting for its host directory on host{home}, which is down")), "{reason}");
+    world.update(db, |spec| spec.task.placement.constraints = vec![format!("node.hostname==host{}", 3 - home)]);
+    world.pass(MINUTE);
+    assert_eq!(node_of(&world, db), Some(3 - home));
+}
+
+#[test]
+fn services_that_share_project_files_leave_a_node_together_unless_one_has_data_there() {
+    for (content, has_other_volume) in
+        [(CopyContent::Empty, false), (CopyContent::Data, false), (CopyContent::Empty, true)]
+    {
+        let mut world = World::upgraded(3);
+        let ids = ["web", "worker"].map(|name| {
+            let (mut spec, mut shared) = (keeping(name), mount("files"));
+            if let MountSource::Volume { no_copy, .. } = &mut shared.source {
+                *no_copy = true;
+            }
+            let image = format!("files:1@sha256:{}", "a".repeat(64));
+            spec.task.container.files =
+                vec![FilesMount { target: shared.target.clone(), image, ..FilesMount::default() }];
+            spec.task.container.mounts = vec![shared];
+            spec.task.container.mounts.extend((has_other_volume && name == "worker").then(|| mount("db")));
+            world.create(spec)
+        });
+        world.pass(MINUTE);
+        let home = node_of(&world, ids[0]).unwrap();
+        let copy = HeldCopy { stamp: CopyStamp::new(7, CopyOrigin::Local), content, disowned: false };
+        let changed = ["files", "db"].map(|name| (name.to_owned(), copy.clone())).into();
+        world.change(vec![Change::NodeVolumes { node: NodeId(home), changed, gone: Vec::new() }]);
+        world.node_state(home, NodeState::Down);
+        world.pass(5 * MINUTE);
+        let [web, worker] = ids.map(|id| node_of(&world, id).unwrap());
+        assert_eq!(web, worker);
+        assert_eq!(web != home, content == CopyContent::Empty && !has_other_volume, "{content:?} {has_other_volume}");
+    }
+}
+
+fn one_off(world: &mut World, service: ServiceId, id: u128) -> ServiceId {
+    let (view, id) = (world.view(), ServiceId(id));
+    let request = OneOffRequest { args: vec!["true".to_owned()], ..OneOffRequest::default() };
+    let spec = control::one_off_spec(&view, &world.service(service), request, id).unwrap();
+    world.apply(&control::create_one_off(&view, spec, id, world.now).unwrap());
+    world.pass(MINUTE);
+    id
+}
+
+#[test]
+fn a_one_off_task_waits_for_its_client_beside_the_data_and_is_removed_afterwards() {
+    for replicas in [1, 3] {
+        let (mut world, mut spec) = (World::upgraded(3), replicated("web", "app:1", replicas));
+        spec.task.container.mounts = vec![mount("data")];
+        let web = world.create(spec);
+        world.pass(MINUTE);
+        let before = (world.running(web), world.view().volume_by_name("data").map(|it| it.owner.clone()));
+        let (job, abandoned) = (one_off(&mut world, web, 801), one_off(&mut world, web, 802));
+        assert_eq!(world.only(job).status.state, TaskState::Ready);
+        assert_eq!(world.only(job).node, before.0.iter().find(|task| task.slot == 1).unwrap().node);
+        world.fate("app:1", Fate::Runs);
+        world.apply(&control::run_job(&world.view(), job, world.now).unwrap().0);
+        world.pass(20 * MINUTE);
+        assert!(world.only(job).is_up() && world.view().service(abandoned).is_none());
+        assert_eq!((world.running(web), world.view().volume_by_name("data").map(|it| it.owner.clone())), before);
+        world.pass(24 * 60 * MINUTE);
+        assert!(world.view().service(job).is_none());
+    }
+}
+
+fn deploy(world: &mut World, ttl: Option<Duration>) -> Result<(), String> {
+    let labels: Labels = [(LABEL_NAMESPACE.to_owned(), "pr".to_owned())].into();
+    let mut deployment = Deployment::begin(&world.view(), "pr", None, world.now).unwrap();
+    deployment.expire_after(ttl).map_err(|refusal| refusal.to_string())?;
+    let network = NetworkSpec { name: "pr_default".to_owned(), labels: labels.clone(), ..NetworkSpec::default() };
+    deployment.network(network, NetworkId(700)).unwrap();
+    let mut web = ServiceSpec { labels, ..replicated("pr_web", "app:1", 1) };
+    web.task.networks = vec![NetworkTarget::on(NetworkId(700))];
+    deployment.services(vec![web], &mut || 701).unwrap();
+    deployment.finish("", StackId(702)).unwrap().txns.iter().for_each(|txn| world.apply(txn));
+    Ok(())
+}
+
+#[test]
+fn a_preview_is_removed_when_its_last_deploy_has_expired_and_a_permanent_stack_never() {
+    let exists = |world: &World| {
+        let view = world.view();
+        [
+            view.service_by_name("pr_web").is_some(),
+            view.network(NetworkId(700)).is_some(),
+            view.stack_by_name("pr").is_some(),
+        ]
+    };
+    let mut world = World::upgraded(1);
+    for _ in 0..2 {
+        deploy(&mut world, Some(10 * MINUTE)).unwrap();
+        world.pass(9 * MINUTE);
+        assert_eq!(exists(&world), [true; 3]);
+    }
+    world.pass(2 * MINUTE);
+    assert_eq!(exists(&world), [false; 3]);
+
+    deploy(&mut world, Some(MINUTE)).unwrap();
+    deploy(&mut world, None).unwrap();
+    assert!(deploy(&mut world, Some(MINUTE)).unwrap_err().contains("cannot become a preview"));
+    world.pass(10 * MINUTE);
+    assert_eq!(exists(&world), [true; 3]);
+}
+
+#[test]
+fn scaling_down_keeps_the_replica_whose_copy_has_data() {
+    for written in 1..=3 {
+        let mut world = World::upgraded(3);
+        let mut spec = replicated("web", "web:1", 3);
+        spec.task.container.mounts.push(mount("files"));
+        let web = world.create(spec);
+        world.pass(Duration::from_secs(60));
+        for node in 1..=3 {
+            let content = if node == written { CopyContent::Data } else { CopyContent::Empty };
+            let copy = HeldCopy { stamp: CopyStamp::new(node, CopyOrigin::Local), content, disowned: false };
+            let (node, changed) = (NodeId(node.into()), [("files".to_owned(), copy)].into());
+            world.change(vec![Change::NodeVolumes { node, changed, gone: Vec::new() }]);
+        }
+        world.update(web, |spec| spec.mode = ServiceMode::Replicated { replicas: 1 });
+        world.pass(Duration::from_secs(60));
+        let home = world.view().volume_by_name("files").map(|record| record.node.0);
+        assert_eq!((node_of(&world, web), home), (Some(written.into()), Some(written.into())));
+    }
+}

@@ -1,0 +1,148 @@
+//! One-off jobs: a command with a service's settings, or a tools image in the namespaces of one of its tasks.
+//!
+//! The job's task is prepared and then waits, so that the client can attach before the first byte of output.
+//! [`super::run_job`] starts it, and `plan::expiry` removes the job if the client does not.
+
+use super::{Refusal, create_service};
+use crate::dependency::release;
+use crate::model::*;
+use crate::plan::is_current;
+use crate::spec::{self, invalid};
+use crate::store::{Change, Object, Txn, View};
+use crate::{ServiceId, TaskId, WallTime, feature, volume};
+use std::sync::Arc;
+
+/// Leaves room for the suffix in a service's name.
+const NAME_PREFIX_BYTES_MAX: usize = 50;
+
+/// What to run. Empty fields keep the service's values.
+#[derive(Clone, Debug, Default)]
+pub struct OneOffRequest {
+    pub args: Vec<String>,
+    pub entrypoint: Option<Vec<String>>,
+    pub env: Vec<String>,
+    pub user: String,
+    pub dir: String,
+    pub tty: bool,
+    pub stdin: bool,
+    /// Runs this image beside this task, and takes nothing else from the service.
+    pub debug: Option<(String, TaskId)>,
+}
+
+/// The spec of the one-off job `id` for `service`.
+pub fn one_off_spec(
+    view: &View,
+    service: &Service,
+    request: OneOffRequest,
+    id: ServiceId,
+) -> Result<ServiceSpec, Refusal> {
+    feature::require_level(view, 3, "a one-off task")?;
+    let name = &service.spec.name;
+    if service.spec.task.one_off.is_some() {
+        return invalid(format!("{name} is a one-off task itself: name the service that it was made from"));
+    }
+    let (kind, mut task) = match &request.debug {
+        Some((image, beside)) => ("debug", debug_task(view, service, image, *beside)?),
+        None => ("run", run_task(view, service)),
+    };
+    task.one_off = Some(OneOff { service: name.clone(), beside: request.debug.map(|(_, beside)| beside) });
+    task.restart = RestartPolicy { condition: RestartCondition::None, ..RestartPolicy::default() };
+    let container = &mut task.container;
+    container.health_check = Some(HealthConfig { test: vec!["NONE".to_owned()], ..HealthConfig::default() });
+    (container.args, container.tty, container.open_stdin) = (request.args, request.tty, request.stdin);
+    container.env.extend(request.env);
+    if let Some(entrypoint) = request.entrypoint {
+        container.command = entrypoint;
+    }
+    for (field, value) in [(&mut container.user, request.user), (&mut container.dir, request.dir)] {
+        if !value.is_empty() {
+            *field = value;
+        }
+    }
+    let prefix = &name[..name.floor_char_boundary(NAME_PREFIX_BYTES_MAX)];
+    let mode = ServiceMode::ReplicatedJob { max_concurrent: 1, total_completions: 1 };
+    let mut spec =
+        ServiceSpec::new(format!("{prefix}-{kind}-{:06x}", id.0 & 0xff_ffff), mode, ContainerSpec::default());
+    // Other labels would make a proxy such as Traefik send traffic to it.
+    spec.labels.extend(stack_of(&service.spec.labels).map(|stack| (LABEL_NAMESPACE.to_owned(), stack.to_owned())));
+    spec.labels.insert(LABEL_ONE_OFF.to_owned(), name.clone());
+    task.container.labels.clone_from(&spec.labels);
+    if task.network_of.is_empty() {
+        (spec.endpoint.mode, spec.endpoint.policy) = (EndpointMode::Dnsrr, service.spec.endpoint.policy.clone());
+    }
+    Ok(ServiceSpec { task, ..spec })
+}
+
+/// Creates the job of [`one_off_spec`].
+pub fn create_one_off(view: &View, spec: ServiceSpec, id: ServiceId, now: WallTime) -> Result<Txn, Refusal> {
+    let parent = spec.task.one_off.as_ref().and_then(|one_off| view.service_by_name(&one_off.service));
+    let mut txn = create_service(view, spec, id, now)?;
+    for change in &mut txn.changes {
+        if let Change::Create(Object::Service(job)) = change {
+            let job = Arc::make_mut(job);
+            job.awaits_client = true;
+            job.token_images = parent.map(|parent| parent.token_images.clone()).unwrap_or_default();
+        }
+    }
+    Ok(txn)
+}
+
+fn debug_task(view: &View, service: &Service, image: &str, beside: TaskId) -> Result<TaskSpec, Refusal> {
+    let name = &service.spec.name;
+    let target = view.task(beside).filter(|task| task.service == service.id && task.status.state == TaskState::Running);
+    let target = target.ok_or_else(|| Refusal::NotNow(format!("task {beside} of {name} is not running")))?;
+    let mut container = ContainerSpec { image: image.to_owned(), ..ContainerSpec::default() };
+    // The access rules then see that it gets the host's processes.
+    container.host.pid = target.spec.container.host.pid;
+    Ok(TaskSpec { container, network_of: name.clone(), ..TaskSpec::default() })
+}
+
+/// The service's present task spec, without what makes a task serve or counts against its replicas.
+fn run_task(view: &View, service: &Service) -> TaskSpec {
+    // A release that waits for its migration must not start, or put its files into a shared volume.
+    let mut tasks = view.tasks_of_service(service.id).filter(|task| task.is_wanted());
+    let serving = release::awaited(view, service).and_then(|_| tasks.find(|task| !is_current(view, service, task)));
+    let mut task = serving.map_or_else(|| service.task_spec(), |task| TaskSpec::clone(&task.spec));
+    (task.at_most_one, task.force_update) = (None, 0);
+    task.placement.max_replicas_per_node = 0;
+    (task.resources.reservations.nano_cpus, task.resources.reservations.memory_bytes) = (0, 0);
+    for network in &mut task.networks {
+        *network = NetworkTarget::on(network.target);
+    }
+    share_data(view, service, &mut task);
+    let container = &mut task.container;
+    (container.readiness, container.liveness, container.keep_data) = (None, None, false);
+    (container.endpoints, container.post_start, container.pre_stop) = Default::default();
+    task
+}
+
+/// Gives `spec` the data of the service's first slot. A volume that does not bind that slot must not bind the job either:
+/// its record would pull all of the service's replicas to one node. The job goes to the slot's node instead.
+fn share_data(view: &View, service: &Service, spec: &mut TaskSpec) {
+    let placed = view.tasks_of_service(service.id).filter(|task| task.is_wanted() && task.node.is_some());
+    let first = placed.min_by_key(|task| (task.slot, task.id));
+    let model = Task {
+        service_name: service.spec.name.clone(),
+        service_labels: service.spec.labels.clone(),
+        ..Task::new(TaskId(0), service.id, first.map_or(1, |task| task.slot), Arc::new(spec.clone()))
+    };
+    let (claims, volumes) = (volume::claims(view, &model), spec::local_volumes(&model));
+    let mut is_local = false;
+    for mount in &mut spec.container.mounts {
+        match &mut mount.source {
+            MountSource::Volume { name, labels, .. } => {
+                let Some(mounted) = volumes.iter().find(|mounted| mounted.source == name) else { continue };
+                name.clone_from(&mounted.name);
+                if claims.iter().all(|claim| claim.id != mounted.id) {
+                    labels.insert(LABEL_PLACEMENT.to_owned(), PLACEMENT_ANY.to_owned());
+                    is_local = true;
+                }
+            }
+            MountSource::Bind { .. } => is_local = true,
+            MountSource::Tmpfs { .. } => {}
+        }
+    }
+    let node = service.host_node.filter(|_| first.is_none()).or(first.and_then(|task| task.node));
+    let node = node.filter(|_| is_local && spec.network_of.is_empty());
+    spec.placement.constraints.extend(node.map(|node| format!("node.id=={node}")));
+}

@@ -1,0 +1,156 @@
+//! Gives a task its project files, and the volumes that are kept for its image.
+
+use super::{EngineError, LocalEngine, Notes, blocking, contents, line, spec};
+use runtime::container::Status;
+use runtime::image::{Image, Rootfs};
+use runtime::spec::{Mount, MountKind, Propagation};
+use runtime::volumes::files::{self, Occasion, Source};
+use serde::{Deserialize, Serialize};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use swarm_core::model::{
+    ContainerSpec, FILES_DIRECTORY, FilesMount, LABEL_FILES_IMAGE, LABEL_PROJECT_PATH, MountSource, Task, clean_path,
+};
+
+/// A volume of a container, and the container's version of the files in it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SyncedVolume {
+    name: String,
+    source: Source,
+}
+
+/// What a task's project files come to.
+#[derive(Default)]
+pub(super) struct Provided {
+    /// Of the read-only copies.
+    pub mounts: Vec<Mount>,
+    pub synced: Vec<SyncedVolume>,
+    /// See [`swarm_core::model::TaskStatus::conflicts`].
+    pub conflicts: Vec<String>,
+}
+
+/// The task with kept volumes at exactly the `VOLUME` paths of this image that it does not mount, and those paths.
+pub(super) fn with_image_volumes(task: &Task, image: &Image) -> (Task, Vec<String>) {
+    let mut task = task.clone();
+    let container = &mut Arc::make_mut(&mut task.spec).container;
+    let mut own = container.clone();
+    own.mounts.retain(|mount| !mount.is_image_volume());
+    let paths: Vec<String> = spec::image_volumes(&own, &image.config.volumes).into_iter().collect();
+    container.mounts.retain(|mount| !mount.is_image_volume() || paths.contains(&mount.target));
+    container.keep_image_volumes(&task.service_name, &paths);
+    (task, paths)
+}
+
+impl LocalEngine {
+    /// Called when the task's volumes exist.
+    pub(super) async fn provide_files(
+        &self,
+        task: &Task,
+        image: &Image,
+        rootfs: &Rootfs,
+    ) -> Result<Provided, EngineError> {
+        let (container, mut provided) = (&task.spec.container, Provided::default());
+        let stands_for_a_path = |source: &MountSource| match source {
+            MountSource::Volume { name, labels, .. } => labels.contains_key(LABEL_PROJECT_PATH).then(|| name.clone()),
+            MountSource::Bind { .. } | MountSource::Tmpfs { .. } => None,
+        };
+        let writable = container.mounts.iter().filter(|mount| !mount.read_only);
+        let directories: Vec<String> = writable.filter_map(|mount| stands_for_a_path(&mount.source)).collect();
+        if container.files.is_empty() && directories.is_empty() {
+            return Ok(provided);
+        }
+        let user = if container.user.is_empty() { &image.config.user } else { &container.user };
+        let owner = files::owner(&rootfs.path, user);
+        for (index, mount) in container.files.iter().enumerate() {
+            let (target, in_place) = (clean_path(&mount.target), !mount.file.is_empty());
+            let source = Source { directory: self.directory_of(mount)?, owner, in_place };
+            let volume = container.mounts.iter().find(|other| clean_path(&other.target) == target);
+            if let Some(MountSource::Volume { name, .. }) = volume.map(|volume| &volume.source) {
+                let found = self.volumes.sync_files(name, source.clone(), "", Occasion::Prepare).await;
+                let inside = |path: String| if in_place { target.clone() } else { format!("{target}{path}") };
+                provided.conflicts.extend(found.map_err(|error| line(&error))?.into_iter().map(inside));
+                provided.synced.push(SyncedVolume { name: name.clone(), source });
+                continue;
+            }
+            // Beside the container's root, with which it is removed.
+            let directory = rootfs.path.with_file_name(format!("files-{index}"));
+            let (to, points, name) = (directory.clone(), mount_points(container, image, &target), mount.source.clone());
+            let copy = move || {
+                files::copy(&source, &to)?;
+                points.iter().try_for_each(|(path, is_file)| files::mount_point(&to, path, *is_file))
+            };
+            blocking(move || copy().map_err(|error| EngineError(format!("cannot copy {name}: {error}")))).await?;
+            let kind = match in_place {
+                true => MountKind::Within { directory, path: PathBuf::from(&mount.file) },
+                false => MountKind::Bind { source: directory, propagation: Propagation::Rprivate },
+            };
+            provided.mounts.push(Mount { target: target.into(), kind, read_only: true });
+        }
+        for name in directories {
+            let data = self.volumes.inspect(&name).await.map_err(|error| line(&error))?.mountpoint;
+            // A directory in a checkout is writable for the container's user.
+            if owner.0 != 0 && data.metadata().is_ok_and(|meta| meta.uid() == 0) {
+                std::os::unix::fs::chown(&data, Some(owner.0), Some(owner.1)).map_err(|error| line(&error))?;
+            }
+        }
+        Ok(provided)
+    }
+
+    fn directory_of(&self, mount: &FilesMount) -> Result<PathBuf, EngineError> {
+        let failed = |why: &str| EngineError(format!("cannot mount {}: {why}", mount.source));
+        let id = mount.image.split_once('@').map_or("", |(_, id)| id);
+        let image = self.images.inspect(id).map_err(|error| failed(&error.one_line()))?;
+        match self.images.layer_directories(&image).as_slice() {
+            [layer] if image.config.labels.contains_key(LABEL_FILES_IMAGE) => Ok(layer.join(FILES_DIRECTORY)),
+            _ => Err(failed("its image does not hold project files")),
+        }
+    }
+
+    /// Brings the container's volumes to its version of the files.
+    pub(super) async fn sync_files_for_start(&self, id: &str, notes: &Notes) -> Result<(), EngineError> {
+        for SyncedVolume { name, source } in &notes.synced {
+            self.volumes.sync_files(name, source.clone(), id, Occasion::Start).await.map_err(|error| line(&error))?;
+        }
+        Ok(())
+    }
+
+    /// After a container has ended, brings its volumes back to the version of the newest one that still runs there. So a
+    /// failed migration or update does not leave its files to the tasks that go on serving.
+    pub(super) async fn sync_files_after_exit(&self, id: &str) {
+        let Ok(ended) = self.containers.spec(id) else { return };
+        for SyncedVolume { name, .. } in Notes::of(&ended).synced {
+            let Ok(volume) = self.volumes.inspect(&name).await else { continue };
+            let mut running = Vec::new();
+            for other in self.containers.binding(&volume.mountpoint).unwrap_or_default() {
+                if let Ok(Status::Running { started_at_ms, .. } | Status::Paused { started_at_ms, .. }) =
+                    self.containers.status(&other).await
+                    && let Ok(spec) = self.containers.spec(&other)
+                    && let Some(synced) = Notes::of(&spec).synced.into_iter().find(|synced| synced.name == name)
+                {
+                    running.push((started_at_ms, other, synced.source));
+                }
+            }
+            let Some((_, newest, source)) = running.into_iter().max_by_key(|(started, ..)| *started) else { continue };
+            if let Err(error) = self.volumes.sync_files(&name, source, &newest, Occasion::After(id.to_owned())).await {
+                tracing::warn!(volume = name, error = %line(&error), "failed to restore the running version of its files");
+            }
+        }
+    }
+}
+
+/// The container's other mounts below `target`, relative to it, and whether each is a file. The runtime cannot create
+/// them in a read-only mount.
+fn mount_points(container: &ContainerSpec, image: &Image, target: &str) -> Vec<(PathBuf, bool)> {
+    let is_file = |source: &MountSource| matches!(source, MountSource::Bind { path, .. } if Path::new(path).is_file());
+    let files = container.files.iter().map(|files| (files.target.clone(), !files.file.is_empty()));
+    let all = files
+        .chain(container.mounts.iter().map(|mount| (mount.target.clone(), is_file(&mount.source))))
+        .chain(contents::places(container).map(|place| (place, true)))
+        .chain(image.config.volumes.iter().map(|path| (path.clone(), false)));
+    let below = |(path, is_file): (String, bool)| {
+        let relative = clean_path(&path).strip_prefix(target)?.strip_prefix('/').map(PathBuf::from)?;
+        Some((relative, is_file))
+    };
+    all.filter_map(below).collect()
+}

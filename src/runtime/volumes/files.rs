@@ -1,0 +1,387 @@
+//! Synchronizes project files into a directory that containers may write to, without overwriting what they wrote.
+//!
+//! A volume's manifest records what was last put there. An entry is replaced or removed only if it still has that content,
+//! is empty, or has the [`mark`] of a shipped file. Containers run meanwhile, so every path is resolved from an open directory and no link is followed.
+//! Everything but the async methods blocks.
+
+use super::{DATA, Result, Volumes, check, failed};
+use fsutil::Fsync;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, File, Metadata, Permissions};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown, lchown};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+use swarm_core::model::{FILES_DEPTH_MAX, FILES_ENTRIES_MAX};
+
+const MANIFEST: &str = "files.json";
+const TEMPORARY: &str = ".swarm-new";
+/// Python writes it beside every module that it imports. It is no reason to bind a task to a node.
+const CACHE: &str = "__pycache__";
+
+/// One version of a project's files.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Source {
+    /// In an image's layer, which never changes.
+    pub directory: PathBuf,
+    /// The user and group that new entries get.
+    pub owner: (u32, u32),
+    /// A file is mounted by itself, so it must keep its inode.
+    pub in_place: bool,
+}
+
+/// The user and group that `user` means in the container at `rootfs`. An unknown user fails the container's start.
+pub fn owner(rootfs: &Path, user: &str) -> (u32, u32) {
+    crate::shim::user::resolve(rootfs, user, &[]).map_or((0, 0), |user| (user.uid, user.gid))
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Content {
+    Directory,
+    /// With its SHA-256.
+    File(String),
+    Link(String),
+    /// A device, a socket or a pipe.
+    Other,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Entry {
+    content: Content,
+    mode: u32,
+    /// Size and modification time when it was put there.
+    stat: (u64, i64, i64),
+}
+
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Manifest {
+    /// The container whose version the volume has.
+    holder: String,
+    /// Of the files: the first user other than root, which needs no ownership, that has mounted them.
+    owner: (u32, u32),
+    entries: BTreeMap<String, Entry>,
+}
+
+fn stat(meta: &Metadata) -> (u64, i64, i64) {
+    (meta.len(), meta.mtime(), meta.mtime_nsec())
+}
+
+/// The nanoseconds of a shipped file's modification time. Any write replaces them. Unlike the manifest, they stay with the
+/// file through a backup and a restore.
+fn mark(key: &str, sha256: &str) -> u32 {
+    let hash = Sha256::digest(format!("{sha256}{key}"));
+    u32::from_le_bytes([hash[0], hash[1], hash[2], hash[3]]) % 1_000_000_000
+}
+
+fn path_of(file: &File) -> PathBuf {
+    PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()))
+}
+
+/// An entry of a directory, held open without following it.
+struct Found {
+    handle: File,
+    meta: Metadata,
+}
+
+impl Found {
+    fn at(path: &Path) -> io::Result<Option<Self>> {
+        match File::options().read(true).custom_flags(libc::O_PATH | libc::O_NOFOLLOW).open(path) {
+            Ok(handle) => Ok(Some(Self { meta: handle.metadata()?, handle })),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn path(&self) -> PathBuf {
+        path_of(&self.handle)
+    }
+
+    /// `name` is the path that it was found at.
+    fn content(&self, name: &Path) -> io::Result<Content> {
+        Ok(if self.meta.is_dir() {
+            Content::Directory
+        } else if self.meta.is_symlink() {
+            Content::Link(fs::read_link(name)?.to_string_lossy().into_owned())
+        } else if self.meta.is_file() {
+            let mut hasher = Sha256::new();
+            io::copy(&mut File::open(self.path())?, &mut hasher)?;
+            Content::File(format!("{:x}", hasher.finalize()))
+        } else {
+            Content::Other
+        })
+    }
+
+    /// As the runtime creates it for a mount point.
+    fn is_empty_file(&self) -> bool {
+        self.meta.is_file() && self.meta.len() == 0
+    }
+}
+
+/// One pass over a source and its target.
+struct Pass<'a> {
+    source: &'a Source,
+    /// Otherwise it only finds the conflicts.
+    writes: bool,
+    old: &'a BTreeMap<String, Entry>,
+    new: BTreeMap<String, Entry>,
+    conflicts: Vec<String>,
+    /// Makes each change durable, so that the manifest never gets ahead of the files.
+    is_durable: bool,
+    /// Gives root's entries to the source's owner.
+    changes_owner: bool,
+}
+
+impl Pass<'_> {
+    fn run(&mut self, target: &Path) -> io::Result<()> {
+        let source = &self.source.directory;
+        if !fs::symlink_metadata(source)?.is_dir() {
+            return Err(io::ErrorKind::NotADirectory.into());
+        }
+        self.entry(Some(source), target, "", 0)
+    }
+
+    /// Brings the entry at `to` to the state of `from`, which is `None` if the project no longer has it.
+    fn entry(&mut self, from: Option<&Path>, to: &Path, key: &str, depth: usize) -> io::Result<()> {
+        if depth > FILES_DEPTH_MAX || self.new.len() > FILES_ENTRIES_MAX {
+            return Err(io::Error::other("there are too many files, or they are nested too deep"));
+        }
+        let shipped = from.map(Found::at).transpose()?.flatten();
+        let wanted = shipped.as_ref().zip(from).map(|(it, from)| it.content(from)).transpose()?;
+        let wanted = wanted.filter(|content| *content != Content::Other);
+        let mode = shipped.as_ref().map_or(0, |it| it.meta.mode() & 0o777);
+        let (old, found) = (self.old.get(key), Found::at(to)?);
+        let is_same = old.is_some_and(|old| Some(&old.content) == wanted.as_ref() && old.mode == mode);
+        let mut is_present = false;
+        if let Some(found) = &found {
+            if self.changes_owner && old.is_some() && found.meta.uid() == 0 && !found.meta.is_symlink() {
+                std::os::unix::fs::chown(found.path(), Some(self.source.owner.0), Some(self.source.owner.1))?;
+            }
+            if found.meta.is_dir() {
+                if wanted == Some(Content::Directory) {
+                    return self.directory(from, found, key, depth, (!is_same).then_some(mode));
+                }
+                self.children(None, found, key, depth)?;
+                // What is left in it was written by a container.
+                let stays = match self.writes {
+                    true => fs::remove_dir(to).is_err(),
+                    false => wanted.is_some() && !has_only(&found.path(), key, self.old, depth).unwrap_or(false),
+                };
+                if stays {
+                    self.conflicts.extend(wanted.map(|_| key.to_owned()));
+                    return Ok(());
+                }
+            } else if let Some(old) = old.filter(|old| is_same && old.stat == stat(&found.meta)) {
+                self.new.insert(key.to_owned(), old.clone());
+                return Ok(());
+            } else {
+                let present = found.content(to)?;
+                is_present = Some(&present) == wanted.as_ref();
+                let is_shipped =
+                    matches!(&present, Content::File(it) if found.meta.mtime_nsec() == i64::from(mark(key, it)));
+                if !is_present && !is_shipped && !found.is_empty_file() && old.is_none_or(|old| old.content != present)
+                {
+                    let is_changed = wanted.as_ref().is_some_and(|it| old.is_none_or(|old| old.content != *it));
+                    self.conflicts.extend(is_changed.then(|| key.to_owned()));
+                    self.new.extend(old.filter(|_| wanted.is_some()).map(|old| (key.to_owned(), old.clone())));
+                    return Ok(());
+                }
+            }
+        }
+        if !self.writes {
+            return Ok(());
+        }
+        let found = found.filter(|found| !found.meta.is_dir());
+        let (Some(content), Some(shipped)) = (wanted, shipped) else {
+            return found.map_or(Ok(()), |_| fs::remove_file(to));
+        };
+        let meta = match (&content, found) {
+            (Content::Directory, found) => {
+                found.map_or(Ok(()), |_| fs::remove_file(to))?;
+                fs::create_dir(to)?;
+                let created = Found::at(to)?.filter(|it| it.meta.is_dir()).ok_or(io::ErrorKind::NotADirectory)?;
+                return self.directory(from, &created, key, depth, Some(mode));
+            }
+            (Content::File(_), Some(found)) if is_present => {
+                (!is_same).then(|| fs::set_permissions(found.path(), Permissions::from_mode(mode))).transpose()?;
+                found.meta
+            }
+            (_, found) => self.put(&shipped, &content, (to, key), found, mode)?,
+        };
+        self.new.insert(key.to_owned(), Entry { content, mode, stat: stat(&meta) });
+        Ok(())
+    }
+
+    /// `mode` is set if it has changed in the project. Otherwise a container's own stays.
+    fn directory(
+        &mut self,
+        from: Option<&Path>,
+        to: &Found,
+        key: &str,
+        depth: usize,
+        mode: Option<u32>,
+    ) -> io::Result<()> {
+        let old = self.old.get(key).filter(|old| old.content == Content::Directory);
+        if let Some(mode) = mode.filter(|_| self.writes) {
+            fs::set_permissions(to.path(), Permissions::from_mode(mode))?;
+            if old.is_none() && to.meta.uid() == 0 {
+                std::os::unix::fs::chown(to.path(), Some(self.source.owner.0), Some(self.source.owner.1))?;
+            }
+        }
+        let mode = mode.or(old.map(|old| old.mode)).unwrap_or_default();
+        self.new.insert(key.to_owned(), Entry { content: Content::Directory, mode, stat: Default::default() });
+        self.children(from, to, key, depth)
+    }
+
+    fn children(&mut self, from: Option<&Path>, to: &Found, key: &str, depth: usize) -> io::Result<()> {
+        let mut names: BTreeSet<OsString> = BTreeSet::new();
+        for entry in from.map(fs::read_dir).transpose()?.into_iter().flatten() {
+            names.insert(entry?.file_name());
+        }
+        let prefix = format!("{key}/");
+        let earlier = self.old.range(prefix.clone()..).map_while(|(key, _)| key.strip_prefix(&prefix));
+        names.extend(earlier.filter(|name| !name.contains('/')).map(OsString::from));
+        for name in names {
+            let key = format!("{prefix}{}", name.to_string_lossy());
+            self.entry(from.map(|from| from.join(&name)).as_deref(), &to.path().join(&name), &key, depth + 1)?;
+        }
+        if self.writes && self.is_durable { File::open(to.path())?.sync_all() } else { Ok(()) }
+    }
+
+    /// Writes a file or a link. It keeps the owner of what it replaces, which an entrypoint may have set.
+    fn put(
+        &self,
+        shipped: &Found,
+        content: &Content,
+        (to, key): (&Path, &str),
+        found: Option<Found>,
+        mode: u32,
+    ) -> io::Result<Metadata> {
+        let (uid, gid) = found.as_ref().map_or(self.source.owner, |found| (found.meta.uid(), found.meta.gid()));
+        let temporary = to.with_file_name(TEMPORARY);
+        let _ = fs::remove_file(&temporary);
+        if let Content::Link(target) = content {
+            std::os::unix::fs::symlink(target, &temporary)?;
+            lchown(&temporary, Some(uid), Some(gid))?;
+            let meta = fs::symlink_metadata(&temporary)?;
+            return fs::rename(temporary, to).map(|()| meta);
+        }
+        let kept = found.filter(|found| self.source.in_place && found.meta.is_file());
+        let mut file = match &kept {
+            Some(found) => File::options().write(true).truncate(true).open(found.path())?,
+            None => File::options().write(true).create_new(true).mode(0o600).open(&temporary)?,
+        };
+        io::copy(&mut File::open(shipped.path())?, &mut file)?;
+        fchown(&file, Some(uid), Some(gid))?;
+        file.set_permissions(Permissions::from_mode(mode))?;
+        if let Content::File(sha256) = content {
+            let seconds = file.metadata()?.mtime().unsigned_abs();
+            file.set_modified(UNIX_EPOCH + Duration::new(seconds, mark(key, sha256)))?;
+        }
+        if self.is_durable {
+            file.sync_all()?;
+        }
+        if kept.is_none() {
+            fs::rename(temporary, to)?;
+        }
+        file.metadata()
+    }
+}
+
+/// Makes `target`, which must not exist, a copy of the source. It does not outlast a power cut.
+pub fn copy(source: &Source, target: &Path) -> io::Result<()> {
+    let (old, new, conflicts) = Default::default();
+    Pass { source, writes: true, old: &old, new, conflicts, is_durable: false, changes_owner: false }.run(target)
+}
+
+/// Creates `path` in a [`copy`] that no container has seen yet, unless something is there or a link is on the way.
+pub fn mount_point(copy: &Path, path: &Path, is_file: bool) -> io::Result<()> {
+    let mut at = copy.to_owned();
+    for (index, part) in path.iter().enumerate() {
+        at.push(part);
+        match fs::symlink_metadata(&at) {
+            Ok(meta) if meta.is_dir() => {}
+            Ok(_) => break,
+            Err(_) if is_file && index + 1 == path.iter().count() => drop(File::create_new(&at)?),
+            Err(_) => fs::create_dir(&at)?,
+        }
+    }
+    Ok(())
+}
+
+/// Without one, as after a move or a restore, the files that equal the project's are adopted.
+fn manifest(volume: &Path) -> Option<Manifest> {
+    serde_json::from_slice(&fs::read(volume.join(MANIFEST)).ok()?).ok()
+}
+
+/// Whether the volume in this directory has project files and nothing that a container has written.
+pub(super) fn is_unwritten(volume: &Path) -> bool {
+    manifest(volume).is_some_and(|it| has_only(&volume.join(DATA), "", &it.entries, 0).unwrap_or(false))
+}
+
+fn has_only(directory: &Path, key: &str, entries: &BTreeMap<String, Entry>, depth: usize) -> io::Result<bool> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let (meta, key) = (entry.metadata()?, format!("{key}/{}", entry.file_name().to_string_lossy()));
+        let is_unwritten = match meta.is_dir() {
+            true if entry.file_name() == OsStr::new(CACHE) => true,
+            true => depth < FILES_DEPTH_MAX && has_only(&entry.path(), &key, entries, depth + 1)?,
+            false => meta.len() == 0 || entries.get(&key).is_some_and(|known| known.stat == stat(&meta)),
+        };
+        if !is_unwritten {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// When a volume takes a container's version of the files.
+#[derive(Clone, Debug)]
+pub enum Occasion {
+    /// Only if it is empty: the container may wait for long, and others use the volume meanwhile.
+    Prepare,
+    Start,
+    /// Only if it still has the version of this other container, which has ended.
+    After(String),
+}
+
+impl Volumes {
+    /// Brings the volume to the version of the container `holder`. Returns the paths, with a leading slash, that keep a
+    /// container's changes although the project has another version.
+    pub async fn sync_files(&self, name: &str, source: Source, holder: &str, when: Occasion) -> Result<Vec<String>> {
+        check(name)?;
+        let (dir, holder) = (self.dir.join(name), holder.to_owned());
+        self.locked(move |_| {
+            let (data, old) = (dir.join(DATA), manifest(&dir).unwrap_or_default());
+            let writes = match &when {
+                Occasion::Prepare => fs::read_dir(&data).is_ok_and(|mut entries| entries.next().is_none()),
+                Occasion::Start => true,
+                Occasion::After(ended) if *ended == old.holder => true,
+                Occasion::After(_) => return Ok(Vec::new()),
+            };
+            let (new, conflicts) = Default::default();
+            let source = if old.owner.0 == 0 { source } else { Source { owner: old.owner, ..source } };
+            let changes_owner = writes && source.owner.0 != old.owner.0;
+            let mut pass =
+                Pass { source: &source, writes, old: &old.entries, new, conflicts, is_durable: true, changes_owner };
+            pass.run(&data).map_err(failed("copy the project's files into", &data))?;
+            if writes {
+                let (path, new) = (dir.join(MANIFEST), Manifest { holder, owner: source.owner, entries: pass.new });
+                let write = |json: Vec<u8>| {
+                    let temporary = fsutil::temporary_for(&path);
+                    fsutil::replace(&path, &temporary, &json, fsutil::DEFAULT_MODE, Fsync::FileAndDirectory)
+                };
+                serde_json::to_vec(&new).map_err(io::Error::from).and_then(write).map_err(failed("write", &path))?;
+            }
+            Ok(pass.conflicts)
+        })
+        .await
+    }
+}
+
+#[cfg(test)]
+#[path = "files_tests.rs"]
+mod tests;

@@ -1,0 +1,164 @@
+use super::*;
+use std::os::unix::fs::symlink;
+use swarm_core::model::CopyContent;
+
+struct Fixture {
+    dir: tempfile::TempDir,
+    volumes: Volumes,
+    data: PathBuf,
+}
+
+impl Fixture {
+    async fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let volumes = Volumes::open(dir.path().join("volumes")).await.unwrap();
+        let data = volumes.create("v", BTreeMap::new(), BTreeMap::new()).await.unwrap().mountpoint;
+        Self { dir, volumes, data }
+    }
+
+    fn version(&self, files: &[(&str, &str)]) -> Source {
+        let directory = tempfile::tempdir_in(self.dir.path()).unwrap().keep();
+        for (name, text) in files {
+            fs::create_dir_all(directory.join(name).parent().unwrap()).unwrap();
+            fs::write(directory.join(name), text).unwrap();
+        }
+        Source { directory, owner: (1000, 1001), in_place: false }
+    }
+
+    async fn start(&self, source: &Source) -> Vec<String> {
+        self.volumes.sync_files("v", source.clone(), "task", Occasion::Start).await.unwrap()
+    }
+
+    fn read(&self, name: &str) -> Option<String> {
+        fs::read_to_string(self.data.join(name)).ok()
+    }
+
+    async fn content(&self) -> CopyContent {
+        self.volumes.copy("v").await.unwrap().unwrap().content
+    }
+}
+
+#[tokio::test]
+async fn a_new_version_replaces_what_is_unchanged_and_keeps_what_a_container_wrote() {
+    let it = Fixture::new().await;
+    let names = ["code", "both", "edited", "gone", "gone-edited", "dir/gone", "uploads/sample"];
+    let first = it.version(&names.map(|name| (name, "1")));
+    assert_eq!(it.start(&first).await, [""; 0]);
+    for name in ["both", "edited", "gone-edited", "uploads/photo", "clash"] {
+        fs::write(it.data.join(name), "container").unwrap();
+    }
+    let second = it.version(&[("code", "2"), ("both", "2"), ("edited", "1"), ("clash", "2"), ("dir", "2")]);
+    assert_eq!(
+        it.volumes.sync_files("v", second.clone(), "task", Occasion::Prepare).await.unwrap(),
+        ["/both", "/clash"]
+    );
+    assert_eq!(it.read("code").unwrap(), "1", "not before the start");
+    for _ in 0..2 {
+        assert_eq!(it.start(&second).await, ["/both", "/clash"]);
+    }
+    for name in ["both", "edited", "gone-edited", "uploads/photo", "clash"] {
+        assert_eq!(it.read(name).unwrap(), "container", "{name}");
+    }
+    assert_eq!(["code", "dir"].map(|name| it.read(name).unwrap()), ["2", "2"]);
+    assert_eq!(["gone", "uploads/sample"].map(|name| it.read(name)), [None, None]);
+
+    fs::write(it.data.join("both"), "").unwrap();
+    assert_eq!(it.start(&second).await, ["/clash"]);
+    assert_eq!(it.read("both").unwrap(), "2");
+    it.start(&first).await;
+    assert_eq!(["code", "dir/gone"].map(|name| it.read(name).unwrap()), ["1", "1"]);
+}
+
+#[tokio::test]
+async fn modes_and_links_are_kept_and_the_container_s_user_owns_the_files() {
+    let it = Fixture::new().await;
+    let source = it.version(&[("bin/run", "x")]);
+    fs::set_permissions(source.directory.join("bin/run"), Permissions::from_mode(0o4750)).unwrap();
+    symlink("bin/run", source.directory.join("link")).unwrap();
+    it.start(&source).await;
+    let copied = it.dir.path().join("copy");
+    copy(&source, &copied).unwrap();
+    for root in [&it.data, &copied] {
+        let meta = root.join("bin/run").metadata().unwrap();
+        assert_eq!((meta.mode() & 0o7777, meta.uid(), meta.gid()), (0o750, 1000, 1001));
+        assert_eq!(root.metadata().unwrap().uid(), 1000);
+        assert_eq!(fs::read_link(root.join("link")).unwrap(), Path::new("bin/run"));
+    }
+}
+
+#[tokio::test]
+async fn a_link_that_a_container_made_is_never_followed() {
+    let it = Fixture::new().await;
+    it.start(&it.version(&[("dir/file", "1"), ("file", "1")])).await;
+    let outside = it.version(&[("file", "1")]).directory;
+    fs::remove_dir_all(it.data.join("dir")).unwrap();
+    fs::remove_file(it.data.join("file")).unwrap();
+    symlink(&outside, it.data.join("dir")).unwrap();
+    symlink(outside.join("file"), it.data.join("file")).unwrap();
+    symlink(outside.join("file"), it.data.join(TEMPORARY)).unwrap();
+    it.start(&Source { in_place: true, ..it.version(&[("dir/file", "2"), ("file", "2"), ("new", "2")]) }).await;
+    it.start(&it.version(&[])).await;
+    assert_eq!(fs::read_to_string(outside.join("file")).unwrap(), "1");
+}
+
+#[tokio::test]
+async fn a_copy_counts_as_empty_until_a_container_writes_data() {
+    for written in ["code", "new/upload"] {
+        let it = Fixture::new().await;
+        it.start(&it.version(&[("code", "1")])).await;
+        for directory in [CACHE, "new"] {
+            fs::create_dir(it.data.join(directory)).unwrap();
+        }
+        fs::write(it.data.join(CACHE).join("code.pyc"), "x").unwrap();
+        fs::write(it.data.join("mount-point"), "").unwrap();
+        assert_eq!(it.content().await, CopyContent::Empty);
+        fs::write(it.data.join(written), "data").unwrap();
+        it.start(&it.version(&[("code", "1")])).await;
+        assert_eq!(it.content().await, CopyContent::Data, "{written}");
+    }
+}
+
+#[tokio::test]
+async fn an_ended_container_gives_the_volume_back_only_if_it_still_has_its_version() {
+    let it = Fixture::new().await;
+    let [old, new] = ["1", "2"].map(|text| Source { in_place: true, ..it.version(&[("conf", text)]) });
+    it.start(&old).await;
+    let inode = it.data.join("conf").metadata().unwrap().ino();
+    it.start(&new).await;
+    for (ended, expected) in [("another", "2"), ("task", "1")] {
+        it.volumes.sync_files("v", old.clone(), "old", Occasion::After(ended.to_owned())).await.unwrap();
+        assert_eq!(it.read("conf").unwrap(), expected);
+    }
+    assert_eq!(it.data.join("conf").metadata().unwrap().ino(), inode);
+}
+
+#[tokio::test]
+async fn files_that_a_restore_has_brought_back_are_replaced_unless_a_container_wrote_them() {
+    for keeps_manifest in [true, false] {
+        let it = Fixture::new().await;
+        it.start(&it.version(&[("code", "1"), ("edited", "1")])).await;
+        fs::write(it.data.join("edited"), "container").unwrap();
+        let copy = |from: &Path, to: &Path| {
+            assert!(std::process::Command::new("cp").arg("-aT").args([from, to]).status().unwrap().success());
+        };
+        copy(&it.data, &it.dir.path().join("backup"));
+        let second = it.version(&[("code", "2"), ("edited", "2")]);
+        it.start(&second).await;
+        copy(&it.dir.path().join("backup"), &it.data);
+        if !keeps_manifest {
+            fs::remove_file(it.data.with_file_name(MANIFEST)).unwrap();
+        }
+        assert_eq!(it.start(&second).await, ["/edited"]);
+        assert_eq!([it.read("code").unwrap(), it.read("edited").unwrap()], ["2", "container"]);
+    }
+}
+
+#[tokio::test]
+async fn the_files_belong_to_the_first_user_other_than_root() {
+    let it = Fixture::new().await;
+    for (uid, names) in [(0, &["dir/a"][..]), (1000, &["dir/a"]), (0, &["dir/a", "b"]), (2000, &["dir/a", "b"])] {
+        let files: Vec<_> = names.iter().map(|name| (*name, "1")).collect();
+        it.start(&Source { owner: (uid, uid), ..it.version(&files) }).await;
+    }
+    assert_eq!(["", "dir", "dir/a", "b"].map(|name| it.data.join(name).metadata().unwrap().uid()), [1000; 4]);
+}
