@@ -15,7 +15,9 @@ NODES ?= 3
 PREFIX ?= /usr/local
 # The architecture of `make dist`.
 ARCH := $(shell uname -m)
-# A prebuilt binary for `install`, `dist`, `test-docker`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
+# The clients that `make dist` also builds.
+CLIENTS := macos-aarch64 macos-x86_64 windows-x86_64
+# A prebuilt binary for `install`, `dist`, `test-docker`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -82,9 +84,13 @@ install: $(if $(BINARY),,build-optimized) ## install the binary, systemd units, 
 uninstall: ## stop all containers and undo `make install`; keeps /var/lib/swarm
 	$(AS_ROOT) env DESTDIR=$(DESTDIR) scripts/install.sh --prefix $(PREFIX) --uninstall
 
-dist: ## build a .deb, an .rpm and a tarball in target/dist; ARCH=x86_64|aarch64
+dist: $(CLIENTS:%=dist-client-%) ## build a .deb, an .rpm, a tarball and the clients in target/dist; ARCH=x86_64|aarch64, CLIENTS= omits the clients
 	scripts/setup.sh dist $(call cross,$(ARCH))
 	$(call with_binary,$(ARCH),release) scripts/dist.sh packages "$$binary" target/dist
+
+dist-client-%: ui
+	scripts/setup.sh client-$(firstword $(subst -, ,$*))
+	binary=$$(scripts/build-client.sh $* release); scripts/dist.sh client "$$binary" target/dist
 
 check-dist: ## check target/dist with lintian and systemd-analyze, and test install.sh
 	scripts/setup.sh check-dist
@@ -114,7 +120,7 @@ test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator 
 
 test-release: ## run `make check test-all` and every long target; takes hours
 	$(MAKE) --keep-going check test-all test-upgrade test-long test-log-drivers test-timers test-optimized \
-	  test-ageing test-docker test-buildx test-wan chaos fuzz test-vm test-vm-arm64
+	  test-ageing test-docker test-buildx test-compose test-windows test-wan chaos fuzz test-vm test-vm-arm64
 
 test-unit: test-ui test-doc ## run each crate's and the dashboard's tests, without the cluster tests
 	scripts/test.sh profile default
@@ -192,6 +198,19 @@ test-buildx: ## build stacks with buildx on Docker 28; with SWARM_BUILDKIT_ARCHI
 	scripts/setup.sh test test-docker
 	$(call ignored,buildx) --no-capture
 
+.PHONY: test-compose
+test-compose: ## compare how `swarm deploy` and Docker Compose read the files in SWARM_COMPOSE_CORPUS, and generated ones
+	scripts/setup.sh test
+	$(CARGO) build --locked -p compose --example stack-config
+	python3 -B tests/corpus/compare_compose.py $(or $(SWARM_COMPOSE_CORPUS),../shared/compose-corpus)
+
+.PHONY: test-windows
+test-windows: ## build the Windows client, and use it under Wine against a daemon
+	scripts/setup.sh client-windows wine
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	client=$$(scripts/build-client.sh windows-x86_64 dev); \
+	  $(AS_ROOT) scripts/isolate.sh scripts/test-windows.sh $(or $(BINARY),target/debug/swarm) "$$client"
+
 test-upgrade: ## upgrade a cluster from each release under load, host by host and with `swarm upgrade`
 	scripts/setup.sh test-quick test-upgrade
 	for commit in $(RELEASES); do scripts/build-release.sh $$commit; done
@@ -250,7 +269,7 @@ lint-ui: ui ## run tsc, eslint and prettier on the dashboard and its browser tes
 
 lint-scripts: ## run shellcheck on the scripts and actionlint on the workflow
 	scripts/setup.sh lint-scripts
-	shellcheck -x src/cli/commands/machine/host.sh tests/cluster/harness/bare-host.sh compose/postgres-ha/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,vm-debian}.sh scripts/vm/debian/*.sh
+	shellcheck -x src/cli/commands/machine/host.sh tests/cluster/harness/bare-host.sh compose/postgres-ha/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
 	shellcheck -x --check-sourced .ci/run scripts/{test,isolate,low-priority,check-test-plan,build-release,docs}.sh
 	@if [ -x target/tools/actionlint ]; then target/tools/actionlint .github/workflows/*.yml; \
 	else echo "lint-scripts: workflow NOT checked: install actionlint or micromamba" >&2; fi
@@ -258,9 +277,9 @@ lint-scripts: ## run shellcheck on the scripts and actionlint on the workflow
 lint-python: export PYTHONPATH := $(CURDIR)/target/tools/python-lint
 lint-python: ## run ruff, mypy and the unit tests of tests/docker
 	scripts/setup.sh lint-python
-	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml tests/docker tests/bench
-	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/docker"]' tests/docker tests/bench
-	cd tests/docker && python3 -m mypy --cache-dir $(CURDIR)/target/mypy --no-error-summary . ../bench/*.py
+	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml tests/docker tests/bench tests/corpus
+	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/docker"]' tests/docker tests/bench tests/corpus
+	cd tests/docker && python3 -m mypy --cache-dir $(CURDIR)/target/mypy --no-error-summary . ../bench/*.py ../corpus/*.py
 	cd tests/docker && python3 -B -m unittest --quiet test_compare
 	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml compose/shop
 	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml compose/shop
@@ -306,6 +325,11 @@ bench-metrics: $(if $(BINARY),,build) ## measure a scrape, the usage history and
 bench-neighbours: $(if $(BINARY),,build) ## measure an update beside 100,000 replicas, and the cost of large dry runs
 	scripts/setup.sh bench-metrics
 	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/neighbours.py $(or $(BINARY),$(SWARM))
+
+.PHONY: bench-deploy
+bench-deploy: $(if $(BINARY),,build) ## compare `swarm deploy` with Docker Compose, over SSH with a round trip of 50 ms
+	scripts/setup.sh test test-docker
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/bench/deploy.py $(or $(BINARY),$(SWARM))
 
 .PHONY: bench-backup
 bench-backup: $(if $(BINARY),,build) ## measure how long a backup freezes a busy database of 1 GB, on XFS and ext4

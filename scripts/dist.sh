@@ -3,6 +3,7 @@
 # usage: scripts/dist.sh packages BINARY DIR    a .deb, an .rpm, a tarball, install.sh and SHA256SUMS
 #        scripts/dist.sh deb BINARY DIR         only the .deb
 #        scripts/dist.sh tree BINARY DIR        the content of the tarball, in DIR/tree
+#        scripts/dist.sh client BINARY DIR      an archive of a client for macOS or Windows, and SHA256SUMS
 # REVISION (1) and MAINTAINER (the author of the last commit) go into the packages. The man pages are written by
 # the binary itself, so a foreign one needs a native build too; NATIVE_BINARY supplies one.
 set -euo pipefail
@@ -11,7 +12,7 @@ umask 022
 
 die() { printf 'dist: %s\n' "$*" >&2; exit 1; }
 
-[ $# = 3 ] || die "usage: scripts/dist.sh packages|deb|tree BINARY DIR"
+[ $# = 3 ] || die "usage: scripts/dist.sh packages|deb|tree|client BINARY DIR"
 [ -f "$2" ] || die "no binary at $2"
 mkdir -p "$3"
 what=$1 binary=$(realpath "$2") out=$(realpath "$3") native=${NATIVE_BINARY:+$(realpath "$NATIVE_BINARY")}
@@ -23,17 +24,21 @@ trap 'rm -rf "$work"' EXIT
 package=swarm-engine
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml) revision=${REVISION:-1}
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
-case $(readelf -h "$binary" 2>/dev/null) in
-    *X86-64*) arch=x86_64 debian_arch=amd64 ;;
-    *AArch64*) arch=aarch64 debian_arch=arm64 ;;
+case $what:$(readelf -h "$binary" 2>/dev/null):$(od -An -N8 -tx1 "$binary" | tr -d ' ') in
+    client:*:cffaedfe0c000001) system=macos arch=aarch64 target=aarch64-apple-darwin ;;
+    client:*:cffaedfe07000001) system=macos arch=x86_64 target=x86_64-apple-darwin ;;
+    client:*:4d5a*) system=windows arch=x86_64 target=x86_64-pc-windows-gnu ;;
+    client:*) die "$binary is not an executable for macOS or Windows" ;;
+    *X86-64*) system=linux arch=x86_64 debian_arch=amd64 ;;
+    *AArch64*) system=linux arch=aarch64 debian_arch=arm64 ;;
     *) die "$binary is not an x86_64 or aarch64 executable" ;;
 esac
-tree=$work/swarm-$version-linux-$arch
+tree=$work/swarm-$version-$system-$arch
 
-# The licence of every crate in the binary, with the licence files that it ships.
+# third_party_licenses PACKAGE TARGET: the licence of every crate in the binary, with the licence files that it ships.
 third_party_licenses() {
     local name number license file
-    cargo tree --locked -p swarm --target "$arch-unknown-linux-gnu" -e normal,no-proc-macro --prefix none --format '{p} {l}' \
+    cargo tree --locked -p "$1" --target "$2" -e normal,no-proc-macro --prefix none --format '{p} {l}' \
         | grep -v '(/\|(\*)$' | sort -u | while read -r name number license; do
         printf '\n==== %s %s: %s\n' "$name" "$number" "$license"
         for file in "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$name-${number#v}"/{LICEN[CS]E,COPYING,NOTICE}*; do
@@ -62,7 +67,7 @@ stage() {
     install -Dm 644 src/cli/program/completion/swarm.fish "$tree/share/fish/vendor_completions.d/swarm.fish"
     install -Dm 644 -t "$tree/share/swarm/monitoring" packaging/monitoring/*
     install -Dm 644 LICENSE "$tree/share/doc/$package/LICENSE"
-    third_party_licenses | gzip -9n > "$tree/share/doc/$package/third-party-licenses.gz"
+    third_party_licenses swarm "$arch-unknown-linux-gnu" | gzip -9n > "$tree/share/doc/$package/third-party-licenses.gz"
     "$native" man --dir "$tree/share/man/man1"
     gzip -9n "$tree"/share/man/man1/*
 }
@@ -97,21 +102,41 @@ build_rpm() {
 }
 
 build_tarball() {
-    install scripts/install.sh "$tree/"
     tar --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner -C "$work" -c "${tree##*/}" \
         | gzip -n > "$out/${tree##*/}.tar.gz"
 }
 
+build_client() {
+    install -Dm 644 LICENSE "$tree/LICENSE"
+    third_party_licenses client "$target" > "$tree/third-party-licenses.txt"
+    rm -f "$out/swarm-"*"-$system-$arch".*
+    if [ "$system" = macos ]; then
+        install "$binary" "$tree/swarm"
+        build_tarball
+    else
+        install "$binary" "$tree/swarm.exe"
+        touch -d "@$SOURCE_DATE_EPOCH" "$tree"/*
+        (cd "$work" && TZ=UTC zip -qX "$out/${tree##*/}.zip" "${tree##*/}"/*)
+    fi
+}
+
+write_checksums() {
+    cd "$out"; shopt -s nullglob
+    sha256sum -- *.deb *.rpm *.tar.gz *.zip *.sh > SHA256SUMS
+    ls -1sh
+}
+
 case $what in
+    client) build_client; write_checksums ;;
     tree) stage; rm -rf "$out/tree"; mv "$tree" "$out/tree" ;;
     deb) stage; build_deb ;;
     packages)
         stage
         # The other architecture's files stay, so that SHA256SUMS covers both.
         rm -f "$out/${package}_"*"_$debian_arch.deb" "$out/$package-"*".$arch.rpm" "$out/swarm-"*"-linux-$arch.tar.gz"
-        build_deb; build_rpm; build_tarball
+        build_deb; build_rpm
+        install scripts/install.sh "$tree/"; build_tarball
         install scripts/install.sh "$out/"
-        cd "$out"; sha256sum -- *.deb *.rpm *.tar.gz install.sh > SHA256SUMS
-        ls -1sh ;;
-    *) die "unknown format '$what'; known: packages deb tree" ;;
+        write_checksums ;;
+    *) die "unknown format '$what'; known: packages deb tree client" ;;
 esac

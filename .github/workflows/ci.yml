@@ -22,7 +22,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        targets: [check test-all, test-upgrade test-long]
+        targets: [check test-all, test-upgrade test-long test-windows]
     env:
       CARGO_INCREMENTAL: 0
       CARGO_PROFILE_DEV_DEBUG: 0
@@ -72,8 +72,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
+      # Also the clients for macOS and Windows.
       - run: make dist ARCH=x86_64
-      - run: make dist ARCH=aarch64 NATIVE_BINARY=target/release/swarm
+      - run: make dist ARCH=aarch64 CLIENTS= NATIVE_BINARY=target/release/swarm
       - run: make check-dist
       - run: make publish TAG="$GITHUB_REF_NAME"
         env:
