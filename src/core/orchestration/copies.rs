@@ -92,12 +92,15 @@ fn report(view: &View, node: NodeId) -> Option<&Arc<Disk>> {
     view.disk(node).filter(|disk| !disk.is_outdated)
 }
 
-/// The copies that exist and were not given up.
+/// The copies that exist and were not given up, or were adopted again.
 fn usable<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = Located<'a>> {
     let host = move |node: NodeId| view.node(node).and_then(|node| node.status.addr).ok_or(node);
+    let adopted =
+        view.volume_by_name(name).and_then(|record| Some((host(record.node), record.current.as_ref()?.adopted)));
+    let given_up =
+        view.copies(name).filter(|(node, copy)| copy.disowned && adopted != Some((host(*node), copy.stamp.lineage)));
     // A host that joins again reports as a new node what was given up under its former one.
-    let given_up: Vec<_> =
-        view.copies(name).filter(|(_, copy)| copy.disowned).map(|(node, copy)| (host(node), &copy.stamp)).collect();
+    let given_up: Vec<_> = given_up.map(|(node, copy)| (host(node), &copy.stamp)).collect();
     view.copies(name).filter(move |(node, copy)| {
         copy.content != CopyContent::Removed && !given_up.contains(&(host(*node), &copy.stamp))
     })

@@ -91,6 +91,16 @@ impl Disks {
         let abandoned =
             volumes.filter(|it| after.volume(it.id).is_none() || after.service_by_name(&it.owner).is_none());
         self.abandoned.extend(abandoned.map(|volume| volume.name.clone()));
+        // A released copy that a user adopts is unprotected until its node gets the next list.
+        let adopted =
+            |view: &View, id| Some(view.volume(id)?.current.as_ref()?.adopted).filter(|lineage| *lineage != 0);
+        for volume in
+            after.volumes().filter(|it| adopted(after, it.id).is_some_and(|new| adopted(before, it.id) != Some(new)))
+        {
+            for disk in self.hosts.values_mut().filter(|disk| !disk.reservations.names.contains(&volume.name)) {
+                disk.directories.get_mut(&volume.name).into_iter().for_each(|directory| directory.was_reserved = false);
+            }
+        }
     }
 }
 

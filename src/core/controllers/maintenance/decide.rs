@@ -114,7 +114,8 @@ fn removed(edit: &mut Edit<'_>) {
 fn wait(now: WallTime, node: &Node, reason: String, edit: &mut Edit<'_>) {
     let (timeout, is_running) = (edit.run.spec.timeout, edit.run.state == MaintenanceState::Running);
     let Some(step) = &mut edit.run.step else { return };
-    let is_overdue = now.since(*step.since.get_or_insert(now)) >= timeout;
+    // The time may have come from a leader whose clock was ahead.
+    let is_overdue = now.since(*step.since.insert(step.since.map_or(now, |since| since.min(now)))) >= timeout;
     if is_running && is_overdue && !reason.is_empty() {
         let (name, seconds) = (node.display_name(), timeout.as_secs());
         let problem = match step.phase >= StepPhase::Running && node.status.state != NodeState::Ready {

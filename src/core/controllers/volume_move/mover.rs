@@ -300,7 +300,7 @@ impl Job {
                 }
                 check_nodes(plan, view)?;
                 // From its installation on, the copy must be safe from a prune on the target.
-                let expected = plan::expected(view).remove(&to).unwrap_or_default().read_from(view);
+                let expected = plan::expected(view).remove(&to).unwrap_or_default().read_for(view, to);
                 steps.push_back(Step::Call(Request::Expect { node: to, expected }));
                 if plan.phase(view) == Some(MovePhase::Copy) {
                     // A restore must not depend on a registry.

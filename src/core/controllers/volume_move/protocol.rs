@@ -2,7 +2,7 @@
 
 use crate::model::{CopyContent, CopyStamp, HeldCopy};
 use crate::store::View;
-use crate::{ClusterId, Sensitive, feature};
+use crate::{ClusterId, NodeId, Sensitive, feature};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,6 +61,17 @@ impl Expected {
     pub fn read_from(self, view: &View) -> Self {
         let cluster = view.cluster().filter(|_| feature::level(view) >= 3);
         Self { version: cluster.map(|cluster| ListVersion { cluster: cluster.id, index: view.index() }), ..self }
+    }
+
+    /// Like [`Self::read_from`]. If the node has not reported since a recovery, the store may not know of its newest copies,
+    /// so the list gets a version that releases nothing.
+    #[must_use]
+    pub fn read_for(self, view: &View, node: NodeId) -> Self {
+        let mut list = self.read_from(view);
+        if let Some(version) = list.version.as_mut().filter(|_| view.disk(node).is_some_and(|disk| disk.is_outdated)) {
+            version.index = 0;
+        }
+        list
     }
 }
 

@@ -126,9 +126,13 @@ fn every_copy_is_safe_from_a_prune_until_the_holder_has_reported_after_a_recover
 }
 
 #[test]
-fn an_adopted_copy_that_was_handed_over_follows_its_host_to_a_new_node() {
+fn an_adopted_copy_that_was_handed_over_or_given_up_follows_its_host_to_a_new_node() {
+    an_adopted_copy_follows_its_host(Some(Handover { move_id: "m".into(), to: NodeId(3) }), false);
+    an_adopted_copy_follows_its_host(None, true);
+}
+
+fn an_adopted_copy_follows_its_host(handover: Option<Handover>, is_given_up: bool) {
     let mut world = World::upgraded(3);
-    let handover = Some(Handover { move_id: "m".into(), to: NodeId(3) });
     let stamp = CopyStamp { handover, ..CopyStamp::new(7, CopyOrigin::Local) };
     let report = |world: &mut World, node: u128| {
         world.edit_node(node, |node| node.status.addr = Some([10, 0, 0, 1].into()));
@@ -138,6 +142,9 @@ fn an_adopted_copy_that_was_handed_over_follows_its_host_to_a_new_node() {
     };
     report(&mut world, 1);
     world.create(mounting("db", 1, mount("data")));
+    if is_given_up {
+        world.change(vec![Change::CopyDisowned { node: NodeId(1), name: "data".to_owned(), lineage: 7 }]);
+    }
     world.apply(&crate::control::volume::adopt(&world.view(), "data", NodeId(1), &stamp, world.now).unwrap());
     world.node_state(1, NodeState::Down);
     report(&mut world, 2);
@@ -158,4 +165,20 @@ fn the_end_of_a_volumes_backups_draws_a_warning() {
         ..Default::default()
     };
     assert!(data_warnings(&world.view(), &[txn])[0].contains("volume data is no longer backed up"));
+}
+
+#[test]
+fn the_list_for_a_move_releases_nothing_on_a_node_that_has_not_reported_since_a_recovery() {
+    use crate::volume_move::{Expected, Reservations};
+    let mut world = World::upgraded(1);
+    let report = || vec![Change::NodeVolumes { node: NodeId(1), changed: Default::default(), gone: Vec::new() }];
+    world.change(report());
+    let mut reservations = Reservations::default();
+    let earlier = Expected { reserved: ["data".to_owned()].into(), ..Expected::default() };
+    reservations.update(earlier.read_from(&world.view()), |_| true);
+    for (change, is_kept) in [(crate::copies::outdate_reports(&world.view()).collect(), true), (report(), false)] {
+        world.change(change);
+        reservations.update(Expected::default().read_for(&world.view(), NodeId(1)), |_| true);
+        assert_eq!(reservations.names.contains("data"), is_kept);
+    }
 }

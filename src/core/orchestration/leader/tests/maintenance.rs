@@ -365,3 +365,17 @@ fn recovery_does_not_continue_a_run() {
     scene.reply(StepOutcome::Succeeded);
     assert_eq!((scene.run().state, scene.acting()), (MaintenanceState::Paused, None));
 }
+
+#[test]
+fn a_step_ends_although_the_clock_was_set_back_while_it_settled() {
+    let mut scene = Scene::new(2, 0);
+    scene.start(spec(), &[2]).unwrap();
+    scene.pass(10);
+    let step = instruction(&scene.world.view(), NodeId(2)).unwrap().step;
+    scene.report = Some(Report { step, result: StepResult::new(StepOutcome::Succeeded, "done") });
+    scene.pass(1);
+    assert_eq!(scene.run().state, MaintenanceState::Running);
+    scene.world.now.0 -= 3_600_000;
+    scene.pass(10);
+    assert_eq!(scene.run().state, MaintenanceState::Completed);
+}
