@@ -2,7 +2,7 @@
 
 use crate::check::CONVERGES;
 use crate::contents::is_fillable;
-use crate::controllers::{certificates, images, volumes};
+use crate::controllers::{canaries, certificates, images, volumes};
 use crate::engine::Fate;
 use crate::manager::state_hash;
 use crate::net::HostId;
@@ -145,6 +145,7 @@ impl World {
         found.extend(swarm_core::maintenance::active(&view).map(|run| format!("maintenance goes on: {:?}", run.step)));
         found.extend(volumes::unsettled(&view).chain(images::unsettled(&view)));
         found.extend(certificates::unsettled(&view, self.wall(leader)));
+        found.extend(canaries::unsettled(&view));
         self.election_settled(&view, &mut found);
         for service in view.services() {
             self.service_settled(&view, service, &mut found);
@@ -241,7 +242,12 @@ impl World {
             found.push(format!("service {name} is {:?}", status.state));
         }
         for task in &wanted {
-            if steady(task) && !is_running_or_told(view, task) {
+            // An update that ends at-most-one is held: the old version still runs only while nothing else does.
+            let yields = task.spec.at_most_one.is_some()
+                && service.spec.task.at_most_one.is_none()
+                && going_on.is_some()
+                && wanted.iter().any(|other| other.id != task.id && other.desired == TaskState::Running);
+            if steady(task) && !yields && !is_running_or_told(view, task) {
                 let status = &task.status;
                 let on = task.node.and_then(|node| self.nodes.get(&node));
                 found.push(format!(

@@ -12,6 +12,8 @@ pub(super) struct WaitingChange {
     pub id: RequestId,
     change: Change,
     deadline: Mono,
+    /// The commit index when it was requested.
+    committed: u64,
 }
 
 /// What to do with a change now.
@@ -27,7 +29,7 @@ impl Consensus {
             out.replies.push((id, Outcome::Dropped(Dropped::Overloaded)));
             return;
         }
-        self.changes.push_back(WaitingChange { id, change, deadline });
+        self.changes.push_back(WaitingChange { id, change, deadline, committed: self.raw.raft.raft_log.committed });
     }
 
     /// Proposes the first waiting change that can go, and ends those that never will. True if one was proposed.
@@ -35,7 +37,7 @@ impl Consensus {
         let mut waiting = std::mem::take(&mut self.changes);
         let mut proposed = false;
         waiting.retain(|item| {
-            let verdict = if proposed { Verdict::Wait(Waiting::EarlierChange) } else { self.judge(item.change) };
+            let verdict = if proposed { Verdict::Wait(Waiting::EarlierChange) } else { self.judge(item) };
             match verdict {
                 Verdict::Propose => {
                     proposed = self.propose_change(item, out);
@@ -56,7 +58,7 @@ impl Consensus {
         proposed
     }
 
-    fn judge(&mut self, change: Change) -> Verdict {
+    fn judge(&mut self, item: &WaitingChange) -> Verdict {
         if !self.leads() {
             return Verdict::Drop(Dropped::NotLeader { leader: self.leader_node() });
         }
@@ -64,10 +66,10 @@ impl Consensus {
         if self.raw.raft.has_pending_conf() || self.applied_term != self.raw.raft.term {
             return Verdict::Wait(Waiting::EarlierChange);
         }
-        let verdict = match change {
+        let verdict = match item.change {
             Change::AddLearner { raft_id, node } => self.judge_add(raft_id, node),
             Change::Promote { raft_id } => self.judge_promote(raft_id),
-            Change::Remove { raft_id } => self.judge_remove(raft_id),
+            Change::Remove { raft_id } => self.judge_remove(raft_id, item.committed),
         };
         verdict.unwrap_or_else(|refusal| Verdict::Drop(Dropped::Refused(refusal)))
     }
@@ -100,7 +102,7 @@ impl Consensus {
         Ok(Verdict::Propose)
     }
 
-    fn judge_remove(&mut self, raft_id: u64) -> Result<Verdict, Refusal> {
+    fn judge_remove(&mut self, raft_id: u64, committed: u64) -> Result<Verdict, Refusal> {
         if self.members.node(raft_id).is_none() {
             return Err(Refusal::NoMember { raft_id });
         }
@@ -116,8 +118,9 @@ impl Consensus {
         if reachable < needed {
             return Err(Refusal::QuorumLost { reachable, voters, needed });
         }
-        // A new leader has heard from its predecessor a moment ago, and leads because that one is gone.
-        let follows = |id: u64| self.reachable(id) && self.raw.raft.prs().get(id).is_some_and(|one| one.matched > 0);
+        // A member that has just died still counts as reachable, but lacks the entry that asked for this removal.
+        let is_current = |id: u64| self.raw.raft.prs().get(id).is_some_and(|one| one.matched >= committed.max(1));
+        let follows = |id: u64| self.reachable(id) && is_current(id);
         if left.iter().filter(|id| follows(**id)).count() < needed {
             return Ok(Verdict::Wait(Waiting::Quorum));
         }

@@ -156,6 +156,19 @@ fn a_new_leader_does_not_count_on_the_one_that_has_just_died() {
 }
 
 #[test]
+fn members_that_died_just_before_a_demotion_do_not_count_for_the_quorum() {
+    let mut cluster = Cluster::of(5, 37);
+    cluster.write("all have heard from the leader");
+    cluster.kill(4);
+    cluster.kill(5);
+    cluster.write("the demotion");
+    let id = cluster.ask_change(Change::Remove { raft_id: 2 });
+    cluster.run_until("it is answered", 5_000, |c| c.outcomes.contains_key(&id));
+    assert!(matches!(cluster.outcomes[&id], Outcome::Dropped(Dropped::Refused(Refusal::QuorumLost { .. }))));
+    cluster.write("the three go on");
+}
+
+#[test]
 fn a_leader_asked_to_remove_itself_hands_over_first() {
     let mut cluster = Cluster::of(3, 39);
     let id = cluster.ask_change(Change::Remove { raft_id: 1 });
