@@ -2146,10 +2146,24 @@ definitions:
       Host: {type: string}
       Path: {type: string, default: /}
       Port: {type: integer, description: "The default is the service's only TCP port"}
-      Protocol: {type: string, enum: [http, h2c], default: http}
+      Protocol: {type: string, enum: [http, h2c, https], default: http}
       TLS: {type: string, enum: [acme, internal, "off", secret], description: "The default is acme, or secret if one is named"}
       CertificateSecret: {type: string, description: The name of a secret}
       KeySecret: {type: string, description: The default is CertificateSecret}
+      Timeout: {type: integer, format: int64, description: In nanoseconds}
+      MaxBody: {type: integer, format: int64}
+      Sticky: {type: string, enum: [cookie, address]}
+      BasicAuthSecret: {type: string, description: The name of a secret with an htpasswd file}
+      ForwardAuth: {type: string, example: "http://shop_auth:4180/oauth2/auth"}
+      ForwardAuthHeaders: {type: array, items: {type: string}}
+      Allow: {type: array, items: {type: string}, description: Addresses and subnets}
+      RateLimit: {type: string, example: 100/s}
+      RequestHeaders: {type: object, additionalProperties: {type: string}, description: An empty value removes the header}
+      ResponseHeaders: {type: object, additionalProperties: {type: string}}
+      Redirect: {type: string}
+      StripPrefix: {type: boolean}
+      Compress: {type: boolean}
+      Maintenance: {type: string, description: The text of the maintenance page}
   RouteList:
     type: object
     required: [Routes, Proxies]
@@ -2192,10 +2206,20 @@ definitions:
         required: [Nodes, Errors]
         properties:
           Starting: {type: boolean, description: "The first routes are so new that nodes may not have reported their errors"}
-          Nodes: {type: integer, description: The number of nodes that are not down}
+          Nodes: {type: integer, description: The number of nodes that serve routes and are not down}
+          Settings: {$ref: "#/definitions/ProxySettings"}
           Errors:
             type: array
             items: {type: object, properties: {NodeID: {type: string}, Node: {type: string}, Message: {type: string}}}
+  ProxySettings:
+    type: object
+    description: How nodes serve routes. In an update, an absent field keeps its value, and an empty one is reset.
+    properties:
+      TrustedProxies: {type: array, items: {type: string}, description: Addresses and subnets}
+      HealthPath: {type: string}
+      HTTPPort: {type: integer}
+      HTTPSPort: {type: integer}
+      Nodes: {type: array, items: {type: string}, description: Placement constraints}
   TraceStep:
     type: object
     required: [Step, Result, Message]
@@ -2419,6 +2443,11 @@ definitions:
               CA: {type: string, description: Further roots for the directory's TLS in PEM}
               EABKeyID: {type: string}
               EABKey: {type: string, description: In base64url. Never returned.}
+              DNSProvider: {type: string, description: "lego's code for the provider that validates wildcards"}
+              DNSSecret: {type: string, description: The name of a secret with the provider's variables}
+              DNSImage: {type: string}
+              DNSResolver: {type: string}
+          Proxy: {$ref: "#/definitions/ProxySettings"}
   Node:
     type: object
     additionalProperties: true
@@ -2580,7 +2609,19 @@ definitions:
       RestartBackoffMax: {type: integer, format: int64}
       Readiness: {$ref: "#/definitions/Probe"}
       Liveness: {$ref: "#/definitions/Probe"}
-      Canary: {type: object, properties: {Tasks: {type: integer}, PromoteAfter: {type: integer, format: int64}, Weight: {type: integer}}}
+      Canary:
+        type: object
+        properties:
+          Tasks: {type: integer}
+          PromoteAfter: {type: integer, format: int64}
+          Weight: {type: integer}
+          Analysis:
+            type: object
+            properties:
+              Steps: {type: array, items: {type: integer}, description: Percentages of the requests}
+              Interval: {type: integer, format: int64}
+              MaxErrorRate: {type: number, description: From 0 to 1}
+              MaxLatency: {type: integer, format: int64}
       DependsOn:
         type: array
         items:

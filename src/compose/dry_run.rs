@@ -121,8 +121,9 @@ impl Rehearsal<'_, '_> {
     fn contents(&mut self, stack: &Stack) {
         let top = (self.context.root.pos, String::new());
         let places = self.places("secrets");
-        // Contents of what exists already do not matter; empty ones are refused.
-        let existing = |name: &String| (name.clone(), Default::default(), b"-".to_vec());
+        // Contents of what exists already do not matter; this one is valid for every use.
+        let content = format!("user:$apr1$${:.<22}", "").into_bytes();
+        let existing = |name: &String| (name.clone(), Default::default(), content.clone());
         let external = stack.external_secrets.iter().map(existing);
         let external = external.map(|(name, labels, data)| SecretSpec {
             name,
@@ -179,6 +180,11 @@ impl Rehearsal<'_, '_> {
                             let (pos, path, message) = locate("services", entry, &warning);
                             self.context.report.warn(pos, &path, message);
                         }
+                    }
+                    // Only the cluster knows the ports of its proxy.
+                    if stack.services.iter().any(|service| !service.spec.endpoint.routes.is_empty()) {
+                        let contested = spec.endpoint.ports.iter_mut().filter(|port| port.is_http_port());
+                        contested.for_each(|port| port.published_port = 0);
                     }
                     let id = ServiceId(self.id());
                     let view = self.store.view();

@@ -44,6 +44,7 @@ fn value(kind: &Kind, node: Node) -> Node {
         | Kind::TextOrNull
         | Kind::Scalar
         | Kind::Bool
+        | Kind::Switch
         | Kind::Int
         | Kind::Count
         | Kind::Number

@@ -47,6 +47,7 @@ const SERVICE: &[(&str, &str)] = &[
     ("Swarm.Backups", "volumes"),
     ("Swarm.Balance", "deploy.x-balance"),
     ("Swarm.Canary", "deploy.update_config.x-canary"),
+    ("Swarm.Canary.Analysis", "deploy.update_config.x-canary-analysis."),
     ("Swarm.Canary.PromoteAfter", "deploy.update_config.x-canary-promote-after"),
     ("Swarm.Canary.Weight", "deploy.update_config.x-canary-weight"),
     ("Swarm.DependsOn", "depends_on"),

@@ -155,6 +155,7 @@ fn value(dialect: Dialect, kind: &Kind, how: Merge, mut base: Node, over: Node) 
         | Kind::External
         | Kind::FileMode
         | Kind::Tls
+        | Kind::Switch
         | Kind::TextOr(_)
         | Kind::TextOrList(_)
         | Kind::Anything => over,

@@ -5,13 +5,14 @@ use super::report::closest;
 use super::schema::{Key, Standing};
 
 /// Our extensions, and where they belong.
-pub(crate) const HOMES: [(&str, &str); 19] = [
+pub(crate) const HOMES: [(&str, &str); 20] = [
     ("x-at-most-one", "under deploy"),
     ("x-autoscale", "under deploy"),
     ("x-backoff-max", "under deploy.restart_policy"),
     ("x-backup", "on a top-level volume"),
     ("x-balance", "under deploy"),
     ("x-canary", "under deploy.update_config"),
+    ("x-canary-analysis", "under deploy.update_config"),
     ("x-canary-promote-after", "under deploy.update_config"),
     ("x-canary-weight", "under deploy.update_config"),
     ("x-endpoints", "under deploy"),

@@ -72,6 +72,8 @@ impl Normal<'_> {
             Kind::External => self.external(node, path),
             Kind::Build => self.build(node, path),
             Kind::FileMode => self.file_mode(node, path),
+            Kind::Switch if node.as_bool().is_some() => Some(node),
+            Kind::Switch => self.text(node, path),
             Kind::Tls => super::routes::normal_tls(self, node, path),
             Kind::MountChoices if self.report.is_compose() => self.options(node, path),
             Kind::MountChoices | Kind::Anything => Some(node),

@@ -1,13 +1,13 @@
-//! `x-routes` of a service.
+//! `x-routes` of a service, and `x-canary-analysis`, which judges their requests.
 
-use super::accessors::{count, text, texts, word};
+use super::accessors::{count, duration, flag, pairs, text, texts};
 use super::context::Context;
 use super::interpolate::join;
 use super::normal::Normal;
 use super::schema::{Kind, TLS_SECRETS};
 use super::value::Node;
 use swarm_core::SecretId;
-use swarm_core::model::{EndpointSpec, Route, RouteProtocol, RouteSecret, RouteTls, TlsSecrets};
+use swarm_core::model::*;
 use swarm_core::spec::{BadRoute, route_list};
 
 /// Brings `tls` into its canonical form: a word, or a mapping of secrets. Tools that read YAML 1.1 turn `off` into
@@ -34,9 +34,16 @@ pub(crate) fn add(context: &mut Context<'_>, service: &Node, path: &str, endpoin
     endpoint.routes = routes;
     endpoint.default_route_ports(&exposed(service));
     if let Err(BadRoute { index, field, reason }) = route_list(&endpoint.routes) {
-        let (item, key) = (&items[index], field.to_ascii_lowercase());
+        let (item, key) = (&items[index], key_of(field));
         context.report.error(item.get(&key).unwrap_or(item).pos, &join(&at(index), &key), reason);
     }
+}
+
+/// `max_body` for `MaxBody`, and `tls` for `TLS`.
+fn key_of(field: &str) -> String {
+    let starts_word = |(before, c): (char, char)| before.is_lowercase() && c.is_uppercase();
+    let pairs = " ".chars().chain(field.chars()).zip(field.chars());
+    pairs.flat_map(|pair| starts_word(pair).then_some('_').into_iter().chain(pair.1.to_lowercase())).collect()
 }
 
 /// The TCP ports of `expose`; of a range, both ends.
@@ -56,10 +63,88 @@ fn route(context: &mut Context<'_>, item: &Node, at: &str) -> Option<Route> {
         }
     };
     Some(Route {
-        protocol: word(context, item.get("protocol"), &join(at, "protocol"), &RouteProtocol::NAMES),
+        protocol: if text(item, "protocol") == "h2c" { RouteProtocol::H2c } else { RouteProtocol::Http },
+        options: options(context, item, at)?,
         tls: item.get("tls").map_or(Some(RouteTls::default()), |node| tls(context, node, &join(at, "tls")))?,
         ..Route::at(&text(item, "host"), &text(item, "path"), port)
     })
+}
+
+/// The value of `node`, which is at `path`. An error is reported.
+fn parsed<T>(context: &mut Context<'_>, node: &Node, path: &str, parse: fn(&str) -> Result<T, BadOption>) -> Option<T> {
+    let text = node.as_text().unwrap_or(if node.as_bool() == Some(true) { "true" } else { "" });
+    parse(text).inspect_err(|error| context.report.error(node.pos, path, error.to_string())).ok()
+}
+
+fn options(context: &mut Context<'_>, item: &Node, at: &str) -> Option<RouteOptions> {
+    // An unset variable must not turn a protection off.
+    for key in ["basic_auth", "forward_auth", "allow"] {
+        if let Some(node) = item.get(key).filter(|node| node.is_zero()) {
+            context.report.error(
+                node.pos,
+                &join(at, key),
+                "is empty; remove it if the route is to be open to everyone",
+            );
+            return None;
+        }
+    }
+    let allow = item.get("allow").map_or(&[][..], Node::items).iter();
+    Some(RouteOptions {
+        timeout: duration(Some(item), "timeout"),
+        max_body: count(Some(item), "max_body"),
+        sticky: item.get("sticky").and_then(|node| parsed(context, node, &join(at, "sticky"), Sticky::parse)?),
+        basic_auth: item.get("basic_auth").and_then(|node| secret(context, node, &join(at, "basic_auth"))),
+        forward_auth: item.get("forward_auth").and_then(|node| forward_auth(context, node, &join(at, "forward_auth"))),
+        forward_auth_headers: texts(item, "forward_auth_headers"),
+        allow: allow.filter_map(|node| parsed(context, node, &join(at, "allow"), parse_clients)).collect(),
+        rate_limit: item.get("rate_limit").and_then(|node| parsed(context, node, &join(at, "rate_limit"), str::parse)),
+        request_headers: pairs(item.get("request_headers")),
+        response_headers: pairs(item.get("response_headers")),
+        redirect: text(item, "redirect"),
+        strip_prefix: flag(item, "strip_prefix"),
+        compress: flag(item, "compress"),
+        https: text(item, "protocol") == "https",
+        maintenance: maintenance_text(if flag(item, "maintenance") {
+            "true".to_owned()
+        } else {
+            text(item, "maintenance")
+        }),
+    })
+}
+
+/// A name that is not a service of this file is a service's full name.
+fn forward_auth(context: &mut Context<'_>, node: &Node, at: &str) -> Option<ForwardAuth> {
+    let auth: ForwardAuth = parsed(context, node, at, str::parse)?;
+    let Some(own) = context.root.get("services").and_then(|services| services.get(&auth.service)) else {
+        return Some(auth);
+    };
+    if own.get("x-routes").is_none_or(Node::is_zero) {
+        let message = format!("the proxy reaches only services with routes; give {} a route", auth.service);
+        context.report.error(node.pos, at, message);
+    }
+    Some(ForwardAuth { service: context.service_name(&auth.service), ..auth })
+}
+
+pub(crate) fn analysis(context: &mut Context<'_>, node: &Node, at: &str) -> CanaryAnalysis {
+    let default = CanaryAnalysis::default();
+    let step = |step: &Node| step.as_int().and_then(|step| step.try_into().ok()).unwrap_or(u32::MAX);
+    let rate = node.get("max_error_rate").and_then(|rate| {
+        let parsed = CanaryAnalysis::parse_rate(rate.as_text().unwrap_or_default());
+        if parsed.is_none() {
+            context.report.error(
+                rate.pos,
+                &join(at, "max_error_rate"),
+                "must be a share below 100%, such as 5% or 0.05",
+            );
+        }
+        parsed
+    });
+    CanaryAnalysis {
+        steps: node.get("steps").map_or(default.steps, |steps| steps.items().iter().map(step).collect()),
+        interval: duration(Some(node), "interval").unwrap_or(default.interval),
+        max_error_rate: rate.unwrap_or(default.max_error_rate),
+        max_latency: duration(Some(node), "max_latency"),
+    }
 }
 
 fn tls(context: &mut Context<'_>, node: &Node, at: &str) -> Option<RouteTls> {
@@ -78,7 +163,7 @@ fn tls(context: &mut Context<'_>, node: &Node, at: &str) -> Option<RouteTls> {
 fn secret(context: &mut Context<'_>, node: &Node, at: &str) -> Option<RouteSecret> {
     let key = node.as_text().unwrap_or_default();
     // It may be a key that was pasted here, so the error does not repeat it.
-    if key.contains(['/', '\n', ' ']) {
+    if key.contains(['/', '\n', ' ', ':']) {
         context.report.error(
             node.pos,
             at,

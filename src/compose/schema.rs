@@ -143,6 +143,8 @@ pub(crate) enum Kind {
     FileMode,
     /// A word, or the secrets of a certificate.
     Tls,
+    /// A boolean, or a string that is more specific than `true`.
+    Switch,
     /// `x-mounts`: a mapping of paths to words.
     MountChoices,
     Anything,
@@ -393,6 +395,7 @@ static UPDATE: &[Key] = &[
     key("x-canary", Count),
     key("x-canary-promote-after", Duration),
     kept("x-canary-weight", Count),
+    kept("x-canary-analysis", Object(objects::CANARY_ANALYSIS)),
 ];
 
 static ROLLBACK: &[Key] = &[
@@ -404,6 +407,7 @@ static ROLLBACK: &[Key] = &[
     key("order", Choice(&["start-first", "stop-first"])),
     refused("x-canary", "a rollback has no canaries; set it in update_config"),
     refused("x-canary-promote-after", "a rollback has no canaries; set it in update_config"),
+    refused("x-canary-analysis", "a rollback has no canaries; set it in update_config"),
     refused("x-canary-weight", "a rollback has no canaries; set it in update_config"),
 ];
 

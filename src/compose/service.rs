@@ -375,7 +375,9 @@ fn update(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Option<Up
     if let Some(ratio) = ratio.filter(|_| !(0.0..=1.0).contains(&max_failure_ratio)) {
         context.report.error(ratio.pos, &join(at, "max_failure_ratio"), "must be between 0 and 1");
     }
-    let canary = count(Some(node), "x-canary").unwrap_or(default.canary);
+    let analysis =
+        node.get("x-canary-analysis").map(|it| super::routes::analysis(context, it, &join(at, "x-canary-analysis")));
+    let canary = count(Some(node), "x-canary").unwrap_or(analysis.is_some().into());
     let canary_promote_after = duration(Some(node), "x-canary-promote-after").filter(|after| !after.is_zero());
     if let Some(after) = node.get("x-canary-promote-after").filter(|_| canary == 0 && canary_promote_after.is_some()) {
         context.report.error(after.pos, &join(at, "x-canary-promote-after"), "requires x-canary to be at least 1");
@@ -400,6 +402,7 @@ fn update(context: &mut Context<'_>, node: Option<&Node>, at: &str) -> Option<Up
         canary,
         canary_promote_after,
         canary_weight: percent.unwrap_or(0),
+        canary_analysis: analysis.map(Into::into),
     })
 }
 

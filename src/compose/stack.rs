@@ -132,6 +132,9 @@ impl StackService {
             });
         }
         for route in &mut spec.endpoint.routes {
+            if let Some(secret) = &mut route.options.basic_auth {
+                secret.id = lookup.secret(&secret.name).ok_or_else(|| unknown("secret", &secret.name))?;
+            }
             let RouteTls::Secrets(TlsSecrets { certificate, key }) = &mut route.tls else { continue };
             for secret in [certificate, key] {
                 secret.id = lookup.secret(&secret.name).ok_or_else(|| unknown("secret", &secret.name))?;

@@ -20,11 +20,11 @@ pub use agent::{standalone, worker};
 pub use base::{backoff, error, ids, platform, sensitive, time, units};
 pub use cluster::{consensus, membership, trust};
 pub use controllers::{
-    autoscale, backup, certificate, controller, distribution, image, maintenance, managers, monitor, notify,
+    autoscale, backup, canary, certificate, controller, distribution, image, maintenance, managers, monitor, notify,
     volume_move,
 };
 pub use invariants::audit;
-pub use network::{dns, fabric, route};
+pub use network::{dns, fabric, route, route_auth};
 pub use orchestration::{allocator, copies, dependency, dispatch, leader, plan, schedule, scheduler, volume};
 pub use requests::{access, control, health, image_policy, rehearsal, restore};
 pub use state::{audit_log, constraint, feature, lease, logging, model, seccomp, spec, store, template};

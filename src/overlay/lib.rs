@@ -58,6 +58,7 @@ pub use api::{AttachSpec, Attached, FabricOptions, PORT_DEFAULT};
 pub use container::enable_loopback;
 pub use error::{FabricError, Result, chain};
 pub use fabric::Fabric;
+pub use proxy::DRAINED_PORT;
 pub use reach::connect;
 pub use relay::holder;
 pub use shard::{SHARDS_MAX, has_aes, shards_default};

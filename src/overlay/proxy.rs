@@ -8,11 +8,18 @@ use crate::conntrack;
 use crate::error::Result;
 use crate::netfilter::Netfilter;
 use crate::netns::Netns;
+use crate::record::Leg;
+use crate::rules::{no_table, words};
 use crate::uplink::End;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use swarm_core::NodeId;
-use swarm_core::model::Family;
+use swarm_core::model::{Family, Protocol};
+
+/// A proxy sends a datagram to this port of a task once it has only long-lived streams to it. Nobody waits for those.
+pub const DRAINED_PORT: u16 = 9;
+/// The table in a task's namespace.
+const DELIVERY_TABLE: &str = "swarm-routes";
 
 /// 248.0.0.0/6, from the reserved 240.0.0.0/4 (RFC 1112).
 const FIRST_SOURCE: u32 = 0xf800_0000;
@@ -28,6 +35,24 @@ pub(crate) fn sources(family: Family) -> String {
     format!("{}/{}", End(FIRST_SOURCE.into()).addr(family), family.pick(32, 128) - SOURCE_BITS)
 }
 
+/// The rules of a task's namespace that deliver the proxies' connections to the address of its hostname, on which some
+/// servers listen alone. Empty if that is its address on the ingress network.
+pub(crate) fn delivery(legs: &[Leg]) -> String {
+    let rules = |family| {
+        let ingress = legs.iter().find(|leg| leg.net.ingress)?;
+        let (asked, own) = (ingress.addr(family)?, legs.iter().find(|leg| !leg.net.ingress)?.addr(family)?);
+        let gateways = ingress.net.subnets.iter().filter(|it| it.family() == family).map(|it| it.gateway.to_string());
+        let (gateways, (ip, _)) = (gateways.collect::<Vec<_>>().join(", "), words(family));
+        // Only SYNs: conntrack takes a connection that is older than these rules for a new one.
+        Some(format!(
+            "{}table {ip} {DELIVERY_TABLE} {{\nchain prerouting {{\ntype nat hook prerouting priority dstnat\n\
+             {ip} saddr {{ {gateways} }} {ip} daddr {asked} tcp flags & (syn | ack) == syn dnat to {own}\n}}\n}}\n",
+            no_table(family, DELIVERY_TABLE)
+        ))
+    };
+    Family::BOTH.into_iter().filter_map(rules).collect()
+}
+
 /// Finds the proxies' connections to one local task.
 pub(crate) struct ConnectionQuery {
     pub ingress: Netns,
@@ -36,14 +61,15 @@ pub(crate) struct ConnectionQuery {
 }
 
 impl ConnectionQuery {
-    /// The nodes whose proxy has a connection open. Blocks while it lists the conntrack table.
+    /// The nodes whose proxy has requests open. Blocks while it lists the conntrack table.
     pub fn run(&self) -> Result<BTreeSet<NodeId>> {
-        let mut nodes = BTreeSet::new();
+        let (mut nodes, mut drained) = (BTreeSet::new(), BTreeSet::new());
         conntrack::list(&Netfilter::open(&self.ingress)?, |connection| {
             if connection.is_open() && self.task.contains(&connection.asked.ip()) {
-                nodes.extend(self.proxies.get(&connection.client));
+                let is_notice = connection.protocol == Some(Protocol::Udp) && connection.asked.port() == DRAINED_PORT;
+                if is_notice { &mut drained } else { &mut nodes }.extend(self.proxies.get(&connection.client).copied());
             }
         })?;
-        Ok(nodes)
+        Ok(&nodes - &drained)
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::options::sticky::Affinity;
 use crate::state::Task;
 
 pub(crate) struct Backend {
@@ -53,7 +54,37 @@ impl Balancer {
         if penalty(regular) == (false, false) {
             return Some(&regular.task);
         }
-        let mut best: Vec<_> = self.backends.iter().map(|backend| (penalty(backend), backend)).collect();
+        self.substitute(self.backends.iter(), penalty)
+    }
+
+    /// The backend of a client with a session. If its own is gone, it gets another on the same side of a canary.
+    pub fn sticky(&self, affinity: Affinity) -> Option<&Arc<Task>> {
+        let usable = || self.backends.iter().filter(|backend| !backend.task.is_avoided());
+        let side = |canary| usable().filter(move |backend| backend.task.canary() == canary);
+        match affinity {
+            Affinity::Cookie { task, canary } => match usable().find(|backend| backend.task.key == task) {
+                Some(own) => Some(&own.task),
+                None => self.substitute(side(canary), |_| (false, false)),
+            },
+            Affinity::Address(hash) => {
+                // The canaries have the lowest hashes, so a growing weight moves clients only towards them.
+                let version = usable().map(|backend| backend.task.canary()).max()?;
+                let share: u64 = side(version).map(|backend| backend.weight).sum();
+                let point = (u128::from(hash) * u128::from(*self.ends.last()?)) >> u64::BITS;
+                let is_canary = point < share.into() || side(0).next().is_none();
+                let chosen = side(if is_canary { version } else { 0 }).max_by_key(|it| mix(hash ^ it.task.key));
+                chosen.map(|backend| &backend.task)
+            }
+        }
+    }
+
+    /// The next of those `backends` that have the least penalty.
+    fn substitute<'a>(
+        &self,
+        backends: impl Iterator<Item = &'a Backend>,
+        penalty: impl Fn(&Backend) -> (bool, bool),
+    ) -> Option<&'a Arc<Task>> {
+        let mut best: Vec<_> = backends.map(|backend| (penalty(backend), backend)).collect();
         let least = best.iter().map(|(penalty, _)| *penalty).min()?;
         best.retain(|(penalty, _)| *penalty == least);
         let ends = ends(best.iter().map(|(_, backend)| *backend));
@@ -82,6 +113,13 @@ fn position(ends: &[u64], stride: u64, turn: &AtomicU64) -> usize {
     ends.partition_point(|end| *end <= position)
 }
 
+/// The finalizer of SplitMix64, for rendezvous hashing.
+fn mix(value: u64) -> u64 {
+    let value = (value ^ value >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let value = (value ^ value >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+    value ^ value >> 31
+}
+
 fn gcd(a: u64, b: u64) -> u64 {
     if b == 0 { a } else { gcd(b, a % b) }
 }
@@ -93,12 +131,12 @@ mod tests {
     use super::*;
     use crate::state::Registry;
 
-    /// The tasks are named by their index, and the first is local.
+    /// The tasks are named by their index, and the first is local and a canary.
     fn balancer(weights: &[u64], previous: Option<&Balancer>) -> Balancer {
-        let backends = weights.iter().enumerate().map(|(index, weight)| Backend {
-            task: Registry::default().task(index.to_string(), ([127, 0, 0, 1], 1).into()),
-            weight: *weight,
-            local: index == 0,
+        let backends = weights.iter().enumerate().map(|(index, weight)| {
+            let (task, address, canary) = (index.to_string(), ([127, 0, 0, 1], 1).into(), u64::from(index == 0));
+            let backend = crate::protocol::Backend { task, address, weight: 0, local: false, canary };
+            Backend { task: Registry::default().task(&backend, false), weight: *weight, local: index == 0 }
         });
         Balancer::new(backends.collect(), previous)
     }
@@ -128,6 +166,22 @@ mod tests {
             canary += shares(&current, 2, 1, false)[1];
         }
         assert!((9..=11).contains(&canary), "{canary}");
+    }
+
+    #[test]
+    fn an_address_keeps_its_task_and_moves_only_towards_the_canary() {
+        let chosen = |weights: &[u64]| -> Vec<String> {
+            let balancer = balancer(weights, None);
+            let clients =
+                (0..1000u32).map(|client| Affinity::Address(crate::options::sticky::hash(&client.to_be_bytes())));
+            clients.map(|client| balancer.sticky(client).unwrap().id.clone()).collect()
+        };
+        let (tenth, half, one_gone) = (chosen(&[1, 3, 3, 3]), chosen(&[3, 1, 1, 1]), chosen(&[2, 9, 9]));
+        let share = |tasks: &[String], id: &str| tasks.iter().filter(|task| *task == id).count();
+        assert!((70..130).contains(&share(&tenth, "0")) && (250..350).contains(&share(&tenth, "2")));
+        assert!((450..550).contains(&share(&half, "0")));
+        assert!(tenth.iter().zip(&half).all(|(before, after)| before == after || after == "0"));
+        assert!(tenth.iter().zip(&one_gone).all(|(before, after)| before == after || before == "3" && after != "0"));
     }
 
     #[test]

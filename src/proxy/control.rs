@@ -77,12 +77,14 @@ async fn serve(mut stream: UnixStream, state: &Arc<State>) -> io::Result<()> {
 
 fn execute(state: &State, line: &[u8]) -> Vec<Event> {
     match serde_json::from_slice(line) {
-        Ok(Command::Routes { sequence, routes }) => {
-            state.set_routes(routes);
+        Ok(Command::Routes { sequence, routes, settings, reachable }) => {
+            state.set_routes(routes, settings, reachable);
             vec![Event::Applied { sequence }]
         }
-        Ok(Command::Certificates { sequence, certificates, challenges }) => {
-            let (new, errors) = Certificates::new(certificates, challenges, &state.certificates.borrow());
+        Ok(Command::Certificates { sequence, certificates, challenges, validating, passwords }) => {
+            let (mut new, errors) = Certificates::new(certificates, challenges, &state.certificates.borrow());
+            new.validating = validating;
+            new.set_passwords(passwords, &state.certificates.borrow());
             state.certificates.send_replace(new);
             errors.into_iter().map(|message| Event::Error { message }).chain([Event::Applied { sequence }]).collect()
         }

@@ -20,10 +20,15 @@ use crate::backend::{Connection, Failure, Reuse};
 use crate::body::{Download, Progress, Source, Upload};
 use crate::client::{Client, Upgrade};
 use crate::headers;
+use crate::options::compress::Gzip;
+use crate::options::sticky::{self, Affinity};
+use crate::options::{Rules, maintenance_page};
+use crate::protocol::Sticky;
 use crate::record::Record;
 use crate::rejection::Rejection;
 use crate::state::{Lease, Service, State};
-use crate::table::Table;
+use crate::table::{Route, Table};
+use crate::target::Originals;
 
 const CHALLENGE_PATH: &str = "/.well-known/acme-challenge/";
 /// Failed attempts to connect for one request, unless it is held.
@@ -34,11 +39,15 @@ const RESENDS: u32 = 2;
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 
-pub(crate) fn respond(client: Rc<Client>, request: Request<Incoming>) -> impl Future<Output = Response<Download>> {
+pub(crate) fn respond(
+    client: Rc<Client>,
+    request: Request<Incoming>,
+    originals: Originals,
+) -> impl Future<Output = Response<Download>> {
     // Outside the future, which would otherwise keep room for the request twice.
     let (mut head, body) = request.into_parts();
     let mut upload = Upload::new(body, head.version == Version::HTTP_2, &client);
-    let mut record = Record::new(client, &head);
+    let mut record = Record::new(client, &head, originals);
     async move {
         let result = forward(&mut record, &mut head, &mut upload).await;
         finish(record, &head, result)
@@ -48,18 +57,10 @@ pub(crate) fn respond(client: Rc<Client>, request: Request<Incoming>) -> impl Fu
 async fn forward(record: &mut Record, head: &mut Parts, upload: &mut Upload) -> Result<Response<Source>, Rejection> {
     let client = record.client.clone();
     let worker = &client.worker;
-    record.host = headers::check_target(head)?;
-    if let Some(name) = client.server_name.as_ref().filter(|name| **name != record.host)
-        && !worker.state.certificates.borrow().is_shared(name, &record.host)
-    {
-        return Err(Rejection::Misdirected);
-    }
-    if !client.tls
-        && let Some(token) = head.uri.path().strip_prefix(CHALLENGE_PATH)
-        && let Some(authorization) = worker.state.certificates.borrow().challenges.get(token)
-    {
-        return Ok(text(StatusCode::OK, authorization.clone(), head));
-    }
+    let route = match find_route(record, head)? {
+        Found::Route(route) => route,
+        Found::Answer(answer) => return Ok(text(StatusCode::OK, answer, head)),
+    };
     if worker.requests.get() > worker.max_requests {
         return Err(Rejection::Overloaded);
     }
@@ -67,27 +68,57 @@ async fn forward(record: &mut Record, head: &mut Parts, upload: &mut Upload) -> 
     let progress = upload.progress();
     let repeatable = progress.is_none() && head.method.is_idempotent();
     // gRPC has deadlines of its own, and a stream may send its headers with its first message.
-    let is_grpc = head.headers.get(header::CONTENT_TYPE).is_some_and(|t| t.as_bytes().starts_with(b"application/grpc"));
-    let limit = if is_grpc { worker.state.limits.silence } else { worker.state.limits.response };
-    headers::prepare_request(head, &client, progress.is_some());
+    let is_grpc = has_type(&head.headers, "application/grpc");
+    let mut limit = if is_grpc { worker.state.limits.silence } else { worker.state.limits.response };
+    headers::prepare_request(head, record.origin(), progress.is_some());
+
+    let (mut sticky, mut affinity) = (None, None);
+    if let Some(rules) = &route.rules {
+        record.configured = Some(route.clone());
+        match Box::pin(rules.admit(&route, record, head, upload)).await {
+            Ok(None) => {}
+            Ok(Some(refusal)) => return Ok(refusal),
+            // These count as failures of the route, so that `swarm status` reports them.
+            Err(fault @ (Rejection::NoAuthService | Rejection::NoPasswords | Rejection::InvalidOptions)) => {
+                record.set_route(route.clone());
+                return Err(fault);
+            }
+            Err(refusal) => return Err(refusal),
+        }
+        (limit, sticky) = (rules.timeout().unwrap_or(limit), rules.options.sticky);
+        affinity = sticky.and_then(|it| Affinity::of(it, &route.service_name, record.origin().address, &head.headers));
+    }
+    let wanted = Wanted { rules: route.rules.as_ref(), affinity, upgrades: head.headers.contains_key(header::UPGRADE) };
 
     let mut reuse = if repeatable { Reuse::Any } else { Reuse::Recent };
     for _ in 0..=RESENDS {
-        let (lease, connection) = connect(record, head.uri.path(), reuse).await?;
+        let (mut lease, connection) = connect(record, &wanted, reuse).await?;
+        if is_grpc {
+            lease.mark_stream();
+        }
         let task = record.lease.insert(lease).task();
         let result = match connection {
             Connection::Http1 { connection, reused } => {
+                let interim = (head.version == Version::HTTP_11).then(|| client.interim.clone());
+                let connection = connection.patched(&record.originals, wanted.upgrades).informing(interim);
                 let response = pin!(connection.send((worker.pool.clone(), task.clone()), head, upload, reused));
                 within(limit, progress.as_deref(), response).await
             }
             Connection::Http2 { connection, reused } => {
-                within(limit, progress.as_deref(), Box::pin(connection.send(head, upload, reused))).await
+                within(limit, progress.as_deref(), Box::pin(connection.send(head, &record.originals, upload, reused)))
+                    .await
             }
         };
+        if let Some(failure) = progress.as_ref().filter(|_| result.is_err()).and_then(|progress| progress.failure()) {
+            return Err(failure);
+        }
         match result {
-            Ok(response) => return Ok(response),
-            Err(_) if progress.as_ref().is_some_and(|progress| progress.failed.get()) => {
-                return Err(Rejection::BROKEN_BODY);
+            Ok(response) => {
+                if let (Some(Sticky::Cookie), Some(lease)) = (sticky, &record.lease) {
+                    let cookie = sticky::cookie(affinity, &route.service_name, lease.task(), record.origin().https);
+                    record.cookies.extend(cookie);
+                }
+                return Ok(response);
             }
             Err(Failure::Final(rejection)) => return Err(rejection),
             Err(Failure::Stale) if !repeatable => break,
@@ -97,8 +128,77 @@ async fn forward(record: &mut Record, head: &mut Parts, upload: &mut Upload) -> 
     Err(Rejection::Closed)
 }
 
+enum Found {
+    Route(Arc<Route>),
+    /// To a health check or a challenge.
+    Answer(String),
+}
+
+/// Finds out who sent the request, and which route may serve it.
+fn find_route(record: &mut Record, head: &mut Parts) -> Result<Found, Rejection> {
+    let client = record.client.clone();
+    let state = &client.worker.state;
+    let table = state.table.borrow();
+    if table.settings.health_path.as_deref() == Some(head.uri.path()) {
+        record.is_logged = false;
+        return Ok(Found::Answer("ok\n".to_owned()));
+    }
+    if table.settings.trusts(client.peer.address) {
+        record.forwarded = Some(Box::new(client.peer.forwarded(&head.headers, &table.settings)));
+    }
+    record.host = headers::check_target(head)?;
+    // A load balancer that encrypts again may use one server name for all hosts.
+    if let Some(name) = client.server_name.as_ref().filter(|name| **name != record.host && record.forwarded.is_none())
+        && !state.certificates.borrow().is_shared(name, &record.host)
+    {
+        table.find(&record.host, head.uri.path())?;
+        return Err(Rejection::Misdirected);
+    }
+    if let Some(token) = head.uri.path().strip_prefix(CHALLENGE_PATH)
+        && let Some(authorization) = state.certificates.borrow().challenges.get(token)
+    {
+        return Ok(Found::Answer(authorization.clone()));
+    }
+    // The placeholder is presented for a name only so that the CA can get its challenge.
+    if client.server_name.as_ref().is_some_and(|name| state.certificates.borrow().lacks(name)) {
+        return Err(Rejection::NoCertificate);
+    }
+    let route = table.find(&record.host, head.uri.path())?;
+    check_scheme(record, route)?;
+    Ok(Found::Route(route.clone()))
+}
+
+fn check_scheme(record: &Record, route: &Route) -> Result<(), Rejection> {
+    if !route.tls && record.client.peer.https {
+        Err(Rejection::HttpOnly)
+    } else if !route.tls || record.origin().https {
+        Ok(())
+    } else if record.forwarded.is_some() || !record.client.worker.state.certificates.borrow().lacks(&record.host) {
+        Err(Rejection::Redirect)
+    } else if route.plain_until_certified {
+        Ok(())
+    } else {
+        // Browsers would remember a redirect to a handshake that fails.
+        Err(Rejection::NoCertificate)
+    }
+}
+
+fn has_type(headers: &header::HeaderMap, start: &str) -> bool {
+    let given = headers.get(header::CONTENT_TYPE).and_then(|value| value.as_bytes().get(..start.len()));
+    given.is_some_and(|given| given.eq_ignore_ascii_case(start.as_bytes()))
+}
+
+/// What a request needs of its backend.
+struct Wanted<'a> {
+    /// The rules that admitted it.
+    rules: Option<&'a Arc<Rules>>,
+    affinity: Option<Affinity>,
+    /// Only HTTP/1.1 can do that.
+    upgrades: bool,
+}
+
 /// Routes the request and connects to a backend. Each attempt uses the newest routes.
-async fn connect(record: &mut Record, path: &str, reuse: Reuse) -> Result<(Lease, Connection), Rejection> {
+async fn connect(record: &mut Record, wanted: &Wanted<'_>, reuse: Reuse) -> Result<(Lease, Connection), Rejection> {
     let client = record.client.clone();
     let state = &*client.worker.state;
     let mut hold: Option<Hold> = None;
@@ -106,22 +206,25 @@ async fn connect(record: &mut Record, path: &str, reuse: Reuse) -> Result<(Lease
     loop {
         let (route, lease) = {
             let table = state.table.borrow();
-            let route = table.find(&record.host, path)?;
-            match (route.tls, client.tls) {
-                (true, false) => return Err(Rejection::Redirect),
-                (false, true) => return Err(Rejection::HttpOnly),
-                _ => (route.clone(), route.balancer.next(state.daemons.load(Relaxed) == 0).map(Lease::new)),
+            let route = table.find(&record.host, record.uri.path())?;
+            check_scheme(record, route)?;
+            if route.rules.as_ref().is_some_and(|new| wanted.rules.is_none_or(|old| !Arc::ptr_eq(old, new))) {
+                return Err(Rejection::Changed);
             }
+            let own = wanted.affinity.and_then(|affinity| route.balancer.sticky(affinity));
+            (route.clone(), own.or_else(|| route.balancer.next(state.daemons.load(Relaxed) == 0)).map(Lease::new))
         };
         record.set_route(route.clone());
         let refusal = if let Some(lease) = lease {
             let is_last_resort = lease.task().is_avoided();
-            let error = match client.worker.pool.get(lease.task(), route.h2c, reuse, state.limits.connect).await {
+            let h2c = route.h2c && !wanted.upgrades;
+            let error = match client.worker.pool.get(lease.task(), h2c, reuse, state.limits.connect).await {
                 Ok(connection) => return Ok((lease, connection)),
                 Err(kind) => Rejection::Unreachable(kind),
             };
             attempts += 1;
             if attempts < CONNECT_ATTEMPTS && (attempts == 1 || !is_last_resort) {
+                route.trial.iter().for_each(|trial| trial.count(lease.task(), true, Duration::ZERO));
                 continue;
             }
             if !route.wake {
@@ -209,18 +312,41 @@ fn finish(mut record: Record, head: &Parts, result: Result<Response<Source>, Rej
         Ok(response) => response,
         Err(rejection) => {
             let response = explain(&rejection, head, &record);
-            record.error = Some(rejection).filter(|rejection| !matches!(rejection, Rejection::Redirect));
+            record.error = Some(rejection).filter(|rejection| !rejection.status().is_redirection());
             response
         }
     };
     *response.version_mut() = Version::HTTP_11;
-    headers::prepare_response(response.headers_mut());
-    let closes = record.error.as_ref().is_some_and(Rejection::closes_connection);
+    prepare_response(&mut record, response.headers_mut());
+    let is_stream =
+        ["text/event-stream", "multipart/x-mixed-replace"].iter().any(|it| has_type(response.headers(), it));
+    record.lease.iter_mut().filter(|_| is_stream).for_each(Lease::mark_stream);
+    let rules = record.configured.as_ref().and_then(|route| route.rules.as_ref());
+    let compresses = rules.is_some_and(|rules| rules.options.compress);
+    let gzip = if compresses { Gzip::start(&record.client.worker, head, &mut response) } else { None };
+    // HTTP/1.0 has no other way to end a body of unknown length.
+    let has_length = gzip.is_none() && response.body().size_hint().exact().is_some();
+    let closes = record.error.as_ref().is_some_and(Rejection::closes_connection)
+        || head.version == Version::HTTP_10 && !has_length;
     if head.version != Version::HTTP_2 && (closes || *record.client.worker.state.draining.borrow()) {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
     record.respond(response.status());
-    response.map(|source| Download { source, record: Some(record) })
+    response.map(|source| Download { source, record: Some(record), gzip })
+}
+
+fn prepare_response(record: &mut Record, headers: &mut header::HeaderMap) {
+    headers::prepare_response(headers);
+    if let Some(rules) = record.configured.as_ref().and_then(|route| route.rules.as_ref()) {
+        rules.set_response_headers(headers);
+    }
+    for cookie in record.cookies.drain(..) {
+        headers.append(header::SET_COOKIE, cookie);
+    }
+    // UNKNOWN, INTERNAL, UNAVAILABLE and DATA_LOSS, in a response that has only headers.
+    let is_server_error = |status: &HeaderValue| matches!(status.as_bytes(), b"2" | b"13" | b"14" | b"15");
+    record.has_failed =
+        has_type(headers, "application/grpc") && headers.get("grpc-status").is_some_and(is_server_error);
 }
 
 /// Leaves the backend connection with the client connection, which joins the two once it has sent the response.
@@ -233,28 +359,43 @@ fn switch(mut record: Record, head: &Parts, response: Response<Source>) -> Respo
     let Some((protocol, (backend, received))) = protocol.zip(upgraded) else {
         return finish(record, head, Err(Rejection::InvalidResponse));
     };
-    headers::prepare_response(&mut parts.headers);
+    prepare_response(&mut record, &mut parts.headers);
+    record.lease.iter_mut().for_each(Lease::mark_stream);
     parts.headers.remove(header::CONTENT_LENGTH);
     parts.headers.insert(header::UPGRADE, protocol);
     parts.headers.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
     record.respond(parts.status);
     record.client.clone().upgrade.replace(Some(Box::new(Upgrade { backend, received, record })));
-    Response::from_parts(parts, Download { source: Source::Fixed(Bytes::new()), record: None })
+    Response::from_parts(parts, Download { source: Source::Fixed(Bytes::new()), record: None, gzip: None })
 }
 
 fn explain(rejection: &Rejection, head: &Parts, record: &Record) -> Response<Source> {
-    let mut response = text(rejection.status(), format!("{rejection}\n"), head);
-    if rejection.status() == StatusCode::SERVICE_UNAVAILABLE {
-        response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
-    }
-    if let Rejection::Redirect = rejection {
-        let port = Some(record.client.worker.state.https_port).filter(|port| *port != 443);
+    let body = if let Rejection::Maintenance(message) = rejection {
+        maintenance_page(message)
+    } else {
+        format!("{rejection}\n")
+    };
+    let mut response = text(rejection.status(), body, head);
+    let mut set = |name, value: &str| response.headers_mut().extend(value.parse().ok().map(|value| (name, value)));
+    if let Rejection::Maintenance(_) = rejection {
+        set(header::CONTENT_TYPE, "text/html; charset=utf-8");
+        set(header::RETRY_AFTER, "60");
+    } else if let Rejection::RateLimited(wait) = rejection {
+        set(header::RETRY_AFTER, &(wait.as_secs() + 1).to_string());
+    } else if let Rejection::Unauthorized = rejection {
+        set(header::WWW_AUTHENTICATE, &format!("Basic realm=\"{}\", charset=\"UTF-8\"", record.host));
+    } else if let Rejection::Moved(location) = rejection {
+        set(header::LOCATION, location);
+    } else if let Rejection::Redirect = rejection {
+        // Clients of a load balancer use its ports, not ours.
+        let is_direct = record.forwarded.is_none() && !record.client.has_proxy_header;
+        let port = Some(record.client.worker.state.https_port).filter(|port| *port != 443 && is_direct);
         let port = port.map(|port| format!(":{port}")).unwrap_or_default();
         let query = head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-        if let Ok(location) = HeaderValue::try_from(format!("https://{}{port}{}{query}", record.host, head.uri.path()))
-        {
-            response.headers_mut().insert(header::LOCATION, location);
-        }
+        let target = record.originals.encode(&format!("{}{query}", head.uri.path()));
+        set(header::LOCATION, &format!("https://{}{port}{target}", record.host));
+    } else if rejection.status() == StatusCode::SERVICE_UNAVAILABLE {
+        set(header::RETRY_AFTER, "1");
     }
     response
 }

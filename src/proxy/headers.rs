@@ -7,12 +7,13 @@ use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Version};
 
-use crate::client::Client;
+use crate::client::origin::Origin;
 use crate::rejection::Rejection;
 
-const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+pub(crate) const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
-const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
+const X_FORWARDED_PORT: HeaderName = HeaderName::from_static("x-forwarded-port");
+pub(crate) const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 const X_REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
 pub(crate) fn content_length(value: &[u8]) -> Option<u64> {
@@ -20,7 +21,7 @@ pub(crate) fn content_length(value: &[u8]) -> Option<u64> {
 }
 
 /// The elements of a comma-separated header.
-fn elements(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn elements(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &[u8]> {
     let values = headers.get_all(name).into_iter();
     values.flat_map(|value| value.as_bytes().split(|byte| *byte == b',')).map(<[u8]>::trim_ascii)
 }
@@ -43,17 +44,20 @@ pub(crate) fn check_target(head: &mut Parts) -> Result<String, Rejection> {
     let invalid = Rejection::Malformed("the Host header is missing or invalid");
     if let Some(authority) = head.uri.authority() {
         let Ok(value) = HeaderValue::from_str(authority.as_str()) else { return Err(invalid) };
-        let host = head.headers.insert(header::HOST, value);
+        // The target wins (RFC 9112, section 3.2.2), but over HTTP/2 the two must agree (RFC 9113, section 8.3.1).
+        let host = head.headers.insert(header::HOST, value).filter(|_| head.version == Version::HTTP_2);
         if host.is_some_and(|host| !host.as_bytes().eq_ignore_ascii_case(authority.as_str().as_bytes())) {
             return Err(Rejection::Malformed("the Host header differs from the request target"));
         }
+    } else if head.version == Version::HTTP_10 && !head.headers.contains_key(header::HOST) {
+        return Err(Rejection::NoRoute);
     }
     head.headers.get(header::HOST).and_then(|host| host_name(host.to_str().ok()?)).ok_or(invalid)
 }
 
 fn host_name(authority: &str) -> Option<String> {
     let name = match authority.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
+        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_alphanumeric()) => name,
         _ => authority,
     };
     let is_valid = match name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
@@ -96,13 +100,25 @@ fn is_reserved(name: &str) -> bool {
     name.starts_with("x-forwarded-") || matches!(name, "forwarded" | "x-real-ip" | "proxy" | "expect")
 }
 
+/// Removes the headers `names`, and those that a CGI-like server would take for them.
+pub(crate) fn remove_lookalikes<'a>(headers: &mut HeaderMap, names: impl Iterator<Item = &'a HeaderName>) {
+    fn folded(name: &HeaderName) -> impl Iterator<Item = u8> {
+        name.as_str().bytes().map(|byte| if byte.is_ascii_alphanumeric() { byte } else { b'-' })
+    }
+    for name in names {
+        for alike in headers.keys().filter(|other| folded(other).eq(folded(name))).cloned().collect::<Vec<_>>() {
+            headers.remove(alike);
+        }
+    }
+}
+
 fn is_http(protocol: &[u8]) -> bool {
     let protocol = protocol.to_ascii_lowercase();
     protocol.starts_with(b"h2") || protocol.starts_with(b"http/")
 }
 
 /// Rewrites the headers of a request that has passed [`check_target`]. `Upgrade` remains only if it may be granted.
-pub(crate) fn prepare_request(head: &mut Parts, client: &Client, has_body: bool) {
+pub(crate) fn prepare_request(head: &mut Parts, origin: &Origin, has_body: bool) {
     let headers = &mut head.headers;
     // After an upgrade to HTTP/2, requests would reach the backend without being routed.
     let upgrade = headers.get(header::UPGRADE).cloned().filter(|_| {
@@ -122,7 +138,7 @@ pub(crate) fn prepare_request(head: &mut Parts, client: &Client, has_body: bool)
     }
 
     // HTTP/2 clients send each cookie in a field of its own (RFC 9113, section 8.2.3).
-    if headers.get_all(header::COOKIE).iter().nth(1).is_some() {
+    if head.version == Version::HTTP_2 && headers.get_all(header::COOKIE).iter().nth(1).is_some() {
         let cookies: Vec<_> = headers.get_all(header::COOKIE).iter().map(HeaderValue::as_bytes).collect();
         if let Ok(joined) = HeaderValue::from_bytes(&cookies.join(&b"; "[..])) {
             headers.insert(header::COOKIE, joined);
@@ -130,19 +146,22 @@ pub(crate) fn prepare_request(head: &mut Parts, client: &Client, has_body: bool)
     }
 
     let Some(host) = headers.get(header::HOST).cloned() else { return };
-    let scheme = if client.tls { "https" } else { "http" };
-    let (open, close): (&[u8], &[u8]) = match client.address {
+    let scheme = origin.scheme();
+    let (open, close): (&[u8], &[u8]) = match origin.address {
         IpAddr::V4(_) => (b"for=", b";host=\""),
         IpAddr::V6(_) => (b"for=\"[", b"]\";host=\""),
     };
-    let forwarded = [open, client.address_text.as_bytes(), close, host.as_bytes(), b"\";proto=", scheme.as_bytes()];
+    let forwarded = [open, origin.text.as_bytes(), close, host.as_bytes(), b"\";proto=", scheme.as_bytes()];
     if let Ok(forwarded) = HeaderValue::from_maybe_shared(Bytes::from(forwarded.concat())) {
         headers.insert(header::FORWARDED, forwarded);
     }
-    headers.insert(X_FORWARDED_FOR, client.address_text.clone());
+    headers.insert(X_FORWARDED_FOR, origin.text.clone());
+    let port = host.to_str().ok().and_then(|host| host.rsplit_once(':')?.1.parse::<u16>().ok());
+    let default_port = || HeaderValue::from_static(if origin.https { "443" } else { "80" });
+    headers.insert(X_FORWARDED_PORT, port.map_or_else(default_port, HeaderValue::from));
     headers.insert(X_FORWARDED_HOST, host);
     headers.insert(X_FORWARDED_PROTO, HeaderValue::from_static(scheme));
-    headers.insert(X_REAL_IP, client.address_text.clone());
+    headers.insert(X_REAL_IP, origin.text.clone());
 }
 
 pub(crate) fn prepare_response(headers: &mut HeaderMap) {

@@ -13,19 +13,23 @@ mod body;
 mod chunked;
 mod client;
 mod control;
+mod drain;
 mod forward;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod headers;
 mod limits;
 mod memory;
+mod options;
 mod path;
 pub mod protocol;
 mod record;
 mod rejection;
 mod state;
 mod table;
+mod target;
 mod tls;
+mod trial;
 mod worker;
 
 use std::io;
@@ -108,6 +112,7 @@ async fn serve(
     }
     let (limit, free) = (state.limits.connections as usize, slots.clone());
     accepting.spawn(memory::trim_after_peaks(move || limit - free.available_permits()));
+    accepting.spawn(drain::send_notices(state.clone()));
     control.set_nonblocking(true)?;
     accepting.spawn(control::accept(tokio::net::UnixListener::from_std(control)?, state.clone()));
 

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 /// The size of a request's or response's start line and headers.
-pub(crate) const HEAD_BYTES: usize = 32 * 1024;
+pub(crate) const HEAD_BYTES: usize = 64 * 1024;
+/// The number of its header fields over HTTP/1.
+pub(crate) const HEAD_FIELDS: usize = 1000;
 /// Concurrent requests on one HTTP/2 client connection.
 pub(crate) const STREAMS: u32 = 128;
 

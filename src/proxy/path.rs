@@ -10,28 +10,55 @@ use percent_encoding::percent_decode;
 use crate::rejection::Rejection;
 
 /// The decoded segments of a route's path.
-#[derive(Debug, PartialEq)]
-pub(crate) struct Prefix(Vec<Vec<u8>>);
+#[derive(Debug)]
+pub(crate) struct Prefix {
+    segments: Vec<Vec<u8>>,
+    pub ignores_case: bool,
+}
 
 impl Prefix {
     pub fn new(path: &str) -> Self {
-        Self(path.split('/').filter(|segment| !segment.is_empty()).map(|segment| decode(segment).into()).collect())
+        let segments = path.split('/').filter(|segment| !segment.is_empty()).map(|segment| decode(segment).into());
+        Self { segments: segments.collect(), ignores_case: false }
+    }
+
+    pub fn ignoring_case(self, ignores_case: bool) -> Self {
+        Self { ignores_case, ..self }
+    }
+
+    /// Whether it is the prefix of a route with this path.
+    pub fn is(&self, path: &str) -> bool {
+        self.segments == Self::new(path).segments
+    }
+
+    /// What follows the prefix in a path that it matches. That starts with one slash: with two, it would name a host.
+    pub fn strip<'a>(&self, path: &'a str) -> &'a str {
+        let skip = |path: &'a str, _| {
+            let segment = path.trim_start_matches('/');
+            &segment[segment.find('/').unwrap_or(segment.len())..]
+        };
+        let rest = self.segments.iter().fold(path, skip);
+        rest.len().checked_sub(rest.trim_start_matches('/').len() + 1).map_or("/", |last_slash| &rest[last_slash..])
+    }
+
+    fn is_same(&self, own: &[u8], other: &[u8]) -> bool {
+        own == other || self.ignores_case && own.eq_ignore_ascii_case(other)
     }
 
     pub fn depth(&self) -> usize {
-        self.0.len()
+        self.segments.len()
     }
 
     fn matches(&self, path: &str) -> Result<bool, Rejection> {
         let mut segments = path.split('/').filter(|segment| !segment.is_empty()).map(decode);
-        for own in &self.0 {
+        for own in &self.segments {
             let Some(segment) = segments.next() else { return Ok(false) };
-            if segment == *own {
+            if self.is_same(own, &segment) {
                 continue;
             }
             // Up to its first delimiter, all backends read the segment alike.
             return match segment.split(is_delimiter).next() {
-                Some(start) if (start.is_empty() || start == own) && self.occurs_in(path) => {
+                Some(start) if (start.is_empty() || self.is_same(own, start)) && self.occurs_in(path) => {
                     Err(Rejection::Malformed("the route of this path depends on how %2F, \\ or ; is read"))
                 }
                 _ => Ok(false),
@@ -44,7 +71,7 @@ impl Prefix {
     fn occurs_in(&self, path: &str) -> bool {
         let path = decode(path);
         let mut pieces = path.split(is_delimiter);
-        self.0.iter().all(|own| pieces.any(|piece| piece == own))
+        self.segments.iter().all(|own| pieces.any(|piece| self.is_same(own, piece)))
     }
 }
 

@@ -2,18 +2,40 @@
 //!
 //! The proxy outlives the daemon, so the two may be of different releases. New fields must have defaults.
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+
+/// A task's UDP port to which the proxy reports that it has only long-lived streams left to it: that of the discard service.
+pub const DRAINED_PORT: u16 = 9;
 
 /// From the daemon.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Command {
-    /// Replaces all routes. Open connections and requests are not affected.
-    Routes { sequence: u64, routes: Vec<Route> },
+    /// Replaces all routes. Open connections and requests are not affected, unless their task is lost.
+    Routes {
+        sequence: u64,
+        routes: Vec<Route>,
+        #[serde(default)]
+        settings: Settings,
+        /// The IDs of the tasks that are no backends but can still be reached. Any other is lost. `None`: all can.
+        #[serde(default)]
+        reachable: Option<Vec<String>>,
+    },
     /// Replaces all certificates and HTTP-01 challenges (key authorizations by token).
-    Certificates { sequence: u64, certificates: Vec<Certificate>, challenges: BTreeMap<String, String> },
+    Certificates {
+        sequence: u64,
+        certificates: Vec<Certificate>,
+        challenges: BTreeMap<String, String>,
+        /// The host names that the challenges are for.
+        #[serde(default)]
+        validating: Vec<String>,
+        /// By [`Options::basic_auth`].
+        #[serde(default)]
+        passwords: BTreeMap<String, Passwords>,
+    },
     /// Asks for [`Event::Counters`].
     Counters,
     /// Stop accepting connections, finish open requests and exit.
@@ -37,7 +59,7 @@ pub enum Event {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Route {
-    /// In lower case. `*.example` matches one label, and an exact name takes precedence.
+    /// In lower case. `*.example` matches one label, and an exact name takes precedence. `*` matches all others.
     pub host: String,
     pub path: String,
     /// The ID of the service.
@@ -52,7 +74,99 @@ pub struct Route {
     pub wake: bool,
     /// Why no task can be started at present. Requests that would be held get 503 with this text.
     pub unavailable: Option<String>,
+    /// Empty if it has `options`.
     pub backends: Vec<Backend>,
+    /// With `tls`: serve HTTP while the host has no certificate.
+    pub plain_until_certified: bool,
+    pub analysis: Option<Analysis>,
+    pub options: Option<Box<Configured>>,
+}
+
+/// The options of a route, with its backends. A proxy that does not know them has no backend, and so cannot serve the
+/// route unprotected.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Configured {
+    pub options: Options,
+    pub backends: Vec<Backend>,
+    /// The tasks of the forward auth service.
+    pub auth_backends: Vec<Backend>,
+}
+
+/// `docs/routes.md` describes each.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Options {
+    pub timeout_ms: Option<u64>,
+    pub max_body: Option<u64>,
+    pub sticky: Option<Sticky>,
+    /// The ID of a secret.
+    pub basic_auth: Option<String>,
+    pub forward_auth: Option<ForwardAuth>,
+    pub allow: Vec<IpNet>,
+    pub rate_limit: Option<RateLimit>,
+    pub request_headers: BTreeMap<String, String>,
+    pub response_headers: BTreeMap<String, String>,
+    pub redirect: Option<String>,
+    pub strip_prefix: bool,
+    pub compress: bool,
+    /// The backends speak TLS.
+    pub https: bool,
+    pub maintenance: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Sticky {
+    Cookie,
+    Address,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ForwardAuth {
+    /// With a query, if any.
+    pub path: String,
+    /// Copied from its response to the request.
+    pub headers: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RateLimit {
+    pub requests: u32,
+    pub period_ms: u64,
+}
+
+/// Password hashes by user name.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Passwords(pub BTreeMap<String, String>);
+
+impl fmt::Debug for Passwords {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Passwords").finish_non_exhaustive()
+    }
+}
+
+/// What applies to all routes.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Settings {
+    /// Peers whose forwarded headers and PROXY protocol headers are believed.
+    pub trusted_proxies: Vec<IpNet>,
+    /// Answered with 200 for any host.
+    pub health_path: Option<String>,
+}
+
+impl Settings {
+    pub(crate) fn trusts(&self, address: IpAddr) -> bool {
+        self.trusted_proxies.iter().any(|net| net.contains(&address))
+    }
+}
+
+/// Asks for [`Counters::trials`].
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Analysis {
+    /// The canaries' [`Backend::canary`].
+    pub version: u64,
+    pub slow_after_us: Option<u64>,
 }
 
 /// A task that is ready for requests.
@@ -65,6 +179,9 @@ pub struct Backend {
     pub weight: u32,
     /// It runs on this node, so it is reachable while the daemon is down.
     pub local: bool,
+    /// Of a canary, the version of its spec; otherwise 0.
+    #[serde(default)]
+    pub canary: u64,
 }
 
 /// A certificate for the host names in `names`, in PEM.
@@ -96,6 +213,22 @@ pub struct Counters {
     pub active: BTreeMap<String, u64>,
     /// Requests in progress by task ID, including tasks that are no longer backends.
     pub open: BTreeMap<String, u64>,
+    /// By the ID of each service with an [`Analysis`].
+    pub trials: BTreeMap<String, TrialCounters>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct TrialCounters {
+    pub version: u64,
+    pub stable: Outcomes,
+    pub canary: Outcomes,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Outcomes {
+    pub requests: u64,
+    pub errors: u64,
+    pub slow: u64,
 }
 
 /// The upper bounds of [`Latency::counts`].

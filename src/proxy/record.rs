@@ -13,10 +13,12 @@ use tokio::time::Instant;
 
 use crate::access_log::Entry;
 use crate::client::Client;
+use crate::client::origin::Origin;
 use crate::protocol::LATENCY_BOUNDS_MS;
 use crate::rejection::Rejection;
 use crate::state::Lease;
 use crate::table::Route;
+use crate::target::Originals;
 
 /// nginx's status for a request that the client gave up before the response.
 const CLIENT_CLOSED: u16 = 499;
@@ -29,10 +31,24 @@ pub(crate) struct Record {
     pub client: Rc<Client>,
     started: Instant,
     method: Method,
-    uri: Uri,
+    /// As the client sent it.
+    pub uri: Uri,
+    pub originals: Originals,
     version: Version,
     user_agent: Option<HeaderValue>,
+    /// Set if the peer is a trusted proxy.
+    pub forwarded: Option<Box<Origin>>,
+    /// The route that counts the request.
     route: Option<Arc<Route>>,
+    /// The route whose options apply. A request that they refuse is not counted.
+    pub configured: Option<Arc<Route>>,
+    /// To be set by the response.
+    pub cookies: Vec<HeaderValue>,
+    /// Until the response's head.
+    latency: Option<Duration>,
+    /// The response reports a server's error in another way than by its status.
+    pub has_failed: bool,
+    pub is_logged: bool,
     pub host: String,
     pub lease: Option<Lease>,
     pub status: Option<StatusCode>,
@@ -42,7 +58,7 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    pub fn new(client: Rc<Client>, head: &Parts) -> Self {
+    pub fn new(client: Rc<Client>, head: &Parts, originals: Originals) -> Self {
         client.active.update(|count| count + 1);
         client.worker.requests.update(|count| count + 1);
         client.progressed.set(true);
@@ -51,9 +67,16 @@ impl Record {
             started: Instant::now(),
             method: head.method.clone(),
             uri: head.uri.clone(),
+            originals,
             version: head.version,
             user_agent: head.headers.get(USER_AGENT).cloned(),
+            forwarded: None,
             route: None,
+            configured: None,
+            cookies: Vec::new(),
+            latency: None,
+            has_failed: false,
+            is_logged: true,
             host: String::new(),
             lease: None,
             status: None,
@@ -62,10 +85,14 @@ impl Record {
         }
     }
 
+    pub fn origin(&self) -> &Origin {
+        self.forwarded.as_deref().unwrap_or(&self.client.peer)
+    }
+
     /// The response's head is ready.
     pub fn respond(&mut self, status: StatusCode) {
         if let (None, Some(route)) = (self.status.replace(status), &self.route) {
-            let micros = self.started.elapsed().as_micros() as u64;
+            let micros = self.latency.insert(self.started.elapsed()).as_micros() as u64;
             route.service.latency[LATENCY_BOUNDS_MS.partition_point(|bound| bound * 1000 < micros)]
                 .fetch_add(1, Relaxed);
             route.service.latency_micros.fetch_add(micros, Relaxed);
@@ -98,16 +125,29 @@ impl Drop for Record {
             // A backend may send any status up to 999.
             route.service.responses[usize::from(status / 100).clamp(1, 5) - 1].fetch_add(1, Relaxed);
             route.service.active.fetch_sub(1, Relaxed);
-            if self.status.is_none() && self.started.elapsed() >= UNANSWERED_AFTER {
+            let is_unanswered = self.status.is_none() && self.started.elapsed() >= UNANSWERED_AFTER;
+            if is_unanswered {
                 route.service.unanswered.fetch_add(1, Relaxed);
             }
+            if let Some((trial, lease)) = route.trial.as_ref().zip(self.lease.as_ref())
+                && (self.status.is_some() || is_unanswered)
+            {
+                let is_broken = self.error.as_ref().is_some_and(|error| error.status().is_server_error());
+                let has_failed = status >= 500 || is_unanswered || is_broken || self.has_failed;
+                trial.count(lease.task(), has_failed, self.latency.unwrap_or_else(|| self.started.elapsed()));
+            }
         }
-        let Some(log) = &client.worker.log else { return };
+        let Some(log) = client.worker.log.as_ref().filter(|_| self.is_logged) else { return };
         let user_agent = self.user_agent.as_ref().map(|value| String::from_utf8_lossy(value.as_bytes()));
+        let restored = (!self.originals.is_empty()).then(|| {
+            let mut path = self.uri.path().as_bytes().to_vec();
+            self.originals.restore(&mut path);
+            String::from_utf8_lossy(&path).into_owned()
+        });
         log.push(Entry {
             method: cut(self.method.as_str()),
             host: cut(&self.host),
-            path: &without_controls(cut(self.uri.path())),
+            path: &without_controls(cut(restored.as_deref().unwrap_or(self.uri.path()))),
             protocol: match self.version {
                 Version::HTTP_10 => "HTTP/1.0",
                 Version::HTTP_2 => "HTTP/2",
@@ -115,11 +155,11 @@ impl Drop for Record {
             },
             bytes: self.bytes,
             duration_ms: self.started.elapsed().as_micros() as f64 / 1000.0,
-            service: self.route.as_ref().map(|route| route.service_name.as_str()),
+            service: self.route.as_ref().or(self.configured.as_ref()).map(|route| route.service_name.as_str()),
             task: self.lease.as_ref().map(|lease| lease.task().id.as_str()),
             user_agent: user_agent.as_deref().map(|text| without_controls(cut(text))).as_deref(),
             error: self.error.as_ref().map(|error| error.to_string().into()),
-            ..entry(client, status)
+            ..entry(self.origin(), status)
         });
     }
 }
@@ -127,13 +167,12 @@ impl Drop for Record {
 /// Logs a request that was rejected before its headers were parsed.
 pub(crate) fn log_unparsed(client: &Client, status: u16, reason: &str) {
     if let Some(log) = &client.worker.log {
-        log.push(Entry { error: Some(Cow::Borrowed(reason)), ..entry(client, status) });
+        log.push(Entry { error: Some(Cow::Borrowed(reason)), ..entry(&client.peer, status) });
     }
 }
 
-fn entry(client: &Client, status: u16) -> Entry<'_> {
-    let scheme = if client.tls { "https" } else { "http" };
-    Entry { client: client.address_text.to_str().unwrap_or_default(), scheme, status, ..Entry::default() }
+fn entry(origin: &Origin, status: u16) -> Entry<'_> {
+    Entry { client: origin.text.to_str().unwrap_or_default(), scheme: origin.scheme(), status, ..Entry::default() }
 }
 
 fn cut(text: &str) -> &str {

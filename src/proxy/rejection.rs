@@ -1,6 +1,7 @@
 //! The reasons for which the proxy answers a request itself.
 
 use std::io;
+use std::time::Duration;
 
 use hyper::StatusCode;
 
@@ -39,6 +40,28 @@ pub(crate) enum Rejection {
     Overloaded,
     #[error("the service did not respond in time")]
     Timeout,
+    #[error("this host has no certificate yet")]
+    NoCertificate,
+    #[error("this route redirects")]
+    Moved(String),
+    #[error("this route is in maintenance")]
+    Maintenance(String),
+    #[error("this client's address is not allowed")]
+    Forbidden,
+    #[error("too many requests from this client")]
+    RateLimited(Duration),
+    #[error("the request body is too large")]
+    TooLarge,
+    #[error("a user name and password are required")]
+    Unauthorized,
+    #[error("this node does not have the route's passwords")]
+    NoPasswords,
+    #[error("the route's authentication service is not available")]
+    NoAuthService,
+    #[error("the route's options are invalid")]
+    InvalidOptions,
+    #[error("the route's options have just changed")]
+    Changed,
 }
 
 impl Rejection {
@@ -46,22 +69,34 @@ impl Rejection {
 
     pub fn status(&self) -> StatusCode {
         match self {
-            Self::Redirect => StatusCode::PERMANENT_REDIRECT,
+            Self::Redirect | Self::Moved(_) => StatusCode::PERMANENT_REDIRECT,
+            Self::Forbidden => StatusCode::FORBIDDEN,
+            Self::RateLimited(_) => StatusCode::TOO_MANY_REQUESTS,
+            Self::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::Unauthorized => StatusCode::UNAUTHORIZED,
             Self::Malformed(_) => StatusCode::BAD_REQUEST,
             Self::NoRoute | Self::HttpOnly => StatusCode::NOT_FOUND,
             Self::Connect => StatusCode::NOT_IMPLEMENTED,
             Self::SlowBody => StatusCode::REQUEST_TIMEOUT,
             Self::Misdirected => StatusCode::MISDIRECTED_REQUEST,
             Self::Unreachable(_) | Self::Closed | Self::InvalidResponse => StatusCode::BAD_GATEWAY,
-            Self::NoBackend | Self::Unavailable(_) | Self::TooManyHeld | Self::NotStarted | Self::Overloaded => {
-                StatusCode::SERVICE_UNAVAILABLE
-            }
+            Self::NoBackend
+            | Self::Unavailable(_)
+            | Self::TooManyHeld
+            | Self::NotStarted
+            | Self::Overloaded
+            | Self::NoCertificate
+            | Self::Maintenance(_)
+            | Self::NoPasswords
+            | Self::NoAuthService
+            | Self::InvalidOptions
+            | Self::Changed => StatusCode::SERVICE_UNAVAILABLE,
             Self::Timeout => StatusCode::GATEWAY_TIMEOUT,
         }
     }
 
     /// Whether what follows on an HTTP/1 connection cannot be trusted to be a request.
     pub fn closes_connection(&self) -> bool {
-        matches!(self, Self::Malformed(_) | Self::Connect | Self::SlowBody)
+        matches!(self, Self::Malformed(_) | Self::Connect | Self::SlowBody | Self::TooLarge)
     }
 }

@@ -1,18 +1,22 @@
 //! What all threads share: the configuration and the counters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use futures_util::task::AtomicWaker;
 use tokio::sync::watch;
 
 use crate::Limits;
-use crate::protocol::{self, Counters, LATENCY_BOUNDS_MS, Latency};
+use crate::options::rate::Rates;
+use crate::options::sticky;
+use crate::protocol::{self, Analysis, Counters, LATENCY_BOUNDS_MS, Latency, Settings};
 use crate::table::Table;
 use crate::tls::Certificates;
+use crate::trial::Trial;
 
 /// How long other backends are preferred to one that did not accept a connection.
 const AVOID: Duration = Duration::from_secs(3);
@@ -29,6 +33,7 @@ pub(crate) struct State {
     pub waiting: watch::Sender<()>,
     /// The number of control connections.
     pub daemons: AtomicU64,
+    pub rates: Rates,
     registry: Mutex<Registry>,
 }
 
@@ -42,6 +47,7 @@ impl State {
             draining: watch::Sender::default(),
             waiting: watch::Sender::default(),
             daemons: AtomicU64::new(0),
+            rates: Rates::new(),
             registry: Mutex::default(),
         }
     }
@@ -50,16 +56,27 @@ impl State {
         self.registry.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn set_routes(&self, routes: Vec<protocol::Route>) {
+    pub fn set_routes(&self, routes: Vec<protocol::Route>, settings: Settings, reachable: Option<Vec<String>>) {
+        let reachable: Option<BTreeSet<String>> = reachable.map(BTreeSet::from_iter);
         let mut registry = self.registry();
         registry.generation += 1;
-        let table = Table::new(routes, &self.table.borrow(), &mut registry);
+        let table = Table::new(routes, settings, &self.table.borrow(), &mut registry);
         for (task, generation) in registry.tasks.values() {
-            task.removed.store(*generation != registry.generation, Relaxed);
+            let is_removed = *generation != registry.generation;
+            task.removed.store(is_removed, Relaxed);
+            task.set_lost(is_removed && reachable.as_ref().is_some_and(|reachable| !reachable.contains(&task.id)));
         }
         self.table.send_replace(table);
         registry.tasks.retain(|_, (task, _)| Arc::strong_count(task) > 1);
         registry.services.retain(|_, service| Arc::strong_count(service) > 1);
+        registry.trials.retain(|_, trial| Arc::strong_count(trial) > 1);
+    }
+
+    /// The tasks that are no backends any more, and have requests in progress.
+    pub fn draining_tasks(&self) -> Vec<Arc<Task>> {
+        let registry = self.registry();
+        let tasks = registry.tasks.values().map(|(task, _)| task);
+        tasks.filter(|task| task.is_removed() && task.open.load(Relaxed) > 0).cloned().collect()
     }
 
     pub fn counters(&self) -> Counters {
@@ -78,6 +95,7 @@ impl State {
                 *counters.open.entry(task.id.clone()).or_default() += open;
             }
         }
+        counters.trials = registry.trials.iter().map(|(id, trial)| (id.clone(), trial.counters())).collect();
         counters
     }
 
@@ -95,7 +113,8 @@ pub(crate) struct Registry {
     serial: u64,
     services: BTreeMap<String, Arc<Service>>,
     /// With the generation of the last table that had the task.
-    tasks: BTreeMap<(String, SocketAddr), (Arc<Task>, u64)>,
+    tasks: BTreeMap<(String, SocketAddr, bool), (Arc<Task>, u64)>,
+    trials: BTreeMap<String, Arc<Trial>>,
 }
 
 impl Registry {
@@ -103,12 +122,28 @@ impl Registry {
         self.services.entry(id).or_default().clone()
     }
 
-    pub fn task(&mut self, id: String, address: SocketAddr) -> Arc<Task> {
-        let (task, generation) = self.tasks.entry((id.clone(), address)).or_insert_with(|| {
-            self.serial += 1;
-            let (open, avoid_until, removed) = Default::default();
-            (Arc::new(Task { serial: self.serial, id, address, open, avoid_until, removed }), 0)
+    pub fn serial(&mut self) -> u64 {
+        self.serial += 1;
+        self.serial
+    }
+
+    pub fn trial(&mut self, service: &str, analysis: Analysis) -> Arc<Trial> {
+        let known = self.trials.get(service).filter(|trial| trial.analysis == analysis).cloned();
+        let trial = known.unwrap_or_else(|| Arc::new(Trial::new(analysis)));
+        self.trials.insert(service.to_owned(), trial.clone());
+        trial
+    }
+
+    pub fn task(&mut self, backend: &protocol::Backend, tls: bool) -> Arc<Task> {
+        let (id, address, serial) = (&backend.task, backend.address, self.serial());
+        let (task, generation) = self.tasks.entry((id.clone(), address, tls)).or_insert_with(|| {
+            let (open, streams, canary, avoid_until, removed, lost, readers) = Default::default();
+            let (id, key) = (id.clone(), sticky::hash(id.as_bytes()));
+            let task =
+                Task { serial, id, key, address, tls, open, streams, canary, avoid_until, removed, lost, readers };
+            (Arc::new(task), 0)
         });
+        task.canary.store(backend.canary, Relaxed);
         *generation = self.generation;
         task.clone()
     }
@@ -130,14 +165,54 @@ pub(crate) struct Task {
     /// Keys the connection pools. The address would not do, since a later task can have the same.
     pub serial: u64,
     pub id: String,
+    /// A hash of the ID, for sticky sessions.
+    pub key: u64,
     pub address: SocketAddr,
+    pub tls: bool,
     open: AtomicU64,
+    /// Those of the open requests that have no foreseeable end.
+    streams: AtomicU64,
+    canary: AtomicU64,
     /// By [`milliseconds`], or 0.
     avoid_until: AtomicU64,
     removed: AtomicBool,
+    lost: AtomicBool,
+    /// One for each connection.
+    readers: Mutex<Vec<Weak<AtomicWaker>>>,
 }
 
 impl Task {
+    /// See [`protocol::Backend::canary`].
+    pub fn canary(&self) -> u64 {
+        self.canary.load(Relaxed)
+    }
+
+    pub fn has_only_streams(&self) -> bool {
+        self.streams.load(Relaxed) >= self.open.load(Relaxed)
+    }
+
+    /// Whether the network has no path to it any more.
+    pub fn is_lost(&self) -> bool {
+        self.lost.load(Relaxed)
+    }
+
+    /// A waker that is woken when the task is lost.
+    pub fn watch(&self) -> Arc<AtomicWaker> {
+        let (waker, mut readers) = (Arc::default(), self.readers.lock().unwrap_or_else(PoisonError::into_inner));
+        if readers.len() == readers.capacity() {
+            readers.retain(|reader| reader.strong_count() > 0);
+        }
+        readers.push(Arc::downgrade(&waker));
+        waker
+    }
+
+    fn set_lost(&self, lost: bool) {
+        if !self.lost.swap(lost, Relaxed) && lost {
+            let readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
+            readers.iter().filter_map(Weak::upgrade).for_each(|reader| reader.wake());
+        }
+    }
+
     pub fn is_removed(&self) -> bool {
         self.removed.load(Relaxed)
     }
@@ -159,21 +234,32 @@ fn milliseconds() -> u64 {
 }
 
 /// Counts a request as open on a task.
-pub(crate) struct Lease(Arc<Task>);
+pub(crate) struct Lease {
+    task: Arc<Task>,
+    is_stream: bool,
+}
 
 impl Lease {
     pub fn new(task: &Arc<Task>) -> Self {
         task.open.fetch_add(1, Relaxed);
-        Self(task.clone())
+        Self { task: task.clone(), is_stream: false }
     }
 
     pub fn task(&self) -> &Arc<Task> {
-        &self.0
+        &self.task
+    }
+
+    /// The request has no foreseeable end, so the task's stop must not wait for it.
+    pub fn mark_stream(&mut self) {
+        self.task.streams.fetch_add((!std::mem::replace(&mut self.is_stream, true)).into(), Relaxed);
     }
 }
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        self.0.open.fetch_sub(1, Relaxed);
+        if self.is_stream {
+            self.task.streams.fetch_sub(1, Relaxed);
+        }
+        self.task.open.fetch_sub(1, Relaxed);
     }
 }

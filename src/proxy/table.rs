@@ -4,13 +4,18 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use hyper::header::HeaderValue;
+
 use crate::balance::{Backend, Balancer};
+use crate::options::Rules;
 use crate::path::Prefix;
+use crate::protocol::{Configured, Settings};
 use crate::rejection::Rejection;
 use crate::state::{Registry, Service};
+use crate::trial::Trial;
 use crate::{path, protocol};
 
-/// Values by host name. `*.example` matches one label, and an exact name takes precedence.
+/// Values by host name. `*.example` matches one label, and an exact name takes precedence. `*` matches all others.
 pub(crate) struct Hosts<T>(HashMap<String, T>);
 
 impl<T> Default for Hosts<T> {
@@ -35,49 +40,100 @@ impl<T> Hosts<T> {
 
     /// `host` must be in lower case.
     pub fn find(&self, host: &str) -> Option<&T> {
-        self.0.get(host).or_else(|| self.0.get(&host[host.find('.')?..]))
+        self.0.get(host).or_else(|| self.0.get(&host[host.find('.')?..])).or_else(|| self.0.get(""))
     }
 }
 
 pub(crate) struct Route {
-    prefix: Prefix,
+    pub prefix: Prefix,
+    /// `None` for the root.
+    pub path: Option<HeaderValue>,
     pub service: Arc<Service>,
     pub service_name: String,
     pub tls: bool,
     pub h2c: bool,
     pub wake: bool,
     pub unavailable: Option<String>,
+    pub plain_until_certified: bool,
     pub balancer: Balancer,
+    pub trial: Option<Arc<Trial>>,
+    pub rules: Option<Arc<Rules>>,
+    /// The tasks of the forward auth service.
+    pub auth: Balancer,
 }
 
-/// The routes of each host, longest path first.
+impl Route {
+    /// `siblings` are the host's routes in the previous table.
+    fn new(route: protocol::Route, siblings: &[Arc<Route>], registry: &mut Registry) -> Self {
+        let previous = siblings.iter().find(|sibling| sibling.prefix.is(&route.path));
+        let (options, backends, auth_backends) = match route.options.map(|configured| *configured) {
+            Some(Configured { options, backends, auth_backends }) => (Some(options), backends, auth_backends),
+            None => (None, route.backends, Vec::new()),
+        };
+        let is_https = options.as_ref().is_some_and(|options| options.https);
+        let rules = options.map(|options| {
+            let same = previous.and_then(|previous| previous.rules.clone()).filter(|rules| rules.options == options);
+            same.unwrap_or_else(|| Arc::new(Rules::new(options, registry.serial())))
+        });
+        let mut balancer = |backends: Vec<protocol::Backend>, tls, previous| {
+            let backend = |it: &protocol::Backend| Backend {
+                task: registry.task(it, tls),
+                weight: it.weight.into(),
+                local: it.local,
+            };
+            Balancer::new(backends.iter().map(backend).collect(), previous)
+        };
+        Self {
+            balancer: balancer(backends, is_https, previous.map(|previous| &previous.balancer)),
+            auth: balancer(auth_backends, false, previous.map(|previous| &previous.auth)),
+            // Many servers ignore the case of a path, so another spelling must not get around a protection.
+            prefix: Prefix::new(&route.path).ignoring_case(rules.as_ref().is_some_and(|rules| rules.protects())),
+            path: route.path.parse().ok().filter(|path| path != "/"),
+            trial: route.analysis.map(|analysis| registry.trial(&route.service, analysis)),
+            service: registry.service(route.service),
+            service_name: route.service_name,
+            tls: route.tls,
+            h2c: route.h2c,
+            wake: route.wake,
+            unavailable: route.unavailable,
+            plain_until_certified: route.plain_until_certified,
+            rules,
+        }
+    }
+}
+
 #[derive(Default)]
-pub(crate) struct Table(Hosts<Vec<Arc<Route>>>);
+pub(crate) struct Table {
+    /// The routes of each host, longest path first.
+    hosts: Hosts<Vec<Arc<Route>>>,
+    pub settings: Settings,
+}
 
 impl Table {
-    pub fn new(routes: Vec<protocol::Route>, previous: &Table, registry: &mut Registry) -> Self {
+    pub fn new(routes: Vec<protocol::Route>, settings: Settings, previous: &Table, registry: &mut Registry) -> Self {
         let mut hosts: HashMap<_, Vec<_>> = HashMap::new();
         for route in routes {
-            let protocol::Route { host, path, service, service_name, tls, h2c, wake, unavailable, backends } = route;
-            let prefix = Prefix::new(&path);
-            let previous = previous.0.get(&host).into_iter().flatten().find(|route| route.prefix == prefix);
-            let backends = backends.into_iter().map(|backend| Backend {
-                task: registry.task(backend.task, backend.address),
-                weight: backend.weight.into(),
-                local: backend.local,
-            });
-            let balancer = Balancer::new(backends.collect(), previous.map(|route| &route.balancer));
-            let service = registry.service(service);
-            let route = Route { prefix, service, service_name, tls, h2c, wake, unavailable, balancer };
-            hosts.entry(Hosts::<()>::key(&host)).or_default().push(Arc::new(route));
+            let (key, siblings) = (Hosts::<()>::key(&route.host), previous.hosts.get(&route.host));
+            let route = Route::new(route, siblings.map_or(&[], Vec::as_slice), registry);
+            hosts.entry(key).or_default().push(Arc::new(route));
         }
-        hosts.values_mut().for_each(|routes| routes.sort_by_key(|route| Reverse(route.prefix.depth())));
-        Self(Hosts(hosts))
+        // Of two paths that differ only in case, the protected one wins.
+        let rank = |route: &Arc<Route>| Reverse((route.prefix.depth(), route.prefix.ignores_case));
+        hosts.values_mut().for_each(|routes| routes.sort_by_key(rank));
+        Self { hosts: Hosts(hosts), settings }
     }
 
     pub fn find(&self, host: &str, path: &str) -> Result<&Arc<Route>, Rejection> {
-        let routes = self.0.find(host).ok_or(Rejection::NoRoute)?;
-        let index = path::first_match(path, routes.iter().map(|route| &route.prefix))?;
-        index.map(|index| &routes[index]).ok_or(Rejection::NoRoute)
+        let routes = self.hosts.find(host).ok_or(Rejection::NoRoute)?;
+        match &routes[..] {
+            // No reading of the path leads elsewhere. An auth service may have rules for paths of its own.
+            [only] if only.prefix.depth() == 0 && !only.rules.as_ref().is_some_and(|rules| rules.protects()) => {
+                Ok(only)
+            }
+            _ => {
+                let index = path::first_match(path, routes.iter().map(|route| &route.prefix))?;
+                index.map(|index| &routes[index]).ok_or(Rejection::NoRoute)
+            }
+        }
     }
 }

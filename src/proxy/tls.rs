@@ -1,4 +1,4 @@
-//! Certificates, their choice by SNI, and HTTP-01 challenges.
+//! Certificates, their choice by SNI, HTTP-01 challenges, and the passwords that arrive with them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,13 +11,19 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use tokio::sync::watch;
 
-use crate::protocol::Certificate;
+use crate::options::passwords::Users;
+use crate::protocol::{Certificate, Passwords};
 use crate::table::Hosts;
 
 #[derive(Default)]
 pub(crate) struct Certificates {
     by_name: Hosts<Arc<CertifiedKey>>,
     pub challenges: BTreeMap<String, String>,
+    /// The host names that have a challenge.
+    pub validating: Vec<String>,
+    pub passwords: BTreeMap<String, Arc<Users>>,
+    /// The daemon has sent them.
+    is_known: bool,
 }
 
 impl Certificates {
@@ -34,7 +40,20 @@ impl Certificates {
                 }
             }
         }
-        (Self { by_name, challenges }, errors)
+        (Self { by_name, challenges, is_known: true, ..Self::default() }, errors)
+    }
+
+    /// Those that are as in `previous` remember which credentials were correct.
+    pub fn set_passwords(&mut self, passwords: BTreeMap<String, Passwords>, previous: &Self) {
+        for (secret, passwords) in passwords {
+            let same = previous.passwords.get(&secret).filter(|users| users.hashes == passwords.0).cloned();
+            self.passwords.insert(secret, same.unwrap_or_else(|| Arc::new(Users::new(passwords))));
+        }
+    }
+
+    /// Whether the cluster is known to have no certificate for the host.
+    pub fn lacks(&self, host: &str) -> bool {
+        self.is_known && self.by_name.find(host).is_none()
     }
 
     /// Whether a client may send requests for both names over one connection (RFC 9113, section 9.1.1).
@@ -69,10 +88,11 @@ impl fmt::Debug for Resolver {
 
 impl ResolvesServerCert for Resolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        match hello.server_name() {
-            Some(name) => self.certificates.borrow().by_name.find(&normal_name(name)).cloned(),
-            None => Some(self.placeholder.clone()),
-        }
+        let Some(name) = hello.server_name().map(normal_name) else { return Some(self.placeholder.clone()) };
+        let certificates = self.certificates.borrow();
+        // The CA follows a CDN's redirect to HTTPS, and accepts any certificate there.
+        let for_challenge = || certificates.validating.contains(&name).then_some(&self.placeholder);
+        certificates.by_name.find(&name).or_else(for_challenge).cloned()
     }
 }
 

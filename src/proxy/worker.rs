@@ -30,6 +30,8 @@ pub(crate) struct Worker {
     /// Requests in progress.
     pub requests: Cell<usize>,
     pub max_requests: usize,
+    /// Each response that is being compressed holds a clone.
+    pub encoders: Rc<()>,
 }
 
 struct Accepted {
@@ -56,7 +58,8 @@ impl Workers {
             threads.push(std::thread::Builder::new().name("proxy-worker".into()).spawn(move || {
                 let max_requests = state.limits.requests.div_ceil(count);
                 let log = log.map(access_log::Buffer::new);
-                let worker = Worker { state, tls, pool: Rc::default(), log, requests: Cell::new(0), max_requests };
+                let (pool, requests, encoders) = Default::default();
+                let worker = Worker { state, tls, pool, log, requests, max_requests, encoders };
                 tokio::task::LocalSet::new().block_on(&runtime, work(Rc::new(worker), queue));
             })?);
             queues.push((sender, Arc::new(())));

@@ -181,6 +181,7 @@ impl Checks {
             self.contents_written(events);
             self.maintenance_applied(before, after);
             self.certificates_written(events);
+            self.canaries_judged(events);
             self.disks.applied(before, after);
             if self.volumes.applied(events, entry.source == Source::User, &self.hosts) {
                 self.recovery.checkpoints.clear();

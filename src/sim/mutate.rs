@@ -4,7 +4,7 @@
 //! nothing of it is in the product.
 
 use crate::check;
-use crate::controllers::{certificates, images, volumes};
+use crate::controllers::{canaries, certificates, images, volumes};
 use std::fmt;
 
 /// One thing broken.
@@ -52,6 +52,8 @@ pub enum Mutation {
     IgnoreHolders,
     /// A new leader does not see the certificate orders of its predecessor.
     ForgetOrder,
+    /// The canary analysis accepts that half of the requests fail.
+    TolerateErrors,
     /// A move does not seal its source.
     SkipSeal,
     /// A node mounts whatever it has, and reports its volumes late.
@@ -63,7 +65,7 @@ pub enum Mutation {
 }
 
 impl Mutation {
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::VoteTwice,
         Self::SkipFsync,
         Self::IgnoreParallelism,
@@ -85,6 +87,7 @@ impl Mutation {
         Self::DropListVersion,
         Self::IgnoreHolders,
         Self::ForgetOrder,
+        Self::TolerateErrors,
         Self::SkipSeal,
         Self::SkipCopyCheck,
         Self::HideCopies,
@@ -114,6 +117,7 @@ impl Mutation {
             Self::DropListVersion => "drop-list-version",
             Self::IgnoreHolders => "ignore-holders",
             Self::ForgetOrder => "forget-order",
+            Self::TolerateErrors => "tolerate-errors",
             Self::SkipSeal => "skip-seal",
             Self::SkipCopyCheck => "skip-copy-check",
             Self::HideCopies => "hide-copies",
@@ -145,6 +149,7 @@ impl Mutation {
             Self::DropListVersion | Self::ReserveRecordedOnly => &[volumes::LIVE_KEPT],
             Self::IgnoreHolders => &[images::LAST_COPY_KEPT],
             Self::ForgetOrder => &[certificates::ORDER_CONTINUED],
+            Self::TolerateErrors => &[canaries::JUDGED_RIGHTLY],
         }
     }
 

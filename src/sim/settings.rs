@@ -233,6 +233,7 @@ impl Settings {
             Some(Mutation::ReserveRecordedOnly) => scripted(&disks::PRUNE_AFTER_RESTORE),
             Some(Mutation::IgnoreHolders) => scripted(&controllers::LOST_HOLDER),
             Some(Mutation::ForgetOrder) => scripted(&controllers::OPEN_ORDER),
+            Some(Mutation::TolerateErrors) => scripted(&controllers::ANALYSED_RELEASES),
             Some(Mutation::ElectAnyone | Mutation::DemoteFirst) => drawn.elected(true),
             Some(Mutation::VoteTwice) => Self { trouble: Trouble::Elections, ..drawn },
             Some(Mutation::SkipFence) => Self {

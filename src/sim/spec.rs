@@ -384,6 +384,7 @@ fn update_config(rng: &mut StdRng) -> UpdateConfig {
         canary: some(rng, &[0, 0, 0, 1, 2]).unwrap_or(0),
         canary_promote_after: some(rng, &[None, Some(2)]).flatten().map(Duration::from_secs),
         canary_weight: 0,
+        canary_analysis: None,
     }
 }
 

@@ -2,10 +2,11 @@
 
 use crate::convert::message;
 use crate::pb::{dispatch, objects as pb};
-use swarm_core::certificate::HostTls;
+use swarm_core::certificate::{HostTls, Passwords};
 use swarm_core::model::*;
 
-message!(AcmeSettings => pb::AcmeSettings { directory, email, ca, eab_key_id, eab_key });
+message!(AcmeSettings => pb::AcmeSettings { directory, email, ca, eab_key_id, eab_key; ; dns });
+message!(DnsSettings => pb::DnsSettings { provider, secret, image, resolver });
 message!(AcmeAccount => pb::AcmeAccount { directory, key, url, email });
 message!(RouteCa => pb::RouteCa { certificate, key });
 message!(Issuers => pb::Issuers { account, ca, failure; meta });
@@ -15,4 +16,5 @@ message!(CertifiedKey => pb::CertifiedKey { chain, key, issuer, not_before, not_
 message!(IssuedCertificate => pb::IssuedCertificate { origin, obtained, renew_at, advice_at; certified });
 message!(IssueFailure => pb::IssueFailure { attempt, message, outages, rejections, retry_at, not_before });
 message!(RouteCertificate => pb::RouteCertificate { id, host, issued, order, failure, forced, unused_since; meta });
-message!(HostTls => dispatch::HostTls { host, chain, key, challenge });
+message!(HostTls => dispatch::HostTls { host, chain, key, challenge, passwords });
+message!(Passwords => dispatch::Passwords { secret, file });

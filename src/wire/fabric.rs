@@ -22,6 +22,7 @@ impl Wire for FabricDelta {
             removed_services: ids(&self.removed_services),
             endpoints: self.endpoints.iter().map(endpoint_to_wire).collect(),
             removed_endpoints: ids(&self.removed_endpoints),
+            proxy: self.proxy.to_wire(),
         }
     }
 
@@ -38,6 +39,7 @@ impl Wire for FabricDelta {
             removed_services: ids_from(pb.removed_services)?,
             endpoints: map(pb.endpoints, endpoint_from_wire)?,
             removed_endpoints: ids_from(pb.removed_endpoints)?,
+            proxy: Wire::from_wire(pb.proxy)?,
         })
     }
 }

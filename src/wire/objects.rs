@@ -12,7 +12,7 @@ message!(ClusterSpec => pb::ClusterSpec {
     name, labels, task_history_limit, snapshot_interval, log_entries_for_slow_followers, heartbeat_period,
     node_cert_expiry, autolock, address_pools, subnet_size, data_path_port, aes_gcm, binpack, preemption,
     rebalance_moves_per_minute, spec_history_limit, force_rotate, replace_after, restart_grace, keep_old_snapshots,
-    election_tick, heartbeat_tick; ; managers, acme
+    election_tick, heartbeat_tick; ; managers, acme, proxy
 });
 message!(ManagerPolicy => pb::ManagerPolicy { count, lost_after, stable_after });
 message!(ClusterCa => pb::ClusterCa { certificate_der, sealed_key });
@@ -215,7 +215,8 @@ message!(TaskSpec => pb::TaskSpec {
 enumeration!(FailureAction => pb::FailureAction { Pause, Continue, Rollback });
 enumeration!(UpdateOrder => pb::UpdateOrder { StopFirst, StartFirst });
 message!(UpdateConfig => pb::UpdateConfig {
-    parallelism, delay, failure_action, monitor, max_failure_ratio, order, canary, canary_promote_after, canary_weight
+    parallelism, delay, failure_action, monitor, max_failure_ratio, order, canary, canary_promote_after, canary_weight,
+    canary_analysis
 });
 enumeration!(EndpointMode => pb::EndpointMode { Vip, Dnsrr });
 enumeration!(Protocol => pb::Protocol { Tcp, Udp, Sctp });
@@ -240,7 +241,7 @@ enumeration!(UpdateState => pb::UpdateState {
 });
 message!(UpdateStatus => pb::UpdateStatus {
     state, started, completed, message, spec_version, slots, failures, canary_since, promoted,
-    started_index
+    started_index, canary_step, canary_note
 });
 message!(JobStatus => pb::JobStatus { iteration, last_execution });
 message!(SpecRecord => pb::SpecRecord { spec_version, revision; spec, written });

@@ -2,16 +2,29 @@
 
 use crate::convert::{ListItem, Wire, WireError, enumeration, message, required};
 use crate::pb::objects as pb;
-use swarm_core::fabric::Routing;
-use swarm_core::model::{Route, RouteProtocol, RouteSecret, RouteTls, TlsSecrets};
+use swarm_core::fabric::{NodeProxy, Routing};
+use swarm_core::model::*;
 
 enumeration!(RouteProtocol => pb::RouteProtocol { Http, H2c });
 message!(RouteSecret => pb::RouteSecret { id, name });
 message!(TlsSecrets => pb::TlsSecrets { ; certificate, key });
-message!(Route => pb::Route { host, path, port, protocol; tls });
+message!(Route => pb::Route { host, path, port, protocol; tls; options });
+enumeration!(Sticky => pb::Sticky { Cookie, Address });
+message!(ForwardAuth => pb::ForwardAuth { service, port, path });
+message!(RateLimit => pb::RateLimit { requests, period });
+message!(RouteOptions => pb::RouteOptions {
+    timeout, max_body, sticky, basic_auth, forward_auth, forward_auth_headers, allow, rate_limit, request_headers,
+    response_headers, redirect, strip_prefix, compress, https, maintenance
+});
+message!(ProxySettings => pb::ProxySettings { trusted_proxies, health_path, http_port, https_port, nodes });
+message!(NodeProxy => crate::pb::dispatch::NodeProxy { is_excluded; settings });
+message!(CanaryAnalysis => pb::CanaryAnalysis { steps, interval, max_error_rate, max_latency });
+impl ListItem for ipnet::IpNet {}
+impl ListItem for u32 {}
 impl ListItem for u16 {}
 message!(Routing => crate::pb::dispatch::Routing {
-    routes, wake, canary_version, canary_weight, earlier_version, earlier_ports
+    routes, wake, canary_version, canary_weight, earlier_version, earlier_ports, hidden_ports, hidden_earlier_ports,
+    were_plain, is_analysed, max_latency
 });
 
 impl Wire for RouteTls {

@@ -102,7 +102,27 @@ fn every_host_serves_one_certificate_although_the_leader_dies_during_the_order()
     swarm("route renew shop.example");
     wait_until("it is renewed", SOON, || pebble.orders_and_certificates() == (3 + reused, 2 + reused));
 
-    // Keys are in no response, log or unencrypted file.
+    // A node that reboots without a leader serves HTTPS.
+    let (rebooted, peers) = (others[0], [leader, others[1]]);
+    peers.iter().for_each(|host| cluster.signal_daemon(*host, Signal::SIGSTOP));
+    cluster.power_off(rebooted);
+    let proxy = cluster.host(rebooted).socket.with_file_name("proxy");
+    for pid in crate::harness::pids() {
+        let line = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        if line.starts_with(&format!("swarm\0proxy\0{}\0", proxy.display())) {
+            nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid.cast_signed()), Signal::SIGKILL).expect("it runs");
+        }
+    }
+    cluster.dev(&["start", &rebooted.to_string()]);
+    wait_served(&cluster, &pebble, &second_root, "own.example", &[rebooted]);
+    peers.iter().for_each(|host| cluster.signal_daemon(*host, Signal::SIGCONT));
+
+    // With autolock, keys are in no response, log or unencrypted file.
+    wait_until("there is a leader", SOON, || cluster.leader(others[0]).is_some());
+    swarm("update --autolock=true");
+    wait_until("the nodes remove the keys", SOON, || {
+        cluster.hosts.iter().all(|host| !host.data.join("route-certificates").exists())
+    });
     for path in ["/routes", "/swarm", "/secrets", "/services"] {
         assert!(!cluster.api(others[0], path).to_string().contains("PRIVATE KEY"), "{path}");
     }

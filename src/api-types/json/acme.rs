@@ -14,6 +14,10 @@ pub(super) fn merge_acme(mut object: Object, acme: &mut AcmeSettings) -> Result<
         ("Email", &mut acme.email),
         ("CA", &mut acme.ca),
         ("EABKeyID", &mut acme.eab_key_id),
+        ("DNSProvider", &mut acme.dns.provider),
+        ("DNSSecret", &mut acme.dns.secret),
+        ("DNSImage", &mut acme.dns.image),
+        ("DNSResolver", &mut acme.dns.resolver),
     ];
     for (name, stored) in fields {
         if let Some(text) = object.opt_string(name)? {
@@ -34,7 +38,11 @@ pub(super) fn write_acme(acme: &AcmeSettings) -> Option<Fields> {
         .filled("Directory", acme.directory.as_str())
         .filled("Email", acme.email.as_str())
         .filled("CA", acme.ca.as_str())
-        .filled("EABKeyID", acme.eab_key_id.as_str());
+        .filled("EABKeyID", acme.eab_key_id.as_str())
+        .filled("DNSProvider", acme.dns.provider.as_str())
+        .filled("DNSSecret", acme.dns.secret.as_str())
+        .filled("DNSImage", acme.dns.image.as_str())
+        .filled("DNSResolver", acme.dns.resolver.as_str());
     (!fields.is_empty()).then_some(fields)
 }
 

@@ -106,6 +106,9 @@ fn merge_extension(mut object: Object, spec: &mut ClusterSpec) -> Result<(), Api
     if let Some(acme) = object.object("ACME")? {
         merge_acme(acme, Arc::make_mut(&mut spec.acme))?;
     }
+    if let Some(proxy) = object.object("Proxy")? {
+        super::route::merge_proxy(proxy, Arc::make_mut(&mut spec.proxy))?;
+    }
     if let Some(preemption) = object.opt_bool("Preemption")? {
         spec.preemption = preemption;
     }
@@ -168,6 +171,7 @@ fn write_extension(spec: &ClusterSpec) -> Value {
         .opt("RestartGrace", spec.restart_grace.map(nanos))
         .opt("Managers", write_managers(&spec.managers))
         .opt("ACME", write_acme(&spec.acme))
+        .opt("Proxy", super::route::write_proxy(&spec.proxy))
         .into()
 }
 

@@ -40,7 +40,7 @@ pub use network::{read_network_spec, scope_name, write_network, write_subnet};
 pub use node::{merge_node_spec, parse_availability, read_node_spec, role_name, state_name, write_node};
 pub use object::Object;
 pub use policy::write_policy;
-pub use route::write_route;
+pub use route::{write_proxy, write_route};
 pub use service::{
     ServiceReading, keep_extension, read_service_spec, update_state, write_service, write_service_spec,
     write_spec_contents,

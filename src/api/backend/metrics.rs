@@ -189,6 +189,8 @@ pub struct RouteCounters {
     pub unanswered: u64,
     pub latency: Latency,
     pub in_flight: u64,
+    /// While its canaries are being analysed.
+    pub canaries: Option<swarm_core::canary::Sample>,
 }
 
 /// A histogram of the times until the response's head.

@@ -27,6 +27,12 @@ pub async fn poll(ports: Ports, request: Request) -> Response {
     }
 }
 
+/// The executor of [`Analyst`](swarm_core::canary::Analyst).
+pub async fn read_canaries(ports: Ports, node: NodeId) -> swarm_core::canary::Reading {
+    let seen = within(OBSERVE_TIMEOUT, observation_of(&ports, node, Vec::new())).await.ok()?;
+    seen.routes.is_some().then_some(seen.canaries)
+}
+
 /// The executor of [`Notifier`](swarm_core::notify::Notifier).
 pub async fn deliver(ports: Ports, message: Message) -> Result<(), String> {
     ports.local.notify(message).await.map_err(|failure| failure.to_string())

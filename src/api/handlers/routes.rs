@@ -1,7 +1,7 @@
 //! `GET /routes`, an extension: the HTTP routes with their backends and certificates, and the nodes that fail to serve
 //! them.
 
-use crate::json::{Fields, rfc3339_ms, write_route};
+use crate::json::{Fields, rfc3339_ms, write_proxy, write_route};
 use crate::server::filters::Filters;
 use crate::server::request::{Call, Outcome, ok};
 use std::collections::BTreeMap;
@@ -69,7 +69,8 @@ pub fn write_certificate(status: Status) -> Fields {
 
 /// What a node that is down last reported says nothing about the present.
 fn write_proxies(view: &View, now: WallTime) -> Fields {
-    let nodes = || view.nodes().filter(|node| node.status.state != NodeState::Down);
+    let settings = view.proxy_settings();
+    let nodes = || view.nodes().filter(|node| node.status.state != NodeState::Down && settings.runs_on(node));
     let errors = nodes().filter_map(|node| {
         let fields = Fields::new().set("Message", proxy_fault(node)?);
         Some(fields.set("NodeID", node.id.to_string()).set("Node", node.display_name()))
@@ -81,6 +82,7 @@ fn write_proxies(view: &View, now: WallTime) -> Fields {
     let is_starting = view.routes().next().is_some() && view.routes().all(|(service, _)| is_new(service));
     Fields::new()
         .filled("Starting", is_starting)
+        .opt("Settings", write_proxy(&settings))
         .set("Nodes", nodes().count())
         .set("Errors", errors.collect::<Vec<_>>())
 }

@@ -553,6 +553,7 @@ impl Host for FakeLocal {
             let routes = self.sample().await.unwrap().containers.into_iter().filter_map(|container| {
                 let service_name = container.labels.get("com.docker.swarm.service.name")?.clone();
                 Some(RouteCounters {
+                    canaries: None,
                     service: container.service?,
                     service_name,
                     responses: [0, 1, 0, 0, 0],

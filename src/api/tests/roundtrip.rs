@@ -242,6 +242,7 @@ fn update() -> impl Strategy<Value = UpdateConfig> {
             canary: 0,
             canary_promote_after: None,
             canary_weight: 0,
+            canary_analysis: None,
         },
     )
 }

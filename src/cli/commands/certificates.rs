@@ -31,11 +31,23 @@ pub struct AcmeArgs {
     /// File with the base64url HMAC key of the external account binding
     #[arg(long, value_name = "FILE")]
     acme_eab_key_file: Option<String>,
+    /// lego's code for the DNS provider that validates wildcard certificates, such as cloudflare or rfc2136
+    #[arg(long, value_name = "CODE")]
+    acme_dns_provider: Option<String>,
+    /// Secret with the DNS provider's variables, as NAME=value lines
+    #[arg(long, value_name = "SECRET")]
+    acme_dns_secret: Option<String>,
+    /// Image of lego 4, which the leader runs for each wildcard certificate
+    #[arg(long, value_name = "IMAGE")]
+    acme_dns_image: Option<String>,
+    /// DNS resolver for lego, if the leader's own does not see the public zone
+    #[arg(long, value_name = "HOST:PORT")]
+    acme_dns_resolver: Option<String>,
 }
 
 impl AcmeArgs {
     /// The fields of the cluster's spec, by JSON pointer.
-    pub fn fields(&self) -> Result<[(&'static str, Option<Value>); 5]> {
+    pub fn fields(&self) -> Result<[(&'static str, Option<Value>); 9]> {
         let file = |path: &Option<String>| path.as_deref().map(read).transpose();
         let fields = [
             ("/Swarm/ACME/Directory", self.acme_directory.clone()),
@@ -43,6 +55,10 @@ impl AcmeArgs {
             ("/Swarm/ACME/CA", file(&self.acme_ca)?),
             ("/Swarm/ACME/EABKeyID", self.acme_eab_key_id.clone()),
             ("/Swarm/ACME/EABKey", file(&self.acme_eab_key_file)?),
+            ("/Swarm/ACME/DNSProvider", self.acme_dns_provider.clone()),
+            ("/Swarm/ACME/DNSSecret", self.acme_dns_secret.clone()),
+            ("/Swarm/ACME/DNSImage", self.acme_dns_image.clone()),
+            ("/Swarm/ACME/DNSResolver", self.acme_dns_resolver.clone()),
         ];
         Ok(fields.map(|(path, text)| (path, text.map(Value::from))))
     }

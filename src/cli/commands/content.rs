@@ -266,6 +266,10 @@ async fn create(client: &Client, path: &str, made: Made) -> Result<()> {
 impl UpdateArgs {
     async fn run(self, client: &Client, kind: &str) -> Result<()> {
         let data = STANDARD.encode(read(&self.file)?);
+        // To the API, no data means that the content stays.
+        if data.is_empty() {
+            return Err(CliError::usage(format!("{} is empty, so the {kind} was not changed", self.file.display())));
+        }
         let path = format!("/{kind}s/{}", segment(&self.name));
         let change = |found: &Value| {
             let mut spec = found["Spec"].clone();

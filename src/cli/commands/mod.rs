@@ -28,6 +28,7 @@ pub mod network;
 pub mod node;
 mod notify;
 pub mod policy;
+mod proxy_settings;
 mod prune;
 pub mod rebalance;
 pub mod route;

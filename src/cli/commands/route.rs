@@ -18,6 +18,7 @@ use time::OffsetDateTime;
 
 /// Nodes that are named in one message.
 const NAMED_MAX: usize = 5;
+const NO_NODES: &str = "no node that is up matches --proxy-nodes";
 /// Bounds the wait for the nodes' first reports, whatever the managers' clocks say.
 const STARTING_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -32,6 +33,7 @@ const ROUTES: Table = Table {
         ("Stack", "STACK"),
         ("Port", "PORT"),
         ("Protocol", "PROTOCOL"),
+        ("Options", "OPTIONS"),
         ("Backends", "BACKENDS"),
         ("TLS", "TLS"),
         ("Issuer", "ISSUER"),
@@ -70,7 +72,8 @@ async fn ls(client: &Client, args: &ListArgs) -> Result<()> {
     let filters = filter::encode(&args.filters)?;
     let response = client.get_with("/routes", &[("filters", filters.as_deref())]).await?;
     let (errors, now) = (list(&response, "/Proxies/Errors"), OffsetDateTime::now_utc());
-    let rows: Vec<Value> = list(&response, "/Routes").iter().map(|route| row(route, errors, now)).collect();
+    let rows: Vec<Value> =
+        list(&response, "/Routes").iter().map(|route| row(route, &response["Proxies"], now)).collect();
     ROUTES.print(&rows, &args.output())?;
     if !rows.is_empty() {
         warn(errors);
@@ -78,7 +81,15 @@ async fn ls(client: &Client, args: &ListArgs) -> Result<()> {
     Ok(())
 }
 
-fn row(route: &Value, proxy_errors: &[Value], now: OffsetDateTime) -> Value {
+/// `https://HOST`, with the port if `proxies`, as in `GET /routes`, has another than the usual one.
+pub fn origin(proxies: &Value, host: &str, is_plain: bool) -> String {
+    let (scheme, field, usual) = if is_plain { ("http", "HTTPPort", 80) } else { ("https", "HTTPSPort", 443) };
+    let port = proxies["Settings"][field].as_u64().filter(|port| *port != usual).map(|port| format!(":{port}"));
+    format!("{scheme}://{host}{}", port.unwrap_or_default())
+}
+
+fn row(route: &Value, proxies: &Value, now: OffsetDateTime) -> Value {
+    let proxy_errors = list(proxies, "/Errors");
     let certificate = |field: &str| text(route, &format!("/Certificate/{field}"));
     let from_now = |field| parse_time(certificate(field)).map(|at| (at - now).whole_seconds());
     let expires = match from_now("ExpiresAt") {
@@ -86,7 +97,7 @@ fn row(route: &Value, proxy_errors: &[Value], now: OffsetDateTime) -> Value {
         Some(_) => "expired".to_owned(),
         None => certificate("State").to_owned(),
     };
-    let mut errors = Vec::new();
+    let mut errors = Vec::from_iter((proxies["Nodes"] == 0).then(|| NO_NODES.to_owned()));
     if !proxy_errors.is_empty() {
         let nodes: Vec<&str> = proxy_errors.iter().take(NAMED_MAX).map(|error| text(error, "/Node")).collect();
         errors.push(format!(
@@ -105,11 +116,12 @@ fn row(route: &Value, proxy_errors: &[Value], now: OffsetDateTime) -> Value {
         "Route": name(route),
         "Host": text(route, "/Host"),
         "Path": text(route, "/Path"),
-        "URL": format!("{}://{}", if is_plain { "http" } else { "https" }, name(route)),
+        "URL": origin(proxies, text(route, "/Host"), is_plain) + text(route, "/Path").trim_end_matches('/'),
         "Service": text(route, "/Service"),
         "Stack": text(route, "/Stack"),
         "Port": int(route, "/Port").to_string(),
         "Protocol": text(route, "/Protocol"),
+        "Options": crate::commands::service::route_options::fields(route).join(","),
         "Backends": if backends == 0 && flag(route, "/ScalesToZero") { "0 (idle)".to_owned() } else { backends.to_string() },
         "TLS": if is_plain { "off" } else { certificate("Source") },
         "Issuer": certificate("Issuer"),
@@ -155,6 +167,10 @@ pub async fn check_proxies(client: &Client, field: &str, owner: &str) -> Result<
         eprintln!("warning: {}", escape::line(&error));
     }
     match list(&response, "/Proxies/Errors") {
+        [] if response["Proxies"]["Nodes"] == 0 => Err(CliError::hinted(
+            format!("no node serves the routes: {NO_NODES}"),
+            "the services are running; start or label a node, or change the constraints with \"swarm update\"",
+        )),
         errors @ [first, ..] if i64::try_from(errors.len()) == Ok(int(&response, "/Proxies/Nodes")) => {
             Err(CliError::hinted(
                 format!("no node serves the routes: {}", proxy_error(first)),
@@ -184,7 +200,7 @@ mod tests {
     fn a_row_has_the_expiry_and_all_errors() {
         let now = parse_time("2030-01-01T00:00:00Z").unwrap();
         let cells = |route: Value, errors: &[Value]| {
-            let row = row(&route, errors, now);
+            let row = row(&route, &json!({"Errors": errors}), now);
             ["URL", "Backends", "TLS", "Expires", "Error"].map(|field| text(&row, &format!("/{field}"))).join("|")
         };
         let with = |certificate: Value| json!({"Host": "a.example", "Path": "/x", "TLS": "acme", "Backends": [{}], "Certificate": certificate});

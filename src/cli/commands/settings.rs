@@ -2,6 +2,7 @@
 
 use super::certificates::AcmeArgs;
 use super::managers::{self, ManagerArgs};
+use super::proxy_settings::ProxyArgs;
 use crate::Context;
 use crate::error::{CliError, Result};
 use crate::json::{int, set, set_some};
@@ -44,6 +45,8 @@ pub struct ClusterSettings {
     #[command(flatten)]
     acme: AcmeArgs,
     #[command(flatten)]
+    proxy: ProxyArgs,
+    #[command(flatten)]
     managers: ManagerArgs,
 }
 
@@ -61,7 +64,9 @@ impl ClusterSettings {
             ("/Orchestration/TaskHistoryRetentionLimit", self.task_history_limit.map(Value::from)),
         ];
         let mut changed = false;
-        for (path, value) in fields.into_iter().chain(self.acme.fields()?).chain(self.managers.fields()) {
+        for (path, value) in
+            fields.into_iter().chain(self.acme.fields()?).chain(self.proxy.fields()).chain(self.managers.fields())
+        {
             changed |= value.is_some();
             set_some(spec, path, value);
         }

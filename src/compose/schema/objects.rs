@@ -30,8 +30,29 @@ pub(super) static ROUTE: &[Key] = &[
     key("host", Text),
     key("path", Text),
     kept("port", Count),
-    key("protocol", Choice(&["http", "h2c"])),
+    key("protocol", Choice(&["http", "h2c", "https"])),
     key("tls", Tls),
+    kept("timeout", Duration),
+    kept("max_body", Size),
+    key("sticky", Switch),
+    kept("basic_auth", Text),
+    kept("forward_auth", Text),
+    key("forward_auth_headers", TextOrTexts),
+    kept("allow", TextOrTexts),
+    key("rate_limit", Scalar),
+    key("request_headers", Options),
+    key("response_headers", Options),
+    key("redirect", Text),
+    key("strip_prefix", Bool),
+    key("compress", Bool),
+    key("maintenance", Switch),
+];
+
+pub(super) static CANARY_ANALYSIS: &[Key] = &[
+    merged("steps", List(&Count), Merge::Replace),
+    kept("interval", Duration),
+    kept("max_error_rate", Scalar),
+    kept("max_latency", Duration),
 ];
 
 pub(crate) static TLS_SECRETS: &[Key] = &[key("certificate", Text), key("key", Text)];

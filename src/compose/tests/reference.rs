@@ -52,12 +52,19 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "deploy.update_config.x-canary",
         "Updates this many [canary tasks](deploy.md#canaries), then waits for promotion.",
     ),
+    (
+        "deploy.update_config.x-canary-analysis",
+        "[Promotes the canaries or rolls them back](deploy.md#canary-analysis) by their requests.",
+    ),
     ("deploy.update_config.x-canary-promote-after", "Promotes the canaries once they have been up for this duration."),
     (
         "deploy.update_config.x-canary-weight",
         "The percentage of [routed requests](deploy.md#canaries) that the canaries get.",
     ),
-    ("x-routes", "[HTTP routes](https.md): the host names and paths at which every node serves the service."),
+    (
+        "x-routes",
+        "[HTTP routes](https.md): the host names and paths at which every node serves the service, and their [options](routes.md).",
+    ),
     (
         "ports[].x-proxy-protocol",
         "`true`: sends the client's address in a [PROXY header](networking.md#proxy-protocol).",
@@ -144,6 +151,7 @@ fn nested(kind: &Kind) -> Option<(String, &'static [Key])> {
         | Kind::TextOrNull
         | Kind::Scalar
         | Kind::Bool
+        | Kind::Switch
         | Kind::Int
         | Kind::Count
         | Kind::Number

@@ -54,7 +54,6 @@ fn errors_name_the_line_and_the_key() {
         ("x-routes: [{host: a.example, port: 80, tls: {key: k}}]", "certificate is missing"),
         ("x-routes: [{host: a.example, port: 80, tls: {certificate: c}}]", "c is not declared in secrets"),
         ("x-routes: [{host: a.example, port: 80, tls: {certificate: ./c.pem}}]", "must be the name of a secret"),
-        ("ports: ['80:80']\nx-routes: [{host: a.example}]", "services.web.ports: port 80 is used by the proxy"),
         ("deploy: {mode: global-job}\nx-routes: [{host: a.example, port: 80}]", "x-routes: a job cannot have routes"),
         ("network_mode: host\nx-routes: [{host: a.example, port: 80}]", "x-routes: the proxy cannot reach"),
         ("deploy: {x-routes: []}", "set it on the service"),
@@ -68,5 +67,69 @@ fn errors_name_the_line_and_the_key() {
     }
     let twice = "services:\n  a: &a {image: a, x-routes: [{host: a.example, port: 80}]}\n  b: *a\n";
     assert!(errors(twice)[0].contains("a.example is already routed to service shop_a"), "{:?}", errors(twice));
+    loaded(&[&service("ports: ['80:80']\nx-routes: [{host: a.example}]")]);
     assert!(warnings(&service("x-route: []"))[0].contains("did you mean x-routes?"));
+}
+
+#[test]
+fn options_survive_the_canonical_form_and_their_errors_name_the_key() {
+    let auth = "  auth: {image: a, x-routes: [{host: auth.example, port: 4180}]}\nsecrets: {users: {external: true}}\n";
+    let file =
+        |options: &str| service(&format!("x-routes: [{{host: a.example, path: /a, port: 80, {options}}}]")) + auth;
+    let options = |text: &str| {
+        let stack = loaded(&[text]).stack;
+        stack.services.iter().find(|it| it.spec.name == "shop_web").unwrap().spec.endpoint.routes[0].options.clone()
+    };
+    let all = file(
+        "protocol: https, timeout: 5m, max_body: 1m, sticky: true, basic_auth: users, forward_auth: 'http://auth:4180/x', \
+         forward_auth_headers: X-User, allow: [192.0.2.7, '2001:db8::/32'], rate_limit: 5/m, response_headers: {Server: ''}, \
+         request_headers: {X-A: 1}, redirect: 'https://b.example', strip_prefix: true, compress: yes, maintenance: true",
+    );
+    let read = options(&all);
+    assert_eq!(read, options(&canonical(&[&all])));
+    assert_eq!(read.forward_auth.unwrap().to_string(), "http://shop_auth:4180/x");
+    assert_eq!((read.max_body, read.allow.len(), read.response_headers["Server"].as_str()), (Some(1 << 20), 2, ""));
+    assert!(read.https && read.compress && read.sticky.is_some() && !read.maintenance.is_empty());
+    assert!(options(&file("sticky: false, maintenance: false, compress: false")).is_empty());
+    for (given, error) in [
+        ("allow: []", "allow: is empty"),
+        ("allow: ['']", "allow: must be an IP address"),
+        ("allow: 10.1.2.3/8", "allow: has bits set"),
+        ("basic_auth: ''", "basic_auth: is empty"),
+        ("basic_auth: 'ann:$$apr1$$x'", "must be the name of a secret"),
+        ("forward_auth: 'https://sso.example/'", "forward_auth: must name a service"),
+        ("forward_auth: 'http://auth/a/../b'", "forward_auth: \"/a/../b\" is not a valid path"),
+        ("forward_auth_headers: [X-User]", "forward_auth_headers: requires forward auth"),
+        ("rate_limit: 100", "rate_limit: must be a number of requests per"),
+        ("timeout: 0s", "timeout: must be from 1s to 1h"),
+        ("max_body: 0", "max_body: must be at least 1 byte"),
+        ("sticky: ip", "sticky: must be cookie"),
+        ("request_headers: {Content-Length: 1}", "request_headers: \"Content-Length\" is managed by the proxy"),
+        ("response_headers: {A: \"1\\r\\nB: 2\"}", "response_headers: \"A\" has a line break"),
+        ("redirect: b.example", "redirect: \"b.example\" is not a URL"),
+        ("redirect: 'https://A.example/'", "would redirect to itself"),
+    ] {
+        let errors = errors(&file(given));
+        assert!(errors.len() == 1 && errors[0].contains(error), "{given}: {errors:?}");
+    }
+}
+
+#[test]
+fn a_canary_analysis_implies_one_canary_and_is_checked() {
+    let file = |settings: &str| {
+        let deploy = format!("deploy: {{replicas: 2, update_config: {{x-canary-analysis: {{{settings}}}}}}}");
+        service(&format!("x-routes: [{{host: a.example, port: 80}}]\n{deploy}"))
+    };
+    let update =
+        loaded(&[&file("steps: [5, 25], max_error_rate: 2.5%")]).stack.services[0].spec.update.clone().unwrap();
+    let analysis = update.canary_analysis.unwrap();
+    assert_eq!((update.canary, &analysis.steps[..], analysis.max_error_rate), (1, &[5, 25][..], 0.025));
+    for (settings, error) in [
+        ("steps: [50, 100]", "x-canary-analysis.steps: must be 1 to 20 rising"),
+        ("max_error_rate: 5", "max_error_rate: must be a share"),
+        ("interval: 1s", "x-canary-analysis.interval: must be from 5s"),
+    ] {
+        let errors = errors(&file(settings));
+        assert!(errors.len() == 1 && errors[0].contains(error), "{settings}: {errors:?}");
+    }
 }

@@ -2,6 +2,7 @@
 
 pub mod autoscale;
 pub mod backup;
+pub mod canary;
 pub mod certificate;
 pub mod controller;
 pub mod distribution;

@@ -3,3 +3,4 @@
 pub mod dns;
 pub mod fabric;
 pub mod route;
+pub mod route_auth;

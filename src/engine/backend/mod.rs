@@ -2,6 +2,7 @@
 
 mod backups;
 pub(crate) mod containers;
+mod helper;
 mod image_data;
 mod image_policy;
 mod images;
@@ -9,11 +10,13 @@ mod local;
 mod metrics;
 mod networks;
 mod observe;
+mod system_task;
 mod usage;
 mod volume_data;
 mod volumes;
 
 pub use local::BoundLocal;
+pub use system_task::system_tasks;
 
 use api::backend::Failure;
 

@@ -35,6 +35,7 @@ impl BoundLocal {
         };
         let logs = self.engine.shipping.counts();
         Observation {
+            canaries: routes.iter().flatten().filter_map(|route| Some((route.service, route.canaries?))).collect(),
             routes: routes.map(|routes| routes.into_iter().map(traffic).filter(|(_, it)| it.requests > 0).collect()),
             oom_kills: self.sampler.oom_kills(),
             log_lines_lost: logs.iter().map(|it| it.lost_rotated + it.lost_rejected + it.lost_expired).sum(),

@@ -9,8 +9,6 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::time::{Duration, Instant};
 use swarm_core::model::Family;
 
-pub(super) const HTTP_PORT: u16 = 80;
-pub(super) const HTTPS_PORT: u16 = 443;
 /// A port that was in use must stay free this long, so that its owner can restart without losing it.
 const FREE_FOR: Duration = Duration::from_secs(3);
 
@@ -60,9 +58,18 @@ impl Listeners {
 
     /// Stops listening at once, also for a proxy that still has these sockets while it finishes its requests.
     pub fn release(&mut self) {
-        for listener in std::mem::take(self).held.into_values().flatten() {
-            let _ = SockRef::from(&listener).shutdown(Shutdown::Read);
+        self.keep_only(&[]);
+        self.last_in_use.clear();
+    }
+
+    /// As [`Self::release`], for all other ports. Returns whether there were any.
+    pub fn keep_only(&mut self, ports: &[u16]) -> bool {
+        let others: Vec<_> =
+            self.held.extract_if(.., |port, _| !ports.contains(port)).flat_map(|held| held.1).collect();
+        for listener in &others {
+            let _ = SockRef::from(listener).shutdown(Shutdown::Read);
         }
+        !others.is_empty()
     }
 }
 
@@ -87,6 +94,9 @@ fn listen(family: Family, port: u16) -> io::Result<Option<TcpListener>> {
 mod tests {
     use super::*;
     use nix::sched::{CloneFlags, unshare};
+
+    const HTTP_PORT: u16 = 80;
+    const HTTPS_PORT: u16 = 443;
 
     #[test]
     fn a_port_in_use_is_taken_only_after_it_has_stayed_free() {

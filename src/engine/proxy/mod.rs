@@ -1,6 +1,6 @@
 //! Runs this node's HTTP proxy (the crate `proxy`) while any route exists.
 //!
-//! The proxy is an unprivileged process that outlives the daemon. The daemon binds ports 80 and 443 in the host's network
+//! The proxy is an unprivileged process that outlives the daemon. The daemon binds the ports in the host's network
 //! namespace and passes them to it; the process itself runs in the namespace of the ingress network, where it reaches
 //! the tasks.
 

@@ -75,10 +75,11 @@ impl ProxyDirs {
     }
 }
 
-/// Differs when the daemon runs another binary than the proxy, or the ingress network was created anew.
-pub(super) fn identity(netns: &Path) -> io::Result<String> {
+/// Differs when the daemon runs another binary than the proxy, the ingress network was created anew, or the two ports
+/// were swapped.
+pub(super) fn identity(netns: &Path, http_port: u16) -> io::Result<String> {
     let (executable, netns) = (fs::metadata(EXECUTABLE)?, fs::metadata(netns)?);
-    Ok(format!("{}:{}:{} {}", executable.dev(), executable.ino(), executable.mtime(), netns.ino()))
+    Ok(format!("{}:{}:{} {} {http_port}", executable.dev(), executable.ino(), executable.mtime(), netns.ino()))
 }
 
 fn connect(dirs: &ProxyDirs) -> io::Result<tokio::net::UnixStream> {
@@ -91,6 +92,7 @@ fn connect(dirs: &ProxyDirs) -> io::Result<tokio::net::UnixStream> {
 pub(super) fn spawn(
     dirs: &ProxyDirs,
     netns: &Path,
+    http_port: u16,
     listeners: impl Iterator<Item = RawFd>,
 ) -> io::Result<tokio::net::UnixStream> {
     for dir in [&dirs.run, &dirs.root] {
@@ -98,7 +100,7 @@ pub(super) fn spawn(
     }
     std::os::unix::fs::chown(&dirs.root, Some(USER), Some(USER))?;
     dirs.unlink_sockets();
-    fs::write(dirs.run.join(IDENTITY), identity(netns)?)?;
+    fs::write(dirs.run.join(IDENTITY), identity(netns, http_port)?)?;
     let sockets = dirs.bind_sockets()?;
     let control = connect(dirs)?;
     let (ours, theirs) = UnixStream::pair()?;
@@ -106,8 +108,9 @@ pub(super) fn spawn(
     descriptors::send_bare(ours.as_raw_fd(), &passed)?;
 
     let stderr = stderr::create(&dirs.run.join(STDERR))?.into();
+    let port = PathBuf::from(http_port.to_string());
     let mut child =
-        helper::process::spawn(Path::new(EXECUTABLE), COMMAND, &[&dirs.run, &dirs.root, netns], theirs, stderr)?;
+        helper::process::spawn(Path::new(EXECUTABLE), COMMAND, &[&dirs.run, &dirs.root, netns, &port], theirs, stderr)?;
     tokio::spawn(async move {
         if let Some(status) = child.wait().await.ok().filter(|status| !status.success()) {
             tracing::warn!(%status, "the HTTP proxy exited");

@@ -1,6 +1,5 @@
 //! The entry point of the proxy process. It starts as root and gives that up before it reads from any client.
 
-use super::listeners::HTTP_PORT;
 use super::process::{DESCRIPTORS_MAX, LOCK};
 use helper::{descriptors, lock};
 use nix::sched::{CloneFlags, setns};
@@ -27,11 +26,11 @@ const OPEN_FILES_MAX: u64 = 1 << 20;
 pub(super) const ACCESS_LOG: &str = "access.log";
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Runs the proxy process. `args` are the run directory, the root directory and the network namespace; the sockets
-/// arrive on standard input.
+/// Runs the proxy process. `args` are the run directory, the root directory, the network namespace and the HTTP port;
+/// the sockets arrive on standard input.
 pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
     let result = match &args.map(PathBuf::from).collect::<Vec<_>>()[..] {
-        [run_dir, root, netns] => run(run_dir, root, netns),
+        [run_dir, root, netns, http_port] => run(run_dir, root, netns, &http_port.to_string_lossy()),
         _ => Err(format!("swarm {COMMAND} is an internal command that only the daemon starts; see \"swarm route\"")),
     };
     result.inspect_err(|error| eprintln!("{error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
@@ -41,7 +40,7 @@ fn failed<E: Into<io::Error>>(what: &'static str) -> impl FnOnce(E) -> String {
     move |error| format!("cannot {what}: {}", error.into())
 }
 
-fn run(run_dir: &Path, root: &Path, netns: &Path) -> Result<(), String> {
+fn run(run_dir: &Path, root: &Path, netns: &Path, http_port: &str) -> Result<(), String> {
     let _ = prctl::set_name(c"swarm-proxy");
     let sockets = descriptors::receive_bare(libc::STDIN_FILENO, DESCRIPTORS_MAX);
     let mut sockets = sockets.map_err(failed("receive the sockets"))?.into_iter();
@@ -62,7 +61,8 @@ fn run(run_dir: &Path, root: &Path, netns: &Path) -> Result<(), String> {
     drop_privileges().map_err(failed("drop privileges"))?;
 
     serve_handover(handover.into(), &listeners).map_err(failed("start the handover thread"))?;
-    let is_http = |listener: &TcpListener| listener.local_addr().is_ok_and(|address| address.port() == HTTP_PORT);
+    let is_http =
+        |listener: &TcpListener| listener.local_addr().is_ok_and(|address| address.port().to_string() == http_port);
     let (http, https) = listeners.into_iter().partition(is_http);
     let (control, access_log) = (control.into(), Some(ACCESS_LOG.into()));
     let options = proxy::Options { http, https, control, access_log, limits: proxy::Limits::default() };

@@ -2,7 +2,7 @@
 //! same reconciliation.
 
 use super::control::Control;
-use super::listeners::{HTTP_PORT, HTTPS_PORT, Listeners};
+use super::listeners::Listeners;
 use super::process::{self, ProxyDirs};
 use super::table::{self, Table};
 use super::{Inputs, Status};
@@ -92,7 +92,7 @@ impl Supervisor {
                 Ok(()) = inputs.changed() => {}
                 Ok(()) = certificates.changed() => {}
                 Some(()) = closed(&mut self.running) => self.failed(io::ErrorKind::UnexpectedEof.into()).await,
-                () = tokio::time::sleep(pause), if !self.table.is_empty() => drop(self.counters().await),
+                () = tokio::time::sleep(pause), if self.table.is_served() => drop(self.counters().await),
                 request = requests.recv() => match request {
                     Some(Request::Enable(received)) => certificates = self.received.insert(received).watch(),
                     Some(Request::Counters(reply)) => drop(self.counters().await.map(|counters| reply.send(counters))),
@@ -129,28 +129,32 @@ impl Supervisor {
         if self.table.update(network, inputs.offline) {
             self.running.iter_mut().for_each(|running| running.has_current_routes = false);
         }
-        if self.table.is_empty() {
+        if !self.table.is_served() {
             self.release().await;
             return None;
         }
         let Some(netns) = &network.ingress_netns else {
             return Some("the ingress network is not available on this node (see the daemon's log)".to_owned());
         };
-        // Certificates are never stored on a node. Until they arrive, a proxy that has them is not replaced, and port 443
-        // stays closed so that clients try another node.
-        let lacks_certificates = certificates.is_none() && self.table.has_tls();
+        // With autolock, a node has no certificates until the leader sends them. Until then a proxy that has them is not
+        // replaced, and the HTTPS port stays closed so that clients try another node.
+        let lacks_certificates = certificates.is_none() && self.table.needs_secrets();
+        let wanted = network.state.proxy.settings.ports();
         let ports: &[u16] = match (lacks_certificates, &self.running) {
-            (false, _) => &[HTTP_PORT, HTTPS_PORT],
-            (true, None) => &[HTTP_PORT],
+            (false, _) => &wanted,
+            (true, None) => &wanted[..1],
             (true, Some(_)) => &[],
         };
+        if !ports.is_empty() && self.listeners.keep_only(&wanted) {
+            self.retire().await;
+        }
         let errors = ports.iter().filter_map(|port| self.listeners.acquire(*port, Instant::now()).err());
         let mut faults: Vec<String> = errors.collect();
         let served = async {
             if !ports.is_empty() {
-                self.start_if_outdated(netns).await?;
+                self.start_if_outdated(netns, wanted[0]).await?;
             }
-            self.configure(certificates).await
+            self.configure(certificates, wanted[0]).await
         };
         if let Err(error) = served.await {
             self.failed(error).await;
@@ -182,8 +186,8 @@ impl Supervisor {
     }
 
     /// Starts a process unless one runs with this binary, namespace and set of ports.
-    async fn start_if_outdated(&mut self, netns: &Path) -> io::Result<()> {
-        let (identity, ports) = (process::identity(netns)?, self.listeners.ports());
+    async fn start_if_outdated(&mut self, netns: &Path, http_port: u16) -> io::Result<()> {
+        let (identity, ports) = (process::identity(netns, http_port)?, self.listeners.ports());
         if ports.is_empty() || self.running.as_ref().is_some_and(|it| it.identity == identity && it.ports == ports) {
             return Ok(());
         }
@@ -194,13 +198,13 @@ impl Supervisor {
         // The old one first: if the daemon died in between, it would go on accepting with routes that nobody updates.
         self.retire().await;
         tracing::info!(?ports, "starting the HTTP proxy");
-        let control = process::spawn(&self.dirs, netns, self.listeners.descriptors())?;
+        let control = process::spawn(&self.dirs, netns, http_port, self.listeners.descriptors())?;
         self.connected(control, identity);
         Ok(())
     }
 
     /// Certificates go first, because a new process accepts clients once it has routes.
-    async fn configure(&mut self, certificates: Option<Arc<Served>>) -> io::Result<()> {
+    async fn configure(&mut self, certificates: Option<Arc<Served>>, http_port: u16) -> io::Result<()> {
         let Some(running) = &mut self.running else { return Ok(()) };
         let is_new = |new: &Arc<Served>| running.certificates.as_ref().is_none_or(|sent| !Arc::ptr_eq(sent, new));
         let certificates = certificates.filter(is_new);
@@ -212,8 +216,8 @@ impl Supervisor {
             running.has_current_routes = true;
         }
         if let Some(served) = certificates {
-            // HTTP-01 challenges are answered on port 80 only.
-            if let Some(received) = self.received.as_ref().filter(|_| running.ports.contains(&HTTP_PORT)) {
+            // The CA asks for an HTTP-01 challenge over HTTP first.
+            if let Some(received) = self.received.as_ref().filter(|_| running.ports.contains(&http_port)) {
                 received.applied(served.sequence);
             }
             running.certificates = Some(served);
@@ -225,7 +229,8 @@ impl Supervisor {
     async fn counters(&mut self) -> Option<BTreeMap<ServiceId, Requests>> {
         let Some(running) = &mut self.running else {
             // A proxy that has not been adopted yet may be serving requests.
-            return self.has_searched.then(BTreeMap::new);
+            let unserved = self.table.services().filter(|_| !self.table.is_served());
+            return self.has_searched.then(|| unserved.map(|it| (it, Requests { total: 0, active: 0 })).collect());
         };
         match running.control.counters().await {
             Ok(counters) => {
@@ -243,7 +248,7 @@ impl Supervisor {
     }
 
     async fn traffic(&mut self) -> Option<Vec<RouteCounters>> {
-        let Some(running) = &mut self.running else { return self.table.is_empty().then(Vec::new) };
+        let Some(running) = &mut self.running else { return (!self.table.is_served()).then(Vec::new) };
         match running.control.counters().await {
             Ok(counters) => Some(self.table.traffic(&counters)),
             Err(error) => {

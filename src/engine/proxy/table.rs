@@ -4,10 +4,11 @@ use super::Network;
 use api::backend::{Latency, RouteCounters};
 use node::certificates::Served;
 use proxy::protocol::LATENCY_BOUNDS_MS;
-use proxy::protocol::{Backend, Certificate, Command, Counters, Route};
+use proxy::protocol::{self, Analysis, Backend, Certificate, Command, Configured, Counters, Options, Route};
 use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::canary::{Outcomes, Sample};
 use swarm_core::fabric::Catalog;
-use swarm_core::model::{RouteProtocol, RouteTls};
+use swarm_core::model::{RouteOptions, RouteProtocol, RouteTls, Sticky};
 use swarm_core::route::{Entry, entries};
 use swarm_core::{NodeId, ServiceId};
 
@@ -18,6 +19,10 @@ const OFFLINE: &str = "this node cannot reach a leader of the cluster";
 pub(super) struct Table {
     catalog: Catalog,
     routes: BTreeMap<ServiceId, Vec<Route>>,
+    /// All tasks of the services that have or had routes, for as long as the network leads to them.
+    reachable: BTreeMap<ServiceId, Vec<String>>,
+    /// The services with a route that asks another service.
+    asking: BTreeSet<ServiceId>,
     offline: bool,
 }
 
@@ -25,16 +30,27 @@ impl Table {
     /// Returns whether the routes changed.
     pub fn update(&mut self, network: &Network, offline: bool) -> bool {
         let mut touched = BTreeSet::new();
-        self.catalog.advance(&network.state, &mut touched);
+        let mut changed = self.catalog.advance(&network.state, &mut touched).proxy.is_some();
         self.catalog.doubt(network.doubts.clone(), &mut touched);
         if std::mem::replace(&mut self.offline, offline) != offline {
             touched.extend(self.routes.keys());
         }
-        let mut changed = false;
+        if !touched.is_empty() {
+            touched.extend(&self.asking);
+        }
         for service in touched {
             let new = entries(&self.catalog, service).into_iter().map(|entry| route(entry, network.node, offline));
             let new: Vec<Route> = new.collect();
             changed |= self.routes.remove(&service).unwrap_or_default() != new;
+            let old = self.reachable.remove(&service);
+            if old.is_some() || !new.is_empty() {
+                let tasks: Vec<_> = self.catalog.members(service).iter().map(|it| it.task.to_string()).collect();
+                changed |= old.is_some_and(|old| !BTreeSet::from_iter(&old).is_subset(&tasks.iter().collect()));
+                self.reachable.extend((!tasks.is_empty()).then_some((service, tasks)));
+            }
+            self.asking.remove(&service);
+            let mut options = new.iter().filter_map(|route| route.options.as_ref());
+            self.asking.extend(options.any(|it| it.options.forward_auth.is_some()).then_some(service));
             self.routes.extend((!new.is_empty()).then_some((service, new)));
         }
         changed
@@ -44,8 +60,15 @@ impl Table {
         self.routes.is_empty()
     }
 
-    pub fn has_tls(&self) -> bool {
-        self.routes.values().flatten().any(|route| route.tls)
+    /// Whether this node has routes to serve.
+    pub fn is_served(&self) -> bool {
+        !self.is_empty() && !self.catalog.state().proxy.is_excluded
+    }
+
+    /// Whether a route needs a certificate or passwords.
+    pub fn needs_secrets(&self) -> bool {
+        let has_passwords = |route: &Route| route.options.as_ref().is_some_and(|it| it.options.basic_auth.is_some());
+        self.routes.values().flatten().any(|route| route.tls || has_passwords(route))
     }
 
     pub fn services(&self) -> impl Iterator<Item = ServiceId> {
@@ -70,24 +93,48 @@ impl Table {
                 seconds: latency.micros as f64 / 1e6,
             }),
             in_flight: counters.active.get(&route.service).copied().unwrap_or(0),
+            canaries: counters.trials.get(&route.service).map(|trial| {
+                let [stable, canary] = [trial.stable, trial.canary]
+                    .map(|protocol::Outcomes { requests, errors, slow }| Outcomes { requests, errors, slow });
+                Sample { version: trial.version, stable, canary }
+            }),
         });
         traffic.collect()
     }
 
     pub fn command(&self, sequence: u64) -> Command {
-        Command::Routes { sequence, routes: self.routes.values().flatten().cloned().collect() }
+        let settings = &self.catalog.state().proxy.settings;
+        Command::Routes {
+            sequence,
+            routes: self.routes.values().flatten().cloned().collect(),
+            settings: protocol::Settings {
+                trusted_proxies: settings.trusted_proxies.clone(),
+                health_path: filled(settings.health_path.clone()),
+            },
+            reachable: Some(self.reachable.values().flatten().cloned().collect()),
+        }
     }
 }
 
+fn filled(text: String) -> Option<String> {
+    (!text.is_empty()).then_some(text)
+}
+
 fn route(entry: Entry, node: NodeId, offline: bool) -> Route {
-    let backends = entry.backends.iter().map(|backend| Backend {
+    let backend = |backend: swarm_core::route::Backend| Backend {
         task: backend.task.to_string(),
         address: backend.address,
         weight: backend.weight,
         local: backend.node == node,
-    });
+        canary: backend.canary,
+    };
+    let [mut backends, auth_backends] =
+        [entry.backends, entry.auth_backends].map(|all| all.into_iter().map(backend).collect::<Vec<_>>());
+    let configured =
+        |given| Configured { options: options(given), backends: std::mem::take(&mut backends), auth_backends };
     Route {
-        backends: backends.collect(),
+        options: Some(entry.route.options).filter(|given| !given.is_empty()).map(configured).map(Box::new),
+        backends,
         host: entry.route.host,
         path: entry.route.path,
         service: entry.service.to_string(),
@@ -96,6 +143,37 @@ fn route(entry: Entry, node: NodeId, offline: bool) -> Route {
         h2c: entry.route.protocol == RouteProtocol::H2c,
         wake: entry.wake,
         unavailable: (offline && entry.wake).then(|| OFFLINE.to_owned()),
+        plain_until_certified: entry.plain_until_certified,
+        analysis: entry.analysis.map(|(version, latency)| Analysis {
+            version,
+            slow_after_us: latency.map(|latency| latency.as_micros() as u64),
+        }),
+    }
+}
+
+fn options(given: RouteOptions) -> Options {
+    Options {
+        timeout_ms: given.timeout.map(|timeout| timeout.as_millis() as u64),
+        max_body: given.max_body,
+        sticky: given.sticky.map(|sticky| match sticky {
+            Sticky::Cookie => protocol::Sticky::Cookie,
+            Sticky::Address => protocol::Sticky::Address,
+        }),
+        basic_auth: given.basic_auth.map(|secret| secret.id.to_string()),
+        forward_auth: given
+            .forward_auth
+            .map(|it| protocol::ForwardAuth { path: it.path, headers: given.forward_auth_headers }),
+        allow: given.allow,
+        rate_limit: given
+            .rate_limit
+            .map(|it| protocol::RateLimit { requests: it.requests, period_ms: it.period.as_millis() as u64 }),
+        request_headers: given.request_headers,
+        response_headers: given.response_headers,
+        redirect: filled(given.redirect),
+        strip_prefix: given.strip_prefix,
+        compress: given.compress,
+        https: given.https,
+        maintenance: filled(given.maintenance),
     }
 }
 
@@ -107,5 +185,15 @@ pub(super) fn certificates(served: &Served, sequence: u64) -> Command {
     });
     let challenges = served.hosts.iter().filter_map(|host| host.challenge.as_ref());
     let challenges = challenges.map(|challenge| (challenge.token.clone(), challenge.key_authorization.clone()));
-    Command::Certificates { sequence, certificates: certificates.collect(), challenges: challenges.collect() }
+    let passwords = served.hosts.iter().filter_map(|host| host.passwords.as_ref()).filter_map(|passwords| {
+        let users = swarm_core::spec::passwords(passwords.file.expose()).ok()?;
+        Some((passwords.secret.to_string(), protocol::Passwords(users)))
+    });
+    Command::Certificates {
+        sequence,
+        certificates: certificates.collect(),
+        challenges: challenges.collect(),
+        validating: served.hosts.iter().filter(|host| host.challenge.is_some()).map(|host| host.host.clone()).collect(),
+        passwords: passwords.collect(),
+    }
 }

@@ -2,9 +2,8 @@
 //! and then those from the HTTP proxies of all nodes.
 //!
 //! A proxy closes its idle connections to a task that is no longer a backend, and each busy one after its request. So the
-//! task's own node can tell from conntrack when all of them are done.
+//! task's own node can tell from conntrack when all of them are done, or have reported that only streams remain.
 
-use super::hooks::STOP_AFTER_HOOKS_MIN;
 use super::{Net, blocking, container_id, line};
 use runtime::Containers;
 use runtime::spec::Network;
@@ -13,9 +12,13 @@ use swarm_core::TaskId;
 use swarm_core::worker::DRAIN;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+const _: () = assert!(overlay::DRAINED_PORT == proxy::protocol::DRAINED_PORT);
+
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// A large conntrack or socket table is listed for at most a tenth of the time.
 const POLL_PAUSE_FACTOR: u32 = 10;
+/// A longer wait for requests shortens the grace period, since the leader allows a stop only a minute more than that.
+const FREE_WAIT: Duration = Duration::from_secs(45);
 
 /// Waits for as long as [`swarm_core::worker::connections`] says. That does not count against the grace period.
 pub(super) async fn connections(containers: &Containers, task: TaskId) {
@@ -54,7 +57,7 @@ pub(super) async fn requests(net: &Net, task: TaskId, grace: Duration) -> Durati
         }
     };
     if timeout(grace, drained).await.is_err() && !grace.is_zero() {
-        tracing::info!(%task, "the task still has open requests at the end of its stop grace period");
+        tracing::info!(%task, "the task still has open requests after waiting for its stop grace period");
     }
-    grace.saturating_sub(began.elapsed()).max(STOP_AFTER_HOOKS_MIN.min(grace))
+    grace.saturating_sub(began.elapsed().saturating_sub(FREE_WAIT))
 }

@@ -9,7 +9,7 @@ use instant_acme::{
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use std::time::Duration;
 use swarm_core::backoff::Backoff;
-use swarm_core::certificate::{Fault, FaultKind, Outcome};
+use swarm_core::certificate::{Fault, FaultKind, NOT_VALIDATED, Outcome};
 use swarm_core::model::{AcmeAccount, AcmeOrder, AcmeSettings, Challenge};
 use swarm_core::{Sensitive, WallTime};
 use tokio::time::{Instant, sleep};
@@ -18,10 +18,26 @@ use tokio::time::{Instant, sleep};
 const ORDER_TIMEOUT: Duration = Duration::from_secs(120);
 /// Between polls of an order, unless the CA asks for more: it doubles from the first value to the second.
 const POLL_INTERVAL: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(4));
+/// The longest pause between polls that the CA can ask for.
+const ADVISED_PAUSE_MAX: Duration = Duration::from_secs(10);
+const REPLICA_PAUSES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(2), Duration::from_secs(4)];
 /// Bytes of a URL or token that is stored.
 const TEXT_MAX: usize = 2048;
 /// Characters of the CA's explanation in an error, so that the remedy after it is not cut off.
-const DETAIL_MAX: usize = 400;
+const DETAIL_MAX: usize = 1200;
+
+/// Evaluates a read again while [`Client::is_lagging`]. The future of an async closure would not be `Send`.
+macro_rules! await_replicas {
+    ($client:expr, $read:expr) => {{
+        let mut pauses = REPLICA_PAUSES.iter();
+        loop {
+            let result = $read;
+            if result.is_ok() || !$client.is_lagging(&mut pauses).await {
+                break result;
+            }
+        }
+    }};
+}
 
 /// Talks to the CA about one host name.
 pub struct Client<'a> {
@@ -107,6 +123,7 @@ impl<'a> Client<'a> {
             Some(Err(_)) | None => account.new_order(&NewOrder::new(&names)).await?,
         };
         let url = order.url().to_owned();
+        await_replicas!(self, order.authorizations().next().await.transpose().map(drop))?;
         let mut authorizations = order.authorizations();
         let Some(mut authorization) = authorizations.next().await.transpose()? else { return Ok((url, None)) };
         if authorization.status != AuthorizationStatus::Pending {
@@ -127,7 +144,8 @@ impl<'a> Client<'a> {
     ) -> Result<Outcome, Fault> {
         let fault = |error| self.fault(error);
         let account = self.open(account).await.map_err(fault)?;
-        let mut order = account.order(stored.url.clone()).await.map_err(|error| match self.fault(error) {
+        let order = await_replicas!(self, account.order(stored.url.clone()).await);
+        let mut order = order.map_err(|error| match self.fault(error) {
             // It has expired, or the CA has lost it.
             unknown if unknown.kind == FaultKind::Rejected && !self.is_busy() => {
                 Fault { kind: FaultKind::OrderEnded, ..unknown }
@@ -157,24 +175,37 @@ impl<'a> Client<'a> {
                 Err(failed) if self.is_busy() => return Err(failed),
                 step => step.err(),
             };
-            let retry_after = self.http.last().retry_after;
-            let wait = retry_after.unwrap_or_default().max(interval.next_delay());
+            // On a success, `Retry-After` is only advice for polling. ZeroSSL sends a day.
+            let wait =
+                self.http.last().retry_after.unwrap_or_default().min(ADVISED_PAUSE_MAX).max(interval.next_delay());
             if wait > deadline.saturating_duration_since(Instant::now()) {
                 let message = "the CA has not completed the order yet; it will be continued";
-                return Err(Fault { retry_after, ..Fault::new(FaultKind::Outage, message) });
+                return Err(self.unfinished(status, Fault::new(FaultKind::Outage, message)));
             }
             sleep(wait).await;
             // A step also fails if the previous leader's request for it has just arrived. Then the order has moved on.
-            let has_moved = order.refresh().await.map_err(fault)?.status != status;
+            let refreshed = await_replicas!(self, order.refresh().await.map(|state| state.status));
+            let has_moved = refreshed.map_err(|error| self.unfinished(status, fault(error)))? != status;
             if let Some(failed) = failed.filter(|_| !has_moved) {
                 return Err(failed);
             }
         }
-        let chain = order.certificate().await.map_err(fault)?.unwrap_or_default();
+        let chain = await_replicas!(self, order.certificate().await).map_err(fault)?.unwrap_or_default();
         let certified = route::certify(chain.as_bytes(), stored.key.expose().as_bytes(), self.host, now);
         certified.map(Outcome::Issued).map_err(|error| {
             Fault::new(FaultKind::OrderEnded, format!("cannot use the certificate that the CA issued: {error}"))
         })
+    }
+
+    /// Marks the fault of an order that is still being validated, which `swarm route renew` then replaces.
+    fn unfinished(&self, status: OrderStatus, fault: Fault) -> Fault {
+        let host = self.host;
+        let message = format!(
+            "{NOT_VALIDATED} {host} yet ({}); if this lasts, check its DNS records and port 80, and run \"swarm route \
+             renew {host}\" for a new order",
+            fault.message
+        );
+        if status == OrderStatus::Pending { Fault { message, ..fault } } else { fault }
     }
 
     /// A CA without renewal information is no error: the certificate keeps its renewal time.
@@ -185,6 +216,15 @@ impl<'a> Client<'a> {
             (start < end).then(|| (WallTime(start.unix_timestamp() * 1000), WallTime(end.unix_timestamp() * 1000)))
         };
         Outcome::Advice { window: window.await, again: self.http.last().retry_after }
+    }
+
+    /// Whether to repeat a read that has just failed, after one of `pauses`. Let's Encrypt reads from replicas, which
+    /// answer 404 while they lack a new object.
+    async fn is_lagging(&self, pauses: &mut std::slice::Iter<'static, Duration>) -> bool {
+        let is_missing = self.http.last().status.is_some_and(|status| status.as_u16() == 404);
+        let Some(pause) = pauses.next().filter(|_| is_missing) else { return false };
+        sleep(*pause).await;
+        true
     }
 
     fn builder(&self) -> AccountBuilder {
@@ -257,7 +297,8 @@ impl<'a> Client<'a> {
                 ),
             ),
         };
-        Fault { kind, message, retry_after: last.retry_after }
+        let binds = last.status.is_some_and(|status| matches!(status.as_u16(), 429 | 503));
+        Fault { kind, message, retry_after: last.retry_after.filter(|_| binds) }
     }
 }
 
@@ -274,8 +315,11 @@ async fn validate(order: &mut Order) -> Result<(), Error> {
 /// What a problem document means for the next attempt, and the remedy.
 fn judge(problem: &Problem, is_server_error: bool) -> (FaultKind, &'static str) {
     const AUTOMATIC: &str = "it will be repeated automatically";
+    let says = |words| problem.detail.as_deref().is_some_and(|detail| detail.to_lowercase().contains(words));
     match problem.r#type.as_deref().and_then(|urn| urn.strip_prefix("urn:ietf:params:acme:error:")).unwrap_or("") {
         "accountDoesNotExist" => (FaultKind::AccountGone, "a new account will be created"),
+        "unauthorized" if says("account is not valid") => (FaultKind::AccountGone, "a new account will be created"),
+        "rateLimited" if says("paused") => (FaultKind::Rejected, "open the CA's link, then run \"swarm route renew\""),
         "badNonce" | "orderNotReady" => (FaultKind::Outage, AUTOMATIC),
         _ if is_server_error => (FaultKind::Outage, AUTOMATIC),
         "rateLimited" => (FaultKind::Rejected, "it will be repeated when the CA's rate limit allows"),

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use swarm_core::certificate::HostTls;
 use swarm_core::model::NodeState;
 use swarm_core::store::View;
-use swarm_core::{CertificateId, NodeId};
+use swarm_core::{CertificateId, NodeId, feature};
 use tokio::sync::watch;
 use wire::{Message, Wire, pb};
 
@@ -21,6 +21,7 @@ const PART_BYTES: usize = 64 * 1024;
 struct Published {
     /// The log index at which the set last changed in this term; 0 before the first.
     sequence: u64,
+    may_store: bool,
     digests: Arc<BTreeSet<u64>>,
     entries: BTreeMap<u64, Arc<pb::dispatch::HostTls>>,
     /// The digest of each record, by its ID and version.
@@ -47,8 +48,10 @@ impl Distribution {
                 new.entries.insert(digest, entry);
             }
         }
+        new.entries.extend(HostTls::of_passwords(view).map(|passwords| entry(&passwords)));
+        new.may_store = feature::level(view) >= 3 && view.cluster().is_some_and(|cluster| !cluster.spec.autolock);
         new.digests = Arc::new(new.entries.keys().copied().collect());
-        let is_new = old.sequence == 0 || new.digests != old.digests;
+        let is_new = old.sequence == 0 || new.digests != old.digests || new.may_store != old.may_store;
         let sequence = if is_new { view.index() } else { old.sequence };
         self.published.send_if_modified(|published| {
             *published = Arc::new(Published { sequence, ..new });
@@ -67,10 +70,12 @@ impl Distribution {
         self.applied.lock().unwrap_or_else(PoisonError::into_inner).insert(node, sequence);
     }
 
-    /// The nodes that are not down: those that have confirmed `sequence`, and those that have not.
+    /// The nodes that serve routes and are not down: those that have confirmed `sequence`, and those that have not.
     pub fn confirmed(&self, view: &View, sequence: u64) -> (Vec<NodeId>, Vec<NodeId>) {
         let applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
-        let live = view.nodes().filter(|node| node.status.state != NodeState::Down).map(|node| node.id);
+        let settings = view.proxy_settings();
+        let serving = view.nodes().filter(|node| node.status.state != NodeState::Down && settings.runs_on(node));
+        let live = serving.map(|node| node.id);
         live.partition(|node| applied.get(node).is_some_and(|applied| *applied >= sequence))
     }
 }
@@ -110,7 +115,7 @@ impl Feed {
             self.sent = 0;
         } else {
             message.removed = self.known.difference(&published.digests).copied().collect();
-            message.sequence = published.sequence;
+            (message.sequence, message.may_store) = (published.sequence, published.may_store);
             (self.known, self.sent) = (Arc::clone(&published.digests), published.sequence);
         }
         Some(message)

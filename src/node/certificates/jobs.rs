@@ -1,18 +1,27 @@
 //! Runs one job of `swarm_core::certificate`.
 
 use super::acme::Client;
+use super::lego::{self, RunTask};
 use crate::trust::route;
 use swarm_core::WallTime;
 use swarm_core::certificate::{Fault, FaultKind, Job, Outcome, Source, Work};
 use swarm_core::model::Secret;
 
 /// `confirmation` resolves once the nodes serve the job's challenge, with a remark on those that do not.
-pub async fn run_job(job: &Job, now: WallTime, confirmation: impl Future<Output = Result<String, Fault>>) -> Outcome {
+pub async fn run_job(
+    job: &Job,
+    now: WallTime,
+    tasks: Option<&RunTask>,
+    confirmation: impl Future<Output = Result<String, Fault>>,
+) -> Outcome {
     let local = |error: crate::trust::TrustError| Fault::new(FaultKind::Outage, crate::error::chain(&error));
     let result = match (&job.source, &job.work) {
         (Source::Secrets { certificate, key }, _) => load(certificate, key, &job.host, now),
         (Source::Internal, Work::Sign(ca)) => route::sign(ca, &job.host, now).map(Outcome::Issued).map_err(local),
         (Source::Internal, _) => route::create_ca(now).map(Outcome::Ca).map_err(local),
+        (Source::Acme(settings), Work::Delegate { account, variables }) => {
+            lego::obtain(tasks, (settings, account, variables.as_deref()), &job.host, now).await
+        }
         (Source::Acme(settings), work) => match (Client::new(settings, &job.host).await, work) {
             (Ok(client), Work::Register(account)) => client.register(account).await,
             (Ok(client), Work::Order { account, replaces }) => client.order(account, replaces.as_deref()).await,

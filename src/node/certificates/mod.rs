@@ -6,8 +6,11 @@ mod acme;
 mod distribution;
 mod http;
 mod jobs;
+mod lego;
 mod received;
+mod stored;
 
 pub(crate) use distribution::{Distribution, Feed};
 pub(crate) use jobs::run_job;
+pub use lego::{RunTask, SystemTask, TaskFailure};
 pub use received::{Received, Served};

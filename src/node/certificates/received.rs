@@ -1,4 +1,4 @@
-//! A node's copy of the certificates and challenges. Like secrets, it is never written to disk.
+//! A node's copy of the certificates and challenges.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,6 +12,8 @@ pub struct Served {
     /// For [`Received::applied`].
     pub sequence: u64,
     pub hosts: Vec<Arc<HostTls>>,
+    /// It may be kept on the disk.
+    pub may_store: bool,
 }
 
 /// Shared by the session and whatever runs the proxy; clones see the same.
@@ -56,9 +58,14 @@ impl Received {
             by_digest.remove(digest);
         }
         if message.sequence != 0 {
-            let served = Served { sequence: message.sequence, hosts: by_digest.values().cloned().collect() };
+            let hosts = by_digest.values().cloned().collect();
+            let served = Served { sequence: message.sequence, hosts, may_store: message.may_store };
             self.served.send_replace(Some(Arc::new(served)));
         }
+    }
+
+    pub(super) fn serve_until_received(&self, stored: Served) {
+        self.served.send_modify(|served| _ = served.get_or_insert_with(|| Arc::new(stored)));
     }
 
     /// Forgets everything, for a node that is in no cluster.

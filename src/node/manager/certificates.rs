@@ -1,7 +1,7 @@
 //! The executor of the certificate controller: publishes to the nodes, and runs jobs.
 
 use super::leader::LeaderParts;
-use crate::certificates::run_job;
+use crate::certificates::{RunTask, SystemTask, run_job};
 use std::time::Duration;
 use swarm_core::certificate::issuer::{Request, Response};
 use swarm_core::certificate::{Fault, FaultKind};
@@ -17,9 +17,19 @@ pub async fn execute(parts: LeaderParts, request: Request) -> Response {
     match request {
         Request::Publish(view) => Response::Published { sequence: parts.certificates.publish(&view) },
         Request::Run { job, sequence, now } => {
-            Response::Finished(run_job(&job, now, confirmation(&parts, sequence)).await)
+            let tasks = system_tasks(&parts);
+            Response::Finished(run_job(&job, now, tasks.as_ref(), confirmation(&parts, sequence)).await)
         }
     }
+}
+
+/// A registry may have another image under the name of a cluster image, so that name is never pulled.
+fn system_tasks(parts: &LeaderParts) -> Option<RunTask> {
+    let (run, view) = (parts.controllers.system_tasks.borrow().clone()?, parts.writer.feed.view());
+    Some(std::sync::Arc::new(move |task| {
+        let is_uploaded = swarm_core::image::resolve(&view, &task.image).is_some_and(|(_, it)| !it.restricted);
+        run(SystemTask { pull: !is_uploaded, ..task })
+    }))
 }
 
 /// Waits until the nodes that are not down serve the set `sequence`. A few that do not are only remarked on, as the

@@ -1,6 +1,7 @@
 //! The registry of controllers, and their binding to one term of this manager's leadership.
 
 use super::leader::LeaderParts;
+use crate::certificates::RunTask;
 use controller::{Leader, Tasks};
 use std::sync::Arc;
 use swarm_core::certificate::issuer::Issuer;
@@ -18,12 +19,14 @@ type Start = Box<dyn Fn(Term, &CancellationToken) + Send + Sync>;
 pub struct Controllers {
     pub(crate) tasks: Tasks,
     registered: watch::Sender<Vec<Start>>,
+    pub(super) system_tasks: watch::Sender<Option<RunTask>>,
 }
 
 impl Controllers {
     /// With the controllers whose executors are in this crate.
     pub(crate) fn new() -> Self {
-        let controllers = Self { tasks: Tasks::default(), registered: watch::Sender::default() };
+        let (tasks, registered, system_tasks) = Default::default();
+        let controllers = Self { tasks, registered, system_tasks };
         controllers.add(Coordinator::default, |parts, request| super::maintenance::execute(parts.clone(), request));
         controllers.add(Issuer::default, |parts, request| super::certificates::execute(parts.clone(), request));
         controllers
@@ -38,6 +41,11 @@ impl Controllers {
         F: Future<Output = C::Response> + Send + 'static,
     {
         self.add(create, move |_, request| execute(context.clone(), request));
+    }
+
+    /// Sets how the controllers of this crate run containers on this host.
+    pub fn set_system_tasks(&self, run: RunTask) {
+        self.system_tasks.send_replace(Some(run));
     }
 
     fn add<C, F>(&self, create: fn() -> C, execute: impl Fn(&LeaderParts, C::Request) -> F + Send + Sync + 'static)
@@ -61,6 +69,7 @@ impl Controllers {
     /// Drops the executors, which may hold handles of the node that owns this registry.
     pub(crate) fn clear(&self) {
         self.registered.send_modify(Vec::clear);
+        self.system_tasks.send_replace(None);
     }
 }
 

@@ -51,6 +51,8 @@ use swarm_core::{NodeId, ServiceId};
 struct Attachment {
     record: Record,
     resolver: Option<ResolverOptions>,
+    /// Its namespace has the rules of [`crate::proxy::delivery`].
+    has_delivery: bool,
 }
 
 /// All state of the fabric.
@@ -180,7 +182,7 @@ impl Manager {
         }
         for record in records {
             if Netns::exists(&self.names.task_netns(&record.id)) {
-                self.attachments.insert(record.id.clone(), Attachment { record, resolver: None });
+                self.attachments.insert(record.id.clone(), Attachment { record, resolver: None, has_delivery: false });
             } else {
                 self.forget_record(&record.id)?;
             }

@@ -1,8 +1,11 @@
 //! What the HTTP proxy needs to know of the ingress network.
 
 use super::Manager;
+use crate::error::FabricError;
+use crate::netns::Netns;
 use crate::network::Network;
-use crate::proxy::{ConnectionQuery, source};
+use crate::nft;
+use crate::proxy::{ConnectionQuery, delivery, source};
 use std::path::PathBuf;
 
 impl Manager {
@@ -12,6 +15,25 @@ impl Manager {
 
     pub fn ingress_netns(&self) -> Option<PathBuf> {
         self.ingress().map(|network| self.names.network_netns(network.net.overlay_id))
+    }
+
+    /// Gives each local task of a service with routes its [`delivery`] rules.
+    pub(super) fn sync_delivery(&mut self, errors: &mut Vec<FabricError>) {
+        let state = self.catalog.state();
+        for (id, attachment) in self.attachments.iter_mut().filter(|(_, attachment)| !attachment.has_delivery) {
+            let service = id
+                .parse::<swarm_core::TaskId>()
+                .ok()
+                .and_then(|task| state.services.get(&state.endpoints.get(&task)?.service));
+            let path = self.names.task_netns(id);
+            if service.is_some_and(|service| !service.routing.is_empty()) && Netns::exists(&path) {
+                let legs = attachment.record.legs();
+                let applied =
+                    legs.and_then(|legs| nft::apply(&Netns::At(path), "the routes of a task", &delivery(&legs)));
+                attachment.has_delivery = applied.is_ok();
+                errors.extend(applied.err());
+            }
+        }
     }
 
     /// `None` if `id` is not attached to the ingress network.

@@ -69,6 +69,7 @@ impl Manager {
         }
         if is_whole {
             self.sync_host(&plan, &mut errors, &mut minor);
+            self.sync_delivery(&mut minor);
             let gone: Vec<u32> = self.networks.keys().filter(|id| !plan.networks.contains_key(id)).copied().collect();
             for overlay_id in gone {
                 errors.extend(self.remove_network(overlay_id).await.err());

@@ -25,7 +25,7 @@ impl Manager {
         self.make_dirs()?;
         // Before anything is made in the kernel: a daemon that dies now finds what to remove.
         record.save(&self.names)?;
-        self.attachments.insert(id.into(), Attachment { record: record.clone(), resolver: None });
+        self.attachments.insert(id.into(), Attachment { record: record.clone(), resolver: None, has_delivery: false });
         match self.make(id, &record).await {
             Ok(()) => Ok(container::attached(&self.names, &record, &host_resolv)),
             Err(error) => {

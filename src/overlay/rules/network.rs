@@ -108,6 +108,7 @@ fn translation(s: &mut String, gateway: IpAddr, uplink: Option<End>, ingress: bo
     line!(s, "{ip} saddr . {ip} daddr @hairpin snat to {gateway}");
     if ingress {
         line!(s, "oifname {TUN} meta l4proto tcp snat to {ip} saddr map @proxy_source");
+        line!(s, "oifname {TUN} udp dport {} snat to {ip} saddr map @proxy_source", proxy::DRAINED_PORT);
         line!(s, "{ip} saddr {} snat to {gateway}", proxy::sources(family));
     }
     if let Some(end) = uplink {

@@ -2,7 +2,6 @@
 //!
 //! A request that is dropped closes its connection, unless both sides are at a message boundary.
 
-use std::cell::Cell;
 use std::error::Error as _;
 use std::future::poll_fn;
 use std::io::ErrorKind;
@@ -19,29 +18,32 @@ use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
 use tokio::task::coop::unconstrained;
 use tokio::task::{JoinHandle, spawn_local};
 
-use super::socket::{Activity, Socket};
-use super::{Failure, Pool};
+use super::socket::{Patch, Shared, Socket};
+use super::{Failure, Pool, Stream};
 use crate::body::{Next, Progress, Source, Upload};
+use crate::client::interim::Interim;
 use crate::headers::{content_length, prepare_response};
-use crate::limits::HEAD_BYTES;
+use crate::limits::{HEAD_BYTES, HEAD_FIELDS};
 use crate::rejection::Rejection;
 use crate::state::Task;
+use crate::target::Originals;
 
 /// What hyper may buffer in each direction.
 const BUFFER_BYTES: usize = 64 * 1024;
 
 /// A socket after HTTP has ended, and what was read from it after the response.
-type Upgraded = (TcpStream, Bytes);
+type Upgraded = (Stream, Bytes);
 
 pub(crate) struct Connection {
     sender: SendRequest<Upload>,
     /// Does the I/O. It passes errors to the response or its body.
     driver: JoinHandle<Upgraded>,
-    activity: Rc<Cell<Activity>>,
+    shared: Rc<Shared>,
+    /// Where the 1xx responses to the next request go.
+    interim: Option<Arc<Interim>>,
 }
 
 impl Drop for Connection {
@@ -51,24 +53,39 @@ impl Drop for Connection {
 }
 
 impl Connection {
-    pub(super) async fn open(stream: TcpStream) -> Result<Self, ErrorKind> {
-        let activity = Rc::<Cell<Activity>>::default();
-        let socket = TokioIo::new(Socket { stream, activity: activity.clone() });
+    pub(super) async fn open(stream: Stream) -> Result<Self, ErrorKind> {
+        let shared = Rc::<Shared>::default();
+        let socket = TokioIo::new(Socket { stream, shared: shared.clone(), patched: Vec::new() });
         let mut builder = Builder::new();
         // Some servers expect the customary capitals.
         builder.title_case_headers(true).max_header_size(HEAD_BYTES).max_buf_size(BUFFER_BYTES);
+        builder.max_headers(HEAD_FIELDS);
+        // RFC 9112 (sections 5.1 and 5.2) has a proxy repair these.
+        builder.allow_spaces_after_header_name_in_responses(true).allow_obsolete_multiline_headers_in_responses(true);
         let (sender, mut driver) = builder.handshake(socket).await.map_err(|_| ErrorKind::ConnectionAborted)?;
         let driver = spawn_local(async move {
             let _ = poll_fn(|cx| driver.poll_without_shutdown(cx)).await;
             let parts = driver.into_parts();
             (parts.io.into_inner().stream, parts.read_buf)
         });
-        Ok(Self { sender, driver, activity })
+        Ok(Self { sender, driver, shared, interim: None })
+    }
+
+    /// See [`Patch`].
+    pub fn patched(self, originals: &Originals, upgrades: bool) -> Self {
+        let is_needed = upgrades || !originals.is_empty();
+        self.shared.patch.set(is_needed.then(|| Box::new(Patch { originals: originals.clone(), upgrades })));
+        self
+    }
+
+    pub fn informing(mut self, interim: Option<Arc<Interim>>) -> Self {
+        self.interim = interim;
+        self
     }
 
     /// Whether the last exchange is complete, and the backend has neither closed the connection nor sent more since.
     pub(super) fn is_reusable(&self) -> bool {
-        self.sender.is_ready() && !self.activity.get().has_unsent
+        self.sender.is_ready() && !self.shared.activity.get().has_unsent
     }
 
     /// Leaves `upload` in place if nothing was sent.
@@ -80,8 +97,13 @@ impl Connection {
         reused: bool,
     ) -> Result<Response<Source>, Failure> {
         let progress = upload.progress();
-        self.activity.take();
-        let (mut head, body) = match self.sender.try_send_request(request(head, std::mem::take(upload))).await {
+        let is_head = head.method == Method::HEAD;
+        self.shared.activity.take();
+        let mut request = request(head, std::mem::take(upload));
+        if let Some(interim) = self.interim.take() {
+            interim.collect(&mut request);
+        }
+        let (mut head, body) = match self.sender.try_send_request(request).await {
             Ok(response) => response.into_parts(),
             Err(mut error) => {
                 return Err(match error.take_message() {
@@ -89,14 +111,23 @@ impl Connection {
                         *upload = request.into_body();
                         Failure::NotSent
                     }
-                    None if reused && !self.activity.get().has_received => Failure::Stale,
+                    None if reused && !self.shared.activity.get().has_received => Failure::Stale,
                     None => Failure::Final(rejection(error.error())),
                 });
             }
         };
+        if is_head {
+            // It has no body, whatever it announces.
+            head.headers.remove(header::TRANSFER_ENCODING);
+        }
+        // RFC 9112, section 6.3: the coding wins. The task may think otherwise, so its connection is not used again.
+        let is_ambiguous = head.headers.contains_key(header::TRANSFER_ENCODING)
+            && head.headers.remove(header::CONTENT_LENGTH).is_some();
         check_framing(head.status, &mut head.headers).ok_or(Failure::Final(Rejection::InvalidResponse))?;
-        head.extensions.clear();
-        let exchange = Exchange { body, connection: Some(self), progress, pool, task };
+        if head.status.canonical_reason().is_some() {
+            head.extensions.clear();
+        }
+        let exchange = Exchange { body, connection: Some(self), is_ambiguous, progress, pool, task };
         Ok(Response::from_parts(head, Source::Http1(Box::new(exchange))))
     }
 }
@@ -105,6 +136,7 @@ impl Connection {
 pub(crate) struct Exchange {
     pub body: Incoming,
     connection: Option<Connection>,
+    is_ambiguous: bool,
     /// Of the request's body, which is still being sent if the backend responded early.
     progress: Option<Rc<Progress>>,
     pool: Rc<Pool>,
@@ -118,8 +150,7 @@ impl Exchange {
                 frame.trailers_mut().into_iter().for_each(prepare_response);
                 Ok(frame)
             }
-            Err(_) if self.progress.as_ref().is_some_and(|it| it.failed.get()) => Err(Rejection::BROKEN_BODY),
-            Err(error) => Err(rejection(&error)),
+            Err(error) => Err(self.progress.as_ref().and_then(|it| it.failure()).unwrap_or_else(|| rejection(&error))),
         }))
     }
 
@@ -132,7 +163,7 @@ impl Exchange {
 
 impl Drop for Exchange {
     fn drop(&mut self) {
-        if let Some(connection) = self.connection.take().filter(Connection::is_reusable) {
+        if let Some(connection) = self.connection.take().filter(|it| it.is_reusable() && !self.is_ambiguous) {
             self.pool.put(&self.task, connection);
         }
     }
@@ -146,9 +177,6 @@ fn request(head: &Parts, upload: Upload) -> Request<Upload> {
         if name != header::HOST && name != header::CONTENT_LENGTH {
             headers.append(name, value.clone());
         }
-    }
-    if headers.contains_key(header::TE) {
-        headers.append(header::CONNECTION, HeaderValue::from_static("TE"));
     }
     let expects_body = matches!(head.method, Method::POST | Method::PUT | Method::PATCH);
     headers.extend(match upload.size_hint().exact() {
@@ -166,7 +194,7 @@ fn request(head: &Parts, upload: Upload) -> Request<Upload> {
 
 /// `None` if the end of the body is ambiguous (RFC 9112, section 6.3), where hyper would choose one reading.
 fn check_framing(status: StatusCode, headers: &mut HeaderMap) -> Option<()> {
-    if matches!(status, StatusCode::SWITCHING_PROTOCOLS | StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED) {
+    if matches!(status, StatusCode::SWITCHING_PROTOCOLS | StatusCode::NO_CONTENT) {
         headers.remove(header::CONTENT_LENGTH);
         return Some(());
     }

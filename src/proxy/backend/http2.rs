@@ -1,11 +1,14 @@
 //! Requests to backends that speak HTTP/2 without TLS.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
 use std::io::ErrorKind;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::client::conn::http2::{Builder, SendRequest};
+use futures_util::FutureExt as _;
+use hyper::client::conn::http2::{self, Builder, SendRequest};
 use hyper::header::HOST;
 use hyper::http::request::Parts;
 use hyper::{Request, Response, Uri, Version};
@@ -13,27 +16,39 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
-use super::Failure;
+use super::{Failure, Stream};
 use crate::body::{Source, Upload};
 use crate::limits::HEAD_BYTES;
 use crate::rejection::Rejection;
 use crate::state::Task;
+use crate::target::Originals;
 use crate::worker::LocalExecutor;
 
-/// Concurrent requests on one connection: the least that RFC 9113 advises servers to allow.
-pub(super) const STREAMS: usize = 100;
+type Driver = http2::Connection<TokioIo<Stream>, Upload, LocalExecutor>;
+
+/// Concurrent requests on one connection, unless the backend allows fewer.
+const STREAMS: usize = 100;
+/// hyper has no event for the backend's settings.
+const SETTINGS_POLL_INTERVAL: Duration = Duration::from_millis(1);
 const STREAM_WINDOW: u32 = 256 * 1024;
 const SEND_BUFFER_BYTES: usize = 64 * 1024;
 
 /// The pool and each request hold a reference. Requests that arrive while it is being opened share the outcome.
 pub(crate) struct Connection {
     sender: OnceCell<Result<SendRequest<Upload>, ErrorKind>>,
+    driver: RefCell<Weak<RefCell<Driver>>>,
     pub(super) used: Cell<Instant>,
 }
 
 impl Connection {
     pub(super) fn new() -> Self {
-        Self { sender: OnceCell::new(), used: Cell::new(Instant::now()) }
+        Self { sender: OnceCell::new(), driver: RefCell::default(), used: Cell::new(Instant::now()) }
+    }
+
+    /// How many requests it may carry at once.
+    pub(super) fn streams(&self) -> usize {
+        let driver = self.driver.borrow().upgrade();
+        driver.map_or(STREAMS, |driver| driver.borrow().current_max_send_streams().clamp(1, STREAMS))
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -44,19 +59,30 @@ impl Connection {
         self.sender.initialized() && !self.is_open()
     }
 
-    pub(super) async fn open(&self, task: &Task, limit: Duration) -> Result<(), ErrorKind> {
+    pub(super) async fn open(&self, task: &Arc<Task>, limit: Duration) -> Result<(), ErrorKind> {
         let open = || async {
             let stream = super::connect(task, limit).await?;
             // The connection's window covers all streams, so that one slow client cannot stall the others.
             let (sender, driver) = Builder::new(LocalExecutor)
                 .initial_stream_window_size(STREAM_WINDOW)
                 .initial_connection_window_size(STREAM_WINDOW * STREAMS as u32)
+                .initial_max_send_streams(0)
                 .max_send_buf_size(SEND_BUFFER_BYTES)
                 .max_header_list_size(HEAD_BYTES as u32)
                 .handshake(TokioIo::new(stream))
                 .await
                 .map_err(|_| ErrorKind::ConnectionAborted)?;
-            tokio::task::spawn_local(driver);
+            let driver = Rc::new(RefCell::new(driver));
+            let (weak, deadline) = (Rc::downgrade(&driver), Instant::now() + limit);
+            tokio::task::spawn_local(poll_fn(move |cx| driver.borrow_mut().poll_unpin(cx)));
+            let awaits_settings = || weak.upgrade().is_some_and(|it| it.borrow().current_max_send_streams() == 0);
+            while awaits_settings() && Instant::now() < deadline {
+                tokio::time::sleep(SETTINGS_POLL_INTERVAL).await;
+            }
+            if sender.is_closed() {
+                return Err(ErrorKind::ConnectionAborted);
+            }
+            self.driver.replace(weak);
             Ok(sender)
         };
         self.sender.get_or_init(open).await.as_ref().map(drop).map_err(|kind| *kind)
@@ -66,6 +92,7 @@ impl Connection {
     pub async fn send(
         self: Rc<Self>,
         head: &Parts,
+        originals: &Originals,
         upload: &mut Upload,
         reused: bool,
     ) -> Result<Response<Source>, Failure> {
@@ -75,7 +102,7 @@ impl Connection {
         let uri = Uri::builder()
             .scheme("http")
             .authority(host.as_ref().map_or(&[][..], |host| host.as_bytes()))
-            .path_and_query(head.uri.path_and_query().map_or("/", |target| target.as_str()))
+            .path_and_query(originals.encode(head.uri.path_and_query().map_or("/", |target| target.as_str())))
             .build()
             .map_err(|_| Failure::Final(Rejection::Malformed("the request target is invalid")))?;
         let mut request = Request::new(std::mem::take(upload));

@@ -3,6 +3,7 @@
 pub(crate) mod http1;
 pub(crate) mod http2;
 mod socket;
+mod stream;
 
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, VecDeque};
@@ -11,11 +12,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::rejection::Rejection;
 use crate::state::Task;
+pub(crate) use stream::Stream;
 
 /// How long an unused connection is kept.
 const IDLE: Duration = Duration::from_secs(30);
@@ -74,9 +75,14 @@ impl Pool {
         limit: Duration,
     ) -> Result<Connection, ErrorKind> {
         if h2c {
-            let (connection, reused) = self.share(task, reuse);
-            Box::pin(connection.open(task, limit)).await?;
-            Ok(Connection::Http2 { connection, reused })
+            loop {
+                let (connection, reused) = self.share(task, reuse);
+                Box::pin(connection.open(task, limit)).await?;
+                // More requests may have waited for it to open than the backend allows. One reference is the pool's.
+                if Rc::strong_count(&connection) <= connection.streams() + 1 {
+                    return Ok(Connection::Http2 { connection, reused });
+                }
+            }
         } else if let Some(connection) = self.take(task, reuse) {
             Ok(Connection::Http1 { connection, reused: true })
         } else {
@@ -110,7 +116,7 @@ impl Pool {
         let connections = &mut self.of(task).http2;
         // A new connection replaces the unused ones, or each stream that the backend resets would leave one behind.
         connections.retain(|it| !it.has_failed() && (reuse != Reuse::None || Rc::strong_count(it) > 1));
-        let free = connections.iter().find(|connection| Rc::strong_count(connection) <= http2::STREAMS);
+        let free = connections.iter().find(|connection| Rc::strong_count(connection) <= connection.streams());
         let connection = free.filter(|_| reuse != Reuse::None).cloned().unwrap_or_else(|| {
             let new = Rc::new(http2::Connection::new());
             connections.push(new.clone());
@@ -131,8 +137,8 @@ impl Pool {
     }
 }
 
-async fn connect(task: &Task, limit: Duration) -> Result<TcpStream, ErrorKind> {
-    let result = tokio::time::timeout(limit, TcpStream::connect(task.address)).await.unwrap_or_else(|e| Err(e.into()));
+async fn connect(task: &Arc<Task>, limit: Duration) -> Result<Stream, ErrorKind> {
+    let result = tokio::time::timeout(limit, Stream::connect(task)).await.unwrap_or_else(|e| Err(e.into()));
     task.set_reachable(result.is_ok());
-    result.and_then(|stream| crate::worker::tune(&stream).map(|()| stream)).map_err(|error| error.kind())
+    result.map_err(|error| error.kind())
 }

@@ -1,4 +1,4 @@
-//! The socket of an HTTP/1 connection to a backend. It records what hyper does not report.
+//! The socket of an HTTP/1 connection to a backend. It records what hyper does not report, and writes what hyper cannot.
 
 use std::cell::Cell;
 use std::io::{self, IoSlice};
@@ -7,7 +7,9 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
+
+use super::Stream;
+use crate::target::Originals;
 
 /// Since the start of the current request.
 #[derive(Clone, Copy, Default)]
@@ -17,9 +19,40 @@ pub(super) struct Activity {
     pub has_unsent: bool,
 }
 
+/// Changes to the next request's head that keep its length.
+pub(super) struct Patch {
+    pub originals: Originals,
+    /// Some servers take only the RFC's spelling of the `Sec-WebSocket-` fields.
+    pub upgrades: bool,
+}
+
+impl Patch {
+    fn apply(&self, head: &[u8]) -> Vec<u8> {
+        const FIELD: &[u8] = b"\nSec-WebSocket-";
+        let mut head = head.to_vec();
+        let target = head.iter().position(|byte| *byte == b' ').unwrap_or(0);
+        self.originals.restore(&mut head[target..]);
+        for at in (0..head.len().saturating_sub(FIELD.len())).filter(|_| self.upgrades) {
+            if head[at..at + FIELD.len()].eq_ignore_ascii_case(FIELD) {
+                head[at..at + FIELD.len()].copy_from_slice(FIELD);
+            }
+        }
+        head
+    }
+}
+
+/// What the connection shares with its socket, which hyper owns.
+#[derive(Default)]
+pub(super) struct Shared {
+    pub activity: Cell<Activity>,
+    pub patch: Cell<Option<Box<Patch>>>,
+}
+
 pub(super) struct Socket {
-    pub stream: TcpStream,
-    pub activity: Rc<Cell<Activity>>,
+    pub stream: Stream,
+    pub shared: Rc<Shared>,
+    /// What is written in place of as many of hyper's next bytes.
+    pub patched: Vec<u8>,
 }
 
 impl AsyncRead for Socket {
@@ -27,7 +60,7 @@ impl AsyncRead for Socket {
         let before = buffer.filled().len();
         let result = Pin::new(&mut self.stream).poll_read(cx, buffer);
         if buffer.filled().len() > before {
-            self.activity.update(|activity| Activity { has_received: true, ..activity });
+            self.shared.activity.update(|activity| Activity { has_received: true, ..activity });
         }
         result
     }
@@ -45,9 +78,17 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let result = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        let Self { stream, shared, patched } = &mut *self;
+        // hyper has the whole head in its first slice.
+        if let Some((patch, head)) = shared.patch.take().zip(slices.first()) {
+            *patched = patch.apply(head);
+        }
+        let result = match patched.is_empty() {
+            true => Pin::new(stream).poll_write_vectored(cx, slices),
+            false => Pin::new(stream).poll_write(cx, patched).map_ok(|written| patched.drain(..written).len()),
+        };
         let has_unsent = !matches!(result, Poll::Ready(Ok(_)));
-        self.activity.update(|activity| Activity { has_unsent, ..activity });
+        self.shared.activity.update(|activity| Activity { has_unsent, ..activity });
         if has_unsent { Poll::Pending } else { result }
     }
 

@@ -5,6 +5,7 @@
 //! scanner follows the message boundaries to find those in every request. All other syntax is left to hyper.
 
 use crate::chunked::{Decoder, InvalidAt};
+use crate::target::Replacer;
 
 /// How much of a line is examined. Valid framing headers are shorter.
 pub(crate) const LINE_START: usize = 64;
@@ -38,11 +39,18 @@ pub(crate) struct Scanner {
     line: [u8; LINE_START],
     line_length: usize,
     ends_in_cr: bool,
+    pub targets: Replacer,
 }
 
 impl Default for Scanner {
     fn default() -> Self {
-        Self { part: Part::default(), line: [0; LINE_START], line_length: 0, ends_in_cr: false }
+        Self {
+            part: Part::default(),
+            line: [0; LINE_START],
+            line_length: 0,
+            ends_in_cr: false,
+            targets: Replacer::default(),
+        }
     }
 }
 
@@ -52,10 +60,11 @@ impl Scanner {
         matches!(self.part, Part::Headers(_)) || self.line_length > 0
     }
 
-    pub fn scan(&mut self, input: &[u8]) -> Result<(), Violation> {
+    /// Also has [`Self::targets`] replace bytes in request lines.
+    pub fn scan(&mut self, input: &mut [u8]) -> Result<(), Violation> {
         let mut at = 0;
         while at < input.len() {
-            let rest = &input[at..];
+            let rest = &mut input[at..];
             match &mut self.part {
                 Part::Sized(left) => {
                     let length = (*left).min(rest.len() as u64);
@@ -75,6 +84,9 @@ impl Scanner {
                 }
                 Part::RequestLine | Part::Headers(_) => {
                     let length = rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len());
+                    if let Part::RequestLine = self.part {
+                        self.targets.replace(&mut rest[..length]);
+                    }
                     self.extend_line(&rest[..length]);
                     at += length;
                     if at < input.len() {
@@ -128,7 +140,10 @@ impl Scanner {
                 Part::Headers(Some(announced))
             }
             _ if line.is_empty() => Part::RequestLine,
-            _ => Part::Headers(None),
+            _ => {
+                self.targets.end_line();
+                Part::Headers(None)
+            }
         };
         Ok(())
     }
@@ -178,8 +193,8 @@ mod tests {
         ) {
             let marked = format!("{}POST / HTTP/1.1\r\n{invalid}", valid.concat());
             let mut scanner = Scanner::default();
-            let input = marked.replace('|', "");
-            let mut reads = input.as_bytes().chunks(size).enumerate();
+            let mut input = marked.replace('|', "").into_bytes();
+            let mut reads = input.chunks_mut(size).enumerate();
             let found = reads.find_map(|(index, read)| Some(index * size + scanner.scan(read).err()?.at));
             prop_assert_eq!(found, marked.find('|'));
         }

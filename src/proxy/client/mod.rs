@@ -1,6 +1,8 @@
 //! Client connections: handshake, choice of protocol, timeouts and closing.
 
 pub(crate) mod framing;
+pub(crate) mod interim;
+pub(crate) mod origin;
 pub(crate) mod socket;
 pub(crate) mod transport;
 
@@ -11,12 +13,15 @@ use std::io;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::FutureExt;
-use hyper::header::HeaderValue;
+use futures_util::future::LocalBoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::task::AtomicWaker;
+use futures_util::{FutureExt, StreamExt};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -26,18 +31,22 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 use tokio_rustls::TlsAcceptor;
 
+use crate::backend::Stream;
 use crate::forward::respond;
-use crate::limits::{HEAD_BYTES, STREAMS};
+use crate::limits::{HEAD_BYTES, HEAD_FIELDS, STREAMS};
 use crate::record::{Record, log_unparsed};
+use crate::target::Originals;
 use crate::worker::{LocalExecutor, Worker, tune};
+use interim::Interim;
+use origin::Origin;
 use socket::Socket;
 
 /// How often a connection checks its timeouts.
 const TICK: Duration = Duration::from_secs(1);
-/// How long a client may leave output unread or unacknowledged. The kernel enforces it.
+/// How long a client may leave output unread or unacknowledged, unless a route allows more. The kernel enforces it.
 const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long input is discarded before closing. Unread input would cause a reset, which can destroy the last response.
-const LINGER: Duration = Duration::from_secs(2);
+pub(crate) const LINGER: Duration = Duration::from_secs(2);
 /// What hyper may buffer in each direction of an HTTP/1 connection, and of a response over HTTP/2.
 const BUFFER_BYTES: usize = 64 * 1024;
 /// Encrypted output that may wait for a slow client.
@@ -51,9 +60,9 @@ const CANCELLATION_RATE: u32 = 100;
 /// What the requests of one connection share.
 pub(crate) struct Client {
     pub worker: Rc<Worker>,
-    pub address: IpAddr,
-    pub address_text: HeaderValue,
-    pub tls: bool,
+    /// The other end, or the client that its PROXY protocol header names.
+    pub peer: Origin,
+    pub has_proxy_header: bool,
     pub server_name: Option<String>,
     /// Requests in progress.
     pub active: Cell<u32>,
@@ -62,11 +71,17 @@ pub(crate) struct Client {
     /// Whether a request began, ended or moved data since the last tick.
     pub progressed: Cell<bool>,
     pub upgrade: RefCell<Option<Box<Upgrade>>>,
+    /// The longest of the routes that it has used.
+    pub send_timeout: Cell<Duration>,
+    /// HTTP/2 request bodies that nobody wants. The task that `connection` wakes reads them.
+    pub discarding: RefCell<FuturesUnordered<LocalBoxFuture<'static, ()>>>,
+    pub connection: AtomicWaker,
+    pub interim: Arc<Interim>,
 }
 
 /// A backend connection that has switched protocols.
 pub(crate) struct Upgrade {
-    pub backend: TcpStream,
+    pub backend: Stream,
     /// What the backend sent after its response.
     pub received: Bytes,
     pub record: Record,
@@ -93,9 +108,11 @@ async fn open(
     address: IpAddr,
     tls: bool,
 ) -> io::Result<(Rc<Client>, Socket, bool)> {
-    let stream = TcpStream::from_std(stream)?;
+    let mut stream = TcpStream::from_std(stream)?;
     tune(&stream)?;
     SockRef::from(&stream).set_tcp_user_timeout(Some(SEND_TIMEOUT))?;
+    let is_trusted = worker.state.table.borrow().settings.trusts(address);
+    let named = if is_trusted { origin::read_proxy_header(&mut stream).await? } else { None };
     let (socket, is_http2, server_name) = if tls {
         let acceptor = TlsAcceptor::from(worker.tls.clone());
         let stream = acceptor.accept_with(stream, |session| session.set_buffer_limit(Some(TLS_BUFFER_BYTES))).await?;
@@ -111,14 +128,17 @@ async fn open(
     };
     let client = Client {
         worker,
-        address,
-        address_text: HeaderValue::try_from(address.to_string()).map_err(io::Error::other)?,
-        tls,
+        peer: Origin::new(named.unwrap_or(address), tls),
+        has_proxy_header: named.is_some(),
         server_name,
         active: Cell::new(0),
         cancelled: Cell::new(0),
         progressed: Cell::new(false),
         upgrade: RefCell::new(None),
+        send_timeout: Cell::new(SEND_TIMEOUT),
+        discarding: RefCell::default(),
+        connection: AtomicWaker::new(),
+        interim: Arc::default(),
     };
     Ok((Rc::new(client), socket, is_http2))
 }
@@ -134,17 +154,22 @@ async fn close(mut socket: Socket) -> io::Result<u64> {
 struct Ticker {
     interval: Interval,
     progressed: Instant,
+    /// What the socket has.
+    send_timeout: Duration,
 }
 
 impl Ticker {
     fn new() -> Self {
         let mut interval = interval_at(Instant::now() + TICK, TICK);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Self { interval, progressed: Instant::now() }
+        Self { interval, progressed: Instant::now(), send_timeout: SEND_TIMEOUT }
     }
 
-    fn poll_quiet(&mut self, cx: &mut Context<'_>, client: &Client) -> Poll<Duration> {
+    fn poll_quiet(&mut self, cx: &mut Context<'_>, client: &Client, socket: &Socket) -> Poll<Duration> {
         self.interval.poll_tick(cx).map(|_| {
+            if std::mem::replace(&mut self.send_timeout, client.send_timeout.get()) != self.send_timeout {
+                socket.set_send_timeout(self.send_timeout);
+            }
             let now = Instant::now();
             if client.progressed.take() {
                 self.progressed = now;
@@ -158,6 +183,7 @@ pub(crate) fn http1_server() -> http1::Builder {
     let mut builder = http1::Builder::new();
     // Without `half_close`, hyper allocates a second read buffer during each request to watch for the end of input.
     builder.half_close(true).title_case_headers(true).max_header_size(HEAD_BYTES).max_buf_size(BUFFER_BYTES);
+    builder.max_headers(HEAD_FIELDS);
     builder
 }
 
@@ -171,15 +197,21 @@ enum End {
 /// Returns whether the connection should be closed in an orderly way.
 async fn serve_http1(client: &Rc<Client>, socket: &Socket) -> bool {
     let state = &client.worker.state;
-    let service = service_fn(|request| Box::pin(respond(client.clone(), request).map(Ok::<_, Infallible>)));
+    let service = service_fn(|request| {
+        Box::pin(respond(client.clone(), request, socket.take_originals()).map(Ok::<_, Infallible>))
+    });
     let mut connection = http1_server().serve_connection(TokioIo::new(socket.clone()), service);
     let mut ticker = Ticker::new();
     let mut head_since = None;
     let end = poll_fn(|cx| {
+        let interim = client.interim.take(cx.waker());
+        if !interim.is_empty() {
+            socket.send_interim(cx, interim);
+        }
         if let Poll::Ready(result) = connection.poll_without_shutdown(cx) {
             return Poll::Ready(End::Done(result));
         }
-        while let Poll::Ready(quiet) = ticker.poll_quiet(cx, client) {
+        while let Poll::Ready(quiet) = ticker.poll_quiet(cx, client, socket) {
             let since = head_since.take().filter(|_| !quiet.is_zero());
             if socket.is_blocked() {
                 client.progressed.set(true);
@@ -226,7 +258,7 @@ async fn serve_http1(client: &Rc<Client>, socket: &Socket) -> bool {
 
 /// Copies bytes both ways until the backend has finished or either side fails.
 async fn tunnel(mut socket: Socket, received: Vec<u8>, mut upgrade: Box<Upgrade>) {
-    let (from_backend, mut to_backend) = upgrade.backend.split();
+    let (from_backend, mut to_backend) = tokio::io::split(&mut upgrade.backend);
     let mut from_backend = AsyncReadExt::chain(&upgrade.received[..], from_backend);
     let mut from_client = AsyncReadExt::chain(&received[..], socket.clone());
     let upload = async {
@@ -243,7 +275,7 @@ async fn tunnel(mut socket: Socket, received: Vec<u8>, mut upgrade: Box<Upgrade>
 /// Returns whether the connection should be closed in an orderly way.
 async fn serve_http2(client: &Rc<Client>, socket: &Socket) -> bool {
     let state = &client.worker.state;
-    let service = service_fn(|request| respond(client.clone(), request).map(Ok::<_, Infallible>));
+    let service = service_fn(|request| respond(client.clone(), request, Originals::default()).map(Ok::<_, Infallible>));
     let mut connection = pin!(
         http2::Builder::new(LocalExecutor)
             .max_concurrent_streams(STREAMS)
@@ -260,7 +292,7 @@ async fn serve_http2(client: &Rc<Client>, socket: &Socket) -> bool {
         if client.cancelled.get() > CANCELLATION_BURST {
             return Poll::Ready(false);
         }
-        while let Poll::Ready(quiet) = ticker.poll_quiet(cx, client) {
+        while let Poll::Ready(quiet) = ticker.poll_quiet(cx, client, socket) {
             client.cancelled.update(|count| count.saturating_sub(CANCELLATION_RATE));
             let is_idle = client.active.get() == 0;
             // The second idle period is for the client to react to GOAWAY.
@@ -274,6 +306,8 @@ async fn serve_http2(client: &Rc<Client>, socket: &Socket) -> bool {
                 connection.as_mut().graceful_shutdown();
             }
         }
+        client.connection.register(cx.waker());
+        while let Poll::Ready(Some(())) = client.discarding.borrow_mut().poll_next_unpin(cx) {}
         connection.as_mut().poll(cx).map(|result| result.is_ok())
     })
     .await

@@ -12,8 +12,14 @@ use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
 pub(crate) trait Transport: AsyncRead + AsyncWrite + Unpin {
+    /// `None` in tests that have no socket.
+    fn tcp(&self) -> Option<&TcpStream>;
+
     /// Whether the client has closed its sending side, even if input is still unread.
-    fn has_hung_up(&self) -> bool;
+    fn has_hung_up(&self) -> bool {
+        let ready = self.tcp().and_then(|tcp| tcp.ready(Interest::READABLE).now_or_never());
+        ready.is_some_and(|ready| ready.is_ok_and(|ready| ready.is_read_closed()))
+    }
 
     /// Reads input for the HTTP layer.
     fn poll_input(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
@@ -22,15 +28,14 @@ pub(crate) trait Transport: AsyncRead + AsyncWrite + Unpin {
 }
 
 impl Transport for TcpStream {
-    fn has_hung_up(&self) -> bool {
-        let ready = self.ready(Interest::READABLE).now_or_never();
-        ready.is_some_and(|ready| ready.is_ok_and(|ready| ready.is_read_closed()))
+    fn tcp(&self) -> Option<&TcpStream> {
+        Some(self)
     }
 }
 
 impl Transport for TlsStream<TcpStream> {
-    fn has_hung_up(&self) -> bool {
-        self.get_ref().0.has_hung_up()
+    fn tcp(&self) -> Option<&TcpStream> {
+        Some(self.get_ref().0)
     }
 
     fn poll_input(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {

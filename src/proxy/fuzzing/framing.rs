@@ -56,7 +56,7 @@ pub fn check(input: &[u8]) -> bool {
 
 fn scan(bytes: &[u8], read_size: usize) -> Option<Violation> {
     let mut scanner = Scanner::default();
-    bytes.chunks(read_size).enumerate().find_map(|(index, read)| {
+    bytes.to_vec().chunks_mut(read_size).enumerate().find_map(|(index, read)| {
         scanner.scan(read).err().map(|violation| Violation { at: index * read_size + violation.at, ..violation })
     })
 }
@@ -64,7 +64,10 @@ fn scan(bytes: &[u8], read_size: usize) -> Option<Violation> {
 /// Whether the scanner would take the next byte for the start of a request.
 fn ends_at_boundary(bytes: &[u8]) -> bool {
     let mut scanner = Scanner::default();
-    scanner.scan(bytes).is_ok() && !scanner.is_in_head() && scanner.scan(b"G").is_ok() && scanner.is_in_head()
+    scanner.scan(&mut bytes.to_vec()).is_ok()
+        && !scanner.is_in_head()
+        && scanner.scan(&mut [b'G']).is_ok()
+        && scanner.is_in_head()
 }
 
 /// The scanner's rules, for a complete head that hyper has accepted.

@@ -32,6 +32,10 @@ impl Peer {
 }
 
 impl Transport for Peer {
+    fn tcp(&self) -> Option<&tokio::net::TcpStream> {
+        None
+    }
+
     fn has_hung_up(&self) -> bool {
         self.position.get() == self.bytes.len()
     }

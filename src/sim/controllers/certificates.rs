@@ -84,7 +84,9 @@ fn respond(work: Work, unique: String, now: WallTime) -> Outcome {
             Outcome::Issued(CertifiedKey { chain: url, key, issuer, not_before: now, not_after: now + LIFETIME })
         }
         Work::Advice { .. } => Outcome::Advice { window: None, again: None },
-        Work::Load | Work::CreateCa | Work::Sign(_) => unreachable!("all simulated routes use ACME"),
+        Work::Load | Work::CreateCa | Work::Sign(_) | Work::Delegate { .. } => {
+            unreachable!("all simulated routes use HTTP-01")
+        }
     }
 }
 
@@ -92,14 +94,18 @@ pub fn route(service: &str) -> Route {
     Route { tls: RouteTls::Acme, ..Route::new(&format!("{service}.example.com"), 8080) }
 }
 
-/// Gives a service a route, takes it away, or forces the renewal of its certificate.
+/// Gives a service a route, takes it away, releases with a canary analysis, or forces the renewal of its certificate.
 pub fn change_route(rng: &mut StdRng, view: &View, now: WallTime) -> Option<Result<Txn, Refusal>> {
     let service = view.services().filter(|service| !service.removing).choose(rng)?;
     let mut spec = (*service.spec).clone();
     match spec.endpoint.routes.pop() {
         None => spec.endpoint.routes.push(route(&spec.name)),
+        Some(route) if rng.random_bool(0.4) => {
+            spec.endpoint.routes.push(route);
+            super::canaries::Release::ALL.into_iter().choose(rng)?.apply(&mut spec);
+        }
         Some(route) if rng.random_bool(0.7) => return Some(certificate::renew(view, &route.host, true, now)),
-        Some(_) => {}
+        Some(_) => spec.update.iter_mut().for_each(|update| update.canary_analysis = None),
     }
     Some(control::update_service(view, service.id, service.meta.version, spec, now))
 }

@@ -3,6 +3,7 @@
 //! Requests and responses are delayed and lost, and a request may arrive long after it has timed out. A deposed leader's
 //! controllers get no more wakeups, but keep acting on their results as if they had not noticed.
 
+pub mod canaries;
 pub mod certificates;
 pub mod images;
 pub mod volumes;
@@ -239,6 +240,7 @@ impl World {
         }
         if asks.certificates {
             self.start_controller::<certificates::Jobs>(leader);
+            self.start_controller::<canaries::Proxies>(leader);
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::Scenario;
 use super::updates::on_workers;
+use crate::controllers::canaries::Release;
 use crate::controllers::{certificates, images, volumes};
 use crate::manager::ManagerWake;
 use crate::script::*;
@@ -180,6 +181,41 @@ pub const OPEN_ORDER: Scenario = Scenario {
             lose_leader(),
             until("the route has its certificate", |view| view.certificates().any(|record| record.issued.is_some())),
             give_back(),
+        ]
+    },
+};
+
+pub const ANALYSED_RELEASES: Scenario = Scenario {
+    name: "the-leader-is-lost-during-a-canary-analysis",
+    story: "A release that fails a fifth of its requests is rolled back, and a good one is promoted, although the leader \
+            loses power during each analysis. One without requests gets no verdict.",
+    managers: 3,
+    workers: 1,
+    script: || {
+        let mut spec = on_workers(web(ServiceMode::Replicated { replicas: 3 }, "runs:1"));
+        spec.endpoint.routes.push(certificates::route("web"));
+        let says = |words: &'static str| {
+            let message =
+                |view: &swarm_core::store::View| Some(the_service(view)?.update_status.as_ref()?.message.clone());
+            until(format!("its update says {words:?}"), move |view| message(view).is_some_and(|it| it.contains(words)))
+        };
+        let release = |release: Release| update("its release", move |spec| release.apply(spec));
+        vec![
+            create(spec),
+            all_run(&[("runs:1", 3)]),
+            release(Release::Bad),
+            says("step 1 of 2"),
+            lose_leader(),
+            says("rollback completed; update rolled back by the canary analysis: at a weight of 10%, 20.0% of"),
+            give_back(),
+            release(Release::Good),
+            says("step 2 of 2"),
+            lose_leader(),
+            says("update completed; promoted by the canary analysis: at a weight of 50%, 0.0% of"),
+            give_back(),
+            release(Release::Unused),
+            pass(60),
+            says("step 1 of 2, 10%; no verdict yet"),
         ]
     },
 };

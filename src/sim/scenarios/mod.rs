@@ -58,6 +58,7 @@ pub const ALL: &[Scenario] = &[
     controllers::LATE_LIST,
     controllers::LOST_HOLDER,
     controllers::OPEN_ORDER,
+    controllers::ANALYSED_RELEASES,
     managers::LEARNER_PROMOTED_AGAIN,
     updates::GLOBAL_PAIR,
     disks::MISSED_MOVE,

@@ -3,10 +3,13 @@
 use api::Ports;
 use api::executors::{backups, discard_binary, images, monitor, volumes};
 use engine::proxy::Proxy;
+use node::certificates::RunTask;
 use node::node::Node;
 use std::os::fd::AsFd as _;
+use std::path::PathBuf;
 use std::sync::Arc;
 use swarm_core::backup::runner::Runner;
+use swarm_core::canary::Analyst;
 use swarm_core::image::{repair::Repair, survey::Survey};
 use swarm_core::maintenance::cleanup::UpgradeCleanup;
 use swarm_core::monitor::Monitor;
@@ -30,8 +33,10 @@ impl Background<'_> {
         self.node.tasks().spawn(name, self.stop, move || task(context.clone()));
     }
 
-    pub fn register_controllers(&self, ports: &Ports) {
+    pub fn register_controllers(&self, ports: &Ports, system_tasks: RunTask) {
         let controllers = self.node.controllers();
+        controllers.set_system_tasks(system_tasks);
+        controllers.register(Analyst::default, ports.clone(), monitor::read_canaries);
         controllers.register(Mover::default, ports.clone(), volumes::transfer);
         controllers.register(Reserver::default, ports.clone(), volumes::send_list);
         controllers.register(Runner::default, ports.clone(), backups::run);
@@ -41,6 +46,20 @@ impl Background<'_> {
         controllers.register(Monitor::default, ports.clone(), monitor::poll);
         controllers.register(Notifier::default, ports.clone(), monitor::deliver);
         self.spawn("quorum-watchdog", ports.clone(), monitor::watch_quorum);
+    }
+
+    /// Serves the certificates of the last run until the leader sends its own, and keeps those for the next.
+    pub fn keep_certificates(&self, path: PathBuf) {
+        if self.node.status().member.is_some() {
+            self.node.certificates().load(&path);
+        }
+        self.spawn("route-certificates", (self.node.certificates(), path), |(received, path)| {
+            received.store(path, |written| {
+                let message =
+                    written.err().map(|error| format!("cannot update its stored route certificates: {error}"));
+                api::faults::set("route-certificates", message, "free some space on its disk, or see its log");
+            })
+        });
     }
 
     /// The proxy's supervisor starts before the node does. The next daemon takes over the running proxy.

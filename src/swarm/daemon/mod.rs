@@ -220,6 +220,8 @@ async fn serve(
     };
     let standalone = Standalone::start(standalone, stop.clone()).await;
     let standalone = standalone.map_err(|error| line("cannot load standalone containers", &error))?;
+    let system_tasks = engine::backend::system_tasks(engine.clone());
+    background.keep_certificates(args.data_dir.join("route-certificates"));
     engine.net.proxy().enable(node.certificates()).await;
     background.watch_proxy(engine.net.proxy().clone());
     let settings = match given {
@@ -250,7 +252,7 @@ async fn serve(
         tracing::info!(at = args.metrics_addr, "serving metrics without authentication");
         background.serve_metrics(listener, ports.clone());
     }
-    background.register_controllers(&ports);
+    background.register_controllers(&ports, system_tasks);
     background.spawn("change-log", ports.cluster.clone(), changes::run);
     background.spawn("image-holds", ports.clone(), api::release_images_after_leaving);
     background.spawn("staged-binaries", installation, upgrade::Installation::expire_staged);

@@ -285,6 +285,16 @@ pub struct HostTls {
     pub key: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "4")]
     pub challenge: ::core::option::Option<super::objects::Challenge>,
+    /// Feature level 3. An entry with them has nothing else.
+    #[prost(message, optional, tag = "5")]
+    pub passwords: ::core::option::Option<Passwords>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Passwords {
+    #[prost(bytes = "vec", tag = "1")]
+    pub secret: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub file: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KnownCertificates {
@@ -300,6 +310,9 @@ pub struct Certificates {
     pub added: ::prost::alloc::collections::BTreeMap<u64, HostTls>,
     #[prost(fixed64, repeated, tag = "3")]
     pub removed: ::prost::alloc::vec::Vec<u64>,
+    /// Feature level 3. The node may keep the set on its disk.
+    #[prost(bool, tag = "4")]
+    pub may_store: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SecretContent {
@@ -419,6 +432,24 @@ pub struct Routing {
     pub earlier_version: u64,
     #[prost(uint32, repeated, tag = "6")]
     pub earlier_ports: ::prost::alloc::vec::Vec<u32>,
+    /// Feature level 3, from here on. A route with options has port 0 above, so an older node cannot serve it.
+    #[prost(uint32, repeated, tag = "7")]
+    pub hidden_ports: ::prost::alloc::vec::Vec<u32>,
+    #[prost(uint32, repeated, tag = "8")]
+    pub hidden_earlier_ports: ::prost::alloc::vec::Vec<u32>,
+    #[prost(string, repeated, tag = "9")]
+    pub were_plain: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "10")]
+    pub is_analysed: bool,
+    #[prost(uint64, optional, tag = "11")]
+    pub max_latency: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeProxy {
+    #[prost(message, optional, tag = "1")]
+    pub settings: ::core::option::Option<super::objects::ProxySettings>,
+    #[prost(bool, tag = "2")]
+    pub is_excluded: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FabricService {
@@ -502,4 +533,7 @@ pub struct Fabric {
     pub endpoints: ::prost::alloc::vec::Vec<FabricEndpoint>,
     #[prost(bytes = "vec", repeated, tag = "11")]
     pub removed_endpoints: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Feature level 3. Absent: unchanged.
+    #[prost(message, optional, tag = "12")]
+    pub proxy: ::core::option::Option<NodeProxy>,
 }

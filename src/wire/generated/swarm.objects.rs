@@ -71,6 +71,9 @@ pub struct ClusterSpec {
     /// Feature level 2.
     #[prost(message, optional, tag = "30")]
     pub acme: ::core::option::Option<AcmeSettings>,
+    /// Feature level 3.
+    #[prost(message, optional, tag = "31")]
+    pub proxy: ::core::option::Option<ProxySettings>,
     /// Feature level 2. Absent: the operator chooses the managers.
     #[prost(message, optional, tag = "100")]
     pub managers: ::core::option::Option<ManagerPolicy>,
@@ -925,7 +928,7 @@ pub struct TaskSpec {
     #[prost(message, optional, tag = "140")]
     pub one_off: ::core::option::Option<OneOff>,
 }
-#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateConfig {
     #[prost(uint64, tag = "1")]
     pub parallelism: u64,
@@ -946,6 +949,20 @@ pub struct UpdateConfig {
     /// Feature level 2.
     #[prost(uint32, tag = "9")]
     pub canary_weight: u32,
+    /// Feature level 3.
+    #[prost(message, optional, tag = "10")]
+    pub canary_analysis: ::core::option::Option<CanaryAnalysis>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CanaryAnalysis {
+    #[prost(uint32, repeated, tag = "1")]
+    pub steps: ::prost::alloc::vec::Vec<u32>,
+    #[prost(uint64, tag = "2")]
+    pub interval: u64,
+    #[prost(float, tag = "3")]
+    pub max_error_rate: f32,
+    #[prost(uint64, optional, tag = "4")]
+    pub max_latency: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PortConfig {
@@ -985,7 +1002,7 @@ pub struct RouteTls {
     #[prost(message, optional, tag = "2")]
     pub secrets: ::core::option::Option<TlsSecrets>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Route {
     #[prost(string, tag = "1")]
     pub host: ::prost::alloc::string::String,
@@ -997,6 +1014,78 @@ pub struct Route {
     pub protocol: i32,
     #[prost(message, optional, tag = "5")]
     pub tls: ::core::option::Option<RouteTls>,
+    /// Feature level 3.
+    #[prost(message, optional, tag = "6")]
+    pub options: ::core::option::Option<RouteOptions>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForwardAuth {
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub port: u32,
+    #[prost(string, tag = "3")]
+    pub path: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RateLimit {
+    #[prost(uint32, tag = "1")]
+    pub requests: u32,
+    #[prost(uint64, tag = "2")]
+    pub period: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RouteOptions {
+    #[prost(uint64, optional, tag = "1")]
+    pub timeout: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "2")]
+    pub max_body: ::core::option::Option<u64>,
+    #[prost(enumeration = "Sticky", optional, tag = "3")]
+    pub sticky: ::core::option::Option<i32>,
+    #[prost(message, optional, tag = "4")]
+    pub basic_auth: ::core::option::Option<RouteSecret>,
+    #[prost(message, optional, tag = "5")]
+    pub forward_auth: ::core::option::Option<ForwardAuth>,
+    #[prost(string, repeated, tag = "6")]
+    pub forward_auth_headers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "7")]
+    pub allow: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "8")]
+    pub rate_limit: ::core::option::Option<RateLimit>,
+    #[prost(btree_map = "string, string", tag = "9")]
+    pub request_headers: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(btree_map = "string, string", tag = "10")]
+    pub response_headers: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(string, tag = "11")]
+    pub redirect: ::prost::alloc::string::String,
+    #[prost(bool, tag = "12")]
+    pub strip_prefix: bool,
+    #[prost(bool, tag = "13")]
+    pub compress: bool,
+    #[prost(bool, tag = "14")]
+    pub https: bool,
+    #[prost(string, tag = "15")]
+    pub maintenance: ::prost::alloc::string::String,
+}
+/// A port of 0 is the default.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProxySettings {
+    #[prost(string, repeated, tag = "1")]
+    pub trusted_proxies: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "2")]
+    pub health_path: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub http_port: u32,
+    #[prost(uint32, tag = "4")]
+    pub https_port: u32,
+    #[prost(string, repeated, tag = "5")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EndpointSpec {
@@ -1133,6 +1222,12 @@ pub struct UpdateStatus {
     pub promoted: bool,
     #[prost(uint64, tag = "10")]
     pub started_index: u64,
+    /// Feature level 3.
+    #[prost(uint32, tag = "11")]
+    pub canary_step: u32,
+    /// Feature level 3.
+    #[prost(string, tag = "12")]
+    pub canary_note: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobStatus {
@@ -1686,6 +1781,20 @@ pub struct AcmeSettings {
     pub eab_key_id: ::prost::alloc::string::String,
     #[prost(string, tag = "5")]
     pub eab_key: ::prost::alloc::string::String,
+    /// Feature level 3.
+    #[prost(message, optional, tag = "6")]
+    pub dns: ::core::option::Option<DnsSettings>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DnsSettings {
+    #[prost(string, tag = "1")]
+    pub provider: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub secret: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub image: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub resolver: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AcmeAccount {
@@ -2816,6 +2925,35 @@ impl TlsSource {
             "TLS_SOURCE_INTERNAL" => Some(Self::Internal),
             "TLS_SOURCE_OFF" => Some(Self::Off),
             "TLS_SOURCE_SECRETS" => Some(Self::Secrets),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Sticky {
+    Unspecified = 0,
+    Cookie = 1,
+    Address = 2,
+}
+impl Sticky {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "STICKY_UNSPECIFIED",
+            Self::Cookie => "STICKY_COOKIE",
+            Self::Address => "STICKY_ADDRESS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STICKY_UNSPECIFIED" => Some(Self::Unspecified),
+            "STICKY_COOKIE" => Some(Self::Cookie),
+            "STICKY_ADDRESS" => Some(Self::Address),
             _ => None,
         }
     }

@@ -139,6 +139,9 @@ fn service(text: &str, number: u64) -> Service {
         canary: number,
         canary_promote_after: Some(Duration::from_secs(3)),
         canary_weight: 10,
+        canary_analysis: Some(
+            CanaryAnalysis { max_latency: Some(Duration::from_secs(1)), ..Default::default() }.into(),
+        ),
     };
     let pem = |id| RouteSecret { id: swarm_core::SecretId(id), name: text.into() };
     let tls = [
@@ -280,6 +283,8 @@ fn service(text: &str, number: u64) -> Service {
             failures: number,
             canary_since: Some(WallTime(4)),
             promoted: true,
+            canary_step: 2,
+            canary_note: text.into(),
             started_index: number,
         }),
         job: Some(JobStatus { iteration: 1, last_execution: WallTime(3) }),

@@ -13,6 +13,7 @@ mod partition;
 mod postgres_ha;
 mod ready;
 mod removal;
+mod route_options;
 mod routes;
 mod schedule;
 mod update;

@@ -76,6 +76,8 @@ fn read_canary(mut object: Object, update: &mut UpdateConfig) -> Read<()> {
     update.canary = object.u64("Tasks")?;
     update.canary_weight = object.number("Weight", "a percentage, 1 to 99")?;
     update.canary_promote_after = object.duration("PromoteAfter")?.filter(|after| !after.is_zero());
+    update.canary_analysis =
+        object.object("Analysis")?.map(crate::json::route::read_analysis).transpose()?.map(Into::into);
     object.finish()
 }
 
@@ -194,6 +196,7 @@ fn write_canary(update: &UpdateConfig) -> Value {
         .set("Tasks", update.canary)
         .opt("PromoteAfter", update.canary_promote_after.map(nanos))
         .filled("Weight", update.canary_weight)
+        .opt("Analysis", update.canary_analysis.as_deref().map(crate::json::route::write_analysis))
         .into()
 }
 

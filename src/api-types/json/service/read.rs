@@ -280,6 +280,7 @@ fn read_update(mut object: Object) -> Read<UpdateConfig> {
         canary: 0,
         canary_promote_after: None,
         canary_weight: 0,
+        canary_analysis: None,
     };
     object.finish()?;
     Ok(config)

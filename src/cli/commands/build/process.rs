@@ -67,7 +67,9 @@ pub async fn query(command: &mut Command) -> std::result::Result<String, String>
 /// `$TMPDIR`, else `/var/tmp`: images are large, and `/tmp` is often in memory.
 fn scratch_root() -> PathBuf {
     let named = std::env::var_os("TMPDIR").and_then(|path| std::path::absolute(path).ok());
-    named.or_else(|| Some(PathBuf::from("/var/tmp")).filter(|path| path.is_dir())).unwrap_or_else(std::env::temp_dir)
+    named
+        .or_else(|| Some(PathBuf::from("/var/tmp")).filter(|path| path.is_absolute() && path.is_dir()))
+        .unwrap_or_else(std::env::temp_dir)
 }
 
 fn no_scratch(error: std::io::Error) -> CliError {

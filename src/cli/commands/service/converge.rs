@@ -160,6 +160,8 @@ struct Watch<'a> {
     /// Why it did, when nobody asked for it.
     failed: Option<String>,
     stall: &'a Stall,
+    /// What was last reported of a canary analysis.
+    analysis: String,
     /// The error of the task that failed last.
     last_error: String,
     last_error_at: Option<OffsetDateTime>,
@@ -206,6 +208,7 @@ impl<'a> Watch<'a> {
             rollback: asked,
             failed: None,
             stall,
+            analysis: String::new(),
             last_error: String::new(),
             last_error_at: None,
             suspect: Default::default(),
@@ -232,7 +235,10 @@ impl<'a> Watch<'a> {
         match &self.failed {
             Some(message) if !self.asked => Err(CliError::hinted(
                 format!("service rolled back: {message}"),
-                "\"swarm service ps --no-trunc\" shows why the new tasks failed",
+                match message.contains(swarm_core::canary::ROLLED_BACK) {
+                    true => "\"swarm route logs --errors\" and \"swarm service logs\" show the canaries' requests",
+                    false => "\"swarm service ps --no-trunc\" shows why the new tasks failed",
+                },
             )),
             Some(_) | None => Ok(true),
         }
@@ -296,6 +302,12 @@ impl<'a> Watch<'a> {
             ));
         }
         match (progress.running >= progress.wanted, self.since) {
+            (true, _)
+                if !canary::waits_since(&service).is_empty()
+                    && service.pointer("/Spec/Swarm/Canary/Analysis").is_some() =>
+            {
+                return self.await_verdict(&service).map(|()| false);
+            }
             // The rest follows when someone says so: nothing is left to wait for.
             (true, _) if !canary::waits_since(&service).is_empty() => {
                 let message = text(&service, "/UpdateStatus/Message");
@@ -324,6 +336,22 @@ impl<'a> Watch<'a> {
         }
         self.check_progress(&service, progress)?;
         Ok(false)
+    }
+
+    /// Fails once `--timeout` has passed beyond the time of a step.
+    fn await_verdict(&mut self, service: &Value) -> Result<()> {
+        let (now, name) = (Instant::now(), text(service, "/Spec/Name"));
+        let message = text(service, "/UpdateStatus/Message").split(" (up for").next().unwrap_or_default();
+        if std::mem::replace(&mut self.analysis, message.to_owned()) != message {
+            self.report.event(message);
+        }
+        let step = format!("{} {}", self.id, message.split(';').nth(1).unwrap_or_default());
+        let interval = int(service, "/Spec/Swarm/Canary/Analysis/Interval").unsigned_abs();
+        self.stall.observe([step], Duration::from_nanos(interval), now);
+        let hint = format!(
+            "the analysis goes on; end it with \"swarm service promote {name}\" or \"swarm service rollback {name}\""
+        );
+        self.stall.expired(now).map_or(Ok(()), |_| Err(CliError::hinted(format!("timed out: {message}"), hint)))
     }
 
     /// Fails with the reason once `--timeout` has passed without progress.

@@ -258,6 +258,9 @@ impl Page<'_> {
                 0 => {}
                 after => self.line(" Promoted after:    ", &go_duration(after)),
             }
+            if let Some(analysis) = self.service.pointer("/Spec/Swarm/Canary/Analysis") {
+                self.line(" Canary analysis:   ", &super::canary::describe_analysis(analysis));
+            }
         }
     }
 

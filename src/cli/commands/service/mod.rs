@@ -21,6 +21,7 @@ mod placement;
 mod poll;
 mod probes;
 mod report;
+pub(crate) mod route_options;
 pub mod routes;
 mod run;
 mod schedule;

@@ -1,6 +1,7 @@
 //! `--route`, `--route-add` and `--route-rm`. The manager validates the routes and fills in their defaults.
 
 use super::parse::fields;
+use super::route_options;
 use crate::error::{CliError, Result};
 use crate::json::{int, list, list_mut, object_mut, text};
 use clap::Args;
@@ -77,8 +78,8 @@ pub fn add(spec: &mut Value, words: &[String]) -> Result<()> {
 /// `HOST[/PATH][:PORT]` or `HOST:PORT/PATH`, followed or replaced by `KEY=VALUE` fields.
 fn parse(word: &str) -> Result<Map<String, Value>> {
     let invalid = |why: String| {
-        let hint = "write shop.example/api:8080, or fields: host, path, port, protocol, tls, certificate and key, as in \
-                    host=shop.example,port=8080,tls=off";
+        let hint = "write shop.example/api:8080, or fields: host, path, port, protocol, tls, certificate, key and options, as \
+                    in host=shop.example,port=8080,tls=off,timeout=5m";
         CliError::hinted(format!("invalid route {word:?}: {why}"), hint)
     };
     let (first, rest) = word.split_once(',').map_or((word, None), |(first, rest)| (first, Some(rest)));
@@ -86,6 +87,10 @@ fn parse(word: &str) -> Result<Map<String, Value>> {
     given.extend(rest.map(fields).unwrap_or_default());
     let mut route = Map::new();
     for (key, value) in given {
+        if let Some(added) = route_options::add(&mut route, &key, value.as_deref()) {
+            added.map_err(invalid)?;
+            continue;
+        }
         let Some((_, field)) = KEYS.into_iter().find(|(name, _)| *name == key) else {
             return Err(invalid(format!("unknown field {key:?}")));
         };
@@ -129,7 +134,8 @@ pub fn as_flag(route: &Value) -> String {
     let settings =
         settings.filter(|setting| !matches!(setting, (_, "") | ("protocol", "http") | ("tls", "acme" | "secret")));
     let first = format!("{}:{}", name(route), int(route, "/Port"));
-    settings.fold(first, |flag, (key, value)| format!("{flag},{key}={value}"))
+    let settings = settings.map(|(key, value)| format!("{key}={value}")).chain(route_options::fields(route));
+    settings.fold(first, |flag, field| format!("{flag},{field}"))
 }
 
 /// The routes that were added and removed between two lists. A changed route is among both.
@@ -168,6 +174,18 @@ mod tests {
             let error = parse(word).unwrap_err().to_string();
             assert!(error.contains(reason), "{word}: {error}");
         }
+    }
+
+    #[test]
+    fn options_are_printed_as_they_are_written_and_removed_only_on_purpose() {
+        let flag = "a.example:80,timeout=5m0s,sticky=cookie,allow=10.0.0.0/8,allow=::1,response-headers=\"Vary:A, B\",compress=true";
+        assert_eq!(as_flag(&parse(flag).unwrap().into()), flag);
+        let short = "a.example:80,timeout=5m,sticky,allow=\"10.0.0.0/8, ::1\",response_header=\"Vary: A, B\",compress";
+        assert_eq!(parse(short).unwrap(), parse(flag).unwrap());
+        let mut route = parse(flag).unwrap();
+        merge(&mut route, parse("a.example,allow=off,sticky=false,response-header=Server:").unwrap());
+        assert_eq!(as_flag(&route.into()), "a.example:80,timeout=5m0s,response-headers=Server:,compress=true");
+        assert!(parse("a.example,allow=").is_err() && parse("a.example,basic-auth").is_err());
     }
 
     #[test]

@@ -4,10 +4,10 @@
 //! Jobs run concurrently, but passes and writes take turns. So a pass never plans on a view that lacks the outcome of a
 //! finished job. A deposed leader's job can at worst place an order that nobody completes.
 
-use super::{Job, Outcome, plan, record};
+use super::{Job, Outcome, Work, plan, record};
 use crate::controller::{Controller, Effects, Input, Now, OpId, WriteOutcome};
 use crate::store::View;
-use crate::{Mono, WallTime};
+use crate::{CertificateId, Mono, WallTime};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -104,6 +104,12 @@ impl Controller for Issuer {
 impl Issuer {
     /// Certificates are dated by the CA's clock, so the host's is used and not the leaders' time.
     fn plan(&mut self, now: Now, sequence: u64, effects: &mut Effects<Request>) {
+        // `swarm route renew` has dropped these orders.
+        let is_dropped = |_: &OpId, job: &mut Job| {
+            let stored = self.published.certificate(CertificateId::of(&job.host));
+            matches!(job.work, Work::Complete { .. }) && stored.is_some_and(|record| record.order.is_none())
+        };
+        self.running.extract_if(.., is_dropped).for_each(|(op, _)| effects.cancel(op));
         let busy = self.running.values().chain(self.finished.iter().map(|(job, _)| job));
         let plan = plan(&self.published, &busy.map(|job| (job.subject(), job.clone())).collect(), now.host);
         if !plan.txn.changes.is_empty() {

@@ -4,6 +4,8 @@
 //! before it plans that host again. Every job starts from the store alone, so a new leader continues where the old
 //! one stopped. In particular an order and its key are committed before the CA is asked to validate or issue, and the
 //! order is given up only when the CA has ended it. That is why a change of leader cannot cause a second certificate.
+//!
+//! Wildcards are the exception: lego does their whole order in one job, which a new leader starts again.
 
 pub mod issuer;
 mod plan;
@@ -12,22 +14,33 @@ mod source;
 mod status;
 
 pub use plan::{Job, Plan, Work, plan};
-pub use record::{Fault, FaultKind, Outcome, record, renew};
+pub use record::{Fault, FaultKind, NOT_VALIDATED, Outcome, record, renew};
 pub use source::Source;
 pub(crate) use status::expires_in;
 pub use status::{State, Status, problems, status};
 
-use crate::Sensitive;
 use crate::model::{Challenge, RouteCertificate};
+use crate::store::View;
+use crate::{SecretId, Sensitive};
+use std::collections::BTreeSet;
 
-/// What nodes get for one host name.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// What nodes get for one host name, or for one secret with passwords.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostTls {
     pub host: String,
     /// PEM, like the key. Both are empty until there is a certificate.
     pub chain: String,
     pub key: Sensitive<String>,
     pub challenge: Option<Challenge>,
+    /// If it is set, nothing else is. Feature level 3.
+    pub passwords: Option<Passwords>,
+}
+
+/// The content of a route's `basic_auth` secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Passwords {
+    pub secret: SecretId,
+    pub file: Sensitive<Vec<u8>>,
 }
 
 impl HostTls {
@@ -39,7 +52,17 @@ impl HostTls {
             return None;
         }
         let (chain, key) = certified.map(|one| (one.chain.clone(), one.key.clone())).unwrap_or_default();
-        Some(Self { host: certificate.host.clone(), chain, key, challenge })
+        Some(Self { host: certificate.host.clone(), chain, key, challenge, passwords: None })
+    }
+
+    /// One for each secret that a route takes its passwords from.
+    pub fn of_passwords(view: &View) -> impl Iterator<Item = Self> {
+        let used: BTreeSet<_> =
+            view.routes().filter_map(|(_, route)| Some(route.options.basic_auth.as_ref()?.id)).collect();
+        used.into_iter().filter_map(|id| view.secret(id)).map(|secret| Self {
+            passwords: Some(Passwords { secret: secret.id, file: secret.spec.data.clone() }),
+            ..Self::default()
+        })
     }
 }
 

@@ -2,10 +2,11 @@
 
 use super::record::put;
 use super::source::{ACME, Source, wanted};
-use crate::model::{AcmeAccount, AcmeOrder, Issuers, RouteCa, RouteCertificate};
+use crate::model::{AcmeAccount, AcmeOrder, Issuers, RouteCa, RouteCertificate, Secret};
 use crate::store::{Change, ObjectRef, Precondition, Txn, View};
 use crate::{CertificateId, WallTime};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Jobs at a time that talk to the CA. As many again may run that do not, so a slow CA delays no other source.
@@ -45,6 +46,11 @@ pub enum Work {
         account: AcmeAccount,
         order: AcmeOrder,
     },
+    /// Have lego obtain a wildcard certificate by DNS-01. `variables` is the provider's secret, if it exists.
+    Delegate {
+        account: AcmeAccount,
+        variables: Option<Arc<Secret>>,
+    },
     /// Ask when to renew the chain.
     Advice {
         account: AcmeAccount,
@@ -57,9 +63,12 @@ impl Job {
     pub fn subject(&self) -> ObjectRef {
         match self.work {
             Work::CreateCa | Work::CreateAccountKey | Work::Register(_) => ObjectRef::Issuers,
-            Work::Load | Work::Sign(_) | Work::Order { .. } | Work::Complete { .. } | Work::Advice { .. } => {
-                ObjectRef::Certificate(CertificateId::of(&self.host))
-            }
+            Work::Load
+            | Work::Sign(_)
+            | Work::Order { .. }
+            | Work::Complete { .. }
+            | Work::Delegate { .. }
+            | Work::Advice { .. } => ObjectRef::Certificate(CertificateId::of(&self.host)),
         }
     }
 
@@ -110,6 +119,12 @@ pub fn plan(view: &View, running: &BTreeMap<ObjectRef, Job>, now: WallTime) -> P
         let steps = [next(record, &source, &issuers, now), next_contact(&source, &issuers, now)];
         for (at, work) in steps.into_iter().flatten() {
             if plan.is_due(at, now) {
+                let work = match (work, &source) {
+                    (Work::Order { account, .. }, Source::Acme(settings)) if host.starts_with("*.") => {
+                        Work::Delegate { account, variables: view.secret_by_name(&settings.dns.secret).cloned() }
+                    }
+                    (work, _) => work,
+                };
                 due.push(Job { host: host.to_owned(), source: source.clone(), work });
             }
         }

@@ -22,7 +22,10 @@ const RENEW_AFTER_MIN: Duration = Duration::from_secs(10);
 /// Between requests for renewal information, if the CA names no interval.
 const ADVICE_INTERVAL: Duration = HOUR.saturating_mul(6);
 /// Characters of an error. Much of it is the CA's text.
-const MESSAGE_MAX: usize = 1000;
+const MESSAGE_MAX: usize = 2000;
+
+/// Starts the message of an order whose validation has no result.
+pub const NOT_VALIDATED: &str = "the CA has not validated";
 
 /// The result of a [`Job`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -109,7 +112,10 @@ pub fn record(view: &View, job: &Job, outcome: Outcome, now: WallTime) -> Txn {
         Outcome::Failed(fault) => {
             new.failure = Some(back_off(&old.failure, &job.source, &fault, now));
             new.order.take_if(|_| matches!(fault.kind, FaultKind::OrderEnded | FaultKind::AccountGone));
-            if let Work::Order { account: used, .. } | Work::Complete { account: used, .. } = &job.work {
+            if let Work::Order { account: used, .. }
+            | Work::Complete { account: used, .. }
+            | Work::Delegate { account: used, .. } = &job.work
+            {
                 issuers.account.take_if(|account| fault.kind == FaultKind::AccountGone && account.key == used.key);
             }
         }
@@ -192,6 +198,9 @@ pub fn renew(view: &View, host: &str, force: bool, now: WallTime) -> Result<Txn,
         put(view, issuers.into(), &mut txn);
     }
     let failed = end_backoff(&mut new.failure)?;
+    // Some CAs never end an order that they cannot validate. One that is about to be issued is kept.
+    let is_stuck = new.failure.as_ref().is_some_and(|failure| failed && failure.message.starts_with(NOT_VALIDATED));
+    new.order.take_if(|_| is_stuck);
     let current = new.issued.as_ref().filter(|issued| issued.origin == source.origin());
     match current.map(|issued| issued.renew_at) {
         Some(None) => {

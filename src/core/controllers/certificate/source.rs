@@ -2,7 +2,7 @@
 
 use super::record::RETRY_AFTER_MAX;
 use crate::WallTime;
-use crate::model::{AcmeSettings, IssueFailure, RouteTls, Secret};
+use crate::model::{AcmeSettings, DnsSettings, IssueFailure, RouteTls, Secret};
 use crate::store::View;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -72,6 +72,10 @@ impl Source {
         for setting in [&settings.email, &settings.ca, &settings.eab_key_id, settings.eab_key.expose()] {
             digest.update(setting);
             digest.update([0]);
+        }
+        if settings.dns != DnsSettings::default() {
+            let DnsSettings { provider, secret, image, resolver } = &settings.dns;
+            digest.update([provider, secret, image, resolver].map(String::as_str).join(" "));
         }
         format!("{} {:.16x}", self.origin(), digest.finalize())
     }

@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 pub struct Observation {
     /// The requests that this node's proxy has finished. `None` if it did not respond.
     pub routes: Option<BTreeMap<ServiceId, Traffic>>,
+    /// Of the services whose canaries are being analysed.
+    pub canaries: BTreeMap<ServiceId, crate::canary::Sample>,
     /// Processes that the kernel has killed in containers that still run.
     pub oom_kills: BTreeMap<TaskId, u64>,
     pub log_lines_lost: u64,

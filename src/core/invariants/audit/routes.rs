@@ -15,7 +15,8 @@ pub(super) fn one_owner_per_host(view: &View, found: &mut Vec<String>) {
             }
         }
     }
-    let publishers = services().filter(|service| service.spec.endpoint.ports.iter().any(PortConfig::is_http_port));
+    let is_taken = |port: &PortConfig| view.proxy_settings().excludes(port);
+    let publishers = services().filter(|service| service.spec.endpoint.ports.iter().any(is_taken));
     found.extend(
         publishers.filter(|_| !routes.is_empty()).map(|service| format!("{} has the proxy's port", service.id)),
     );

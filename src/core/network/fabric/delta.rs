@@ -1,6 +1,6 @@
 //! Differences between two states, so that a change costs what it changes and not the size of the cluster.
 
-use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState};
+use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, NodeProxy};
 use crate::{NetworkId, NodeId, ServiceId, TaskId};
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
@@ -23,6 +23,8 @@ pub struct FabricDelta {
     pub removed_services: Vec<ServiceId>,
     pub endpoints: BTreeMap<TaskId, FabricEndpoint>,
     pub removed_endpoints: Vec<TaskId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<NodeProxy>,
 }
 
 /// The state a delta was made for is not the one held: ask for the whole.
@@ -48,7 +50,8 @@ impl FabricDelta {
 
     /// Nothing but endpoints, if anything.
     pub fn is_of_endpoints(&self) -> bool {
-        self.peers.is_empty()
+        self.proxy.is_none()
+            && self.peers.is_empty()
             && self.removed_peers.is_empty()
             && self.networks.is_empty()
             && self.removed_networks.is_empty()
@@ -66,6 +69,9 @@ impl FabricState {
             return Err(WrongBase { held: self.index, base: delta.base });
         }
         self.index = delta.index;
+        if let Some(proxy) = delta.proxy {
+            self.proxy = proxy;
+        }
         patch(&mut self.peers, delta.peers, &delta.removed_peers);
         patch(&mut self.networks, delta.networks, &delta.removed_networks);
         patch(&mut self.services, delta.services, &delta.removed_services);
@@ -104,6 +110,7 @@ pub(super) fn changes(old: &FabricState, new: &FabricState) -> FabricDelta {
         removed_services,
         endpoints,
         removed_endpoints,
+        proxy: (new.proxy != old.proxy).then(|| new.proxy.clone()),
     }
 }
 

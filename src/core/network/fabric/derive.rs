@@ -1,6 +1,6 @@
 //! From committed state to what one node's network must look like.
 
-use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, Routing};
+use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, NodeProxy, Routing};
 use crate::model::{
     Attachment, NamedEndpoint, Node, NodeState, PauseState, PublishMode, Service, ServiceSpec, Task, TaskState,
     stack_of,
@@ -34,7 +34,14 @@ pub fn derive(view: &View, me: NodeId) -> FabricState {
             endpoints.insert(attachment.id, endpoint);
         }
     }
-    FabricState { index: view.index(), peers: peers(view, Some(me)), networks, services, endpoints }
+    FabricState {
+        index: view.index(),
+        peers: peers(view, Some(me)),
+        networks,
+        services,
+        endpoints,
+        proxy: NodeProxy::of(view, me),
+    }
 }
 
 /// One per key: a host that left and joined again is two nodes with one key, and two tunnels with one

@@ -10,7 +10,7 @@ use super::derive::{
     visible_service, wanted_networks,
 };
 use super::exposure::Exposure;
-use super::{FabricDelta, FabricEndpoint, FabricPeer};
+use super::{FabricDelta, FabricEndpoint, FabricPeer, NodeProxy};
 use crate::model::{Attachment, Service, Task};
 use crate::store::{Changed, Delta, View};
 use crate::{NetworkId, NodeId, ServiceId, TaskId};
@@ -56,6 +56,8 @@ pub(crate) struct Fanout {
     /// A peer was changed or removed.
     peers_revoked: bool,
     pub peers_added: bool,
+    /// The proxy's settings differ.
+    proxy: bool,
 }
 
 /// What the leader remembers of the network state that it has sent in a session.
@@ -67,6 +69,7 @@ pub(crate) struct Subscriber {
     networks: BTreeSet<NetworkId>,
     /// Shares its memory with [`Topology::peers`].
     peers: OrdMap<NodeId, FabricPeer>,
+    proxy: NodeProxy,
 }
 
 impl Topology {
@@ -183,6 +186,7 @@ impl Fanout {
             ingress: ingress_of(&old.view) != ingress_of(&new.view),
             peers_revoked: !removed.is_empty() || put.keys().any(|node| old.peers.contains_key(node)),
             peers_added: !put.is_empty(),
+            proxy: old.view.proxy_settings() != new.view.proxy_settings(),
             old,
             exposures: RefCell::new(exposures),
             ..Self::default()
@@ -200,7 +204,7 @@ impl Fanout {
     /// Whether every subscriber must follow it. Otherwise only [`Self::nodes`] and the nodes that changed themselves
     /// must; the others get added peers whenever they follow next.
     pub fn is_for_everyone(&self) -> bool {
-        self.ingress || self.peers_revoked || !self.everyone.is_empty()
+        self.ingress || self.proxy || self.peers_revoked || !self.everyone.is_empty()
     }
 
     /// An endpoint as `me` sees it before and after the commit, given the view and its networks at each time.
@@ -231,7 +235,8 @@ impl Subscriber {
         let everyone = services.chain(topology.view.tasks_of_node(node).map(|task| Key::Endpoint(task.id))).collect();
         let from_nothing = Fanout { everyone, ingress: true, ..Fanout::default() };
         let index = topology.view.index();
-        let mut subscriber = Self { node, index, networks: BTreeSet::new(), peers: OrdMap::new() };
+        let mut subscriber =
+            Self { node, index, networks: BTreeSet::new(), peers: OrdMap::new(), proxy: NodeProxy::default() };
         let all = subscriber.follow(&from_nothing, topology).unwrap_or_default();
         (subscriber, FabricDelta { complete: true, base: 0, index, ..all })
     }
@@ -278,6 +283,10 @@ impl Subscriber {
         if !peers.ptr_eq(&self.peers) {
             (out.peers, out.removed_peers) = part(&self.peers, &peers);
             self.peers = peers;
+        }
+        let proxy = NodeProxy::of(&new.view, me);
+        if proxy != self.proxy {
+            (self.proxy, out.proxy) = (proxy.clone(), Some(proxy));
         }
         if out.is_empty() {
             return None;

@@ -23,7 +23,7 @@ pub(crate) use derive::receives;
 pub(crate) use fanout::{Fanout, Subscriber, Topology};
 pub use follow::follow;
 pub use outages::Outages;
-pub use routing::Routing;
+pub use routing::{NodeProxy, Routing};
 pub use status::{Denial, Denials, Drops, FabricStatus, NetworkStatus, Offloads, PeerStatus};
 
 use crate::model::{
@@ -166,4 +166,7 @@ pub struct FabricState {
     pub networks: OrdMap<NetworkId, FabricNetwork>,
     pub services: OrdMap<ServiceId, FabricService>,
     pub endpoints: OrdMap<TaskId, FabricEndpoint>,
+    /// Feature level 3.
+    #[serde(default)]
+    pub proxy: NodeProxy,
 }

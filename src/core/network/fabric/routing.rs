@@ -1,7 +1,12 @@
 //! What nodes need to know of a service to route HTTP requests to its tasks.
 
+use crate::NodeId;
 use crate::model::{ContainerSpec, Route, Service};
+use crate::model::{ProxySettings, RouteTls};
+use crate::store::View;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// A service's routes. Versions are compared with `FabricEndpoint::spec_version`, and are 0 while they do not matter,
 /// so an ordinary update changes nothing here.
@@ -17,6 +22,15 @@ pub struct Routing {
     /// Tasks of this version are being replaced, and listen on `earlier_ports`: one for each route.
     pub earlier_version: u64,
     pub earlier_ports: Vec<u16>,
+    /// A route with options has port 0 in both lists above, so a node that does not know the options cannot serve it.
+    /// Its ports are here, at the route's position. Feature level 3, like the following.
+    pub hidden_ports: Vec<u16>,
+    pub hidden_earlier_ports: Vec<u16>,
+    /// Hosts that had `tls: off` in an earlier spec. They stay on HTTP until they have a certificate.
+    pub were_plain: Vec<String>,
+    /// The proxies count the canaries' requests, and those that take longer than `max_latency`.
+    pub is_analysed: bool,
+    pub max_latency: Option<std::time::Duration>,
 }
 
 impl Routing {
@@ -25,22 +39,67 @@ impl Routing {
         if service.removing || spec.endpoint.routes.is_empty() {
             return Self::default();
         }
-        let canary_weight = service.canaries().and(spec.update.as_ref()).map_or(0, |update| update.canary_weight);
-        let canary_version = if canary_weight > 0 { service.spec_version } else { 0 };
+        let (analysis, fixed) = (service.canary_analysis(), service.canaries().and(spec.update.as_ref()));
+        let stepped = analysis.zip(service.update_status.as_ref()).map(|(it, status)| it.weight(status.canary_step));
         let (earlier_version, earlier_ports) = earlier(service).unwrap_or_default();
-        Self {
+        let mut routing = Self {
             routes: spec.endpoint.routes.clone(),
             wake: service.wakes() && service.paused.is_none(),
-            canary_version,
-            canary_weight,
+            canary_version: fixed.map_or(0, |_| service.spec_version),
+            canary_weight: stepped.or(fixed.map(|update| update.canary_weight)).unwrap_or(0),
             earlier_version,
             earlier_ports,
+            were_plain: were_plain(service),
+            is_analysed: analysis.is_some(),
+            max_latency: analysis.and_then(|analysis| analysis.max_latency),
+            ..Self::default()
+        };
+        if routing.routes.iter().any(|route| !route.options.is_empty()) {
+            routing.hidden_ports = routing.routes.iter().map(|route| route.port).collect();
+            routing.hidden_earlier_ports.clone_from(&routing.earlier_ports);
         }
+        for (at, route) in routing.routes.iter_mut().enumerate().filter(|(_, route)| !route.options.is_empty()) {
+            route.port = 0;
+            routing.earlier_ports.get_mut(at).into_iter().for_each(|port| *port = 0);
+        }
+        routing
+    }
+
+    /// Each route as its service has it, with the port of the tasks that are being replaced.
+    pub fn revealed(&self) -> impl Iterator<Item = (Route, Option<u16>)> {
+        self.routes.iter().enumerate().map(|(at, route)| {
+            let earlier = self.hidden_earlier_ports.get(at).or(self.earlier_ports.get(at)).copied();
+            (Route { port: self.hidden_ports.get(at).copied().unwrap_or(route.port), ..route.clone() }, earlier)
+        })
     }
 
     pub fn is_empty(&self) -> bool {
         self.routes.is_empty()
     }
+}
+
+/// The cluster's settings for a node's proxy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeProxy {
+    pub settings: Arc<ProxySettings>,
+    /// The node is not among those that serve routes.
+    pub is_excluded: bool,
+}
+
+impl NodeProxy {
+    pub fn of(view: &View, node: NodeId) -> Self {
+        let settings = view.proxy_settings();
+        Self { is_excluded: view.node(node).is_some_and(|node| !settings.runs_on(node)), settings }
+    }
+}
+
+fn were_plain(service: &Service) -> Vec<String> {
+    let earlier = service.previous_spec.iter().chain(service.history.iter().map(|record| &record.spec));
+    let routes = earlier.flat_map(|spec| &spec.endpoint.routes).filter(|route| route.tls == RouteTls::Off);
+    let plain: BTreeSet<&String> = routes.map(|route| &route.host).collect();
+    let now = service.spec.endpoint.routes.iter().filter(|route| route.tls != RouteTls::Off);
+    now.map(|route| &route.host).filter(|host| plain.contains(host)).cloned().collect()
 }
 
 /// When an update changes a route's port along with the container, the old tasks keep the old port until they are

@@ -156,7 +156,7 @@ pub fn ping(view: &View, from: &str, to: &str, port: Option<(Protocol, u16)>) ->
     Ok(steps.all)
 }
 
-/// The ways to a service: by its names, and from outside by its published ports.
+/// The ways to a service: by its names, and from outside by its routes and published ports.
 pub fn trace(view: &View, service: &Service) -> Vec<Step> {
     let (name, endpoint, mut steps) = (&service.spec.name, &service.spec.endpoint, Steps { view, all: Vec::new() });
     if !service.endpoint.pending_reason.is_empty() {
@@ -177,11 +177,12 @@ pub fn trace(view: &View, service: &Service) -> Vec<Step> {
     nodes.sort_by_cached_key(|node| node.display_name());
     let nodes = steps.some_of("nodes", nodes);
     nodes.iter().for_each(|node| steps.node_reaches(node.id, &tasks));
-    if service.endpoint.ports.is_empty() {
+    steps.routes(service, &nodes, &tasks);
+    if service.endpoint.ports.is_empty() && endpoint.routes.is_empty() {
         steps.say(
             "port",
             Check::Note,
-            "no published ports: the service is not reachable from outside the cluster".to_owned(),
+            "no published ports or routes: the service is not reachable from outside the cluster".to_owned(),
         );
     }
     for port in steps.some_of("ports", service.endpoint.ports.iter().collect()) {
@@ -270,6 +271,30 @@ impl<'a> Steps<'a> {
     ) {
         let at = port.map_or(addr.to_string(), |port| std::net::SocketAddr::new(addr, port).to_string());
         self.say(kind, Check::Probe { node, from, addr, port }, format!("{name} at {at}"));
+    }
+
+    /// Whether the tasks listen where the proxy delivers, and whether the proxies listen.
+    fn routes(&mut self, service: &Service, nodes: &[&std::sync::Arc<Node>], tasks: &[End<'a>]) {
+        let view = self.view;
+        let settings = view.proxy_settings();
+        for route in self.some_of("routes", service.spec.endpoint.routes.iter().collect()) {
+            self.say("route", Check::Note, format!("{route} forwards to port {}", route.port));
+            for task in tasks.iter().filter(|_| route.options.redirect.is_empty()) {
+                let own = task.networks(view).next().and_then(|network| task.on(network.id)).map(|(_, addr)| addr);
+                if let Some(addr) = own.or(task.places.first().map(|place| place.addr)) {
+                    self.probe("listens", &task.name, (task.node, Some(task.id)), addr, Some(route.port));
+                }
+            }
+            let port = settings.ports()[usize::from(route.tls != RouteTls::Off)];
+            for (node, addr) in nodes.iter().filter_map(|node| Some((node, node.status.addr?))) {
+                if settings.runs_on(node) {
+                    self.probe("proxy", &node.display_name(), (node.id, None), addr, Some(port));
+                }
+            }
+        }
+        if let Some(problem) = crate::route_auth::problem(view, service) {
+            self.say("route", Check::Fails, problem);
+        }
     }
 
     /// From the end backwards: whether the tasks listen, then whether the port leads there.

@@ -1,14 +1,10 @@
 //! Published ports: which service holds which on every node.
 
 use crate::ServiceId;
-use crate::model::{PortConfig, Protocol, PublishMode, Service};
+use crate::model::{DYNAMIC_PORTS, PortConfig, Protocol, PublishMode, Service};
 use crate::store::View;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 use std::sync::Arc;
-
-/// Where ports come from when none is named (as in Docker's swarm mode).
-const DYNAMIC_PORTS: RangeInclusive<u16> = 30000..=32767;
 
 /// Whether `port`, which `service` holds, was asked for by number and is not among those `wanted` now.
 pub(crate) fn is_given_up(service: &Service, port: &PortConfig, wanted: &[PortConfig]) -> bool {

@@ -47,7 +47,15 @@ pub(super) fn reach(
         plan.wake(due);
     }
     status.canary_since = Some(since);
-    status.message = waiting(&service.spec.name, count, status.slots, after);
+    status.message = match service.canary_analysis() {
+        Some(analysis) => {
+            let (step, steps, weight) =
+                (status.canary_step + 1, analysis.steps.len(), analysis.weight(status.canary_step));
+            let note = if status.canary_note.is_empty() { String::new() } else { format!("; {}", status.canary_note) };
+            format!("canary: {count} of {} updated; analysing step {step} of {steps}, {weight}%{note}", status.slots)
+        }
+        None => waiting(&service.spec.name, count, status.slots, after),
+    };
     0
 }
 

@@ -14,6 +14,7 @@ use super::slots::{Slot, SlotKey};
 use super::task::{create, desire, fresh};
 use super::version::{is_current, same_container};
 use crate::WallTime;
+use crate::canary::{PROMOTED, ROLLED_BACK};
 use crate::dependency::release;
 use crate::model::*;
 use crate::scheduler;
@@ -465,7 +466,9 @@ fn complete(
         true => (UpdateState::RollbackCompleted, "rollback completed"),
         false => (UpdateState::Completed, "update completed"),
     };
-    let message = behind.map_or(message.to_owned(), |behind| format!("{message}; {behind}"));
+    let is_verdict = |text: &&str| text.starts_with(ROLLED_BACK) || text.starts_with(PROMOTED);
+    let verdict = [status.message.as_str(), status.canary_note.as_str()].into_iter().find(is_verdict);
+    let message = [message].into_iter().chain(verdict).chain(behind.as_deref()).collect::<Vec<_>>().join("; ");
     let status = UpdateStatus { state, message, completed: Some(now), ..status };
     plan.add(vec![Change::ServiceUpdateStatus { service: service.id, status }]);
 }

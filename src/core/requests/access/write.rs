@@ -2,7 +2,7 @@
 
 use super::visible::{is_own, may_mount, may_use};
 use super::{Denied, Scope, powers};
-use crate::model::{BackupPolicy, Image, LABEL_NAMESPACE, Labels, ServiceSpec, TaskSpec, stack_of};
+use crate::model::{ANY_HOST, BackupPolicy, Image, LABEL_NAMESPACE, Labels, Service, ServiceSpec, TaskSpec, stack_of};
 use crate::store::{Change, Object, ObjectRef, Store, Txn, View};
 
 /// Whether the caller may have this written. `view` is the whole state, not the part that the scope sees.
@@ -176,6 +176,10 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
             }
             if let Some(secret) = task.container.secrets.iter().find(|secret| !may_mount(view, scope, secret.id)) {
                 return Err(scope.outside(&format!("the content of secret {}", secret.name)));
+            }
+            let takes_any = |service: &Service| service.spec.endpoint.routes.iter().any(|route| route.host == ANY_HOST);
+            if takes_any(service) && !view.service(service.id).is_some_and(|before| takes_any(before)) {
+                return Err(scope.outside("a route for any host"));
             }
             let before = view.service(service.id).map(|service| &service.spec.task);
             crate::image::check_access(view, scope, service)?;

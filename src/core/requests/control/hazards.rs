@@ -1,4 +1,4 @@
-//! Finds what in a change of services endangers the data in their volumes.
+//! Finds what in a change of services endangers the data in their volumes or behind their routes.
 
 use super::Refusal;
 use crate::model::*;
@@ -15,7 +15,8 @@ pub fn data_warnings(before: &View, txns: &[Txn]) -> Vec<String> {
         let (Change::Create(Object::Service(new)) | Change::Replace(Object::Service(new))) = change else {
             return None;
         };
-        Some(new).filter(|new| !new.removing && !new.spec.task.container.mounts.is_empty())
+        let is_exposed = !new.spec.task.container.mounts.is_empty() || !new.spec.endpoint.routes.is_empty();
+        Some(new).filter(|new| !new.removing && is_exposed)
     });
     let written: Vec<_> = written.collect();
     let mut store = Store::from_view(before.clone());
@@ -36,8 +37,13 @@ pub fn data_warnings(before: &View, txns: &[Txn]) -> Vec<String> {
         };
         let ended = old.into_iter().flat_map(|old| &old.spec.backups).filter(is_ended);
         let ended = ended.map(|policy| format!("volume {} is no longer backed up; its snapshots stay", policy.volume));
+        let opened =
+            old.into_iter().flat_map(|old| opened_routes(&old.spec.endpoint.routes, &new.spec.endpoint.routes));
+        let opened = opened.map(|(route, _)| format!("{}{} is no longer protected", route.host, route.path));
         warnings.extend(
             added
+                .chain(opened)
+                .chain(crate::route_auth::problem(&after, new))
                 .chain(replaced)
                 .chain(hidden)
                 .chain(ended)

@@ -101,6 +101,9 @@ pub fn update_service(
     if held && !task_changed && canaries == 0 {
         keep_canary(&old.spec, &mut spec);
     }
+    if !task_changed {
+        keep_old_tasks(old, &spec)?;
+    }
     if spec.task.log_driver != old.spec.task.log_driver {
         log_limits(&spec)?;
     }
@@ -202,6 +205,22 @@ fn changed_like(previous: &ServiceSpec, old: &ServiceSpec, new: &ServiceSpec) ->
     spec
 }
 
+/// Scaling down to the canaries would promote them without a verdict.
+fn keep_old_tasks(old: &Service, new: &ServiceSpec) -> Result<(), Refusal> {
+    let (Some(canaries), ServiceMode::Replicated { replicas }) = (old.canary_analysis().and(old.canaries()), &new.mode)
+    else {
+        return Ok(());
+    };
+    if *replicas > canaries || new.mode == old.spec.mode {
+        return Ok(());
+    }
+    Err(Refusal::NotNow(format!(
+        "scaling to {replicas} would leave only canaries that the analysis has not judged: first run \"swarm service \
+         promote {0}\" or \"swarm service rollback {0}\"",
+        new.name
+    )))
+}
+
 /// Canaries are for the update they are given with, and this is still that one.
 fn keep_canary(old: &ServiceSpec, new: &mut ServiceSpec) {
     if let Some(old) = &old.update {
@@ -209,6 +228,7 @@ fn keep_canary(old: &ServiceSpec, new: &mut ServiceSpec) {
         update.canary = old.canary;
         update.canary_promote_after = old.canary_promote_after;
         update.canary_weight = if new.endpoint.routes.is_empty() { 0 } else { old.canary_weight };
+        update.canary_analysis = old.canary_analysis.clone().filter(|_| !new.endpoint.routes.is_empty());
     }
 }
 

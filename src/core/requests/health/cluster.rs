@@ -83,6 +83,28 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
             "see \"swarm route ls\"; \"swarm route renew\" tries again",
         ));
     }
+    let routed: std::collections::BTreeMap<_, _> = view.routes().map(|(service, _)| (service.id, service)).collect();
+    for service in routed.values() {
+        let of = |code, message, remedy: String| super::problem_of(view, service, code, now, message, remedy);
+        if let Some(message) = crate::route_auth::problem(view, service) {
+            let remedy = "correct forward_auth, or deploy that service with a route".to_owned();
+            report(Problem { kind: Kind::Route, ..of("auth", message, remedy) }.critical_if(true));
+        }
+        let status = service.update_status.as_ref().filter(|_| service.canary_analysis().is_some());
+        if let Some(status) = status.filter(|status| status.canary_note.starts_with(crate::canary::NO_VERDICT)) {
+            let name = &service.spec.name;
+            let remedy = format!(
+                "wait for more requests, or run \"swarm service promote {name}\" or \"swarm service rollback {name}\""
+            );
+            report(of("canary", format!("the canary analysis has {}", status.canary_note), remedy));
+        }
+    }
+    let has_proxy =
+        |node: &std::sync::Arc<Node>| node.status.state != NodeState::Down && view.proxy_settings().runs_on(node);
+    if !routed.is_empty() && confirmed && !view.nodes().any(has_proxy) {
+        let message = "no route is served: no node that is up matches the constraints of --proxy-nodes".to_owned();
+        report(new(Kind::Route, CLUSTER, "nodes", message, "start or label a node, or change them").critical_if(true));
+    }
     if measured.store_bytes * 100 > measured.quota_bytes * STORE_PERCENT {
         let message = format!("{} of {} MiB used", measured.store_bytes >> 20, measured.quota_bytes >> 20);
         report(new(Kind::Store, CLUSTER, "quota", message, "remove services, configs or secrets"));

@@ -45,6 +45,13 @@ pub struct Constraint {
     values: Vec<Pattern>,
 }
 
+impl crate::model::ProxySettings {
+    /// Whether the node serves routes.
+    pub fn runs_on(&self, node: &Node) -> bool {
+        Constraint::parse_all(&self.nodes).unwrap_or_default().iter().all(|constraint| constraint.matches(node))
+    }
+}
+
 /// Why a text is no constraint.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadConstraint {

@@ -19,6 +19,24 @@ pub struct AcmeSettings {
     /// External account binding: the key's ID, and the key in base64url.
     pub eab_key_id: String,
     pub eab_key: Sensitive<String>,
+    /// Feature level 3.
+    #[serde(default)]
+    pub dns: DnsSettings,
+}
+
+/// The default image of lego. Its version 5 takes other arguments.
+pub const LEGO_IMAGE: &str = "goacme/lego:v4.35.2";
+
+/// How lego proves control of a wildcard's zone (DNS-01). An empty field is not set.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DnsSettings {
+    /// lego's code for it.
+    pub provider: String,
+    /// The name of a secret with the provider's variables, as `NAME=value` lines.
+    pub secret: String,
+    pub image: String,
+    /// `HOST:PORT`, in place of the leader's own resolvers.
+    pub resolver: String,
 }
 
 impl AcmeSettings {

@@ -65,6 +65,9 @@ pub struct ClusterSpec {
     /// Extension: where routes get their certificates.
     #[serde(default)]
     pub acme: Arc<AcmeSettings>,
+    /// Extension: how the nodes serve routes. Feature level 3.
+    #[serde(default)]
+    pub proxy: Arc<super::ProxySettings>,
     /// Extension: elected managers.
     #[serde(default)]
     pub managers: super::ManagerPolicy,
@@ -105,6 +108,7 @@ impl Default for ClusterSpec {
             spec_history_limit: 10,
             replace_after: None,
             restart_grace: None,
+            proxy: Arc::default(),
             acme: Arc::default(),
             managers: super::ManagerPolicy::default(),
         }

@@ -62,6 +62,11 @@ impl Service {
         let canary = self.spec.update.as_ref().map_or(0, |update| update.canary);
         (held && canary > 0).then_some(canary)
     }
+
+    /// The analysis of the canaries that hold the update.
+    pub fn canary_analysis(&self) -> Option<&super::CanaryAnalysis> {
+        self.canaries().and(self.spec.update.as_ref())?.canary_analysis.as_deref()
+    }
 }
 
 fn has_newer_contents_only(newer: &ServiceSpec, older: &ServiceSpec) -> bool {

@@ -1,12 +1,16 @@
 //! HTTP routes: the host names and paths at which every node's proxy serves a service.
 
-use super::{EndpointSpec, PortConfig, Protocol, PublishMode};
+use super::{EndpointSpec, PortConfig, Protocol, PublishMode, RouteOptions};
 use crate::SecretId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// The TCP ports that every node serves while a route exists.
+/// Where ports come from when none is named (as in Docker's swarm mode).
+pub const DYNAMIC_PORTS: std::ops::RangeInclusive<u16> = 30000..=32767;
+/// The host of a route that gets the requests for all names without a route. Feature level 3.
+pub const ANY_HOST: &str = "*";
+/// The TCP ports that every node serves while a route exists, by default.
 pub const HTTP_PORTS: [u16; 2] = [80, 443];
 /// Bytes of a host name (RFC 1035).
 pub const ROUTE_HOST_LEN_MAX: usize = 253;
@@ -22,6 +26,8 @@ pub struct Route {
     pub protocol: RouteProtocol,
     /// The same for all routes of the host.
     pub tls: RouteTls,
+    #[serde(default, skip_serializing_if = "RouteOptions::is_empty")]
+    pub options: RouteOptions,
 }
 
 /// What the proxy speaks to the tasks.
@@ -114,7 +120,8 @@ impl Route {
         // A character has up to four bytes. Punycode takes quadratic time, so longer text is not converted.
         let is_unicode = !host.is_ascii() && host.len() <= 4 * ROUTE_HOST_LEN_MAX;
         let host = is_unicode.then(|| idna::domain_to_ascii(host).ok()).flatten().unwrap_or(host.to_ascii_lowercase());
-        let host = host.strip_suffix('.').filter(|name| !name.is_empty() && !name.ends_with('.')).unwrap_or(&host);
+        let host =
+            host.strip_suffix('.').filter(|name| !name.is_empty() && !name.ends_with(['.', '*'])).unwrap_or(&host);
         let path = match path {
             "" | "/" => "/",
             path => path.strip_suffix('/').filter(|path| !path.ends_with('/')).unwrap_or(path),
@@ -124,6 +131,11 @@ impl Route {
 
     pub fn is_wildcard(&self) -> bool {
         self.host.starts_with("*.")
+    }
+
+    /// `protocol` as users write it.
+    pub fn protocol_name(&self) -> &'static str {
+        if self.options.https { "https" } else { self.protocol.name() }
     }
 
     /// Whether some host name matches both routes.
@@ -146,7 +158,7 @@ pub fn parent_domain(host: &str) -> &str {
 }
 
 impl PortConfig {
-    /// Whether it publishes a port that the proxy listens on.
+    /// Whether it publishes a port that the proxy listens on by default.
     pub fn is_http_port(&self) -> bool {
         self.protocol == Protocol::Tcp && HTTP_PORTS.contains(&self.published_port)
     }
@@ -171,6 +183,6 @@ impl EndpointSpec {
 
     /// The secrets that its routes use.
     pub fn route_secrets(&self) -> impl Iterator<Item = &RouteSecret> {
-        self.routes.iter().flat_map(|route| route.tls.secrets())
+        self.routes.iter().flat_map(|route| route.tls.secrets().chain(&route.options.basic_auth))
     }
 }

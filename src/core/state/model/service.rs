@@ -225,6 +225,9 @@ pub struct UpdateConfig {
     /// level 2.
     #[serde(default)]
     pub canary_weight: u32,
+    /// Extension: the canaries are judged by their requests. Feature level 3.
+    #[serde(default)]
+    pub canary_analysis: Option<Arc<super::CanaryAnalysis>>,
 }
 
 impl Eq for UpdateConfig {}
@@ -241,6 +244,7 @@ impl Default for UpdateConfig {
             canary: 0,
             canary_promote_after: None,
             canary_weight: 0,
+            canary_analysis: None,
         }
     }
 }
@@ -340,6 +344,11 @@ pub struct UpdateStatus {
     pub canary_since: Option<WallTime>,
     /// The canaries were found good: the rest follows.
     pub promoted: bool,
+    /// Of a canary analysis: the current step, counted from 0, and the latest figures in words. Feature level 3.
+    #[serde(default)]
+    pub canary_step: u32,
+    #[serde(default)]
+    pub canary_note: String,
 }
 
 impl UpdateStatus {
@@ -356,6 +365,8 @@ impl UpdateStatus {
             failures: 0,
             canary_since: None,
             promoted: false,
+            canary_step: 0,
+            canary_note: String::new(),
         }
     }
 
@@ -367,6 +378,7 @@ impl UpdateStatus {
     /// The rest follows the canaries.
     pub fn promote(&mut self) {
         self.promoted = true;
+        self.canary_note.clear();
         self.canary_since = None;
         self.message = "update in progress".to_owned();
     }

@@ -1,7 +1,7 @@
 //! The cluster's ACME settings.
 
 use super::{Refusal, invalid};
-use crate::model::AcmeSettings;
+use crate::model::{AcmeSettings, DnsSettings, Secret, stack_of};
 
 /// Bytes of each setting but the CA bundle.
 const TEXT_MAX: usize = 1024;
@@ -11,7 +11,9 @@ pub(super) fn settings(acme: &AcmeSettings) -> Result<(), Refusal> {
     let key = acme.eab_key.expose();
     let texts =
         [("Directory", &acme.directory), ("Email", &acme.email), ("EABKeyID", &acme.eab_key_id), ("EABKey", key)];
-    for (name, text) in texts {
+    let DnsSettings { provider, secret, image, resolver } = &acme.dns;
+    let dns = [("DNSProvider", provider), ("DNSSecret", secret), ("DNSImage", image), ("DNSResolver", resolver)];
+    for (name, text) in texts.into_iter().chain(dns) {
         if text.len() > TEXT_MAX || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
             return invalid(format!("Swarm.ACME.{name}: must be at most {TEXT_MAX} ASCII characters without spaces"));
         }
@@ -33,6 +35,12 @@ pub(super) fn settings(acme: &AcmeSettings) -> Result<(), Refusal> {
     if acme.ca.len() > CA_BYTES_MAX || !(is_pem || acme.ca.is_empty()) {
         return invalid(format!("Swarm.ACME.CA: must be PEM certificates of at most {} KiB", CA_BYTES_MAX / 1024));
     }
+    if provider == "manual" || !provider.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
+        return invalid("Swarm.ACME.DNSProvider: must be lego's code for an automatic provider, such as cloudflare");
+    }
+    if !image.is_empty() && !super::is_reference(image) {
+        return invalid(format!("Swarm.ACME.DNSImage: {image:?} is not a valid image reference"));
+    }
     if acme.eab_key_id.is_empty() != key.is_empty() {
         return invalid("Swarm.ACME: an external account binding needs both EABKeyID and EABKey");
     }
@@ -40,6 +48,29 @@ pub(super) fn settings(acme: &AcmeSettings) -> Result<(), Refusal> {
         return invalid("Swarm.ACME.EABKey: must be base64url, as the CA shows it");
     }
     Ok(())
+}
+
+/// The `NAME=value` lines of the DNS provider's secret. Errors name the line and repeat nothing of it.
+pub fn dns_variables(secret: &Secret) -> Result<Vec<(String, String)>, String> {
+    let name = &secret.spec.name;
+    // That stack's token could change it.
+    if stack_of(&secret.spec.labels).is_some() {
+        return Err(format!("secret {name} belongs to a stack; create one with \"swarm secret create\""));
+    }
+    let text = str::from_utf8(secret.spec.data.expose()).ok().filter(|text| !text.contains('\0'));
+    let text = text.ok_or_else(|| format!("secret {name} is not UTF-8 text; save it in that encoding"))?;
+    let lines = (1..).zip(text.trim_start_matches('\u{feff}').split('\n').flat_map(|line| line.trim().split('\r')));
+    let variable = |(number, line): (usize, &str)| {
+        let pair =
+            line.trim().trim_start_matches("export ").split_once('=').map(|(key, value)| (key.trim(), value.trim()));
+        let is_name = |key: &str| !key.is_empty() && key.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        let (key, value) = pair.filter(|(key, _)| is_name(key)).ok_or_else(|| {
+            format!("line {number} of secret {name} is not NAME=value; write one variable on each line")
+        })?;
+        let unquoted = ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
+        Ok((key.to_owned(), unquoted.unwrap_or(value).to_owned()))
+    };
+    lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(variable).collect()
 }
 
 fn is_https_url(url: &str) -> bool {

@@ -20,6 +20,7 @@ const MANAGER_WAIT_MIN: Duration = Duration::from_secs(3);
 pub fn cluster(spec: &ClusterSpec) -> Result<(), Refusal> {
     labels("Labels", &spec.labels)?;
     super::acme::settings(&spec.acme)?;
+    super::route_options::settings(&spec.proxy)?;
     managers(&spec.managers)?;
     if spec.node_cert_expiry < CERT_EXPIRY_MIN {
         return invalid("CAConfig.NodeCertExpiry: minimum certificate expiry time is: 1h0m0s");

@@ -32,6 +32,7 @@ pub fn ignored_in_service(spec: &ServiceSpec) -> Vec<String> {
     if spec.mode.is_global() && placement.max_replicas_per_node > 0 {
         warnings.push("TaskTemplate.Placement.MaxReplicas: ignored; a global service has one task per node".into());
     }
+    warnings.extend(super::route_options::warnings(spec));
     warnings
 }
 

@@ -17,7 +17,7 @@ const QUOTED_MAX: usize = 80;
 pub struct BadRoute {
     /// Position of the route in the list.
     pub index: usize,
-    /// The API's name of the field; its compose key is the same in lower case.
+    /// The API's name of the field; its compose key is the same in snake case.
     pub field: &'static str,
     /// Cause and remedy.
     pub reason: String,
@@ -25,6 +25,7 @@ pub struct BadRoute {
 
 pub(super) fn routes(spec: &ServiceSpec) -> Result<(), Refusal> {
     let routes = &spec.endpoint.routes;
+    super::route_options::analysis(spec)?;
     canary_weight(spec)?;
     if routes.is_empty() {
         return Ok(());
@@ -41,14 +42,7 @@ pub(super) fn routes(spec: &ServiceSpec) -> Result<(), Refusal> {
             spec.task.network_of
         ));
     }
-    match spec.endpoint.ports.iter().enumerate().find(|(_, port)| port.is_http_port()) {
-        Some((at, port)) => invalid(format!(
-            "EndpointSpec.Ports[{at}].PublishedPort: port {} is used by the proxy that serves the routes: remove it, \
-             a route needs no published port",
-            port.published_port
-        )),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 fn canary_weight(spec: &ServiceSpec) -> Result<(), Refusal> {
@@ -76,6 +70,7 @@ pub fn route_list(routes: &[Route]) -> Result<(), BadRoute> {
         host(route).map_err(|reason| bad("Host", reason))?;
         path(&route.path).map_err(|reason| bad("Path", reason))?;
         tls(route).map_err(|reason| bad("TLS", reason))?;
+        super::route_options::options(route).map_err(|(field, reason)| bad(field, reason))?;
         if route.port == 0 {
             let reason = format!("route {route} needs a port: give the one that the tasks listen on, such as 8080");
             return Err(bad("Port", reason));
@@ -97,7 +92,7 @@ pub fn route_list(routes: &[Route]) -> Result<(), BadRoute> {
     Ok(())
 }
 
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     let end = if text.chars().nth(QUOTED_MAX).is_some() { "..." } else { "" };
     format!("{:?}", format!("{text:.QUOTED_MAX$}{end}"))
 }
@@ -108,7 +103,7 @@ fn host(route: &Route) -> Result<(), String> {
     let is_allowed = |c: &char| matches!(c, 'a'..='z' | '0'..='9' | '-' | '.');
     let reason = if host.is_empty() {
         return Err("a route needs a host name, such as shop.example".to_owned());
-    } else if host.parse::<Ipv4Addr>().is_ok() {
+    } else if host == ANY_HOST || host.parse::<Ipv4Addr>().is_ok() {
         return Ok(());
     } else if host.trim_matches(['[', ']']).parse::<Ipv6Addr>().is_ok() {
         "IPv6 addresses are not supported; use a DNS name".to_owned()
@@ -138,7 +133,7 @@ fn host(route: &Route) -> Result<(), String> {
     Err(format!("{} is not a valid host name: {reason}", quoted(host)))
 }
 
-fn path(path: &str) -> Result<(), String> {
+pub(super) fn path(path: &str) -> Result<(), String> {
     let is_allowed = |c: &char| c.is_ascii_alphanumeric() || "/-._~!$&'()+,=:@".contains(*c);
     let reason = if path == "/" {
         return Ok(());
@@ -168,10 +163,7 @@ fn tls(route: &Route) -> Result<(), String> {
         _ if host.parse::<Ipv4Addr>().is_ok() => {
             Err(format!("{host} is an IP address, and HTTPS needs a host name: use a DNS name, or set tls to off"))
         }
-        RouteTls::Acme if route.is_wildcard() => Err(format!(
-            "ACME cannot issue a certificate for the wildcard {host} by HTTP-01: set tls to internal or off, or \
-             take the certificate from secrets"
-        )),
+        _ if host == ANY_HOST => Err("no certificate covers every host: set tls to off".to_owned()),
         RouteTls::Acme | RouteTls::Internal | RouteTls::Secrets(_) => Ok(()),
     }
 }
@@ -210,19 +202,18 @@ mod tests {
             ("shop.example/api", "/", "in the route's path"),
             ("a.example,b.example", "/", "a route for each"),
             ("[2001:db8::1]", "/", "IPv6"),
-            ("*", "/", "whole first label"),
+            ("*", "/", "TLS: no certificate covers every host"),
             ("a.*.example", "/", "whole first label"),
             ("my_shop.example", "/", "'_' is not allowed"),
             ("a\u{1b}.example", "/", r#""a\u{1b}.example" is not"#),
             ("shop.example..", "/", "1 to 63"),
             (".example", "/", "1 to 63"),
-            ("*.", "/", "whole first label"),
+            ("**", "/", "whole first label"),
             (&long_label, "/", "1 to 63"),
             (&long_name, "/", "...\" is not a valid host name: use at most 253"),
             ("-a.example", "/", "hyphen"),
             ("10.0.0.256", "/", "cannot be a number"),
             ("192.0.2.1", "/", "TLS: 192.0.2.1 is an IP address"),
-            ("*.shop.example", "/", "TLS: ACME cannot issue a certificate for the wildcard"),
             ("a.example", "api", "Path: \"api\" is not a valid path: start it with a slash"),
             ("a.example", "/api/*", "patterns"),
             ("a.example", "/a?b", "query"),

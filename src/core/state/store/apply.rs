@@ -306,8 +306,13 @@ fn pause(service: &mut Service, stamp: Stamp, message: String) {
 }
 
 fn roll_back(view: &View, service: &mut Service, stamp: Stamp, history_limit: u32, message: &str) {
-    let Some(previous) = service.previous_spec.take() else { return };
+    let Some(mut previous) = service.previous_spec.take() else { return };
     let left = Arc::clone(&service.spec);
+    // Nobody watches an automatic rollback, so it must not open a path.
+    let routes = crate::model::keep_protection(&left.endpoint.routes, &previous.endpoint.routes);
+    if routes != previous.endpoint.routes {
+        Arc::make_mut(&mut previous).endpoint.routes = routes;
+    }
     service.put_spec(previous, history_limit);
     service.hold_contents(view, &left);
     std::mem::swap(&mut service.spec_version, &mut service.previous_spec_version);
@@ -332,6 +337,7 @@ fn take_contents(view: &View, service: &mut Service, stamp: Stamp) {
     // Canaries are of the update they were given with.
     if let Some(update) = &mut spec.update {
         (update.canary, update.canary_promote_after, update.canary_weight) = (0, None, 0);
+        update.canary_analysis = None;
     }
     service.put_spec(Arc::new(spec), view.spec_history_limit());
     service.spec_version = fresh;

@@ -281,6 +281,7 @@ pub fn cluster(view: &View, spec: &ClusterSpec) -> Result<(), Refusal> {
     if *spec.acme != AcmeSettings::default() {
         feature::require(view, "Swarm.ACME")?;
     }
+    routes::settings(view, spec)?;
     if spec.managers != ManagerPolicy::default() {
         feature::require(view, "Swarm.Managers")?;
     }
@@ -301,6 +302,7 @@ pub fn cluster(view: &View, spec: &ClusterSpec) -> Result<(), Refusal> {
 
 /// Of another content of a secret.
 pub fn secret(view: &View, old: &Secret, spec: &SecretSpec) -> Result<(), Refusal> {
+    routes::secret_content(view, old, spec)?;
     let same = spec.data == old.spec.data && spec.templated == old.spec.templated;
     if same { Ok(()) } else { new_content(view, spec.data.expose().len()) }
 }

@@ -2,7 +2,7 @@
 
 use super::View;
 use crate::ServiceId;
-use crate::model::{Route, Service, parent_domain};
+use crate::model::{ProxySettings, Route, Service, parent_domain};
 use std::sync::Arc;
 
 /// Parent domain, host, service, and position among the service's routes. The parent domain comes first, so that all
@@ -26,6 +26,11 @@ pub(super) fn reindex(view: &mut View, old: Option<&Arc<Service>>, new: Option<&
 }
 
 impl View {
+    /// The defaults if there is no cluster.
+    pub fn proxy_settings(&self) -> Arc<ProxySettings> {
+        self.cluster().map(|cluster| cluster.spec.proxy.clone()).unwrap_or_default()
+    }
+
     /// The routes of all services that are not being removed. Those of one host are adjacent.
     pub fn routes(&self) -> impl Iterator<Item = (&Arc<Service>, &Route)> {
         self.routes.iter().filter_map(|key| self.route_at(key))

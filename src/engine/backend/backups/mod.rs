@@ -1,12 +1,11 @@
 //! Implements the API's port for backups on this host: restic runs in a helper container, on directories that are
 //! prepared here.
 
-mod helper;
 mod restic;
 mod restore;
 mod save;
 
-use super::on_own_thread;
+use super::{helper, on_own_thread};
 use crate::tasks::LocalEngine;
 use api::backend::{Answer, Archive, Backups, Failure, FileContent};
 use restic::Restic;

@@ -264,7 +264,7 @@ impl<'a> Restic<'a> {
         progress: Option<(&Turn, &str)>,
         retries: usize,
     ) -> Result<Report, Failure> {
-        let mut helper = Helper::new(&self.backups.engine);
+        let mut helper = Helper::new(&self.backups.engine, "backup");
         let mut spec = self.container(&helper, args)?;
         spec.mounts.extend(mount);
         helper.start(spec, &self.image, self.location.access.image()).await?;

@@ -100,7 +100,7 @@ impl BoundBackups {
             init: true,
             ..ContainerSpec::default()
         };
-        let (mut helper, mut said) = (Helper::new(&self.engine), VecDeque::new());
+        let (mut helper, mut said) = (Helper::new(&self.engine, "backup"), VecDeque::new());
         let files = helper.secrets(&[("hosts", "127.0.0.1 localhost\n::1 localhost\n")]);
         spec.mounts.push(helper::bind(files.map_err(|error| internal(&error))?.join("hosts"), "/etc/hosts", true));
         helper.start(spec, &image, &verify.image.name).await?;

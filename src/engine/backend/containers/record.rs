@@ -131,7 +131,9 @@ fn described(id: String, spec: ContainerSpec) -> ContainerRecord {
         aliases: network.aliases.clone(),
         interface: network.interface.clone(),
     });
-    let (host, env) = (host(&spec, &notes), notes.configured_env(&spec));
+    // A helper's variables may be credentials.
+    let env = if crate::backend::helper::is_helper(&id) { Vec::new() } else { notes.configured_env(&spec) };
+    let host = host(&spec, &notes);
     ContainerRecord {
         name: name_of(&spec),
         networks: networks.collect(),

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use proxy::protocol::{self, Certificate, Command, Counters, Event, Route};
+use proxy::protocol::{self, Certificate, Command, Counters, Event, Route, Settings};
 use proxy::{Limits, Options};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
@@ -50,6 +50,7 @@ pub fn route(backends: &[SocketAddr]) -> Route {
         address: *address,
         weight: 1,
         local: false,
+        canary: 0,
     };
     let backends = backends.iter().map(backend).collect();
     Route {
@@ -120,12 +121,13 @@ impl Proxy {
     }
 
     pub async fn set_routes(&mut self, routes: Vec<Route>) {
-        self.apply(Command::Routes { sequence: 7, routes }).await;
+        self.apply(Command::Routes { sequence: 7, routes, settings: Settings::default(), reachable: None }).await;
     }
 
     pub async fn set_certificates(&mut self, certificates: Vec<Certificate>) -> Vec<String> {
         let challenges = BTreeMap::from([("token".into(), "token.thumbprint".into())]);
-        self.apply(Command::Certificates { sequence: 7, certificates, challenges }).await
+        let (validating, passwords) = (vec!["new.test".into()], BTreeMap::new());
+        self.apply(Command::Certificates { sequence: 7, certificates, challenges, validating, passwords }).await
     }
 
     pub async fn counters(&mut self) -> Counters {

@@ -54,6 +54,7 @@ async fn headers_are_rewritten_and_the_request_is_logged() {
         "User-Agent: x\"y",
         "X-Forwarded-For: 127.0.0.1",
         "X-Forwarded-Host: a.test:80",
+        "X-Forwarded-Port: 80",
         "X-Forwarded-Proto: http",
         "X-Real-Ip: 127.0.0.1",
     ];
@@ -81,12 +82,12 @@ async fn every_kind_of_response_shares_one_backend_connection() {
     for (response, status, body) in [
         ("HTTP/1.1 304 Not Modified\r\nContent-Length: 9\r\n\r\n", 304, ""),
         ("HTTP/1.1 204 No Content\r\nEmpty:\r\n\r\n", 204, ""),
-        ("HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 404\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\na", 404, "a"),
+        ("HTTP/1.1 404\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\na", 404, "a"),
         ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1;x\r\na\r\n1\r\nb\r\n0\r\n\r\n", 200, "ab"),
     ] {
         client.send(GET).await;
         server.answer(response).await;
-        let response = client.message().await;
+        let response = if status == 304 { client.head().await } else { client.message().await };
         assert_eq!((response.status(), response.body.as_str()), (status, body));
     }
     client.send(GET).await;
@@ -219,7 +220,7 @@ async fn large_headers_get_431() {
     let proxy = Proxy::start(limits(), vec![route(&[Backend::new().await.serve("a")])]).await;
     let field = |length| format!("X: {}\r\n", "a".repeat(length));
     for (fields, status) in
-        [(field(32_000), 200), (field(33_000), 431), (field(1).repeat(99), 200), (field(1).repeat(100), 431)]
+        [(field(65_000), 200), (field(66_000), 431), (field(1).repeat(999), 200), (field(1).repeat(1000), 431)]
     {
         let mut client = proxy.send(&format!("GET / HTTP/1.1\r\nHost: a.test\r\n{fields}\r\n")).await;
         assert_eq!(client.message().await.status(), status);

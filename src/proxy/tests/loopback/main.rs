@@ -7,4 +7,6 @@ mod harness;
 mod http1;
 mod http2;
 mod lifecycle;
+mod options;
+mod real_apps;
 mod tls;

@@ -51,6 +51,16 @@ pub async fn connect(
 async fn http_redirects_except_for_challenges() {
     let mut proxy = Proxy::start(limits(), vec![Route { tls: true, ..route(&[]) }]).await;
     proxy.set_certificates(Vec::new()).await;
+    assert_eq!(proxy.connect().await.request(GET).await.status(), 503, "HTTPS would fail");
+    let own = certificate(&["a.test"]);
+    proxy.set_certificates(vec![own.clone()]).await;
+    let mut secure = Peer::new(connect(&proxy, "a.test", &own, "http/1.1").await.unwrap());
+    assert_eq!(
+        secure.request(&GET.replacen('/', "/.well-known/acme-challenge/token", 1)).await.body,
+        "token.thumbprint"
+    );
+    let placeholder = connect(&proxy, "new.test", &own, "http/1.1").await.unwrap_err();
+    assert!(placeholder.to_string().contains("invalid peer certificate"), "{placeholder}");
     let mut client = proxy.connect().await;
     let mut get = async |path| client.request(&format!("GET {path} HTTP/1.1\r\nHost: A.test:80\r\n\r\n")).await;
     let response = get("//b.test/?x=1").await;

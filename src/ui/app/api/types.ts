@@ -187,6 +187,21 @@ export interface HttpRoute extends Row {
   Service: string;
   Stack?: string;
   ScalesToZero?: true;
+  /** In nanoseconds. */
+  Timeout?: number;
+  MaxBody?: number;
+  Sticky?: string;
+  BasicAuthSecret?: string;
+  ForwardAuth?: string;
+  ForwardAuthHeaders?: string[];
+  Allow?: string[];
+  RateLimit?: string;
+  RequestHeaders?: Record<string, string>;
+  ResponseHeaders?: Record<string, string>;
+  Redirect?: string;
+  StripPrefix?: true;
+  Compress?: true;
+  Maintenance?: string;
   Backends: number;
   Certificate?: {
     Source: string;
@@ -196,6 +211,14 @@ export interface HttpRoute extends Row {
     Error?: string;
     NextAttemptAt?: string;
   };
+}
+
+export interface ProxySettings {
+  TrustedProxies?: string[];
+  HealthPath?: string;
+  HTTPPort?: number;
+  HTTPSPort?: number;
+  Nodes?: string[];
 }
 
 /** A secret or config, without its data. */

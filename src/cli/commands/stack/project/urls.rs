@@ -15,10 +15,12 @@ const NOT_HTTP: [i64; 12] = [22, 25, 53, 1433, 1883, 3306, 5432, 5672, 6379, 909
 /// One line for each URL. The deploy has succeeded, so what cannot be found out is left out.
 pub async fn page(client: &Client, stack: &Stack) -> String {
     let mut lines = BTreeSet::new();
+    let has_routes = stack.services.iter().any(|service| !service.spec.endpoint.routes.is_empty());
+    let listed = if has_routes { client.get("/routes").await.unwrap_or_default() } else { Value::Null };
     for spec in stack.services.iter().map(|service| &service.spec) {
         for route in &spec.endpoint.routes {
-            let scheme = if route.tls == RouteTls::Off { "http" } else { "https" };
-            lines.insert((spec.name.clone(), format!("{scheme}://{}{}", route.host, route.path)));
+            let origin = crate::commands::route::origin(&listed["Proxies"], &route.host, route.tls == RouteTls::Off);
+            lines.insert((spec.name.clone(), origin + &route.path));
         }
     }
     if stack.services.iter().any(|service| !service.spec.endpoint.ports.is_empty()) {

@@ -30,6 +30,7 @@ mod rebalance;
 mod rehearsal;
 mod release;
 mod restart;
+mod route_options;
 mod routes;
 mod scale;
 mod scale_to_zero;

@@ -13,14 +13,14 @@ use std::time::Duration;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-fn world() -> World {
+pub(super) fn world() -> World {
     let mut world = World::upgraded(3);
     world.watch = Some(Box::new(|view| assert_eq!(audit(view), [])));
     world
 }
 
 /// A service of `stack` (empty: none) with one route, given as `HOST[/PATH]`.
-fn routed(name: &str, stack: &str, route: &str) -> ServiceSpec {
+pub(super) fn routed(name: &str, stack: &str, route: &str) -> ServiceSpec {
     let mut spec = replicated(name, "web:1", 3);
     spec.labels.extend((!stack.is_empty()).then(|| (LABEL_NAMESPACE.to_owned(), stack.to_owned())));
     let (host, path) = route.split_at(route.find('/').unwrap_or(route.len()));
@@ -28,18 +28,18 @@ fn routed(name: &str, stack: &str, route: &str) -> ServiceSpec {
     spec
 }
 
-fn publishing(published_port: u16, mode: PublishMode, protocol: Protocol) -> ServiceSpec {
+pub(super) fn publishing(published_port: u16, mode: PublishMode, protocol: Protocol) -> ServiceSpec {
     let mut spec = replicated("edge", "edge:1", 1);
     spec.endpoint.ports = vec![PortConfig { target_port: 80, published_port, mode, protocol, ..PortConfig::default() }];
     spec
 }
 
-fn propose(world: &World, spec: ServiceSpec) -> Result<Txn, Refusal> {
+pub(super) fn propose(world: &World, spec: ServiceSpec) -> Result<Txn, Refusal> {
     control::create_service(&world.view(), spec, ServiceId(77), world.now)
 }
 
 #[track_caller]
-fn assert_refused(world: &World, spec: ServiceSpec, reason: &str) {
+pub(super) fn assert_refused(world: &World, spec: ServiceSpec, reason: &str) {
     let error = propose(world, spec).expect_err("it is refused").to_string();
     assert!(error.contains(reason), "{error}");
 }

@@ -184,6 +184,7 @@ impl Wild {
             canary: self.count(&[0, 0, 0, 0, 0, 0, 1]),
             canary_promote_after: self.seldom(Self::time),
             canary_weight: 0,
+            canary_analysis: None,
         }
     }
 

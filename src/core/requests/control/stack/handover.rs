@@ -48,8 +48,9 @@ impl Handover {
 }
 
 /// Whether what a service gives up by changing from `old` to `new` may keep another of `wanted` from being written.
-fn obstructs_routes(old: &ServiceSpec, new: &ServiceSpec, wanted: &[&ServiceSpec]) -> bool {
-    let has_http_port = |spec: &ServiceSpec| spec.endpoint.ports.iter().any(PortConfig::is_http_port);
+fn obstructs_routes(view: &View, old: &ServiceSpec, new: &ServiceSpec, wanted: &[&ServiceSpec]) -> bool {
+    let is_taken = |port: &PortConfig| view.proxy_settings().excludes(port);
+    let has_http_port = |spec: &ServiceSpec| spec.endpoint.ports.iter().any(is_taken);
     let mut others = wanted.iter().filter(|other| other.name != new.name);
     if has_http_port(old) {
         return !new.endpoint.routes.is_empty() && others.any(|other| !other.endpoint.routes.is_empty());
@@ -80,7 +81,7 @@ impl Deployment {
             };
             let (released, kept): (Vec<_>, Vec<_>) =
                 old.endpoint.ports.iter().cloned().partition(|port| is_given_up(&old, port, ports) && moves(port));
-            let yields_routes = obstructs_routes(&old.spec, spec, wanted);
+            let yields_routes = obstructs_routes(&view, &old.spec, spec, wanted);
             if released.is_empty() && !old.spec.endpoint.ports.iter().any(moves) && !yields_routes {
                 continue;
             }

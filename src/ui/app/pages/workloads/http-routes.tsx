@@ -2,7 +2,7 @@
 import { Download, Globe } from "lucide-preact";
 import { useState } from "preact/hooks";
 import { api, path } from "../../api/client";
-import type { HttpRoute } from "../../api/types";
+import type { HttpRoute, ProxySettings } from "../../api/types";
 import {
   ActionButton,
   ActionDialog,
@@ -23,6 +23,7 @@ import {
 } from "../../components";
 import { count, errorMessage } from "../../lib/format";
 import { matches } from "../../lib/list";
+import { proxySettings, routeOptions } from "../../lib/route-options";
 import { isPhone } from "../../state/display";
 import { useResource } from "../../state/resource";
 import { param } from "../../state/router";
@@ -44,6 +45,17 @@ export function RouteLink({ route }: { route: HttpRoute }) {
 function Backends({ route: { Backends, ScalesToZero } }: { route: HttpRoute }) {
   if (Backends > 0) return <Badge tone="ok">{count(Backends)} ready</Badge>;
   return ScalesToZero ? <Badge>asleep</Badge> : <Badge tone="bad">none ready</Badge>;
+}
+
+/** One line that fits the row; its title has all of it. */
+function Options({ route }: { route: HttpRoute }) {
+  const options = routeOptions(route).map((option) => option.join(": "));
+  if (options.length === 0) return null;
+  return (
+    <span class="cell-detail route-options" title={options.join("\n")}>
+      {options.join(" · ")}
+    </span>
+  );
 }
 
 const SOURCES: Record<string, string> = { acme: "ACME", internal: "cluster CA", secret: "from a secret" };
@@ -94,6 +106,7 @@ const COLUMNS: Column<HttpRoute>[] = [
     cell: (route) => (
       <>
         <RouteLink route={route} />
+        <Options route={route} />
         {isPhone.value && (
           <span class="cell-detail">
             <Backends route={route} /> <Certificate route={route} />
@@ -156,11 +169,12 @@ async function downloadRoot() {
 
 export function RoutesPage() {
   const all = httpRoutes.all;
-  const list = useResource<{ Proxies: { Errors: { Node: string; Message: string }[] } }>(
+  const list = useResource<{ Proxies: { Settings?: ProxySettings; Errors: { Node: string; Message: string }[] } }>(
     all.length > 0 ? "/routes" : undefined,
     { poll: PROXY_POLL_MS },
   );
   const errors = list.data?.Proxies.Errors ?? [];
+  const settings = proxySettings(list.data?.Proxies.Settings);
   const root = all.some((route) => route.TLS === "internal" && route.Certificate?.State === "valid") && (
     <Button icon={Download} title="swarm route ca" onClick={() => void downloadRoot()}>
       CA certificate
@@ -186,6 +200,7 @@ export function RoutesPage() {
           {errors.length > 5 && `; and ${count(errors.length - 5)} more`}
         </Notice>
       )}
+      {settings.length > 0 && <p class="muted">{settings.join(" · ")}</p>}
       <div class="toolbar">
         <SearchFilter label="Filter routes" />
       </div>

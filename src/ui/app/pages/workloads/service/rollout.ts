@@ -66,6 +66,8 @@ export function rolloutOf(service: Service, tasks: readonly Task[]): Rollout | u
 }
 
 function canaryMessage(message: string): string {
+  const analysis = /; analysing (.*)/.exec(message)?.[1];
+  if (analysis) return `The analysis is at ${analysis}.`;
   const automatic = /waiting for (\w+), /.exec(message)?.[1];
   return automatic ? `It is promoted automatically once it has been up for ${automatic}.` : "";
 }

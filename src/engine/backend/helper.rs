@@ -1,4 +1,4 @@
-//! Helper containers: each runs one command for a backup, and is removed when it ends or is dropped.
+//! Helper containers: each runs one command for a backup or a system task, and is removed when it ends or is dropped.
 
 use crate::backend::{blocking, internal};
 use crate::tasks::{LocalEngine, Notes};
@@ -24,6 +24,8 @@ const LINE_BYTES_MAX: usize = 16 << 20;
 pub(super) struct Helper {
     engine: LocalEngine,
     id: String,
+    /// A part of its name.
+    purpose: &'static str,
     output: Option<Attached>,
     /// What has been read of stdout and of stderr, and not returned.
     partial: [Vec<u8>; 2],
@@ -60,15 +62,19 @@ pub(super) fn bind(source: impl Into<PathBuf>, target: impl Into<PathBuf>, read_
 }
 
 impl Helper {
-    pub fn new(engine: &LocalEngine) -> Self {
+    pub fn new(engine: &LocalEngine, purpose: &'static str) -> Self {
         let id = format!("{:032x}{ID_SUFFIX}", rand::random::<u128>());
-        Self { engine: engine.clone(), id, output: None, partial: Default::default() }
+        Self { engine: engine.clone(), id, purpose, output: None, partial: Default::default() }
     }
 
     /// Writes files to a directory in memory, and returns its path.
     pub fn secrets(&self, files: &[(&str, &str)]) -> io::Result<PathBuf> {
         let dir = self.engine.secrets.folder(&self.id)?;
-        files.iter().try_for_each(|(name, content)| std::fs::write(Path::new(&dir).join(name), content)).map(|()| dir)
+        for (name, content) in files {
+            let path = Path::new(&dir).join(name);
+            path.parent().map_or(Ok(()), std::fs::create_dir_all).and_then(|()| std::fs::write(&path, content))?;
+        }
+        Ok(dir)
     }
 
     /// `spec` gets its root file system from `image`, whose name is `image_name`.
@@ -76,7 +82,7 @@ impl Helper {
         let (images, id, of) = (self.engine.images.clone(), self.id.clone(), image.clone());
         spec.rootfs = blocking(move || images.prepare(&id, &of).map_err(|error| internal(&error))).await?.path;
         // restic takes a lock for stale if its own host name is on it and the PID is free.
-        spec.hostname = format!("swarm-backup-{}", &self.id[..12]);
+        spec.hostname = format!("swarm-{}-{}", self.purpose, &self.id[..12]);
         // Under pressure, the services come first.
         (spec.resources.cpu_shares, spec.oom_score_adj) = (256, 800);
         let (name, image, image_id) = (spec.hostname.clone(), image_name.to_owned(), image.id.to_string());
@@ -145,6 +151,6 @@ async fn remove(engine: LocalEngine, id: String) {
         engine.images.release(&name).map_err(|error| internal(&error))
     });
     if let Err(error) = deleted.and(released.await) {
-        tracing::warn!(container = id, %error, "failed to remove a backup's helper container");
+        tracing::warn!(container = id, %error, "failed to remove a helper container");
     }
 }
