@@ -1,6 +1,7 @@
-"""Measures the HTTP proxy beside Caddy and Traefik.
+"""Measures the HTTP proxy beside nginx, HAProxy, Caddy and Traefik.
 
-Run it with `make bench-proxy`; docs/internals/benchmarks.md has the method.
+Run it with `make bench-proxy`; docs/internals/benchmarks.md has the method. tests/proxy starts its proxies with the
+functions of this module.
 """
 
 import json
@@ -8,14 +9,17 @@ import os
 import re
 import resource
 import shutil
+import signal
+import socket
 import statistics
 import subprocess
 import sys
 import tarfile
 import tempfile
+import threading
 import time
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -27,6 +31,9 @@ CONNECTIONS = 64
 MANY_CONNECTIONS = 1000
 # wrk needs several seconds for that many TLS handshakes.
 MEMORY_SECONDS = {"http": 5, "https": 20}
+# Peak RSS is read after this many distinct clients have used a route with a rate limit.
+CLIENT_COUNTS = (1000, 100_000, 200_000)
+CORES = len(os.sched_getaffinity(0))
 BACKEND_PORT = 8080
 BODY = "x" * 100
 # A route is either HTTP or HTTPS, so each scheme has its own name for the host.
@@ -44,6 +51,100 @@ http {{
     keepalive_requests 1000000000;
     server {{ listen 80 backlog=4096; return 200 {BODY}; }}
 }}
+"""
+
+NGINX_PROXY = """
+daemon off;
+user root;
+worker_processes %(cores)d;
+pid nginx.pid;
+events { worker_connections 4096; }
+http {
+    log_format json escape=json '{"time":"$time_iso8601","client":"$remote_addr","scheme":"$scheme",'
+        '"protocol":"$server_protocol","method":"$request_method","host":"$host","path":"$uri","status":$status,'
+        '"bytes":$body_bytes_sent,"duration":$request_time,"task":"$upstream_addr","user_agent":"$http_user_agent"}';
+    access_log nginx.log json buffer=64k flush=1s;
+    client_body_temp_path nginx-body;
+    proxy_temp_path nginx-proxy;
+    fastcgi_temp_path nginx-fastcgi;
+    scgi_temp_path nginx-scgi;
+    uwsgi_temp_path nginx-uwsgi;
+    keepalive_requests 1000000000;
+    ssl_protocols TLSv1.2 TLSv1.3;
+    ssl_certificate cert.pem;
+    ssl_certificate_key key.pem;
+    upstream backend { server %(backend)s; keepalive 2048; keepalive_requests 1000000000; }
+    map $http_upgrade $connection_upgrade { default upgrade; "" ""; }
+    proxy_http_version 1.1;
+    proxy_set_header Host $http_host;
+    proxy_set_header Upgrade $http_upgrade;
+    proxy_set_header Connection $connection_upgrade;
+    proxy_set_header X-Forwarded-For $remote_addr;
+    proxy_set_header X-Forwarded-Host $http_host;
+    proxy_set_header X-Forwarded-Proto $scheme;
+    proxy_set_header X-Real-IP $remote_addr;
+    proxy_set_header Forwarded 'for=$remote_addr;host="$http_host";proto=$scheme';
+    %(directives)s
+    server { listen %(http_port)d reuseport backlog=4096; listen %(https_port)d ssl http2 reuseport backlog=4096;
+        return 404; }
+    server { listen %(http_port)d; server_name %(http)s; location / { proxy_pass http://backend; } }
+    server { listen %(https_port)d; server_name %(https)s; location / { proxy_pass http://backend; } }
+}
+"""
+
+HAPROXY = """
+global
+    nbthread {cores}
+    maxconn 4096
+ring access
+    format raw
+    size 1048576
+    server file unix@{work}/haproxy.sock
+defaults
+    mode http
+    timeout connect 2s
+    timeout client 75s
+    timeout server 60s
+backend tasks
+    http-reuse always
+    server task {backend}
+"""
+HAPROXY_FRONTEND = """
+frontend {scheme}
+    bind :{port} {options}
+    log ring@access local0
+    log-format '{log}'
+    http-request capture req.fhdr(host) len 256
+    http-request capture req.fhdr(user-agent) len 1024
+    http-request set-header X-Forwarded-For %[src]
+    http-request set-header X-Forwarded-Host %[req.fhdr(host)]
+    http-request set-header X-Forwarded-Proto {scheme}
+    http-request set-header X-Real-IP %[src]
+    http-request set-header Forwarded 'for=%[src];host="%[req.fhdr(host)]";proto={scheme}'
+    use_backend tasks if {{ req.hdr(host),field(1,:) -i {name} }}
+"""
+HAPROXY_LOG = (
+    '{"time":"%tr","client":"%ci","scheme":"%f","protocol":"%HV","method":"%HM","host":"%[capture.req.hdr(0),json]",'
+    '"path":"%HP","status":%ST,"bytes":%B,"duration_ms":%Ta,"task":"%s","user_agent":"%[capture.req.hdr(1),json]"}'
+)
+
+# For wrk: one request from each client address after the first argument, up to the second. Prints how many failed.
+DISTINCT_CLIENTS = """
+function init(arguments)
+    client, left, failed = tonumber(arguments[1]), arguments[2] - arguments[1], 0
+end
+function request()
+    client = client + 1
+    local address = string.format("100.%d.%d.%d", 64 + client / 65536, client / 256 % 256, client % 256)
+    return wrk.format("GET", "/", {["X-Forwarded-For"] = address})
+end
+function response(status)
+    left, failed = left - 1, failed + (status == 200 and 0 or 1)
+    if left == 0 then
+        print("failed " .. failed)
+        os.exit(0)
+    end
+end
 """
 
 # Prints the seconds from connecting to the end of the response.
@@ -103,32 +204,48 @@ def wait_until(what: str, condition: Callable[[], bool]) -> None:
 class Host:
     """The only host of a `swarm dev` cluster."""
 
-    def __init__(self, binary: Path, work: Path, cleanup: ExitStack) -> None:
+    def __init__(self, binary: Path, work: Path, cleanup: ExitStack, name: str) -> None:
         self.binary, self.work, self.cleanup = binary, work, cleanup
-        run(binary, "dev", "up", "--name", CLUSTER, "--nodes", "1", "--data-root", work / "data")
-        cleanup.callback(run, binary, "dev", "down", "--name", CLUSTER)
-        host = json.loads(run(binary, "dev", "ls", "--name", CLUSTER, "--format", "json"))
+        run(binary, "dev", "up", "--name", name, "--nodes", "1", "--data-root", work / "data")
+        cleanup.callback(run, binary, "dev", "down", "--name", name)
+        host = json.loads(run(binary, "dev", "ls", "--name", name, "--format", "json"))
         self.address: str = host["Address"]
         self.socket: str = host["Socket"]
-        self.enter = [str(binary), "dev", "exec", "--name", CLUSTER, "1", "--"]
+        self.enter = [str(binary), "dev", "exec", "--name", name, "1", "--"]
 
     def swarm(self, *arguments: str | Path) -> str:
         return run(self.binary, "-H", f"unix://{self.socket}", *arguments)
 
-    def start(self, name: str, config: object, *command: str) -> int:
-        """Runs a proxy with `config` in NAME.json and returns its process ID."""
-        (self.work / f"{name}.json").write_text(json.dumps(config))
+    def start(self, name: str, config: str, *command: str) -> int:
+        """Runs a proxy with `config` in the file that is its last argument, and returns its process ID."""
+        (self.work / command[-1]).write_text(config)
         environment = {**os.environ, "XDG_DATA_HOME": str(self.work), "XDG_CONFIG_HOME": str(self.work)}
         with (self.work / f"{name}.out").open("w") as output:
             process = subprocess.Popen(
-                [*self.enter, name, *command], cwd=self.work, env=environment, stdout=output, stderr=output
+                [*self.enter, name, *command],
+                cwd=self.work,
+                env=environment,
+                stdout=output,
+                stderr=output,
+                process_group=0,
             )
-        self.cleanup.callback(process.wait)
-        self.cleanup.callback(process.kill)
+
+        def stop() -> None:
+            if process.poll() is not None:
+                print(f"{name} exited:\n{(self.work / f'{name}.out').read_text()}", file=sys.stderr)
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+
+        self.cleanup.callback(stop)
         return process.pid
 
-    def answers(self, url: str) -> bool:
-        curl = [*self.enter, "curl", "--silent", "--insecure", "--noproxy", "*", "--max-time", "5", url]
+    def proxy_pid(self) -> int | None:
+        found = subprocess.run(["pgrep", "--full", f"^swarm proxy .*{self.work}/"], capture_output=True).stdout
+        return int(found) if found else None
+
+    def answers(self, url: str, *options: str) -> bool:
+        curl = [*self.enter, "curl", "--silent", "--insecure", "--noproxy", "*", "--max-time", "5", *options, url]
         return subprocess.run(curl, capture_output=True, text=True).stdout == BODY
 
     def wrk(self, url: str, connections: int, seconds: int) -> list[str]:
@@ -151,30 +268,79 @@ def import_nginx(host: Host) -> None:
     host.swarm("image", "import", "--change", command, host.work / "nginx.tar", "bench-nginx:1")
 
 
-def start_swarm(host: Host) -> Subject:
-    for name in ("cert", "key"):
-        host.swarm("secret", "create", name, host.work / f"{name}.pem")
+def start_host(binary: Path, name: str, cleanup: ExitStack) -> Host:
+    """Starts a cluster that has the image bench-nginx:1, and a certificate in files and in secrets."""
+    os.environ["PATH"] = f"{TOOLS}:{os.environ['PATH']}:/usr/sbin:/sbin"
+    _, files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
+    work = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix=name, dir="/var/tmp"))).resolve()
+    work.chmod(0o755)
+    run(
+        *("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"),
+        *("-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost"),
+        *("-keyout", work / "key.pem", "-out", work / "cert.pem"),
+    )
+    host = Host(binary.resolve(), work, cleanup, name)
+    import_nginx(host)
+    for secret in ("cert", "key"):
+        host.swarm("secret", "create", secret, work / f"{secret}.pem")
+    return host
+
+
+def start_swarm(host: Host, names: dict[str, str], port: int) -> Subject:
     host.swarm(
         *("service", "create", "--name", "backend", "--no-resolve-image", "--ulimit", "nofile=16384"),
         *("--publish", f"mode=host,published={BACKEND_PORT},target=80"),
-        *("--route", f"host={HOSTS['http']},port=80,tls=off"),
-        *("--route", f"host={HOSTS['https']},port=80,certificate=cert,key=key"),
+        *("--route", f"host={names['http']},port={port},tls=off"),
+        *("--route", f"host={names['https']},port={port},certificate=cert,key=key"),
         "bench-nginx:1",
     )
-    wait_until("the route is served", lambda: host.answers(f"http://{HOSTS['http']}/"))
-    pid = run("pgrep", "--full", f"^swarm proxy .*{host.work}/")
-    return Subject("swarm", int(pid), {"http": 80, "https": 443})
+    wait_until("the proxy runs", lambda: host.proxy_pid() is not None)
+    return Subject("swarm", host.proxy_pid() or sys.exit("the proxy exited"), {"http": 80, "https": 443})
 
 
-def start_caddy(host: Host) -> Subject:
+def start_nginx(host: Host, names: dict[str, str], backend: str, directives: str = "") -> Subject:
+    ports = {"http": 8083, "https": 8444}
+    values = {"cores": CORES, "backend": backend, "directives": directives, **names}
+    config = NGINX_PROXY % (values | {f"{scheme}_port": port for scheme, port in ports.items()})
+    pid = host.start("nginx", config, "-e", "stderr", "-p", str(host.work), "-c", "nginx-proxy.conf")
+    version = subprocess.run(["nginx", "-v"], capture_output=True, text=True).stderr
+    return Subject(f"nginx {version.split('/')[1].split()[0]}", pid, ports)
+
+
+def collect_log(listener: socket.socket, path: Path) -> None:
+    """HAProxy buffers its log only on the way to a socket, so this writes the file for it."""
+    connection, _ = listener.accept()
+    with listener, connection, path.open("wb") as file, suppress(ConnectionError):
+        while lines := connection.recv(1 << 20):
+            file.write(lines)
+            time.sleep(0.005)
+
+
+def start_haproxy(host: Host, names: dict[str, str], backend: str) -> Subject:
+    ports = {"http": 8084, "https": 8445}
+    (host.work / "both.pem").write_text("".join((host.work / f"{name}.pem").read_text() for name in ("cert", "key")))
+    listener = socket.create_server(str(host.work / "haproxy.sock"), family=socket.AF_UNIX)
+    threading.Thread(target=collect_log, args=(listener, host.work / "haproxy.log"), daemon=True).start()
+    config = HAPROXY.format(cores=CORES, work=host.work, backend=backend)
+    for scheme, options in {"http": "", "https": "ssl crt both.pem alpn h2,http/1.1"}.items():
+        config += HAPROXY_FRONTEND.format(
+            scheme=scheme, port=ports[scheme], options=options, name=names[scheme], log=HAPROXY_LOG
+        )
+    pid = host.start("haproxy", config, "-db", "-f", "haproxy.cfg")
+    return Subject(f"HAProxy {run('haproxy', '-v').split()[2].split('-')[0]}", pid, ports)
+
+
+def start_caddy(host: Host, names: dict[str, str], backend: str) -> Subject:
     ports = {"http": 8081, "https": 8441}
     transport = {"protocol": "http", "keep_alive": {"max_idle_conns_per_host": 2048}}
-    upstreams = [{"dial": f"{host.address}:{BACKEND_PORT}"}]
-    handler = {"handler": "reverse_proxy", "upstreams": upstreams, "transport": transport}
+    handler = {"handler": "reverse_proxy", "upstreams": [{"dial": backend}], "transport": transport}
+    not_found = {"handle": [{"handler": "static_response", "status_code": 404}]}
     servers = {
         scheme: {
             "listen": [f":{port}"],
-            "routes": [{"match": [{"host": [HOSTS[scheme]]}], "handle": [handler]}],
+            "routes": [{"match": [{"host": [names[scheme]]}], "handle": [handler]}, not_found],
+            "protocols": ["h1", "h2"],
             "automatic_https": {"disable": True},
             "logs": {},
             **({"tls_connection_policies": [{}]} if scheme == "https" else {}),
@@ -188,11 +354,11 @@ def start_caddy(host: Host) -> Subject:
         "logging": {"logs": {"default": {"writer": log}}},
         "apps": {"http": {"servers": servers}, "tls": {"certificates": certificates}},
     }
-    pid = host.start("caddy", config, "run", "--config", "caddy.json")
+    pid = host.start("caddy", json.dumps(config), "run", "--config", "caddy.json")
     return Subject(f"Caddy {run('caddy', 'version').split()[0].lstrip('v')}", pid, ports)
 
 
-def start_traefik(host: Host) -> Subject:
+def start_traefik(host: Host, names: dict[str, str], backend: str) -> Subject:
     ports = {"http": 8082, "https": 8442}
     routers = {
         scheme: {
@@ -201,9 +367,9 @@ def start_traefik(host: Host) -> Subject:
             "service": "backend",
             **({"tls": {}} if scheme == "https" else {}),
         }
-        for scheme, name in HOSTS.items()
+        for scheme, name in names.items()
     }
-    services = {"backend": {"loadBalancer": {"servers": [{"url": f"http://{host.address}:{BACKEND_PORT}"}]}}}
+    services = {"backend": {"loadBalancer": {"servers": [{"url": f"http://{backend}"}]}}}
     certificates = [{"certFile": "cert.pem", "keyFile": "key.pem"}]
     routes = {"http": {"routers": routers, "services": services}, "tls": {"certificates": certificates}}
     (host.work / "routes.yml").write_text(json.dumps(routes))
@@ -214,7 +380,7 @@ def start_traefik(host: Host) -> Subject:
         "serversTransport": {"maxIdleConnsPerHost": 2048},
         "accessLog": {"filePath": "traefik.log", "format": "json", "bufferingSize": 1000},
     }
-    pid = host.start("traefik", config, "--configFile=traefik.json")
+    pid = host.start("traefik", json.dumps(config), "--configFile", "traefik.json")
     return Subject(f"Traefik {run('traefik', 'version').split()[1]}", pid, ports)
 
 
@@ -234,9 +400,20 @@ def compare(host: Host, subjects: list[Subject], scheme: str) -> list[list[str]]
     ratio = statistics.median(ours / theirs for ours, theirs in zip(rates[0], fastest, strict=True))
     cells = [f"{statistics.median(rounds):,.0f} ({min(rounds):,.0f} to {max(rounds):,.0f})" for rounds in rates]
     return [
-        [f"{scheme.upper()}, requests per second", *cells, f"{ratio:.1f}"],
-        [f"{scheme.upper()}, 99th percentile", *(f"{p99:.1f} ms" for p99 in p99s), f"{min(p99s[1:]) / p99s[0]:.1f}"],
+        [f"{scheme.upper()}, requests per second", *cells, f"{ratio:.2f}"],
+        [f"{scheme.upper()}, 99th percentile", *(f"{p99:.1f} ms" for p99 in p99s), f"{min(p99s[1:]) / p99s[0]:.2f}"],
     ]
+
+
+def kibibytes(pid: int | str, field: str) -> int:
+    return int(Path(f"/proc/{pid}/status").read_text().split(f"{field}:")[1].split()[0])
+
+
+def resident_kibibytes(pid: int) -> int:
+    """The RSS of a process and its workers. The files that they all map count once."""
+    pids = [str(pid), *Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+    files = [kibibytes(each, "RssFile") for each in pids]
+    return sum(kibibytes(each, "VmRSS") for each in pids) - sum(files) + max(files)
 
 
 def peak_megabytes(host: Host, subject: Subject, scheme: str) -> float:
@@ -244,8 +421,7 @@ def peak_megabytes(host: Host, subject: Subject, scheme: str) -> float:
     command = host.wrk(subject.url(scheme), MANY_CONNECTIONS, MEMORY_SECONDS[scheme])
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as wrk:
         while wrk.poll() is None:
-            status = Path(f"/proc/{subject.pid}/status").read_text()
-            peak = max(peak, int(status.split("VmRSS:")[1].split()[0]))
+            peak = max(peak, resident_kibibytes(subject.pid))
             time.sleep(0.1)
         load = Load.parse(wrk.communicate()[0])
     print(f"{scheme} {subject.name}, {MANY_CONNECTIONS} connections: {load}", file=sys.stderr)
@@ -257,7 +433,7 @@ def peak_megabytes(host: Host, subject: Subject, scheme: str) -> float:
 def memory(host: Host, subjects: list[Subject], scheme: str) -> list[str]:
     peaks = [peak_megabytes(host, subject, scheme) for subject in subjects]
     name = f"{scheme.upper()}, peak RSS with {MANY_CONNECTIONS:,} busy connections"
-    return [name, *(f"{peak:.1f} MB" for peak in peaks), f"{min(peaks[1:]) / peaks[0]:.1f}"]
+    return [name, *(f"{peak:.1f} MB" for peak in peaks), f"{min(peaks[1:]) / peaks[0]:.2f}"]
 
 
 def first_requests(host: Host) -> list[float]:
@@ -272,6 +448,34 @@ def first_requests(host: Host) -> list[float]:
     return times
 
 
+def rate_limit_memory(host: Host) -> list[str]:
+    """Uses a new proxy process, because memory that the earlier load freed would hide growth."""
+    host.swarm("service", "rm", "backend", "sleeper")
+    wait_until("the proxy has exited", lambda: host.proxy_pid() is None)
+    host.swarm("update", "--trusted-proxies", "127.0.0.1/32")
+    # With a period of an hour, no client's state expires during the run.
+    route = f"host={HOSTS['http']},port=80,tls=off,rate-limit=1/h"
+    host.swarm("service", "create", "--name", "limited", "--route", route, "--no-resolve-image", "bench-nginx:1")
+    url = f"http://{HOSTS['http']}/"
+    clients = (f"X-Forwarded-For: 2001:db8:{number:x}::1" for number in range(1 << 16))
+    wait_until("the route is served", lambda: host.answers(url, "--header", next(clients)))
+    first, second = next(clients), next(clients)
+    if [host.answers(url, "--header", client) for client in (first, first, second)] != [True, False, True]:
+        sys.exit("the rate limit does not count by X-Forwarded-For")
+    pid = host.proxy_pid() or sys.exit("the proxy exited")
+    script = host.work / "clients.lua"
+    script.write_text(DISTINCT_CLIENTS)
+    results = []
+    for done, count in zip((0, *CLIENT_COUNTS), CLIENT_COUNTS, strict=False):
+        # wrk has sent a few more requests than it has read responses, so each run starts beyond the last.
+        span = (str(2 * done), str(done + count))
+        output = run(*host.wrk(url, CONNECTIONS, 600), "--script", script, "--", *span)
+        failed = re.search(r"failed (\d+)", output) or sys.exit(f"wrk did not finish:\n{output}")
+        peak = kibibytes(pid, "VmHWM") * 1024 / 1e6
+        results.append(f"{peak:.1f} MB after {count:,} clients ({int(failed[1]):,} rejected)")
+    return results
+
+
 def print_row(cells: list[str]) -> None:
     print(f"| {' | '.join(cells)} |", flush=True)
 
@@ -279,20 +483,11 @@ def print_row(cells: list[str]) -> None:
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit("usage: proxy.py SWARM_BINARY")
-    os.environ["PATH"] = f"{TOOLS}:{os.environ['PATH']}:/usr/sbin:/sbin"
-    _, files = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     with ExitStack() as cleanup:
-        work = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix=CLUSTER, dir="/var/tmp"))).resolve()
-        work.chmod(0o755)
-        run(
-            *("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"),
-            *("-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost"),
-            *("-keyout", work / "key.pem", "-out", work / "cert.pem"),
-        )
-        host = Host(Path(sys.argv[1]).resolve(), work, cleanup)
-        import_nginx(host)
-        subjects = [start_swarm(host), start_caddy(host), start_traefik(host)]
+        host = start_host(Path(sys.argv[1]), CLUSTER, cleanup)
+        subjects = [start_swarm(host, HOSTS, 80)]
+        backend = f"{host.address}:{BACKEND_PORT}"
+        subjects += [start(host, HOSTS, backend) for start in (start_nginx, start_haproxy, start_caddy, start_traefik)]
         urls = [subject.url(scheme) for subject in subjects for scheme in HOSTS]
         wait_until("all proxies answer", lambda: all(host.answers(url) for url in urls))
 
@@ -304,7 +499,8 @@ def main() -> None:
             print_row(row)
         times = first_requests(host)
         runs = ", ".join(f"{seconds:.2f}" for seconds in times)
-        print(f"\nFirst request to a service scaled to zero: {statistics.median(times):.2f} s ({runs})")
+        print(f"\nFirst request to a service scaled to zero: {statistics.median(times):.2f} s ({runs})", flush=True)
+        print(f"Peak RSS with a rate limit: {', '.join(rate_limit_memory(host))}")
 
 
 if __name__ == "__main__":
