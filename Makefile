@@ -17,7 +17,7 @@ PREFIX ?= /usr/local
 ARCH := $(shell uname -m)
 # The clients that `make dist` also builds.
 CLIENTS := macos-aarch64 macos-x86_64 windows-x86_64
-# A prebuilt binary for `install`, `dist`, `test-docker`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
+# A prebuilt binary for `install`, `dist`, `test-docker`, `test-proxy-comparison`, `test-windows`, `bench`, `bench-proxy`, `bench-metrics`, `bench-backup`, `bench-scale`, `test-vm-systemd` and `test-vm-arm64` to use instead of building one.
 BINARY :=
 # $(call with_binary,ARCH,PROFILE): sets the shell variable `binary`.
 with_binary = binary=$(or $(BINARY),$$(scripts/cross-build.sh $(1) $(2)));
@@ -120,7 +120,7 @@ test-all: ## run `make test`, then the kernel, cluster, dashboard and simulator 
 
 test-release: ## run `make check test-all` and every long target; takes hours
 	$(MAKE) --keep-going check test-all test-upgrade test-long test-log-drivers test-timers test-optimized \
-	  test-ageing test-docker test-buildx test-compose test-windows test-wan chaos fuzz test-vm test-vm-arm64
+	  test-ageing test-docker test-buildx test-compose test-proxy-comparison test-webapps test-windows test-wan chaos fuzz test-vm test-vm-arm64
 
 test-unit: test-ui test-doc ## run each crate's and the dashboard's tests, without the cluster tests
 	scripts/test.sh profile default
@@ -204,6 +204,20 @@ test-compose: ## compare how `swarm deploy` and Docker Compose read the files in
 	$(CARGO) build --locked -p compose --example stack-config
 	python3 -B tests/corpus/compare_compose.py $(or $(SWARM_COMPOSE_CORPUS),../shared/compose-corpus)
 
+# Debian's Python, because another one in PATH would not find python3-hpack.
+.PHONY: test-proxy-comparison
+test-proxy-comparison: ## compare what the HTTP proxy forwards with nginx, Caddy and Traefik; ONLY="host. h2.trailers" selects cases
+	scripts/setup.sh test-proxy-comparison
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	$(AS_ROOT) scripts/isolate.sh env PYTHONPATH=tests/bench /usr/bin/python3 -B tests/proxy/main.py $(or $(BINARY),target/debug/swarm) $(ONLY)
+
+.PHONY: test-webapps
+test-webapps: ## run Socket.IO, Next.js, gRPC, oauth2-proxy, HAProxy and lego with routes; ONLY="grpc login" selects some
+	scripts/setup.sh test-webapps
+	tests/webapps/setup.sh
+	$(if $(BINARY),,$(CARGO) build --locked --workspace --bin swarm)
+	$(AS_ROOT) scripts/isolate.sh python3 -B tests/webapps/main.py $(or $(BINARY),target/debug/swarm) $(ONLY)
+
 .PHONY: test-windows
 test-windows: ## build the Windows client, and use it under Wine against a daemon
 	scripts/setup.sh client-windows wine
@@ -269,7 +283,7 @@ lint-ui: ui ## run tsc, eslint and prettier on the dashboard and its browser tes
 
 lint-scripts: ## run shellcheck on the scripts and actionlint on the workflow
 	scripts/setup.sh lint-scripts
-	shellcheck -x src/cli/commands/machine/host.sh tests/cluster/harness/bare-host.sh compose/postgres-ha/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
+	shellcheck -x src/cli/commands/machine/host.sh tests/webapps/setup.sh tests/cluster/harness/bare-host.sh compose/postgres-ha/*.sh vagrant/scenario.sh packaging/hook.sh packaging/deb/{postinst,prerm,postrm} scripts/{install,dist,check-dist,cross-build,build-client,test-windows,vm-debian}.sh scripts/vm/debian/*.sh
 	shellcheck -x --check-sourced .ci/run scripts/{test,isolate,low-priority,check-test-plan,build-release,docs}.sh
 	@if [ -x target/tools/actionlint ]; then target/tools/actionlint .github/workflows/*.yml; \
 	else echo "lint-scripts: workflow NOT checked: install actionlint or micromamba" >&2; fi
@@ -277,9 +291,12 @@ lint-scripts: ## run shellcheck on the scripts and actionlint on the workflow
 lint-python: export PYTHONPATH := $(CURDIR)/target/tools/python-lint
 lint-python: ## run ruff, mypy and the unit tests of tests/docker
 	scripts/setup.sh lint-python
-	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml tests/docker tests/bench tests/corpus
-	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/docker"]' tests/docker tests/bench tests/corpus
-	cd tests/docker && python3 -m mypy --cache-dir $(CURDIR)/target/mypy --no-error-summary . ../bench/*.py ../corpus/*.py
+	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml tests/docker tests/bench tests/corpus tests/proxy
+	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/docker"]' tests/docker tests/bench tests/corpus tests/proxy
+	cd tests/docker && python3 -m mypy --cache-dir $(CURDIR)/target/mypy --no-error-summary . ../bench/*.py ../corpus/*.py ../proxy/*.py
+	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml tests/webapps
+	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml --config 'src=["tests/webapps"]' tests/webapps
+	cd tests/webapps && python3 -m mypy --strict --cache-dir $(CURDIR)/target/mypy --no-error-summary .
 	cd tests/docker && python3 -B -m unittest --quiet test_compare
 	$$PYTHONPATH/bin/ruff format --no-cache --quiet --diff --config tests/docker/pyproject.toml compose/shop
 	$$PYTHONPATH/bin/ruff check --no-cache --quiet --config tests/docker/pyproject.toml compose/shop
@@ -312,7 +329,7 @@ bench-network: ## compare the overlay with wireguard-go and boringtun-cli; ONLY=
 	$(CARGO) bench --locked -p overlay --bench network -- $(ONLY)
 
 .PHONY: bench-proxy
-bench-proxy: $(if $(BINARY),,build) ## compare the HTTP proxy with Caddy and Traefik
+bench-proxy: $(if $(BINARY),,build) ## compare the HTTP proxy with nginx, HAProxy, Caddy and Traefik
 	scripts/setup.sh bench-proxy
 	$(AS_ROOT) python3 -B tests/bench/proxy.py $(or $(BINARY),$(SWARM))
 

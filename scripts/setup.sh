@@ -139,6 +139,26 @@ take_collectors() {
     [ -x "$tools/rsyslogd" ]
 }
 
+# nginx, Caddy and Traefik in target/tools.
+take_proxies() {
+    local package
+    take_out nginx nginx
+    for package in traefik=3 caddy=2; do
+        take_conda "${package%=*}" $package || die "cannot get ${package%=*} without micromamba; put it into PATH"
+    done
+}
+
+# HAProxy, unpacked into target/tools so that no service is started. Only its libraries are installed.
+take_haproxy() {
+    local PATH=$top/target/tools:$PATH libraries
+    haproxy -v >/dev/null 2>&1 && return
+    apt_update || return
+    mapfile -t libraries < <(apt-cache depends haproxy | awk '$1 == "Depends:" && $2 ~ /^lib/ { print $2 }')
+    apt_install --no-upgrade "${libraries[@]}" || return
+    take_out haproxy haproxy
+    haproxy -v >/dev/null
+}
+
 # sshd and sudo for the hosts that the tests of `swarm machine` boot, unpacked into target/tools/bare-host.
 take_sshd() {
     local tools=$top/target/tools work
@@ -323,10 +343,11 @@ for part in "$@"; do
         bench-scale) packages cc=gcc nft=nftables ip=iproute2 unshare=util-linux mount=mount ;;
         bench-metrics) packages cc=gcc nft=nftables ip=iproute2 python3=python3 busybox=busybox-static ;;
         bench-proxy) packages cc=gcc nft=nftables ip=iproute2 python3=python3 wrk=wrk openssl=openssl curl=curl pgrep=procps
-            take_out nginx nginx
-            for package in traefik=3 caddy=2; do
-                take_conda "${package%=*}" $package || die "cannot get ${package%=*} without micromamba; put it into PATH"
-            done ;;
+            take_proxies; take_haproxy || die "cannot get HAProxy; put it into PATH" ;;
+        test-proxy-comparison) packages cc=gcc nft=nftables ip=iproute2 openssl=openssl pgrep=procps nsenter=util-linux \
+                /usr/bin/python3=python3 /usr/lib/python3/dist-packages/hpack=python3-hpack
+            take_proxies ;;
+        test-webapps) packages cc=gcc nft=nftables ip=iproute2 python3=python3 openssl=openssl; apt_update ;;
         bench-network) packages cc=gcc nft=nftables ip=iproute2 sysctl=procps iperf3=iperf3 ping=iputils-ping wg=wireguard-tools
             take_wireguard_go || die "cannot get wireguard-go from Debian testing or unstable; put it into target/tools"
             [ -x "$top/target/tools/boringtun-cli" ] || {
@@ -355,6 +376,6 @@ for part in "$@"; do
         check) packages cc=gcc; take_conda cargo-deny cargo-deny=0.19 || cargo_tool deny cargo-deny ;;
         # The fuzzer's engine is C++.
         fuzz) packages cc=gcc c++=g++; cargo_tool fuzz cargo-fuzz ;;
-        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-arm64 cross dist client-macos client-windows wine check-dist publish lint-scripts lint-python wan" ;;
+        *) die "unknown part '$part'; known: build ui test test-quick test-upgrade docs test-docker test-proxy-comparison test-webapps check demo bench bench-network bench-proxy bench-dashboard bench-metrics bench-scale fuzz vm vm-systemd vm-arm64 cross dist client-macos client-windows wine check-dist publish lint-scripts lint-python wan" ;;
     esac
 done

@@ -1,0 +1,10 @@
+services:
+  web:
+    image: node-programs:1
+    command: [/app/web.js]
+    environment: {REVISION: "${REVISION}"}
+    stop_grace_period: 60s
+    deploy:
+      replicas: 2
+      x-readiness: {test: "tcp://:8080", interval: 1s}
+    x-routes: [{host: "*.shop.test", port: 8080, tls: acme}]
