@@ -82,12 +82,14 @@ pub(super) fn within_failure_ratio(view: &View, found: &mut Vec<String>) {
 pub(super) fn within_canaries(view: &View, found: &mut Vec<String>) {
     for service in view.services().filter(|service| !service.removing) {
         let Some(most) = service.canaries() else { continue };
-        let reached: BTreeSet<(u64, Option<NodeId>)> = view
-            .tasks_of_service(service.id)
-            .filter(|task| task.is_wanted() && is_brought_in(service, task))
-            .filter(|task| task.meta.created.index > service.spec_written.index)
-            .map(|task| (task.slot, task.node.filter(|_| task.slot == 0)))
-            .collect();
+        let brought_in = view.tasks_of_service(service.id).filter(|task| is_brought_in(service, task));
+        let (later, earlier): (Vec<_>, Vec<_>) =
+            brought_in.partition(|task| task.meta.created.index > service.spec_written.index);
+        let slot = |task: &Task| (task.slot, task.node.filter(|_| task.slot == 0));
+        // A restart in a slot that the update had reached before is no further canary.
+        let is_new = |key: &(u64, Option<NodeId>)| earlier.iter().all(|task| slot(task) != *key);
+        let reached: BTreeSet<_> =
+            later.iter().filter(|task| task.is_wanted()).map(|task| slot(task)).filter(is_new).collect();
         if reached.len() as u64 > most {
             found.push(format!("service {}: {} slots, {most} canaries", service.spec.name, reached.len()));
         }
