@@ -986,6 +986,22 @@ paths:
       responses:
         "200": {description: The usage, schema: {$ref: "#/definitions/ClusterUsage"}}
         default: {$ref: "#/responses/error"}
+  /nodes/{id}/paths:
+    get:
+      operationId: NodePaths
+      summary: Lists the overlay's [paths](nat.md#paths) from a node to its peers.
+      x-access: cluster read
+      parameters: [{$ref: "#/parameters/id"}]
+      responses:
+        "200":
+          description: The paths
+          schema:
+            type: object
+            properties:
+              NodeID: {type: string}
+              Name: {type: string}
+              Peers: {type: array, items: {$ref: "#/definitions/Peer"}}
+        default: {$ref: "#/responses/error"}
   /nodes/{id}/usage:
     get:
       operationId: NodeUsageHistory
@@ -2495,6 +2511,11 @@ definitions:
       SinceHandshake: {type: integer, format: int64}
       Lanes: {type: integer, description: Tunnels to the peer}
       PathMTU: {type: integer}
+      Relay: {type: string, description: "The ID of the node that forwards, unless the path is direct"}
+      RoundTrip: {type: integer, format: int64, description: Absent while the path does not reply}
+      RelayedBytes: {type: integer, format: int64, description: Forwarded for this peer}
+      Silent: {type: boolean, description: "There is no session, or the peer does not respond"}
+      Routed: {type: boolean, description: Packets of this network reach the peer without the tunnel}
       RxBytes: {type: integer, format: int64}
       TxBytes: {type: integer, format: int64}
       Drops: {$ref: "#/definitions/Counters"}
@@ -2605,6 +2626,7 @@ definitions:
       Priority: {type: integer}
       ReplaceAfter: {type: integer, format: int64, description: -1 for never}
       AtMostOne: {type: integer, format: int64, description: The length of the lease}
+      Autonomous: {type: boolean, description: "A node that is cut off [keeps and restarts the tasks](nat.md#edge-nodes)"}
       NetworkOf: {type: string, description: The service whose network namespace the tasks share}
       RestartBackoffMax: {type: integer, format: int64}
       Readiness: {$ref: "#/definitions/Probe"}
@@ -2631,7 +2653,7 @@ definitions:
             Condition: {type: string, enum: [service_started, service_healthy, service_completed_successfully]}
             Optional: {type: boolean}
       Routes: {type: array, items: {$ref: "#/definitions/Route"}}
-      Balance: {type: string, enum: [round-robin, source-hash, least-connections]}
+      Balance: {type: string, enum: [round-robin, source-hash, least-connections, nearest]}
       Policy: {$ref: "#/definitions/Policy"}
       MinAvailable: {type: integer}
       KeepData: {type: boolean, description: "Keeps the image's volumes for each slot, and binds the task to a writable host directory"}

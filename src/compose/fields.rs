@@ -43,6 +43,7 @@ const SERVICE: &[(&str, &str)] = &[
     ("Secrets", "secrets"),
     ("StopSignal", "stop_signal"),
     ("Swarm.AtMostOne", "deploy.x-at-most-one"),
+    ("Swarm.Autonomous", "deploy.x-autonomous"),
     ("Swarm.Autoscale", "deploy.x-autoscale."),
     ("Swarm.Backups", "volumes"),
     ("Swarm.Balance", "deploy.x-balance"),

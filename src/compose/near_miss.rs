@@ -5,8 +5,9 @@ use super::report::closest;
 use super::schema::{Key, Standing};
 
 /// Our extensions, and where they belong.
-pub(crate) const HOMES: [(&str, &str); 20] = [
+pub(crate) const HOMES: [(&str, &str); 21] = [
     ("x-at-most-one", "under deploy"),
+    ("x-autonomous", "under deploy"),
     ("x-autoscale", "under deploy"),
     ("x-backoff-max", "under deploy.restart_policy"),
     ("x-backup", "on a top-level volume"),

@@ -347,6 +347,7 @@ static DEPLOY: &[Key] = &[
     key("placement", Object(PLACEMENT)),
     key("endpoint_mode", Text),
     key("x-at-most-one", Anything),
+    key("x-autonomous", Bool),
     key("x-readiness", Object(PROBE)),
     key("x-liveness", Object(PROBE)),
     key("x-autoscale", Object(AUTOSCALE)),

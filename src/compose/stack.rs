@@ -260,9 +260,9 @@ fn declared_networks(context: &mut Context<'_>, stack: &mut Stack) {
 /// Why there is no network of this driver.
 pub(crate) fn driver_trouble(driver: &str) -> Option<&'static str> {
     match driver {
-        "" | "overlay" | "default" | "bridge" | "macvlan" => None,
+        "" | "overlay" | "default" | "bridge" | "macvlan" | "ipvlan" | "cni" => None,
         "host" | "none" => Some("this network already exists; declare it with external: true and its name"),
-        _ => Some("unknown driver; overlay and macvlan are supported"),
+        _ => Some("unknown driver; overlay, macvlan, ipvlan and cni are supported"),
     }
 }
 
@@ -277,7 +277,12 @@ fn network(context: &mut Context<'_>, name: String, node: &Node, path: &str) -> 
             context.report.error(driver.pos, &join(path, "driver"), trouble);
         }
     }
-    let is_macvlan = node.get("driver").and_then(Node::as_text) == Some("macvlan");
+    let driver = match node.get("driver").and_then(Node::as_text) {
+        Some("macvlan") => NetworkDriver::Macvlan,
+        Some("ipvlan") => NetworkDriver::Ipvlan,
+        Some("cni") => NetworkDriver::Cni,
+        Some(_) | None => NetworkDriver::Overlay,
+    };
     let policy = super::policy::policy(context, node, path);
     let path = join(path, "ipam.config");
     let mut ipam = Vec::new();
@@ -288,7 +293,7 @@ fn network(context: &mut Context<'_>, name: String, node: &Node, path: &str) -> 
     NetworkSpec {
         name,
         labels: context.labels(node.get("labels")),
-        driver: if is_macvlan { NetworkDriver::Macvlan } else { NetworkDriver::Overlay },
+        driver,
         driver_options: accessors::pairs(node.get("driver_opts")),
         internal: flag("internal"),
         attachable: flag("attachable"),

@@ -8,7 +8,7 @@ use super::context::Context;
 use super::interpolate::join;
 use super::stack::driver_trouble;
 use super::value::{Entry, Node};
-use swarm_core::model::{Labels, MTU_OPTION, PARENT_OPTION};
+use swarm_core::model::{CNI_OPTION, IPVLAN_MODE_OPTION, Labels, MTU_OPTION, PARENT_OPTION, ROUTED_OPTION};
 use swarm_core::spec::volume_options;
 
 const NOT_USED: &str = "no service uses it, so it is not created";
@@ -27,8 +27,12 @@ pub(crate) fn warn(context: &mut Context<'_>) {
             let path = format!("networks.{}.driver", entry.key);
             context.report.warn(driver.pos, &path, format!("{trouble}; {NOT_USED}"));
         }
-        let is_macvlan = driver.and_then(Node::as_text) == Some("macvlan");
-        let known = if is_macvlan { [PARENT_OPTION, "macvlan_mode"] } else { [MTU_OPTION, "encrypted"] };
+        let known: &[&str] = match driver.and_then(Node::as_text) {
+            Some("macvlan") => &[PARENT_OPTION, "macvlan_mode"],
+            Some("ipvlan") => &[PARENT_OPTION, IPVLAN_MODE_OPTION],
+            Some("cni") => &[CNI_OPTION],
+            Some(_) | None => &[MTU_OPTION, ROUTED_OPTION, "encrypted"],
+        };
         for option in entry.node.get("driver_opts").map_or(&[][..], Node::entries) {
             if !known.contains(&option.key.as_str()) {
                 let path = join(&format!("networks.{}.driver_opts", entry.key), &option.key);

@@ -106,6 +106,12 @@ pub struct MemberState {
     /// The links of the host that its own addresses were last seen on, and the address that each stands in for.
     #[serde(default)]
     pub links: std::collections::BTreeMap<IpAddr, (String, IpAddr)>,
+    /// The managers' further addresses.
+    #[serde(default)]
+    pub public: crate::transport::PublicAddresses,
+    /// `advertise` is what a manager saw as this node's address, and changes with that.
+    #[serde(default)]
+    pub is_observed: bool,
 }
 
 fn data_path_port_default() -> u16 {

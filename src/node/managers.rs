@@ -1,5 +1,6 @@
 //! Where the managers are, as this node knows: from joining, from the leader, and from gossip.
 
+use crate::transport::PublicAddresses;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,7 +8,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::dispatch::overload_grace;
+use swarm_core::model::Node;
 use tokio::sync::watch;
+use wire::{Wire, WireError, pb};
 
 /// Managers kept in mind at most: far more than a cluster has.
 const MANAGERS_MAX: usize = 64;
@@ -26,6 +29,17 @@ impl Known {
     fn dial(&self, node: NodeId, address: SocketAddr) -> SocketAddr {
         self.own.filter(|(own, _)| *own == node).map_or(address, |(_, local)| local)
     }
+}
+
+/// How a manager is named to other nodes.
+pub(crate) fn manager_address(node: &Node, address: SocketAddr) -> pb::trust::ManagerAddress {
+    let public = swarm_core::location::public_addresses(node).to_wire();
+    pb::trust::ManagerAddress { node: node.id.to_wire(), addr: address.to_wire(), public }
+}
+
+pub(crate) fn public_addresses(managers: &[pb::trust::ManagerAddress]) -> Result<PublicAddresses, WireError> {
+    let with_some = managers.iter().filter(|manager| !manager.public.is_empty());
+    with_some.map(|it| Ok((NodeId::from_wire(it.node.clone())?, Wire::from_wire(it.public.clone())?))).collect()
 }
 
 /// Tells of changes of the book.
@@ -48,6 +62,8 @@ pub struct Managers {
     known: Arc<watch::Sender<Known>>,
     cluster_size: Arc<AtomicUsize>,
     is_removed: Arc<AtomicBool>,
+    is_outbound_only: Arc<AtomicBool>,
+    last_failure: Arc<watch::Sender<String>>,
 }
 
 impl Managers {
@@ -58,6 +74,8 @@ impl Managers {
             known: Arc::new(watch::Sender::new(Known { addresses, ..Known::default() })),
             cluster_size: Arc::default(),
             is_removed: Arc::default(),
+            is_outbound_only: Arc::default(),
+            last_failure: Arc::default(),
         }
     }
 
@@ -68,6 +86,24 @@ impl Managers {
 
     pub(crate) fn set_removed(&self, is_removed: bool) {
         self.is_removed.store(is_removed, Ordering::Relaxed);
+    }
+
+    /// Whether a manager has failed to open a connection to this node.
+    pub fn is_outbound_only(&self) -> bool {
+        self.is_outbound_only.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_outbound_only(&self, is_outbound_only: bool) {
+        self.is_outbound_only.store(is_outbound_only, Ordering::Relaxed);
+    }
+
+    /// Why the last attempt to open a session failed.
+    pub(crate) fn last_failure(&self) -> String {
+        self.last_failure.borrow().clone()
+    }
+
+    pub(crate) fn set_last_failure(&self, reason: String) {
+        self.last_failure.send_replace(reason);
     }
 
     /// The number of nodes that share these managers.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use swarm_core::fabric::{FabricNetwork, Offloads};
-use swarm_core::model::{DnsConfig, Family, InterfaceConfig, PortConfig, Subnet, TaskAttachment};
+use swarm_core::model::{DnsConfig, Family, InterfaceConfig, PortConfig, Subnet, TaskAttachment, Wiring};
 use swarm_core::{NetworkId, NodeId, Sensitive};
 
 pub use swarm_core::fabric::PORT_DEFAULT;
@@ -68,9 +68,34 @@ pub struct AttachSpec {
     /// The settings of those interfaces that have any.
     #[serde(default)]
     pub interfaces: BTreeMap<NetworkId, InterfaceConfig>,
+    #[serde(default)]
+    pub sharing: Sharing,
     /// Used in place of a new namespace, for a task whose user namespace has to own it.
     #[serde(skip)]
     pub netns: Option<EmptyNetns>,
+}
+
+/// A container on bridge and overlay networks is attached to two fabrics, which share its namespace.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Sharing {
+    #[default]
+    Alone,
+    /// This fabric has made the namespace. Its resolver passes the names that it does not know to the guest's.
+    Owner,
+    /// This one adds links to the namespace in [`AttachSpec::netns`]. Its default routes come after the owner's.
+    Guest { has_other_way_out: bool },
+}
+
+impl Sharing {
+    pub fn is_guest(self) -> bool {
+        matches!(self, Self::Guest { .. })
+    }
+}
+
+impl AttachSpec {
+    pub(crate) fn has_resolver(&self) -> bool {
+        !self.attachments.is_empty() || self.sharing == Sharing::Owner
+    }
 }
 
 /// A network namespace that the caller has just created.
@@ -94,6 +119,8 @@ pub struct Attached {
     pub resolv_conf: String,
     /// Text of `/etc/hosts`.
     pub hosts: String,
+    /// The name of its interface on each network. On a CNI network the caller has it made.
+    pub links: BTreeMap<NetworkId, String>,
 }
 
 /// A network, as far as it is built of links and routes.
@@ -109,13 +136,18 @@ pub(crate) struct Net {
     pub mtu_max: Option<u32>,
     /// Of a macvlan, for which nothing is built but the links of containers.
     pub parent: Option<String>,
+    pub wiring: Wiring,
 }
 
 impl Net {
     pub fn new(id: NetworkId, network: &FabricNetwork) -> Self {
-        let FabricNetwork { overlay_id, internal, ingress, mtu_max, .. } = *network;
+        let FabricNetwork { overlay_id, internal, ingress, mtu_max, wiring, .. } = *network;
         let (name, subnets, parent) = (network.name.clone(), network.subnets().collect(), network.parent.clone());
-        Self { id, name, overlay_id, subnets, internal, ingress, mtu_max, parent }
+        Self { id, name, overlay_id, subnets, internal, ingress, mtu_max, parent, wiring }
+    }
+
+    pub fn is_routed(&self) -> bool {
+        self.wiring == Wiring::Routed
     }
 
     /// That of its first subnet of `family`; `None`: it has none.

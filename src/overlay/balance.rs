@@ -31,7 +31,7 @@ impl Pick {
     pub fn new(balance: Balance, tasks: &[IpAddr], loads: &Loads) -> Self {
         match balance {
             Balance::SourceHash if tasks.len() > 1 => Pick::BySource,
-            Balance::RoundRobin | Balance::SourceHash => Pick::InTurn,
+            Balance::RoundRobin | Balance::SourceHash | Balance::Nearest => Pick::InTurn,
             Balance::LeastConnections => loads.steer(tasks),
         }
     }

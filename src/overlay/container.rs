@@ -13,30 +13,40 @@ use crate::rules::network::REPLY_TABLE;
 use crate::shard::FRAME_SEGMENTS_MAX;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
-use swarm_core::model::Family;
+use swarm_core::model::{Family, Wiring};
+
+/// The routing table in a container for its first link, if that is on a routed network.
+const LINK_TABLES_FROM: u32 = 1000;
 
 /// Makes the namespace of `record` and links it to its networks, which must be built. On failure the
 /// caller removes what was made.
 pub(crate) async fn wire(host: &Host<'_>, record: &Record, networks: &BTreeMap<u32, Network>) -> Result<Netns> {
     let path = host.names.task_netns(&record.id);
     let place = Netns::adopt(&path, record.spec.netns.as_ref())?;
-    place.reset_inherited()?;
-    place.sysctl(&[
-        // A link has IPv6 only where its network does; on loopback it stays, programs expect ::1.
-        ("ipv6/conf/default/disable_ipv6".into(), "1"),
-        // As Docker sets for every container: ports below 1024 and ping need no privilege.
-        ("ipv4/ip_unprivileged_port_start".into(), "0"),
-        ("ipv4/ping_group_range".into(), "0\t2147483647"),
-    ])?;
+    if !record.spec.sharing.is_guest() {
+        place.reset_inherited()?;
+        place.sysctl(&[
+            // A link has IPv6 only where its network does; on loopback it stays, programs expect ::1.
+            ("ipv6/conf/default/disable_ipv6".into(), "1"),
+            // As Docker sets for every container: ports below 1024 and ping need no privilege.
+            ("ipv4/ip_unprivileged_port_start".into(), "0"),
+            ("ipv4/ping_group_range".into(), "0\t2147483647"),
+        ])?;
+    }
     let netlink = Netlink::open(&place)?;
     raise_loopback(&netlink).await?;
-    let legs = record.legs()?;
+    let legs = own_legs(record)?;
     for leg in &legs {
         link(host, &record.id, leg, networks, (&place, &netlink)).await?;
     }
     route_replies(&legs, legs.iter().map(|leg| &leg.net), &netlink).await?;
     route_broadcasts(&legs, &netlink).await?;
     Ok(place)
+}
+
+/// Without those that CNI plugins make.
+fn own_legs(record: &Record) -> Result<Vec<Leg>> {
+    Ok(record.legs()?.into_iter().filter(|leg| leg.net.wiring != Wiring::Cni).collect())
 }
 
 /// Brings up the loopback interface of a namespace that the fabric does not manage.
@@ -69,7 +79,7 @@ pub(crate) async fn rewire(
 ) -> Result<()> {
     let place = Netns::At(host.names.task_netns(&new.id));
     let netlink = Netlink::open(&place)?;
-    let (old, legs) = (old.legs()?, new.legs()?);
+    let (old, legs) = (own_legs(old)?, own_legs(new)?);
     for gone in old.iter().filter(|old| !legs.iter().any(|leg| leg.is(old))) {
         // With its routes, and with its other end.
         netlink.remove(&gone.name()).await?;
@@ -121,7 +131,15 @@ async fn link(
         let missing = || FabricError::NoParent { network: leg.net.name.clone(), parent: parent.clone() };
         let parent = host.netlink.find(parent).await?.ok_or_else(missing)?;
         // Older kernels look for the name on the host, too.
-        host.netlink.add_macvlan(&parent, &FarEnd { name: &unique, ..end }).await?;
+        let end = FarEnd { name: &unique, ..end };
+        match leg.net.wiring {
+            Wiring::IpvlanL2 | Wiring::IpvlanL3 => {
+                host.netlink
+                    .add_ipvlan(&parent, &FarEnd { mac: None, ..end }, leg.net.wiring == Wiring::IpvlanL3)
+                    .await?;
+            }
+            Wiring::Plain | Wiring::Routed | Wiring::Cni => host.netlink.add_macvlan(&parent, &end).await?,
+        }
         netlink.rename(&netlink.link(&unique).await?, &name).await?;
         &leg.net
     } else {
@@ -195,8 +213,17 @@ async fn route(leg: &Leg, net: &Net, link: &Link, netlink: &Netlink) -> Result<(
                 .route(Route { via: is_ours.then_some(hop), source: Some(addr), ..Route::direct(subnet.net, link) })
                 .await?;
         }
+        // In L3 mode the host routes, and there is no gateway to ask for.
+        let via = (net.wiring != Wiring::IpvlanL3).then_some(hop);
+        let way_out = Route { via, source: Some(addr), metric: leg.metric, ..Route::direct(everywhere(family), link) };
         if leg.default.contains(&family) {
-            netlink.route(Route { source: Some(addr), ..Route::via(everywhere(family), hop, link) }).await?;
+            netlink.route(way_out).await?;
+        }
+        // Clients outside reach this address directly, whichever network has the default route.
+        if net.is_routed() && family == Family::V4 {
+            let table = LINK_TABLES_FROM + leg.number as u32;
+            netlink.route(Route { table, ..way_out }).await?;
+            netlink.rule_source(addr, table).await?;
         }
     }
     Ok(())
@@ -229,9 +256,9 @@ async fn route_replies<'a>(legs: &[Leg], nets: impl Iterator<Item = &'a Net>, ne
 /// Should a process still hold the namespace, the manager removes them later.
 pub(crate) async fn unwire(names: &Names, record: &Record, networks: &BTreeMap<u32, Network>) -> Result<()> {
     let path = names.task_netns(&record.id);
-    for leg in record.legs()? {
-        if leg.net.parent.is_some() && Netns::exists(&path) {
-            // It would go on answering for its address.
+    for leg in own_legs(record)? {
+        if (leg.net.parent.is_some() || record.spec.sharing.is_guest()) && Netns::exists(&path) {
+            // It would go on answering for its address, or stay in a namespace that lives on.
             Netlink::open(&Netns::At(path.clone()))?.remove(&leg.name()).await?;
         } else if let Some(network) = networks.get(&leg.net.overlay_id)
             && let Some(link) = network.netlink.find(&container_link(&record.id, leg.number)).await?
@@ -249,5 +276,6 @@ pub(crate) fn attached(names: &Names, record: &Record, host_resolv: &str) -> Att
         netns: names.task_netns(&record.id),
         resolv_conf: resolv_conf(&record.spec, host_resolv),
         hosts: hosts(&record.spec),
+        links: record.legs().unwrap_or_default().iter().map(|leg| (leg.net.id, leg.name())).collect(),
     }
 }

@@ -33,7 +33,7 @@ pub(crate) fn searches_first(spec: &AttachSpec, host_resolv: &str) -> bool {
 
 pub(crate) fn resolv_conf(spec: &AttachSpec, host_resolv: &str) -> String {
     let (mut text, mut options) = (String::new(), options(spec, host_resolv));
-    if spec.attachments.is_empty() {
+    if !spec.has_resolver() {
         // There is no resolver, but something else may give the container a network later.
         let mut servers = spec.dns.nameservers.clone();
         if servers.is_empty() {

@@ -3,7 +3,7 @@
 //! The thread owns all state and does one thing after the other: requests to the kernel may wait, and
 //! nobody else shall wait for them. Packets never pass through it.
 
-use crate::api::{AttachSpec, Attached, FabricOptions};
+use crate::api::{AttachSpec, Attached, FabricOptions, Sharing};
 use crate::error::{FabricError, Result};
 use crate::firewall::ZONE_POLL;
 use crate::forwarding::Uplinks;
@@ -145,6 +145,12 @@ impl Fabric {
         self.look(Manager::attached).await
     }
 
+    /// This fabric's part in the namespace of `id`; `None` if that is not attached.
+    pub async fn sharing(&self, id: impl ToString) -> Result<Option<Sharing>> {
+        let id = id.to_string();
+        self.look(move |manager| manager.sharing(&id)).await
+    }
+
     /// Whether a daemon with this `run_dir` left something attached, and there was no reboot since.
     pub fn has_attached(run_dir: &std::path::Path) -> bool {
         let records = std::fs::read_dir(Names::new("", run_dir).record_dir());
@@ -155,6 +161,12 @@ impl Fabric {
     pub fn has_leftovers(run_dir: &std::path::Path) -> bool {
         let namespaces = std::fs::read_dir(Names::new("", run_dir).netns_dir());
         namespaces.is_ok_and(|mut namespaces| namespaces.next().is_some()) || Self::has_attached(run_dir)
+    }
+
+    /// A socket on which the tunnel carries the caller's own datagrams; see [`swarm_core::path::TunnelMessage`].
+    pub async fn control_socket(&self) -> Result<std::os::unix::net::UnixDatagram> {
+        let failed = |source| FabricError::Socket { what: "open a socket to the data path".into(), source };
+        self.call(Manager::control_socket).await?.map_err(failed)
     }
 
     /// Counters of peers and networks.

@@ -74,6 +74,7 @@ mod tests {
                 endpoint: ([0; 4], index).into(),
                 wireguard_key: [0; 32],
                 aes_gcm: false,
+                location: None,
             };
             let new = FabricState {
                 index: index.into(),

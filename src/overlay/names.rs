@@ -21,6 +21,8 @@ pub const USER_TABLE: &str = "swarm_user";
 pub const NETWORK_TABLE: &str = "overlay";
 /// The nftables table inside a container's namespace.
 pub const CONTAINER_TABLE: &str = "swarm_resolver";
+/// That of a second fabric in the same container.
+pub(crate) const GUEST_TABLE: &str = "swarm-guest";
 
 /// FNV-1a, 64 bits: stable over versions of the compiler, unlike the standard library's hasher.
 pub(crate) fn fnv(bytes: &[u8]) -> u64 {

@@ -9,11 +9,13 @@ use futures_util::{StreamExt, TryStreamExt};
 use ipnet::IpNet;
 use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use rtnetlink::packet_route::address::{AddressAttribute, AddressFlags, AddressHeaderFlags};
-use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkInfo, MacVlanMode};
-use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteScope, RouteType};
+use rtnetlink::packet_route::link::{
+    InfoData, InfoIpVlan, InfoKind, InfoVeth, IpVlanMode, LinkAttribute, LinkInfo, MacVlanMode,
+};
+use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteMetric, RouteScope, RouteType};
 use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute};
 use rtnetlink::packet_route::tc::{TcAttribute, TcHandle, TcMessage};
-use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
+use rtnetlink::packet_route::{AddressFamily, IpProtocol, RouteNetlinkMessage};
 use rtnetlink::{
     Error, Handle, LinkMacVlan, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder, RuleAddRequest,
 };
@@ -26,6 +28,8 @@ use swarm_core::model::Family;
 /// Behind every route that others make: what people and other daemons leave to the kernel is 0, and what network
 /// managers and DHCP clients choose is below 2^16.
 const OFFERED_METRIC: u32 = 1 << 16;
+/// From include/uapi/linux/rtnetlink.h.
+const RTAX_MTU: u32 = 2;
 
 /// `to` is on `link`, or behind a neighbour there.
 #[derive(Clone, Copy, Debug)]
@@ -35,11 +39,22 @@ pub(crate) struct Route<'a> {
     pub via: Option<IpAddr>,
     pub source: Option<IpAddr>,
     pub table: u32,
+    pub metric: Option<u32>,
+    /// Also for packets that are forwarded.
+    pub mtu: Option<u32>,
 }
 
 impl<'a> Route<'a> {
     pub fn direct(to: impl Into<IpNet>, link: &'a Link) -> Self {
-        Self { to: to.into(), link, via: None, source: None, table: libc::RT_TABLE_MAIN.into() }
+        Self {
+            to: to.into(),
+            link,
+            via: None,
+            source: None,
+            table: libc::RT_TABLE_MAIN.into(),
+            metric: None,
+            mtu: None,
+        }
     }
 
     pub fn via(to: impl Into<IpNet>, neighbour: IpAddr, link: &'a Link) -> Self {
@@ -56,6 +71,9 @@ impl<'a> Route<'a> {
         .build();
         route.attributes.extend(self.via.map(|via| RouteAttribute::Gateway(via.into())));
         route.attributes.extend(self.source.map(|source| RouteAttribute::PrefSource(source.into())));
+        route.attributes.extend(self.metric.map(RouteAttribute::Priority));
+        let locked = |mtu| RouteAttribute::Metrics(vec![RouteMetric::Lock(1 << RTAX_MTU), RouteMetric::Mtu(mtu)]);
+        route.attributes.extend(self.mtu.map(locked));
         route
     }
 }
@@ -185,6 +203,16 @@ impl Netlink {
         let mut message = LinkMacVlan::new(end.name, parent.index, MacVlanMode::Bridge).build();
         message.attributes.extend(end.attributes());
         unless(self.handle.link().add(message).execute().await, &[], || format!("create a macvlan on {}", parent.name))
+    }
+
+    /// Makes `end` a further interface with the MAC address of `parent`.
+    pub async fn add_ipvlan(&self, parent: &Link, end: &FarEnd<'_>, is_l3: bool) -> Result<()> {
+        let mode = InfoIpVlan::Mode(if is_l3 { IpVlanMode::L3 } else { IpVlanMode::L2 });
+        let mut message = LinkUnspec::new_with_name(end.name).link(parent.index).build();
+        let info = vec![LinkInfo::Kind(InfoKind::IpVlan), LinkInfo::Data(InfoData::IpVlan(vec![mode]))];
+        message.attributes.extend(end.attributes().chain([LinkAttribute::LinkInfo(info)]));
+        let what = || format!("create an ipvlan on {}, which needs the kernel module ipvlan", parent.name);
+        unless(self.handle.link().add(message).execute().await, &[], what)
     }
 
     pub async fn rename(&self, link: &Link, name: &str) -> Result<()> {
@@ -325,6 +353,70 @@ impl Netlink {
     pub async fn unroute(&self, route: Route<'_>) -> Result<()> {
         let removed = self.handle.route().del(route.message()).execute().await;
         unless(removed, &[libc::ESRCH, libc::ENODEV], || format!("remove the route to {}", route.to))
+    }
+
+    /// The routes to single addresses in `table` that have a metric, with that.
+    pub async fn marked_routes(&self, family: Family, table: u32) -> Result<Vec<(IpAddr, u32)>> {
+        let wrap = |source| FabricError::Netlink { what: format!("list the routes in {}", self.place), source };
+        let mut request = RouteMessage::default();
+        request.header.address_family = address_family(family);
+        let all: Vec<RouteMessage> = self.handle.route().get(request).execute().try_collect().await.map_err(wrap)?;
+        let marked = |route: &RouteMessage| {
+            let (mut addr, mut metric) = (None, None);
+            for attribute in &route.attributes {
+                match attribute {
+                    RouteAttribute::Destination(RouteAddress::Inet(to)) => addr = Some(IpAddr::V4(*to)),
+                    RouteAttribute::Destination(RouteAddress::Inet6(to)) => addr = Some(IpAddr::V6(*to)),
+                    RouteAttribute::Priority(priority) => metric = Some(*priority),
+                    _ => {}
+                }
+            }
+            addr.zip(metric).filter(|_| route.header.destination_prefix_length == family.pick(32, 128))
+        };
+        Ok(all
+            .iter()
+            .filter(|route| route.attributes.contains(&RouteAttribute::Table(table)))
+            .filter_map(marked)
+            .collect())
+    }
+
+    /// Removes one of those; none is fine.
+    pub async fn unroute_marked(&self, addr: IpAddr, table: u32, metric: u32) -> Result<()> {
+        let route = towards(addr.into()).table_id(table).priority(metric).scope(RouteScope::NoWhere).build();
+        unless(self.handle.route().del(route).execute().await, &[libc::ESRCH], || format!("remove the route to {addr}"))
+    }
+
+    /// The link that `addr` is on, if no router is between.
+    pub async fn link_of_neighbour(&self, addr: IpAddr) -> Result<Option<Link>> {
+        let Ok(Some(route)) = self.handle.route().get(towards(addr.into()).build()).execute().try_next().await else {
+            return Ok(None);
+        };
+        let has_router =
+            route.attributes.iter().any(|it| matches!(it, RouteAttribute::Gateway(_) | RouteAttribute::Via(_)));
+        if has_router || route.header.kind != RouteType::Unicast {
+            return Ok(None);
+        }
+        Ok(self.links_towards([addr].into_iter()).await?.pop())
+    }
+
+    /// All packets are first routed by `table`.
+    pub async fn rule_all(&self, family: Family, table: u32) -> Result<()> {
+        unless(self.rule(family, table).execute().await, &[libc::EEXIST], || {
+            format!("add a routing rule to table {table}")
+        })
+    }
+
+    pub async fn unrule_all(&self, family: Family, table: u32) -> Result<()> {
+        let removed = self.handle.rule().del(self.rule(family, table).message_mut().clone()).execute().await;
+        unless(removed, &[libc::ENOENT], || format!("remove the routing rule to table {table}"))
+    }
+
+    /// TCP packets with `mark` are routed by `table`, ahead of [`Self::rule_mark`].
+    pub async fn rule_tcp_mark(&self, family: Family, mark: u32, table: u32) -> Result<()> {
+        let mut rule = self.handle.rule().add().table_id(table).priority(99).action(RuleAction::ToTable).fw_mark(mark);
+        rule.message_mut().header.family = address_family(family);
+        rule.message_mut().attributes.push(RuleAttribute::IpProtocol(IpProtocol::Tcp));
+        unless(rule.execute().await, &[libc::EEXIST], || format!("add a routing rule for TCP to table {table}"))
     }
 
     /// Packets with `mark` are routed by `table`.

@@ -9,15 +9,18 @@
 
 use crate::api::Net;
 use crate::error::{FabricError, Result};
+use crate::hops::{self, Hop};
 use crate::names::{BYPASS, Names, TUN};
 use crate::netfilter::Netfilter;
 use crate::netlink::{Link, Netlink, Route, everywhere};
 use crate::netns::Netns;
 use crate::outbound::Outbound;
-use crate::rules::network::{REPLY_MARK, REPLY_TABLE};
+use crate::routed::Routed;
+use crate::rules::network::{REPLY_MARK, REPLY_TABLE, TCP_REPLY_TABLE};
 use crate::share::Shares;
 use crate::tun;
 use crate::uplink::{self, End};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::os::fd::OwnedFd;
 use swarm_core::fabric::Offloads;
@@ -52,6 +55,8 @@ pub(crate) struct Network {
     pub outbound: Option<Outbound>,
     /// The families whose table has the chains for broadcast and multicast.
     pub broadcasts: Vec<Family>,
+    pub hops: BTreeMap<IpAddr, Hop>,
+    pub routed: Option<Routed>,
 }
 
 /// Bytes of the largest packet.
@@ -59,7 +64,7 @@ pub(crate) struct Network {
 pub(crate) struct Mtu {
     /// On the links of containers: by this host's own link, so that whatever a peer can send here fits them.
     pub link: u32,
-    /// Into the tunnel: by the narrowest path to a peer. The kernel tells senders, or makes fragments.
+    /// Of the narrowest path to a peer.
     pub tunnel: u32,
     /// Of a frame of TCP that this host's own link takes uncut.
     pub frame: u32,
@@ -126,7 +131,11 @@ impl Network {
         if let Err(error) = netlink.remove_qdisc(&device).await {
             tracing::debug!(error = %crate::error::chain(&error), "failed to remove the tunnel device's qdisc");
         }
-        let shares = Shares::default();
+        let (shares, mut hops) = (Shares::default(), BTreeMap::new());
+        for family in net.families() {
+            let found = netlink.marked_routes(family, libc::RT_TABLE_MAIN.into()).await?.into_iter();
+            hops.extend(found.filter(|(_, metric)| *metric == hops::METRIC).map(|(addr, _)| (addr, Hop::Unknown)));
+        }
         let mut network = Self {
             net: net.clone(),
             netfilter: Netfilter::open(&place)?,
@@ -140,6 +149,8 @@ impl Network {
             has_bypass: false,
             outbound: None,
             broadcasts: Vec::new(),
+            hops,
+            routed: None,
         };
         network.set_mtu(mtu).await?;
         network.grow(host, net).await?;
@@ -156,26 +167,46 @@ impl Network {
             netlink.route(Route { source: Some(subnet.gateway), ..Route::direct(subnet.net, &device) }).await?;
         }
         for family in net.families().filter(|_| net.ingress) {
-            netlink.route(Route { table: REPLY_TABLE, ..Route::direct(everywhere(family), &device) }).await?;
+            netlink.route(Route { table: TCP_REPLY_TABLE, ..Route::direct(everywhere(family), &device) }).await?;
+            netlink.rule_tcp_mark(family, REPLY_MARK, TCP_REPLY_TABLE).await?;
             netlink.rule_mark(family, REPLY_MARK, REPLY_TABLE).await?;
         }
         if net.has_way_out() {
             self.uplink = Some(uplink::build(host, &net, &self.place, netlink).await?);
         }
+        if net.is_routed() && self.routed.is_none() {
+            self.routed = Some(Routed::open(host, &net, &self.place).await?);
+        }
         (self.net, self.is_followed) = (net, false);
+        self.route_replies(&device, self.mtu.tunnel).await
+    }
+
+    /// Routing does not know which peer a reply to an external client goes to. TCP has learnt that path's MTU from the
+    /// handshake; other replies must fit the narrowest.
+    async fn route_replies(&self, device: &Link, mtu: u32) -> Result<()> {
+        for family in self.net.families().filter(|_| self.net.ingress) {
+            self.netlink
+                .route(Route { table: REPLY_TABLE, mtu: Some(mtu), ..Route::direct(everywhere(family), device) })
+                .await?;
+        }
         Ok(())
+    }
+
+    /// `mtu` within the network's own limits.
+    pub fn bounded(&self, mtu: u32) -> u32 {
+        // A link with less loses its IPv6. Over so narrow a path the tunnel's own datagrams go in fragments.
+        let min = if self.net.has(Family::V6) { IPV6_MTU_MIN.into() } else { 0 };
+        mtu.min(self.net.mtu_max.unwrap_or(u32::MAX)).max(min)
     }
 
     /// Sets the size of the largest packet, of the tunnel and of what is attached from now on: `mtu`, or less where the
     /// network is to have less.
     pub async fn set_mtu(&mut self, mtu: Mtu) -> Result<()> {
-        let max = self.net.mtu_max.unwrap_or(u32::MAX);
-        // A link with less loses its IPv6. Over so narrow a path the tunnel's own datagrams go in fragments.
-        let min = if self.net.has(Family::V6) { IPV6_MTU_MIN.into() } else { 0 };
-        let mtu = Mtu { link: mtu.link.min(max).max(min), tunnel: mtu.tunnel.min(max).max(min), ..mtu };
+        let mtu = Mtu { link: self.bounded(mtu.link), tunnel: self.bounded(mtu.tunnel), ..mtu };
         if self.mtu != mtu {
             let device = self.netlink.link(TUN).await?;
-            self.netlink.set_up(&device, mtu.tunnel).await?;
+            self.netlink.set_up(&device, mtu.link).await?;
+            self.route_replies(&device, mtu.tunnel).await?;
             self.is_followed &= (self.mtu.link, self.mtu.frame) == (mtu.link, mtu.frame);
             self.mtu = mtu;
         }

@@ -26,6 +26,7 @@ fn network(id: u8, ingress: bool) -> FabricNetwork {
         further: Vec::new(),
         parent: None,
         policy: None,
+        wiring: Default::default(),
     }
 }
 

@@ -38,6 +38,7 @@ pub(crate) fn check_rules_in(host: &Netns) -> Result<()> {
             ingress,
             mtu_max: None,
             parent: None,
+            wiring: Default::default(),
         };
         nft::check(host, "a network", &rules::network::base(&net, Some(End::HOST), !ingress, false))
     })

@@ -12,12 +12,15 @@ use std::fs;
 use std::net::IpAddr;
 use std::path::Path;
 use swarm_core::NetworkId;
-use swarm_core::model::{Family, HOST_GATEWAY, InterfaceConfig, mac_address};
+use swarm_core::model::{Family, HOST_GATEWAY, InterfaceConfig, Wiring, mac_address};
 
 /// Characters of an attachment's id.
 const ID_CHARACTERS_MAX: usize = 64;
 /// The first number of links that have a name of their own. As with Docker, they leave `eth0` to the others.
 const NAMED_LINKS_FROM: usize = 1000;
+/// That of a guest's links, which must not collide with the owner's.
+const GUEST_LINKS_FROM: usize = 100;
+const GUEST_METRIC: u32 = 2000;
 
 /// One attachment, as kept in a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +42,8 @@ pub(crate) struct Leg {
     pub addrs: Vec<IpAddr>,
     /// The families whose way out leads through it.
     pub default: Vec<Family>,
+    /// Of its default routes.
+    pub metric: Option<u32>,
     pub interface: InterfaceConfig,
 }
 
@@ -111,7 +116,8 @@ impl Record {
         self.links.clear();
         let mut names = BTreeSet::new();
         for mut leg in legs {
-            let first = if leg.interface.name().is_some() { NAMED_LINKS_FROM } else { 0 };
+            let unnamed = if self.spec.sharing.is_guest() { GUEST_LINKS_FROM } else { 0 };
+            let first = if leg.interface.name().is_some() { NAMED_LINKS_FROM } else { unnamed };
             leg.number = kept(&leg).or_else(|| (first..).find(|number| !used.contains(number))).unwrap_or_default();
             used.insert(leg.number);
             self.links.push(leg.number);
@@ -137,13 +143,19 @@ impl Record {
             let (net, number) =
                 (Net::new(attachment.network, network), self.links.get(place).copied().unwrap_or(place));
             let interface = self.spec.interfaces.get(&attachment.network).cloned().unwrap_or_default();
-            legs.push(Leg { net, number, addrs: attachment.addrs().collect(), default: Vec::new(), interface });
+            let metric = self.spec.sharing.is_guest().then_some(GUEST_METRIC);
+            legs.push(Leg { net, number, addrs: attachment.addrs().collect(), default: Vec::new(), metric, interface });
         }
         for family in Family::BOTH {
             let ways = legs.iter_mut().filter(|leg| leg.net.has_way_out() && leg.addr(family).is_some());
             let has_ports = !self.spec.host_ports.is_empty();
             if let Some(way) = ways.min_by_key(|leg| {
-                (!leg.net.ingress, has_ports && leg.net.parent.is_some(), Reverse(leg.interface.gateway_priority))
+                (
+                    !leg.net.ingress,
+                    leg.net.wiring == Wiring::Cni,
+                    has_ports && leg.net.parent.is_some(),
+                    Reverse(leg.interface.gateway_priority),
+                )
             }) {
                 way.default.push(family);
             }
@@ -207,6 +219,7 @@ mod tests {
                 further: Vec::new(),
                 parent: None,
                 policy: None,
+                wiring: Default::default(),
             };
             spec.networks.insert(NetworkId(*id), network);
             let addr = subnet.hosts().nth(4).expect("hosts");

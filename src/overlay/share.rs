@@ -97,7 +97,7 @@ impl Share {
     ) -> Self {
         let service = catalog.state().services.get(&id);
         let policies = [plan.policy.as_ref(), service.and_then(|service| service.policy.as_ref())];
-        let (mut share, mut receiving, mut keeping) = (Self::default(), BTreeSet::new(), BTreeSet::new());
+        let (mut share, mut receiving, mut keeping) = (Self::default(), BTreeMap::new(), BTreeSet::new());
         let is_proxied = plan.net.ingress && service.is_some_and(|service| !service.routing.is_empty());
         let mut passing: BTreeMap<&str, BTreeSet<IpAddr>> = BTreeMap::new();
         let mut members = catalog.members(id);
@@ -115,7 +115,7 @@ impl Share {
                     None => share.routes.remove(&addr),
                 };
                 share.proxied.extend(is_proxied.then_some(addr));
-                receiving.extend(member.receives().then_some(addr));
+                receiving.extend(member.receives().then_some((addr, member.distance)));
                 keeping.extend((member.avoided != Some(Doubt::Lost)).then_some(addr));
                 for named in &member.endpoint.passes {
                     passing.entry(named).or_default().insert(addr);
@@ -133,7 +133,7 @@ impl Share {
         let ports = plan.published.get(&id).into_iter().flatten().map(|(at, to)| (Front::Port(*at), Some(*to)));
         for (front, port) in vips.map(|vip| (Front::Vip(vip), None)).chain(ports) {
             let fits = |addr: &IpAddr| Family::of(*addr) == front.family();
-            let receiving: Vec<IpAddr> = receiving.iter().copied().filter(fits).collect();
+            let receiving: Vec<IpAddr> = nearest(&receiving, fits);
             let pick = Pick::new(service.balance, &receiving, loads);
             share.fronts.insert(front, Backends { receiving, keeping: keeping.clone(), port, pick });
         }
@@ -142,7 +142,7 @@ impl Share {
             let passing = passing.remove(named.name.as_str()).unwrap_or_default();
             for vip in named.vips.iter().filter(|vip| vip.network == plan.net.id).flat_map(|vip| vip.addrs()) {
                 let fits = |addr: &IpAddr| Family::of(*addr) == Family::of(vip);
-                let receiving: Vec<IpAddr> = receiving.intersection(&passing).copied().filter(fits).collect();
+                let receiving: Vec<IpAddr> = nearest(&receiving, |addr| fits(addr) && passing.contains(addr));
                 let (keeping, pick) = (&keeping & &passing, Pick::new(service.balance, &receiving, loads));
                 share.fronts.insert(Front::Vip(vip), Backends { receiving, keeping, port: None, pick });
             }
@@ -161,6 +161,13 @@ impl Share {
         self.proxy_source = self.proxy_source.or(other.proxy_source);
         self.proxied.extend(other.proxied);
     }
+}
+
+/// Of the addresses that fit, those with the least distance.
+fn nearest(distances: &BTreeMap<IpAddr, u8>, fits: impl Fn(&IpAddr) -> bool) -> Vec<IpAddr> {
+    let fitting = || distances.iter().filter(|(addr, _)| fits(addr));
+    let least = fitting().map(|(_, distance)| distance).min();
+    fitting().filter(|(_, distance)| Some(*distance) == least).map(|(addr, _)| *addr).collect()
 }
 
 /// All shares of a network, as they were written last.

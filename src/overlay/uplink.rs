@@ -12,13 +12,16 @@ use swarm_core::model::Family;
 
 /// Addresses of uplinks, and the host's address on each of them. Link-local (RFC 3927): they mean
 /// nothing off this host. The range avoids the addresses clouds and their agents use.
-const LINK_POOL: &str = "169.254.192.0/18";
+pub(crate) const LINK_POOL: &str = "169.254.192.0/18";
 const LINK_POOL_FIRST: u32 = 0xa9fe_c000;
 const LINK_POOL_SIZE: u32 = 1 << 14;
 /// Before such an address, to make one of IPv6: unique local (RFC 4193), as link-local ones are not forwarded to.
 const LINK_PREFIX6: Ipv6Addr = Ipv6Addr::new(0xfd9e, 0x51c7, 0x3ab2, 0, 0, 0, 0, 0);
 /// The network's end as the host's neighbour.
 const NEIGHBOUR6: IpAddr = IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 2));
+
+/// The uplink carries the host's packets, not the tunnel's: the usual size of Ethernet.
+pub(crate) const UPLINK_MTU: u32 = 1500;
 
 /// The addresses of one end of an uplink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,8 +42,7 @@ pub(crate) async fn build(host: &Host<'_>, net: &Net, place: &Netns, netlink: &N
     if netlink.find(UPLINK).await?.is_none() {
         // What is left over on the host's side has lost its other end.
         host.netlink.remove(&name).await?;
-        // The uplink carries the host's packets, not the tunnel's: the usual size of Ethernet.
-        host.netlink.add_veth(&name, &FarEnd { name: UPLINK, place: place.open()?, mac: None }, 1500).await?;
+        host.netlink.add_veth(&name, &FarEnd { name: UPLINK, place: place.open()?, mac: None }, UPLINK_MTU).await?;
     }
     host.place.sysctl(&[
         // Connections of the host to its own loopback address leave by this link after DNAT.

@@ -29,6 +29,8 @@ mod manager;
 pub mod many;
 mod members;
 mod mutate;
+#[cfg(test)]
+mod nat;
 mod net;
 mod operation;
 mod pauses;

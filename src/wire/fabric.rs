@@ -1,10 +1,13 @@
 //! The network state of a node, as differences.
 
-use crate::convert::{Wire, WireError, or_default, unless_default};
+use crate::convert::{Wire, WireError, message, or_default, unless_default};
 use crate::pb::dispatch as pb;
 use std::collections::BTreeMap;
 use swarm_core::fabric::{FabricDelta, FabricEndpoint, FabricNetwork, FabricPeer, FabricService};
+use swarm_core::location::Location;
 use swarm_core::{NetworkId, NodeId, ServiceId, TaskId};
+
+message!(Location => pb::Location { is_outbound_only, local, public, zone });
 
 impl Wire for FabricDelta {
     type Pb = pb::Fabric;
@@ -63,6 +66,7 @@ fn peer_to_wire((id, peer): (&NodeId, &FabricPeer)) -> pb::FabricPeer {
         endpoint: peer.endpoint.to_wire(),
         wireguard_key: peer.wireguard_key.to_wire(),
         aes_gcm: peer.aes_gcm,
+        location: peer.location.to_wire(),
     }
 }
 
@@ -72,6 +76,7 @@ fn peer_from_wire(pb: pb::FabricPeer) -> Result<(NodeId, FabricPeer), WireError>
         endpoint: Wire::from_wire(pb.endpoint)?,
         wireguard_key: Wire::from_wire(pb.wireguard_key)?,
         aes_gcm: pb.aes_gcm,
+        location: Wire::from_wire(pb.location)?,
     };
     Ok((Wire::from_wire(pb.node)?, peer))
 }
@@ -88,6 +93,7 @@ fn network_to_wire((id, network): (&NetworkId, &FabricNetwork)) -> pb::FabricNet
         mtu_max: network.mtu_max,
         further: network.further.to_wire(),
         parent: network.parent.clone(),
+        wiring: unless_default(&network.wiring),
         policy: network.policy.to_wire(),
     }
 }
@@ -103,6 +109,7 @@ fn network_from_wire(pb: pb::FabricNetwork) -> Result<(NetworkId, FabricNetwork)
         mtu_max: pb.mtu_max,
         further: Wire::from_wire(pb.further)?,
         parent: pb.parent,
+        wiring: or_default(pb.wiring)?,
         policy: Wire::from_wire(pb.policy)?,
     };
     Ok((Wire::from_wire(pb.id)?, network))

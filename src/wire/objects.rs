@@ -49,7 +49,8 @@ message!(ConfigSpec => pb::ConfigSpec { name, labels, data, templated });
 message!(ConfigContent => pb::ConfigContent { version, data, templated });
 message!(Config => pb::Config { id, content_version, older; meta, spec });
 
-enumeration!(NetworkDriver => pb::NetworkDriver { Overlay, Host, None, Bridge, Macvlan, LocalMacvlan });
+enumeration!(NetworkDriver => pb::NetworkDriver { Overlay, Host, None, Bridge, Macvlan, LocalMacvlan, Ipvlan, LocalIpvlan, Cni });
+enumeration!(Wiring => pb::Wiring { Plain, Routed, IpvlanL2, IpvlanL3, Cni });
 message!(PolicyRule => pb::PolicyRule { from, to, ports });
 message!(Policy => pb::Policy { allow });
 message!(Subnet => pb::Subnet { net, gateway });
@@ -210,7 +211,7 @@ message!(Placement => pb::Placement {
 message!(NetworkTarget => pb::NetworkTarget { target, aliases, driver_options, address, address6 });
 message!(LogDriver => pb::LogDriver { name, options });
 message!(TaskSpec => pb::TaskSpec {
-    networks, log_driver, force_update, at_most_one, network_of, one_off; container, resources, restart, placement
+    networks, log_driver, force_update, at_most_one, autonomous, network_of, one_off; container, resources, restart, placement
 });
 enumeration!(FailureAction => pb::FailureAction { Pause, Continue, Rollback });
 enumeration!(UpdateOrder => pb::UpdateOrder { StopFirst, StartFirst });
@@ -222,7 +223,7 @@ enumeration!(EndpointMode => pb::EndpointMode { Vip, Dnsrr });
 enumeration!(Protocol => pb::Protocol { Tcp, Udp, Sctp });
 enumeration!(PublishMode => pb::PublishMode { Ingress, Host });
 message!(PortConfig => pb::PortConfig { name, protocol, target_port, published_port, mode, host_ip, proxy_protocol });
-enumeration!(Balance => pb::Balance { RoundRobin, SourceHash, LeastConnections });
+enumeration!(Balance => pb::Balance { RoundRobin, SourceHash, LeastConnections, Nearest });
 message!(EndpointSpec => pb::EndpointSpec { mode, ports, policy, routes; ; balance });
 enumeration!(DependencyCondition => pb::DependencyCondition { Started, Healthy, Completed });
 message!(Dependency => pb::Dependency { service, condition, optional });
@@ -291,7 +292,7 @@ enumeration!(TaskState => pb::TaskState {
 enumeration!(Health => pb::Health { None, Starting, Healthy, Unhealthy });
 message!(ContainerStatus => pb::ContainerStatus { container_id, pid, exit_code, oom_killed, health, ready, endpoints });
 message!(TaskStatus => pb::TaskStatus {
-    state, timestamp, message, err, container, host_ports, pulled, image_volumes, conflicts; ; pause
+    state, timestamp, message, err, container, host_ports, pulled, image_volumes, conflicts, addresses; ; pause
 });
 enumeration!(PauseState => pb::PauseState { Unpaused, Changing, Paused });
 message!(ImagePull => pb::ImagePull { request, image, policy, auth, restricted });

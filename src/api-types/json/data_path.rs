@@ -37,6 +37,9 @@ pub fn write_data_path(status: &FabricStatus) -> Fields {
 
 /// One network, where it is built on this node, and every peer: one session carries all networks.
 pub fn write_network_data_path(status: &FabricStatus, network: NetworkId) -> Fields {
+    // Of no network in particular: of all.
+    let meant = status.networks.iter().filter(|(id, _)| network == **id || network == NetworkId(0));
+    let routed: Vec<NodeId> = meant.flat_map(|(_, network)| network.routed_peers.iter().copied()).collect();
     let network = status.networks.get(&network);
     Fields::new()
         .filled("Troubles", &status.troubles)
@@ -44,11 +47,11 @@ pub fn write_network_data_path(status: &FabricStatus, network: NetworkId) -> Fie
         .opt("RxPackets", network.map(|network| network.rx_packets))
         .opt("TxPackets", network.map(|network| network.tx_packets))
         .set("Drops", write_drops(&status.drops))
-        .set("Peers", status.peers.iter().map(write_peer).collect::<Vec<_>>())
+        .set("Peers", status.peers.iter().map(|peer| write_peer(peer, routed.contains(peer.0))).collect::<Vec<_>>())
 }
 
 /// Durations are nanoseconds, as everywhere in the API.
-fn write_peer((node, peer): (&NodeId, &PeerStatus)) -> Value {
+fn write_peer((node, peer): (&NodeId, &PeerStatus), is_routed: bool) -> Value {
     Fields::new()
         .set("NodeID", node.to_string())
         .set("Name", peer.name.as_str())
@@ -57,6 +60,11 @@ fn write_peer((node, peer): (&NodeId, &PeerStatus)) -> Value {
         .opt("SinceHandshake", peer.last_handshake.map(nanos))
         .set("Lanes", peer.lanes)
         .opt("PathMTU", peer.path_mtu)
+        .opt("Relay", peer.relay.map(|relay| relay.to_string()))
+        .opt("RoundTrip", peer.round_trip.map(nanos))
+        .filled("RelayedBytes", peer.relayed_bytes)
+        .filled("Routed", is_routed)
+        .filled("Silent", peer.is_silent())
         .set("RxBytes", peer.rx_bytes)
         .set("TxBytes", peer.tx_bytes)
         .set("Drops", write_drops(&peer.drops))

@@ -31,8 +31,13 @@ pub fn read_network_spec(mut object: Object) -> Read<NetworkSpec> {
         "" | "bridge" => NetworkDriver::Bridge,
         "macvlan" if is_local == Some(false) => NetworkDriver::Macvlan,
         "macvlan" => NetworkDriver::LocalMacvlan,
+        "ipvlan" if is_local == Some(false) => NetworkDriver::Ipvlan,
+        "ipvlan" => NetworkDriver::LocalIpvlan,
+        "cni" => NetworkDriver::Cni,
         other => {
-            let words = format!("Driver: network driver \"{other}\" is not supported, use bridge, overlay or macvlan");
+            let words = format!(
+                "Driver: network driver \"{other}\" is not supported, use bridge, overlay, macvlan, ipvlan or cni"
+            );
             return Err(ApiError::bad(words));
         }
     };

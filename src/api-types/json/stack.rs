@@ -51,7 +51,7 @@ pub fn network_request(network: &NetworkSpec) -> Value {
         "Attachable": network.attachable,
         "EnableIPv6": network.ipv6,
     });
-    if network.driver == NetworkDriver::Macvlan {
+    if matches!(network.driver, NetworkDriver::Macvlan | NetworkDriver::Ipvlan) {
         request["Scope"] = "swarm".into();
     }
     if network.ipv6_only {

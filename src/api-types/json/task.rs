@@ -100,14 +100,11 @@ pub fn write_task(task: &Task, view: &View, now: WallTime, shared: &mut Shared, 
 }
 
 /// The networks of a task, with its place there. On the networks host and none it has no address.
-fn attachments<'a>(
-    task: &'a Task,
-    view: &'a View,
-) -> impl Iterator<Item = (NetworkId, Option<&'a TaskAttachment>)> + 'a {
+fn attachments<'a>(task: &'a Task, view: &'a View) -> impl Iterator<Item = (NetworkId, Option<TaskAttachment>)> + 'a {
     let targets = task.spec.networks.iter().filter(|_| task.attachments.is_empty()).map(|network| network.target);
     let of_host =
         |network: &NetworkId| view.network(*network).is_some_and(|network| !network.spec.driver.is_of_cluster());
-    let places = task.attachments.iter().map(|place| (place.network, Some(place)));
+    let places = view.addresses(task).map(|place| (place.network, Some(place)));
     places.chain(targets.filter(of_host).map(|network| (network, None)))
 }
 

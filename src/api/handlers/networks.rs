@@ -37,7 +37,11 @@ fn is_predefined(network: &Network) -> bool {
         NetworkDriver::Overlay => network.spec.ingress,
         NetworkDriver::Host | NetworkDriver::None => true,
         NetworkDriver::Bridge => network.id == BRIDGE,
-        NetworkDriver::Macvlan | NetworkDriver::LocalMacvlan => false,
+        NetworkDriver::Macvlan
+        | NetworkDriver::LocalMacvlan
+        | NetworkDriver::Ipvlan
+        | NetworkDriver::LocalIpvlan
+        | NetworkDriver::Cni => false,
     }
 }
 
@@ -232,7 +236,7 @@ fn services_on(network: &Network, view: &View) -> Value {
             .tasks_of_service(service.id)
             .filter(|task| !task.status.state.is_terminal())
             .filter_map(|task| {
-                let attachment = task.attachments.iter().find(|a| a.network == network.id)?;
+                let attachment = view.addresses(task).find(|a| a.network == network.id)?;
                 let node = task.node.and_then(|id| view.node(id)).and_then(|node| node.status.addr);
                 Some(json!({
                     "Name": task.name(), "EndpointID": task.id.to_string(), "EndpointIP": attachment.addr.to_string(),

@@ -112,7 +112,7 @@ pub async fn info(call: Call) -> Outcome {
 fn write_host(host: &HostInfo) -> Fields {
     let labels: Vec<_> = host.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
     let plugins = json!({
-        "Volume": ["local"], "Network": ["bridge", "host", "macvlan", "null", "overlay"], "Authorization": [],
+        "Volume": ["local"], "Network": ["bridge", "cni", "host", "ipvlan", "macvlan", "null", "overlay"], "Authorization": [],
         "Log": ["fluentd", "gelf", "journald", "json-file", "local", "loki", "syslog"],
     });
     let registry = json!({

@@ -176,6 +176,7 @@ pub static ROUTES: &[Route] = routes! { |call, server, name|
     POST   "access-log"                Full,           Internal  => route_logs::serve(call);
 
     GET    "usage"                     Read(Stacks),   Never     => usage::current(call, &server.usage);
+    GET    "nodes/*/paths"             Read(Cluster),  Never     => networks::overlay::paths(call, name);
     GET    "nodes/*/usage"             Read(Cluster),  Never     => usage::of_node(call, &server.usage, name);
     GET    "services/*/usage"          Read(Stacks),   Never     => usage::of_service(call, &server.usage, name);
     GET    "services/*/traffic"        Read(Stacks),   Never     => usage::traffic(call, &server.usage, name);

@@ -568,7 +568,7 @@ async fn networks_are_made_shown_and_removed() {
     let network: stubs::NetworkInspect = typed(shown);
     assert_eq!(network.attachable, Some(true));
     assert_eq!(network.ipam.unwrap().config.unwrap()[0].subnet.as_deref(), Some("10.9.0.0/24"));
-    let other = world.post("/networks/create", json!({ "Name": "x", "Driver": "ipvlan" })).await;
+    let other = world.post("/networks/create", json!({ "Name": "x", "Driver": "weave" })).await;
     assert!(other.message().starts_with("Driver: "));
     let mut user = service("web");
     user["TaskTemplate"]["Networks"] = json!([{ "Target": "back", "Aliases": ["w"] }]);

@@ -424,6 +424,7 @@ fn task() -> impl Strategy<Value = TaskSpec> {
             at_most_one: None,
             network_of: String::new(),
             one_off: None,
+            autonomous: false,
         }
     })
 }

@@ -10,6 +10,7 @@ use crate::json::{flag, set, set_some, text};
 use crate::output::table::write_out;
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 /// Port of managers (docker's).
@@ -89,6 +90,9 @@ pub struct Addresses {
     /// Address to listen on for cluster traffic: IP[:PORT] or an interface name
     #[arg(long, value_name = "ADDR", default_value = "0.0.0.0:2377")]
     listen_addr: String,
+    /// Of a manager behind 1:1 NAT, as in a cloud: the address at which hosts outside its network reach it
+    #[arg(long, value_name = "IP")]
+    public_addr: Option<std::net::IpAddr>,
     /// Address or interface for overlay network traffic [default: the advertised address]
     #[arg(long, value_name = "ADDR")]
     data_path_addr: Option<String>,
@@ -132,6 +136,13 @@ impl Addresses {
     fn warn(&self) {
         if let Some(warning) = self.ignored_port() {
             eprintln!("{warning}");
+        }
+    }
+
+    async fn publish(&self, client: &Client) -> Result<()> {
+        match self.public_addr {
+            Some(address) => super::node::set_public_address(client, address).await,
+            None => Ok(()),
         }
     }
 
@@ -262,6 +273,7 @@ pub async fn init(context: &Context, args: InitArgs) -> Result<()> {
     let client = autostart::connect_or_start(context.endpoint.clone()).await?;
     let node = client.post("/swarm/init", &[], Some(&request)).await.map_err(hint_address)?;
     let node = node.as_str().unwrap_or("");
+    args.addresses.publish(&client).await?;
     write_out(&format!("Swarm initialized: current node ({node}) is now a manager.\n\n"));
     let (first, other) = match super::managers::count(&request["Spec"]) {
         Some(_) => (Role::Manager, "To add a node that is never elected, run 'swarm join-token worker'"),
@@ -295,6 +307,7 @@ async fn restore(context: &Context, args: &InitArgs) -> Result<()> {
     if let Some(address) = &args.from_target.restore_from {
         let state = backup::recover::state(context, address, &args.from_target, &args.passphrase, &query);
         let recovery = state.await.map_err(hint_address)?;
+        addresses.publish(&recovery.client).await?;
         if recovery.is_locked {
             unlock::tell(&recovery.client).await?;
         }
@@ -302,6 +315,7 @@ async fn restore(context: &Context, args: &InitArgs) -> Result<()> {
     }
     let file = args.restore.as_deref().unwrap_or(Path::new(""));
     let (client, is_locked) = backup::restore(context, file, &args.passphrase, &query).await.map_err(hint_address)?;
+    addresses.publish(&client).await?;
     if is_locked { unlock::tell(&client).await } else { Ok(()) }
 }
 
@@ -332,6 +346,14 @@ async fn print_join_with(client: &Client, role: Role, token: &str) -> Result<()>
         (Role::Manager | Role::Worker, _) => format!("a {} to this swarm", role.name()),
     };
     write_out(&format!("To add {what}, run the following command:\n\n    swarm join --token {token} {address}\n\n"));
+    let public =
+        node["Spec"]["Labels"][swarm_core::location::PUBLIC_LABEL].as_str().and_then(|it| it.split(',').next());
+    if let Some((ip, own)) = public.and_then(|ip| ip.parse().ok()).zip(address.parse::<SocketAddr>().ok()) {
+        write_out(&format!(
+            "From outside this manager's network, use {} instead.\n\n",
+            SocketAddr::new(ip, own.port())
+        ));
+    }
     Ok(())
 }
 
@@ -354,7 +376,14 @@ pub async fn join(context: &Context, args: JoinArgs) -> Result<()> {
     let info = client.get("/info").await?;
     let role = if flag(&info, "/Swarm/ControlAvailable") { "manager" } else { "worker" };
     write_out(&format!("This node joined a swarm as a {role}.\n"));
-    Ok(())
+    if let Some(address) = args.addresses.public_addr.filter(|_| role == "worker") {
+        let node = text(&info, "/Swarm/NodeID");
+        eprintln!(
+            "Warning: a worker cannot set its public address\n  Remedy: on a manager, run \"swarm node update --public-addr {address} {node}\""
+        );
+        return Ok(());
+    }
+    args.addresses.publish(&client).await
 }
 
 /// An address with the managers' port, where none is given.
@@ -509,6 +538,7 @@ mod tests {
             let addresses = Addresses {
                 advertise_addr: Some(advertise.to_owned()),
                 listen_addr: listen.to_owned(),
+                public_addr: None,
                 data_path_addr: None,
                 availability: Availability::Active,
             };

@@ -2,6 +2,7 @@
 
 mod connect;
 mod diagnose;
+mod paths;
 
 use crate::Context;
 use crate::client::filter;
@@ -62,6 +63,8 @@ pub enum NetworkCommand {
     Ping(diagnose::PingArgs),
     /// Diagnose access to a service by its DNS name and published ports, step by step
     Trace(diagnose::TraceArgs),
+    /// Show how nodes reach each other: directly or through a relay, with round-trip time and MTU
+    Paths(paths::PathsArgs),
     /// List the traffic denied by a network's policies
     Denied(diagnose::DeniedArgs),
 }
@@ -168,6 +171,7 @@ pub async fn run(context: &Context, command: NetworkCommand) -> Result<()> {
         NetworkCommand::Disconnect(args) => connect::disconnect(&context.client().await?, args).await,
         NetworkCommand::Ping(args) => diagnose::ping(&context.client().await?, args).await,
         NetworkCommand::Trace(args) => diagnose::trace(&context.client().await?, args).await,
+        NetworkCommand::Paths(args) => paths::run(&context.client().await?, args).await,
         NetworkCommand::Denied(args) => diagnose::denied(&context.client().await?, args).await,
         NetworkCommand::Prune(args) => prune(context, args).await,
         NetworkCommand::Ls(args) => ls(&context.client().await?, args).await,

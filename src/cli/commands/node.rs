@@ -18,6 +18,7 @@ use crate::units::{binary_size, go_time};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use swarm_core::location::PUBLIC_LABEL;
 
 const NODES: Table = Table {
     headers: &[
@@ -115,6 +116,9 @@ pub struct UpdateArgs {
     /// Allow the cluster to elect this node a manager, which gives it the CA and all secrets
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     manager_eligible: Option<bool>,
+    /// Addresses that NAT forwards to the node, separated by commas ("" removes them)
+    #[arg(long, value_name = "IP")]
+    public_addr: Option<String>,
     #[arg(value_name = "NODE")]
     node: String,
 }
@@ -371,6 +375,16 @@ pub(super) async fn modify(
     Err(last.unwrap_or_else(|| CliError::usage(format!("node {name} was not changed"))))
 }
 
+/// Of the manager that `client` is connected to.
+pub(super) async fn set_public_address(client: &Client, address: std::net::IpAddr) -> Result<()> {
+    let own = text(&client.get("/info").await?, "/Swarm/NodeID").to_owned();
+    let add = |node: &mut Value| {
+        object_mut(node, "/Spec/Labels").insert(PUBLIC_LABEL.to_owned(), address.to_string().into());
+        Ok(true)
+    };
+    modify(client, &own, add).await.map(drop)
+}
+
 async fn update(client: &Client, args: UpdateArgs) -> Result<()> {
     let (labels, role, availability) = (pairs(&args.label_add), args.role, args.availability);
     let drains = matches!(availability, Some(Availability::Drain));
@@ -394,6 +408,11 @@ async fn update(client: &Client, args: UpdateArgs) -> Result<()> {
             }
         }
         fields.extend(labels.clone());
+        match args.public_addr.as_deref() {
+            Some("") => drop(fields.remove(PUBLIC_LABEL)),
+            Some(addresses) => drop(fields.insert(PUBLIC_LABEL.to_owned(), addresses.into())),
+            None => {}
+        }
         Ok(true)
     })
     .await?;

@@ -264,7 +264,9 @@ fn what_is_declared_and_not_used_is_told_when_it_could_not_be_made() {
     assert_eq!(
         with(networks),
         [
-            format!("stack.yml:6:24: networks.n.driver: unknown driver; overlay and macvlan are supported; {not}"),
+            format!(
+                "stack.yml:6:24: networks.n.driver: unknown driver; overlay, macvlan, ipvlan and cni are supported; {not}"
+            ),
             format!("stack.yml:6:62: networks.n.driver_opts.mtu: is not supported; {not}"),
         ]
     );

@@ -24,6 +24,7 @@ const EXTENSIONS: &[(&str, &str)] = &[
         "[Scales](services.md#autoscaling) the replicas by CPU, memory or request rate, down to zero.",
     ),
     ("deploy.x-schedule", "Runs a job on a [schedule](services.md#schedules): a cron expression, or a mapping."),
+    ("deploy.x-autonomous", "`true`: [keeps running on a node that is cut off](nat.md#edge-nodes)."),
     ("deploy.x-at-most-one", "`true` or a lease duration: [never runs two copies](services.md#at-most-one-task)."),
     (
         "deploy.x-min-available",
@@ -103,7 +104,7 @@ const RESTRICTED: &[(&str, &str)] = &[
     ("deploy.resources.reservations.devices[].options", "Rejected unless empty."),
     (
         "<network>.driver",
-        "Only `overlay` and `macvlan`. `bridge` creates an overlay network, and `stack deploy` warns of that.",
+        "Only `overlay`, `macvlan`, `ipvlan` and `cni`. `bridge` creates an overlay network, and `stack deploy` warns of that.",
     ),
     ("<volume>.driver", "Only `local`."),
     ("<secret>.driver", "Rejected unless empty."),

@@ -1,6 +1,8 @@
-//! Each node's network state, DNS records and HTTP routes.
+//! Each node's network state, paths to its peers, DNS records and HTTP routes.
 
 pub mod dns;
 pub mod fabric;
+pub mod location;
+pub mod path;
 pub mod route;
 pub mod route_auth;

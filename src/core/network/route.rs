@@ -76,8 +76,10 @@ fn auth_backends(catalog: &Catalog, stack: &str, auth: &ForwardAuth) -> Option<V
 fn ready(catalog: &Catalog, id: ServiceId) -> Vec<Ready> {
     let state = catalog.state();
     let is_ingress = |at: &&TaskAttachment| state.networks.get(&at.network).is_some_and(|network| network.ingress);
+    let members: Vec<Member<'_>> = catalog.members(id).into_iter().filter(Member::receives).collect();
+    let least = members.iter().map(|member| member.distance).min();
     let ready =
-        catalog.members(id).into_iter().filter(Member::receives).filter_map(|Member { task, endpoint, .. }| {
+        members.into_iter().filter(|it| Some(it.distance) == least).filter_map(|Member { task, endpoint, .. }| {
             let address = endpoint.attachments.iter().find(is_ingress)?.addr;
             Some(Ready { task, node: endpoint.node, address, spec_version: endpoint.spec_version })
         });

@@ -4,6 +4,7 @@
 //! A report may be late, so this only chooses nodes and explains waits. Safety rests on the node, which
 //! [checks its copy](CurrentCopy::check) before a task starts, and on the handover that a move leaves on its source.
 
+use crate::location::host_of;
 use crate::model::*;
 use crate::spec::{self, LocalVolume};
 use crate::store::{Change, ObjectRef, View};
@@ -65,7 +66,7 @@ impl<'a> Survey<'a> {
         let Some(holder) = self.view.node(self.record.node) else { return true };
         let has_joined_again = || {
             let mut at_its_address =
-                self.view.nodes().filter(|it| it.id != holder.id && it.status.addr == holder.status.addr);
+                self.view.nodes().filter(|it| it.id != holder.id && host_of(it) == host_of(holder));
             at_its_address.any(|it| {
                 it.id == node || it.status.state == NodeState::Ready && it.display_name() == holder.display_name()
             })
@@ -83,7 +84,7 @@ impl<'a> Survey<'a> {
 }
 
 fn is_same_host(view: &View, one: NodeId, other: NodeId) -> bool {
-    let address = |node: NodeId| view.node(node).and_then(|node| node.status.addr);
+    let address = |node: NodeId| view.node(node).and_then(|node| host_of(node));
     address(one).is_some() && address(one) == address(other)
 }
 
@@ -94,7 +95,7 @@ fn report(view: &View, node: NodeId) -> Option<&Arc<Disk>> {
 
 /// The copies that exist and were not given up, or were adopted again.
 fn usable<'a>(view: &'a View, name: &'a str) -> impl Iterator<Item = Located<'a>> {
-    let host = move |node: NodeId| view.node(node).and_then(|node| node.status.addr).ok_or(node);
+    let host = move |node: NodeId| view.node(node).and_then(|node| host_of(node)).ok_or(node);
     let adopted =
         view.volume_by_name(name).and_then(|record| Some((host(record.node), record.current.as_ref()?.adopted)));
     let given_up =
@@ -157,7 +158,7 @@ fn clones<'a>(survey: &Survey<'a>) -> impl Iterator<Item = Located<'a>> {
     let holder = survey.view.node(survey.record.node).filter(|node| node.status.state == NodeState::Ready);
     survey.rivals().filter(move |(node, copy)| {
         let other = report(survey.view, *node).and(survey.view.node(*node));
-        let is_other_host = holder.zip(other).is_some_and(|(holder, other)| holder.status.addr != other.status.addr);
+        let is_other_host = holder.zip(other).is_some_and(|(holder, other)| host_of(holder) != host_of(other));
         is_other_host && copy.stamp.origin == CopyOrigin::Local && !survey.is_newer(copy)
     })
 }

@@ -7,8 +7,8 @@
 //! Level 1 is the first release. Level 2 adds volume records, revivable tasks, image pulls ahead of an update, the
 //! settings `ReplaceAfter` and `RestartGrace`, and services' seccomp and AppArmor profiles. Level 3 adds a version to
 //! the lists of reserved volumes, the nodes' reports of their volumes, backups, the record of problems, notification
-//! channels, quotas, project files, one-off jobs, stacks that expire, the options of routes and of the proxy, DNS-01 and
-//! the canary analysis.
+//! channels, quotas, project files, one-off jobs, stacks that expire, the options of routes and of the proxy, DNS-01, the
+//! canary analysis, paths through NAT, autonomous services, the balance `nearest`, and routed, ipvlan and CNI networks.
 
 use crate::model::{Node, NodeDescription};
 use crate::spec::Refusal;

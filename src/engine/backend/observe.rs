@@ -3,10 +3,9 @@
 use super::{BoundLocal, blocking};
 use std::time::Duration;
 use swarm_core::ServiceId;
+use swarm_core::fabric::PeerStatus;
 use swarm_core::monitor::{Fault, Observation, Traffic};
 
-/// The data path probes a peer after 11 s of silence, so several probes have had no response by now.
-const SILENCE_MAX: Duration = Duration::from_secs(14);
 const SILENT_PEERS_MAX: usize = 64;
 /// The overlay's thread may be busy with the networks of containers that start.
 const OVERLAY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -22,7 +21,7 @@ impl BoundLocal {
         let (overlay, routes, kept_logs) =
             tokio::join!(tokio::time::timeout(OVERLAY_TIMEOUT, overlay), net.proxy().traffic(), kept_logs);
         let (overlay, condition) = overlay.ok().flatten().unwrap_or_default();
-        let silent = overlay.peers.iter().filter(|(_, peer)| peer.silence > SILENCE_MAX);
+        let silent = overlay.peers.iter().filter(|(_, peer)| peer.silence > PeerStatus::SILENCE_MAX);
         // A fault of the rules is reported as a node condition.
         let trouble = overlay.troubles.first().filter(|_| condition.is_none()).map(|trouble| Fault {
             code: "network".to_owned(),

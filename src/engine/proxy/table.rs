@@ -30,6 +30,7 @@ impl Table {
     /// Returns whether the routes changed.
     pub fn update(&mut self, network: &Network, offline: bool) -> bool {
         let mut touched = BTreeSet::new();
+        self.catalog.locate(network.node);
         let mut changed = self.catalog.advance(&network.state, &mut touched).proxy.is_some();
         self.catalog.doubt(network.doubts.clone(), &mut touched);
         if std::mem::replace(&mut self.offline, offline) != offline {

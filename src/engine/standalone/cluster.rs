@@ -182,6 +182,7 @@ fn read(network: control::ContainerNetwork) -> Result<(TaskAttachment, FabricNet
         mtu_max: network.mtu_max,
         further: Wire::from_wire(network.further)?,
         parent: network.parent,
+        wiring: Option::from_wire(network.wiring)?.unwrap_or_default(),
         policy: Wire::from_wire(network.policy)?,
     };
     Ok((Wire::from_wire(place)?, known))

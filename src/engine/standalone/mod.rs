@@ -16,6 +16,7 @@ mod record;
 mod run;
 mod sharing;
 mod supervisor;
+mod wiring;
 
 pub use bridge::bridge_instance;
 pub use record::Record;

@@ -5,25 +5,46 @@ use super::ports::bound;
 use super::run::{failed, write};
 use super::{Record, Refused};
 use crate::tasks::{NetworkNote, Notes};
+use runtime::spec::Network;
 
 impl Maker {
     /// Puts it where `record` says, and returns where that is. On an error it is where it was.
     pub async fn rewire(&self, record: &Record) -> Result<Vec<NetworkNote>, Refused> {
         let spec = self.engine.containers.spec(&record.id).map_err(|error| failed(&error))?;
-        let mut place = self.place(record).await?;
+        let is_cluster_owner = self.is_cluster_owner(record).await?;
+        let mut place = self.wiring(record, Some(is_cluster_owner)).await?;
         // A linked container that has stopped gets its line back when it starts.
-        place.linked = self.linked(record).await.into_iter().flatten().collect();
+        place.owner.linked = self.linked(record).await.into_iter().flatten().collect();
         let notes = Notes::of(&spec);
         // They lead to it again when there is a way.
         let ports = if place.has_way_out() { notes.ports } else { Vec::new() };
         let attached = {
             let _turn = self.ports.lock().await;
-            let leads_out = |id| place.networks.get(id).is_some_and(|network| !network.internal);
-            if !notes.networks.iter().any(|note| leads_out(&note.id)) {
+            let known = || [&place.owner].into_iter().chain(&place.guest).flat_map(|side| &side.networks);
+            let is_internal = |id| known().any(|(other, network)| other == id && network.internal);
+            if notes.networks.iter().all(|note| is_internal(&note.id)) {
                 // Nobody held them for it meanwhile.
                 ports.iter().try_for_each(|port| bound(port, &record.name).map(drop))?;
             }
-            place.fabric.change(record.task, place.spec(record, &spec.hostname, ports)).await
+            let other = if is_cluster_owner { self.bridge.started().cloned() } else { self.engine.net.fabric().ok() };
+            let Network::Path(netns) = &spec.network else {
+                return Err(Refused::Failed("it has no network".to_owned()));
+            };
+            let guest = || place.wire_guest(record, &spec.hostname, &ports, netns);
+            let owner = || place.owner.fabric.change(record.task, place.owner_spec(record, &spec.hostname, &ports));
+            // Whichever gives up the ports of the host goes first.
+            async {
+                if let Some(former_guest) = other.filter(|_| place.guest.is_none()) {
+                    former_guest.detach(record.task).await?;
+                }
+                if place.owner.has_way_out() {
+                    guest().await?;
+                    return owner().await;
+                }
+                let attached = owner().await?;
+                guest().await.map(|()| attached)
+            }
+            .await
         };
         let attached = attached.map_err(|error| failed(&error))?;
         let dir = self.engine.files(&record.id);

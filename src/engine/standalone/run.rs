@@ -2,6 +2,7 @@
 
 use super::builder::{FILES, Maker, blocking};
 use super::ports::{asked_ports, numbered, taken};
+use super::wiring::Wiring;
 use super::{Attaching, Record, Refused};
 use crate::tasks::netns::host_network;
 use crate::tasks::{NetworkNote, Notes, userns};
@@ -55,7 +56,7 @@ pub(super) struct Place {
 }
 
 impl Place {
-    fn new(
+    pub fn new(
         record: &Record,
         fabric: Fabric,
         attachments: Vec<TaskAttachment>,
@@ -88,9 +89,9 @@ impl Place {
             host_ports,
             dns: container.dns.clone(),
             extra_hosts: container.hosts.iter().cloned().chain(self.linked.iter().flat_map(Linked::hosts)).collect(),
-            names: names.collect(),
+            names: names.filter(|(id, _)| on(id)).collect(),
             interfaces: self.interfaces.clone(),
-            netns: None,
+            ..AttachSpec::default()
         }
     }
 
@@ -173,9 +174,9 @@ impl Maker {
         } else if let Some(other) = record.spec.network_of() {
             self.join_network(other, spec).await?
         } else {
-            let mut place = self.place(record).await?;
-            place.linked = self.linked(record).await.into_iter().collect::<Result<_, _>>()?;
-            super::links::set_variables(&record.name, &place.linked, &mut notes, spec);
+            let mut place = self.wiring(record, None).await?;
+            place.owner.linked = self.linked(record).await.into_iter().collect::<Result<_, _>>()?;
+            super::links::set_variables(&record.name, &place.owner.linked, &mut notes, spec);
             notes.networks = place.notes();
             notes.on_local_networks = !record.places.is_empty();
             let (attached, ports) = self.join(record, place, spec, &notes.exposed).await?;
@@ -196,32 +197,16 @@ impl Maker {
         .await
     }
 
-    /// Where it is to be: on networks of its host, of the cluster, or on none.
-    pub(super) async fn place(&self, record: &Record) -> Result<Place, Refused> {
-        if !record.places.is_empty() || record.spec.networks.is_empty() {
-            let fabric = self.bridge.fabric().await.map_err(Refused::Failed)?.clone();
-            let known = self.networks.borrow().clone();
-            let networks =
-                known.values().filter_map(|one| Some((one.id, FabricNetwork::of(&one.spec, one.allocation.as_ref()?))));
-            return Ok(Place::new(record, fabric, record.places.clone(), networks.collect()));
-        }
-        let places = self.places.take(record).await?;
-        let fabric = self.engine.net.fabric().map_err(|error| Refused::NotNow(error.0))?;
-        let networks = places.iter().map(|(place, network)| (place.network, network.clone())).collect();
-        let attachments = places.into_iter().map(|(place, _)| place).collect();
-        Ok(Place::new(record, fabric, attachments, networks))
-    }
-
     /// Wires it where it is to be; and the ports of the host that lead to it.
     async fn join(
         &self,
         record: &Record,
-        place: Place,
+        place: Wiring,
         container: &ContainerSpec,
         exposed: &[String],
     ) -> Result<(Attached, Vec<PortConfig>), Refused> {
         // Of a run that a crash cut short.
-        place.fabric.detach(record.task).await.map_err(|error| failed(&error))?;
+        self.release(record).await;
         let asked = if place.has_way_out() { self.asked_ports(record, exposed) } else { Vec::new() };
         // The overlay would have two of its own share a port: who looks first has it.
         let _turn = self.ports.lock().await;
@@ -230,11 +215,16 @@ impl Maker {
             let host_ports =
                 asked.iter().map(|port| numbered(port, &refused, &record.name)).collect::<Result<Vec<_>, _>>()?;
             let netns = userns::network(container.id_map()).await.map_err(|error| Refused::Failed(error.0))?;
-            let spec = AttachSpec { netns, ..place.spec(record, &container.hostname, host_ports.clone()) };
+            let spec = AttachSpec { netns, ..place.owner_spec(record, &container.hostname, &host_ports) };
             tries -= 1;
-            match place.fabric.attach(record.task, spec).await {
+            let attached = async {
+                let attached = place.owner.fabric.attach(record.task, spec).await?;
+                place.wire_guest(record, &container.hostname, &host_ports, &attached.netns).await.map(|()| attached)
+            };
+            match attached.await {
                 Ok(attached) => return Ok((attached, host_ports)),
                 Err(FabricError::PortInUse { port, addr, .. }) => {
+                    self.release(record).await;
                     let was_asked_for =
                         asked.iter().any(|asked| asked.port.published_port == port && asked.last == port);
                     if was_asked_for || tries == 0 {
@@ -263,7 +253,7 @@ impl Maker {
             },
             started => started,
         };
-        // It is on one of them; a node that left its cluster has nothing of its networks any more.
+        // It may be on both. A node that left its cluster has nothing of its networks any more.
         let fabrics = [own.cloned(), self.engine.net.fabric().ok()];
         for fabric in fabrics.into_iter().flatten() {
             if let Err(error) = fabric.detach(record.task).await {

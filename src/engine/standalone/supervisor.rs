@@ -260,13 +260,19 @@ impl Keeper {
 
     /// It is on networks of the cluster, or about to be.
     fn has_places(&self, entry: &Entry) -> bool {
-        !entry.rests() && self.is_on_cluster(&entry.record)
+        !entry.rests() && !self.cluster_wishes(entry).is_empty()
+    }
+
+    /// While it leaves its last one, that is kept.
+    fn cluster_wishes(&self, entry: &Entry) -> Vec<swarm_core::model::NetworkWish> {
+        let coming = entry.coming_to.as_deref().map(|wishes| self.of_cluster(wishes)).filter(|it| !it.is_empty());
+        coming.unwrap_or_else(|| self.of_cluster(&entry.record.spec.networks))
     }
 
     /// Which containers managers have to keep places for.
     fn tell_used(&self) {
         let used = self.entries.values().filter(|entry| self.has_places(entry)).map(|entry| {
-            let networks = entry.coming_to.as_ref().unwrap_or(&entry.record.spec.networks).clone();
+            let networks = self.cluster_wishes(entry);
             (entry.record.task, Used { name: entry.record.name.clone(), networks })
         });
         self.maker.places.set_used(used.collect());

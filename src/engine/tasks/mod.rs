@@ -5,6 +5,7 @@
 
 mod announce;
 mod api_socket;
+mod cni;
 mod contents;
 mod drain;
 mod events;
@@ -27,6 +28,7 @@ pub(crate) mod spec;
 pub(crate) mod userns;
 
 pub use api_socket::OwnApi;
+pub use cni::Cni;
 pub use events::{Check, Checks, Event, Events, now_ns};
 pub use kept_logs::KeptLogs;
 pub use metadata::{NetworkNote, Notes};
@@ -74,6 +76,7 @@ pub struct LocalEngine {
     pub secrets: SecretFiles,
     pub shipping: crate::shipping::Shipping,
     pub kept_logs: KeptLogs,
+    pub cni: Cni,
     /// For what must be gone after a reboot: contents of configs, files of the network.
     pub run_dir: PathBuf,
     pub own_api: OwnApi,
@@ -367,8 +370,11 @@ impl Engine for LocalEngine {
             }
             // A crash between the two may have left the volumes of a container that is gone.
             let owners = engine.volumes.owners().await.unwrap_or_default();
-            let all: BTreeSet<TaskId> =
-                tasks.into_values().chain(owners.iter().filter_map(|id| id.parse().ok())).collect();
+            let all: BTreeSet<TaskId> = tasks
+                .into_values()
+                .chain(owners.iter().filter_map(|id| id.parse().ok()))
+                .chain(engine.cni.tasks())
+                .collect();
             all.into_iter().collect()
         })
     }

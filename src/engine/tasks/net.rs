@@ -7,6 +7,7 @@ use node::agent::engine::{Fabric as AgentFabric, FabricMember, Requests};
 use overlay::keys::Keys;
 use overlay::{Fabric, FabricOptions};
 use std::collections::BTreeMap;
+use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use swarm_core::fabric::{Doubts, FabricState, Offloads};
@@ -123,6 +124,11 @@ impl AgentFabric for Net {
     fn fault(&self) -> BoxFuture<'static, Option<String>> {
         let net = self.clone();
         Box::pin(async move { net.fabric().ok()?.fault().await.ok()? })
+    }
+
+    fn control_socket(&self) -> BoxFuture<'static, Result<Option<UnixDatagram>, EngineError>> {
+        let net = self.clone();
+        Box::pin(async move { net.fabric()?.control_socket().await.map(Some).map_err(|error| line(&error)) })
     }
 
     fn proxy_is_current(&self) -> BoxFuture<'static, bool> {

@@ -10,7 +10,7 @@ use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use swarm_core::TaskId;
-use swarm_core::model::{DnsConfig, HOST_GATEWAY, InterfaceConfig, Task};
+use swarm_core::model::{DnsConfig, HOST_GATEWAY, InterfaceConfig, Task, Wiring};
 
 /// Numbers tried for the ports of one task.
 const PORT_TRIES: u32 = 5;
@@ -69,6 +69,7 @@ impl LocalEngine {
             let set = task.spec.networks.iter().filter(|to| !to.driver_options.is_empty());
             attach.interfaces = set.map(|to| (to.target, InterfaceConfig::of_options(&to.driver_options))).collect();
             let attached = self.attach(task.id, attach, ids).await?;
+            let attached = self.add_cni(task.id, attach, attached).await?;
             let (hosts, resolv_conf) = (attached.hosts, attached.resolv_conf);
             return Ok(Wired { network: Network::Path(attached.netns), hosts, resolv_conf, lender: None });
         }
@@ -91,6 +92,27 @@ impl LocalEngine {
                 attached => return attached.map_err(|error| line(&error)),
             }
         }
+    }
+
+    /// Has CNI plugins make their links, and puts the addresses that they choose into `spec`.
+    async fn add_cni(&self, task: TaskId, spec: &mut AttachSpec, attached: Attached) -> Result<Attached, EngineError> {
+        let before = spec.clone();
+        for place in &mut spec.attachments {
+            let Some(network) = spec.networks.get_mut(&place.network).filter(|it| it.wiring == Wiring::Cni) else {
+                continue;
+            };
+            let (name, link) = (network.parent.as_deref().unwrap_or_default(), &attached.links[&place.network]);
+            let given = self.cni.add(task, name, link, &attached.netns).await?;
+            let (first, subnet) = given[0];
+            let second = given.into_iter().find(|(address, _)| first.is_ipv4() && address.is_ipv6());
+            (place.addr, place.addr6) = (first, second.map(|(address, _)| address));
+            (network.subnet, network.gateway) = (subnet.net, subnet.gateway);
+            network.further = Vec::from_iter(second.map(|(_, subnet)| subnet));
+        }
+        if *spec == before {
+            return Ok(attached);
+        }
+        self.net.fabric()?.change(task, spec.clone()).await.map_err(|error| line(&error))
     }
 
     /// That of another task of this node.

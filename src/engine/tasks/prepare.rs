@@ -11,7 +11,7 @@ use runtime::spec::{Mount, MountKind, Propagation};
 use std::collections::BTreeSet;
 use std::path::Path;
 use swarm_core::TaskId;
-use swarm_core::model::{Task, clean_path};
+use swarm_core::model::{Task, Wiring, clean_path};
 
 impl LocalEngine {
     pub(super) async fn prepare_task(&self, task: &Task, given: &Contents) -> Result<Prepared, EngineError> {
@@ -50,7 +50,9 @@ impl LocalEngine {
         if let Some(kind) = health.as_ref().and_then(probing::unknown_kind) {
             tracing::warn!(task = %task.id, kind, "ignoring the image's health check: unknown type");
         }
-        Ok(Prepared { container_id: id, health, image_volumes, conflicts: files.conflicts })
+        let is_cni = |id| attach.networks.get(id).is_some_and(|network| network.wiring == Wiring::Cni);
+        let addresses = attach.attachments.iter().filter(|place| is_cni(&place.network)).cloned().collect();
+        Ok(Prepared { container_id: id, health, image_volumes, conflicts: files.conflicts, addresses })
     }
 
     /// Puts a debug container into the PID namespace of its task, and lets it inspect the processes of other users.
@@ -126,6 +128,7 @@ impl LocalEngine {
     }
 
     pub(super) async fn release_network(&self, task: TaskId) {
+        self.cni.delete(task).await;
         let detached = match self.net.fabric() {
             Ok(fabric) => fabric.detach(task).await.map_err(|error| line(&error)),
             Err(_) => Ok(()),

@@ -49,6 +49,8 @@ pub struct Prepared {
     pub image_volumes: Vec<String>,
     /// See [`swarm_core::model::TaskStatus::conflicts`].
     pub conflicts: Vec<String>,
+    /// See [`swarm_core::model::TaskStatus::addresses`].
+    pub addresses: Vec<swarm_core::model::TaskAttachment>,
 }
 
 /// A container that runs.
@@ -279,6 +281,11 @@ pub trait Fabric: Send + Sync + 'static {
     /// Why the network's packet filter rules are not in force, if they are not. Cheap enough to call every second.
     fn fault(&self) -> BoxFuture<'static, Option<String>> {
         Box::pin(std::future::ready(None))
+    }
+
+    /// A non-blocking socket for [`swarm_core::path::TunnelMessage`]s, if this overlay has a data path.
+    fn control_socket(&self) -> BoxFuture<'static, Result<Option<std::os::unix::net::UnixDatagram>, EngineError>> {
+        Box::pin(std::future::ready(Ok(None)))
     }
 
     /// Waits until the HTTP proxy has been given the state applied last. False if it may still use an older one.

@@ -323,6 +323,9 @@ impl Shell {
         let recorded = self.records.tasks()?;
         let mut known: BTreeSet<TaskId> = recorded.iter().map(|task| task.id).collect();
         for task in recorded {
+            if task.spec.autonomous {
+                self.records.read_contents(task.id, &mut self.contents);
+            }
             let found = self.engine.find(task.clone()).await;
             let ended = task.status.state.is_terminal();
             let (observation, health) = match found {
@@ -337,7 +340,7 @@ impl Shell {
                 Found::Exited(_) => (None, None),
                 Found::Nothing if ended => (None, None),
                 // A task runs once: its container was lost, by a reboot for example, and its exit code with it.
-                Found::Nothing if has_run(&task.status) => {
+                Found::Nothing if has_run(&task.status) || task.spec.autonomous => {
                     let error = "the container was lost while the daemon was not running".to_owned();
                     (Some(Observation::Exited { code: LOST_EXIT_CODE, oom_killed: false, error }), None)
                 }
@@ -364,6 +367,7 @@ impl Shell {
         for unknown in self.engine.tasks().await.into_iter().filter(|task| !known.contains(task)) {
             self.engine.clean(unknown).await;
         }
+        self.input(Input::Connected(false));
         Ok(())
     }
 
@@ -498,6 +502,10 @@ impl Shell {
         tokio::spawn(async move {
             let id = task.id;
             let _alone = gate.lock().await;
+            if task.spec.autonomous {
+                // It may have run here before.
+                engine.keep_log(task.clone()).await;
+            }
             // No turn is held meanwhile: a registry that does not answer is nothing to tasks whose image is here.
             let (words, telling) = tell_progress(id, observations.clone());
             let fetched = fetch(&*engine, &task, Progress { words, given_up: given_up.clone() }).await;
@@ -515,6 +523,9 @@ impl Shell {
             }
             if let Some(ready) = result.as_ref().ok().filter(|ready| !ready.conflicts.is_empty()) {
                 let _ = observations.send(Seen::Worker(id, Observation::Conflicts(ready.conflicts.clone()))).await;
+            }
+            if let Some(ready) = result.as_ref().ok().filter(|ready| !ready.addresses.is_empty()) {
+                let _ = observations.send(Seen::Worker(id, Observation::Addresses(ready.addresses.clone()))).await;
             }
             let _ = observations.send(prepared(id, result)).await;
         });
@@ -630,11 +641,13 @@ impl Shell {
         match message {
             FromSession::Opened => {
                 self.connected.send_replace(true);
+                self.input(Input::Connected(true));
                 // Whatever was under way may be lost: everything is told again.
                 self.unsent = self.worker.statuses().into_iter().collect();
             }
             FromSession::Lost => {
                 self.connected.send_replace(false);
+                self.input(Input::Connected(false));
                 self.sampling = Sampling::default();
             }
             FromSession::Sampling(sampling) => self.sampling = sampling,
@@ -652,6 +665,7 @@ impl Shell {
             FromSession::Removed => {
                 tracing::warn!("this node was removed from the cluster; stopping its tasks");
                 self.input(Input::Assigned { complete: true, tasks: Vec::new(), removed: Vec::new() });
+                self.save_autonomous(&BTreeSet::new());
             }
         }
     }
@@ -685,6 +699,7 @@ impl Shell {
             newest.status = status;
             known.task = Arc::new(newest);
         }
+        let changed: BTreeSet<TaskId> = assignments.tasks.iter().map(|task| task.id).collect();
         self.input(Input::Assigned {
             complete: assignments.complete,
             tasks: assignments.tasks,
@@ -693,6 +708,23 @@ impl Shell {
         // A task the worker did not take (it had ended long ago) is nothing to keep.
         let taken: std::collections::BTreeSet<TaskId> = self.worker.known().collect();
         self.tasks.retain(|id, _| taken.contains(id));
+        self.save_autonomous(&changed);
+    }
+
+    /// Puts on disk what the node needs to restart autonomous tasks after a reboot, or that they are no longer wanted.
+    fn save_autonomous(&mut self, changed: &BTreeSet<TaskId>) {
+        for (id, local) in self.tasks.iter_mut().filter(|(_, local)| local.task.spec.autonomous) {
+            let is_dropped = !self.worker.is_assigned(*id) && local.task.is_wanted();
+            if is_dropped {
+                Arc::make_mut(&mut local.task).desired = TaskState::Shutdown;
+            }
+            if (is_dropped || changed.contains(id))
+                && let Err(error) =
+                    self.records.put_contents(&local.task, &self.contents).and_then(|()| self.records.put(&local.task))
+            {
+                tracing::error!(task = %id, error = %crate::error::chain(&error), "failed to save an autonomous task");
+            }
+        }
     }
 
     fn contents_of(&self, task: &Task) -> Contents {

@@ -4,10 +4,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use swarm_core::TaskId;
+use swarm_core::dispatch::Assignments;
 use swarm_core::model::Task;
 use wire::{Message, Wire, WireError, pb};
 
-use crate::trust::write_private_file_soon;
+use super::engine::Contents;
+use crate::trust::{write_private_file, write_private_file_soon};
 
 /// A record that can't be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -46,18 +48,40 @@ impl Records {
         if let Some(container) = record.spec.as_mut().and_then(|spec| spec.container.as_mut()) {
             container.pull_auth = None;
         }
-        self.write(self.task_path(task.id), &record.encode_to_vec())
+        self.write(self.task_path(task.id), &record.encode_to_vec(), task.spec.autonomous)
+    }
+
+    fn contents_path(&self, task: TaskId) -> PathBuf {
+        self.dir.join(format!("contents-{task}"))
+    }
+
+    /// Saves the secrets and configs of an autonomous task for as long as it is wanted.
+    pub(super) fn put_contents(&self, task: &Task, contents: &Contents) -> Result<(), RecordError> {
+        let spec = &task.spec.container;
+        let secrets = spec.secrets.iter().filter_map(|it| contents.secrets.get(&(it.id, it.version)));
+        let configs = spec.configs.iter().filter_map(|it| contents.configs.get(&(it.id, it.version)));
+        let saved = Assignments {
+            secrets: secrets.cloned().collect(),
+            configs: configs.cloned().collect(),
+            ..Default::default()
+        };
+        let bytes = saved.to_wire().encode_to_vec();
+        let path = self.contents_path(task.id);
+        if task.is_wanted() && !bytes.is_empty() { self.write(path, &bytes, true) } else { remove(path) }
+    }
+
+    /// Adds those to `contents`. Without them the task fails to start, and names what is missing.
+    pub(super) fn read_contents(&self, task: TaskId, contents: &mut Contents) {
+        let bytes = std::fs::read(self.contents_path(task)).unwrap_or_default();
+        let saved = pb::dispatch::Assignments::decode(&*bytes).unwrap_or_default();
+        let Assignments { secrets, configs, .. } = Wire::from_wire(saved).unwrap_or_default();
+        contents.secrets.extend(secrets.into_iter().map(|it| ((it.id, it.content_version), it)));
+        contents.configs.extend(configs.into_iter().map(|it| ((it.id, it.content_version), it)));
     }
 
     /// Forgets a task.
     pub fn remove(&self, task: TaskId) -> Result<(), RecordError> {
-        let path = self.task_path(task);
-        match std::fs::remove_file(&path) {
-            Err(source) if source.kind() != io::ErrorKind::NotFound => {
-                Err(RecordError::Io { verb: "remove", path, source })
-            }
-            Ok(()) | Err(_) => Ok(()),
-        }
+        remove(self.contents_path(task)).and_then(|()| remove(self.task_path(task)))
     }
 
     /// All recorded tasks. A record that does not parse is left out and named in the log: its container
@@ -82,9 +106,19 @@ impl Records {
         Ok(tasks)
     }
 
-    /// Not synced: containers do not outlive a crash of the machine either, and managers know the rest.
-    fn write(&self, path: PathBuf, bytes: &[u8]) -> Result<(), RecordError> {
-        write_private_file_soon(&path, bytes).map_err(|source| RecordError::Io { verb: "write", path, source })
+    /// Only an autonomous task's files need `sync`: after a crash of the machine, managers know the others.
+    fn write(&self, path: PathBuf, bytes: &[u8], sync: bool) -> Result<(), RecordError> {
+        let write = if sync { write_private_file } else { write_private_file_soon };
+        write(&path, bytes).map_err(|source| RecordError::Io { verb: "write", path, source })
+    }
+}
+
+fn remove(path: PathBuf) -> Result<(), RecordError> {
+    match std::fs::remove_file(&path) {
+        Err(source) if source.kind() != io::ErrorKind::NotFound => {
+            Err(RecordError::Io { verb: "remove", path, source })
+        }
+        Ok(()) | Err(_) => Ok(()),
     }
 }
 

@@ -9,7 +9,9 @@ pub use control::{Restart, SessionControl};
 
 use crate::clock::Clock;
 use crate::managers::{Managers, ManagersWatch};
-use crate::transport::{DISPATCH, Endpoint, Expect, FrameReceiver, FrameSender, Refusal, TransportError};
+use crate::transport::{
+    DISPATCH, Endpoint, Expect, FrameReceiver, FrameSender, PublicAddresses, Refusal, TransportError,
+};
 use decode::{Heard, read};
 use pulse::Pulse;
 use std::collections::BTreeSet;
@@ -65,6 +67,7 @@ pub enum FromSession {
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClusterInfo {
     pub managers: Vec<(NodeId, SocketAddr)>,
+    pub public: PublicAddresses,
     pub gossip_keys: Vec<GossipKey>,
     /// The role this node should have.
     pub role: NodeRole,
@@ -167,6 +170,7 @@ pub async fn run(
             }
             Err(Failed { reason, removed }) => {
                 tracing::debug!(reason, "no session with a manager");
+                managers.set_last_failure(reason);
                 managers.set_removed(removed || managers.is_removed());
                 if removed && inbox.send(FromSession::Removed).await.is_err() {
                     return;

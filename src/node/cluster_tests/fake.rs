@@ -102,6 +102,7 @@ impl Engine for Shared {
                 health: None,
                 image_volumes: Vec::new(),
                 conflicts: Vec::new(),
+                addresses: Vec::new(),
             })
         })
     }

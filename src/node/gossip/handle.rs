@@ -10,6 +10,7 @@ use swarm_core::{NodeId, TaskId};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use super::keyring::{KeyRing, KeyRingError};
+use crate::transport::GossipTunnel;
 
 /// What the gossip task knows, all of one moment.
 #[derive(Debug, Clone)]
@@ -53,6 +54,7 @@ pub(super) enum Command {
     Forget(NodeId),
     Absent(Option<Absence>),
     SetKeys(KeyRing),
+    UseTunnel(GossipTunnel),
     Leave(oneshot::Sender<()>),
 }
 
@@ -131,6 +133,11 @@ impl GossipHandle {
         let ring = KeyRing::new(keys)?;
         self.send(Command::SetKeys(ring)).await;
         Ok(())
+    }
+
+    /// Sends through the overlay's tunnel to the peers that need it.
+    pub(crate) async fn use_tunnel(&self, tunnel: GossipTunnel) {
+        self.send(Command::UseTunnel(tunnel)).await;
     }
 
     /// Says goodbye to the others and ends the task.

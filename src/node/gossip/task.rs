@@ -10,6 +10,7 @@ use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::membership::{Effects, Input, MemberInfo, MemberInfoError, Membership, Notice, PACKET_BYTES_MAX};
 use swarm_core::model::GossipKey;
+use swarm_core::path::{tunnel_address, tunnel_node};
 use tokio::net::UdpSocket;
 use tokio::sync::{broadcast, mpsc, watch};
 use tracing::{debug, info, warn};
@@ -17,6 +18,7 @@ use tracing::{debug, info, warn};
 use super::handle::{Command, GossipHandle, Meters, Snapshot};
 use super::keyring::{KeyRing, KeyRingError, SEAL_BYTES};
 use crate::clock::Clock;
+use crate::transport::GossipTunnel;
 
 /// UDP port of gossip unless another is given.
 pub const GOSSIP_PORT: u16 = 7946;
@@ -94,7 +96,8 @@ pub fn start(config: GossipConfig, clock: Clock) -> Result<GossipHandle, GossipE
         local,
     };
     let told_revision = membership.revision();
-    let task = Task { membership, socket, keys, clock, commands, snapshot, told_revision, notices, meters };
+    let task =
+        Task { membership, socket, tunnel: None, keys, clock, commands, snapshot, told_revision, notices, meters };
     tokio::spawn(task.run());
     Ok(handle)
 }
@@ -102,6 +105,7 @@ pub fn start(config: GossipConfig, clock: Clock) -> Result<GossipHandle, GossipE
 struct Task {
     membership: Membership,
     socket: UdpSocket,
+    tunnel: Option<GossipTunnel>,
     keys: KeyRing,
     clock: Clock,
     commands: mpsc::Receiver<Command>,
@@ -134,6 +138,13 @@ impl Task {
                         ControlFlow::Continue(())
                     }
                 },
+                Some(event) = from_tunnel(&mut self.tunnel) => {
+                    match event {
+                        FromTunnel::Packet(node, sealed) => self.packet(tunnel_address(node), &sealed),
+                        FromTunnel::Peers(nodes) => self.input(Input::Tunnelled(nodes)),
+                    }
+                    ControlFlow::Continue(())
+                }
                 command = self.commands.recv() => match command {
                     Some(command) => self.command(command),
                     None => ControlFlow::Break(()),
@@ -183,6 +194,7 @@ impl Task {
             Command::Forget(node) => self.input(Input::Forget(node)),
             Command::Absent(absence) => self.input(Input::Absent(absence)),
             Command::SetKeys(keys) => self.keys = keys,
+            Command::UseTunnel(tunnel) => self.tunnel = Some(tunnel),
             Command::Leave(done) => {
                 self.input(Input::Leave);
                 // Nobody waits any more if this fails.
@@ -209,7 +221,11 @@ impl Task {
             self.meters.send_failed.fetch_add(1, Ordering::Relaxed);
             return;
         };
-        match self.socket.try_send_to(&sealed, to) {
+        let sent = match tunnel_node(to).zip(self.tunnel.as_ref()) {
+            Some((node, tunnel)) => tunnel.send(node, &sealed),
+            None => self.socket.try_send_to(&sealed, to),
+        };
+        match sent {
             Ok(_) => {
                 self.meters.sent.fetch_add(1, Ordering::Relaxed);
             }
@@ -237,6 +253,21 @@ impl Task {
             // Nobody listens if this fails.
             let _ = self.notices.send(notice);
         }
+    }
+}
+
+enum FromTunnel {
+    Packet(NodeId, bytes::Bytes),
+    Peers(std::collections::BTreeSet<NodeId>),
+}
+
+/// `None` without a tunnel.
+async fn from_tunnel(tunnel: &mut Option<GossipTunnel>) -> Option<FromTunnel> {
+    let GossipTunnel { received, peers, .. } = tunnel.as_mut()?;
+    tokio::select! {
+        Some((node, sealed)) = received.recv() => Some(FromTunnel::Packet(node, sealed)),
+        Ok(()) = peers.changed() => Some(FromTunnel::Peers(peers.borrow_and_update().clone())),
+        else => None,
     }
 }
 

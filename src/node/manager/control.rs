@@ -9,6 +9,7 @@ use crate::transport::Peer;
 use crate::trust::{PeerIdentity, random_bytes};
 use bytes::Bytes;
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use swarm_core::control::Refusal;
@@ -21,6 +22,8 @@ use wire::{Message, Wire, pb};
 
 /// Longest wait for the allocator to give a container its addresses: less than whoever asks waits.
 const ADDRESSES_WAIT: Duration = Duration::from_secs(3);
+/// Enough for several lost packets.
+const DIAL_BACK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What answering needs.
 #[derive(Clone)]
@@ -38,13 +41,13 @@ impl Answering {
     pub async fn control(&self, peer: Peer, request: Bytes) -> Option<Bytes> {
         let identity = peer.identity?;
         let reply = match pb::control::Request::decode(request).ok().and_then(|request| request.request) {
-            Some(request) => self.answer(identity, request).await,
+            Some(request) => self.answer(identity, peer.address, request).await,
             None => failure(FailureKind::Invalid, "unknown request (the sender may run a newer version of swarm)"),
         };
         Some(pb::control::Reply { reply: Some(reply) }.encode_to_vec().into())
     }
 
-    async fn answer(&self, peer: PeerIdentity, request: Request) -> Reply {
+    async fn answer(&self, peer: PeerIdentity, source: SocketAddr, request: Request) -> Reply {
         match request {
             Request::Submit(txn) => {
                 // The certificate may outlive the role.
@@ -66,6 +69,7 @@ impl Answering {
             Request::AttachContainer(wish) => self.attach_container(peer, wish).await,
             Request::KeepContainers(kept) => self.keep_containers(peer, &kept).await,
             Request::Audit(audit) => self.audit(peer, audit).await,
+            Request::DialBack(request) => self.dial_back(peer.node, source, &request.addr).await,
             Request::Leader(_) => match self.leader() {
                 Some(leader) => {
                     let nodes = self.writer.replicating_here().await;
@@ -75,6 +79,20 @@ impl Answering {
                 None => failure(FailureKind::NoLeader, "the cluster has no leader"),
             },
         }
+    }
+
+    /// Only to an address that is the node's: no member can have a manager send to others.
+    async fn dial_back(&self, node: NodeId, source: SocketAddr, target: &str) -> Reply {
+        let source = swarm_core::path::tunnel_node(source).is_none().then(|| source.ip().to_canonical());
+        let known = self.addresses.all_of(&self.writer.feed.view(), node);
+        let is_own = |target: &SocketAddr| Some(target.ip()) == source || known.iter().any(|it| it.ip() == target.ip());
+        let Some((target, prober)) =
+            target.parse().ok().filter(is_own).zip(self.writer.endpoint.on_ephemeral_port().ok())
+        else {
+            return failure(FailureKind::Invalid, "cannot connect to that address");
+        };
+        let reached = prober.accepts_connection(node, target, DIAL_BACK_TIMEOUT).await;
+        Reply::DialledBack(pb::control::DialledBack { reached, source: source.to_wire().unwrap_or_default() })
     }
 
     async fn submit(&self, txn: &Txn) -> Reply {
@@ -172,7 +190,9 @@ impl Answering {
     /// A node leaves: a manager goes out of the group first.
     async fn leave(&self, peer: PeerIdentity, force: bool) -> Reply {
         if !self.leads() {
-            return self.not_leader();
+            // A join may have failed because the host cannot reach the leader.
+            let is_stranded = self.writer.feed.view().node(peer.node).is_some_and(|node| never_had_session(node));
+            return if is_stranded { self.strike_off(peer).await } else { self.not_leader() };
         }
         let member = self.writer.raft.members().await.into_iter().find(|member| member.node == peer.node);
         let images = swarm_core::image::copies::last_held_by(&self.writer.feed.view(), peer.node);
@@ -210,10 +230,8 @@ impl Answering {
         let wall = self.clock.wall();
         let view = self.writer.feed.view();
         let change = match view.node(peer.node) {
-            // It never had a session: joining failed half way, and nothing of it stays. It may count as down by now.
-            Some(node) if node.description.as_ref().is_none_or(|d| d.wireguard_key == [0; 32]) => {
-                Change::Delete(ObjectRef::Node(peer.node))
-            }
+            // Joining failed half way, and nothing of it stays. It may count as down by now.
+            Some(node) if never_had_session(node) => Change::Delete(ObjectRef::Node(peer.node)),
             Some(node) => super::sessions::left(peer.node, wall, node.status.addr),
             None => return Reply::Left(pb::control::Left {}),
         };
@@ -226,7 +244,8 @@ impl Answering {
         changes.extend(control::without_containers(&view, peer.node, &BTreeSet::new()));
         changes.push(change);
         changes.extend(audit_log::departure(&view, peer.node, rand::random(), wall));
-        match self.writer.propose(&Txn { wall, preconditions, changes, ..Txn::default() }).await {
+        let txn = Txn { wall, preconditions, changes, ..Txn::default() };
+        match if self.leads() { self.writer.propose(&txn).await } else { self.writer.submit(&txn).await } {
             // Someone wrote of the cluster meanwhile: the node asks again.
             Err(WriteError::Refused(Conflict::OutOfSequence { .. })) => {
                 failure(FailureKind::NoLeader, "the cluster was modified concurrently")
@@ -357,6 +376,10 @@ fn attached(view: &View, (id, node): (TaskId, NodeId), wanted: usize) -> Reply {
     Reply::ContainerAttached(pb::control::ContainerAttached { networks })
 }
 
+fn never_had_session(node: &swarm_core::model::Node) -> bool {
+    node.description.as_ref().is_none_or(|description| description.wireguard_key == [0; 32])
+}
+
 /// Addresses of a container, with what its node must know of the networks before its own state names them.
 fn places(view: &View, container: TaskId) -> Vec<pb::control::ContainerNetwork> {
     let places = view.attachment(container).into_iter().flat_map(|one| &one.addresses);
@@ -373,7 +396,8 @@ fn places(view: &View, container: TaskId) -> Vec<pb::control::ContainerNetwork> 
             mtu_max: network.spec.mtu_max(),
             policy: network.spec.policy.to_wire(),
             further: given.further.to_wire(),
-            parent: network.spec.driver_options.get(swarm_core::model::PARENT_OPTION).cloned(),
+            parent: network.spec.parent().cloned(),
+            wiring: Some(network.spec.wiring().to_wire()),
         })
     });
     known.collect()

@@ -10,6 +10,7 @@ use crate::trust::{
 };
 use std::net::IpAddr;
 use std::time::Duration;
+use swarm_core::location::with_public_address;
 use swarm_core::model::{
     self, AccessToken, Availability, Cluster, Meta, Node, NodeDescription, NodeRole, NodeSpec, NodeState, NodeStatus,
 };
@@ -245,6 +246,14 @@ impl Issuer {
         let mut node = new_node(csr.node(), role, availability, request.hostname.clone(), addr, now);
         node.spec.manager_eligible = eligible;
         txn.changes.push(Change::Create(node.into()));
+        // Behind a cloud's NAT, this manager learns its public address from those who join by it.
+        let (advertised, dialled) = (answering.addresses.own.1.borrow().ip(), request.dialled_addr.parse().ok());
+        let own = view.node(answering.node).zip(dialled);
+        let labelled = own.and_then(|(own, dialled)| with_public_address(own, advertised, dialled));
+        if let Some(own) = &labelled {
+            txn.preconditions.push(Precondition::Version(ObjectRef::Node(own.id), own.meta.version));
+            txn.changes.push(Change::Replace(own.clone().into()));
+        }
         // The feature level must not rise above an older joiner's in between.
         let unchanged = Precondition::Version(ObjectRef::Cluster, cluster.meta.version);
         txn.preconditions.extend((request.feature_level < feature::LEVEL).then_some(unchanged));
@@ -257,7 +266,10 @@ impl Issuer {
         let managers = view.nodes().filter(|node| node.raft.is_some());
         let managers = managers.filter_map(|node| {
             let addr = answering.addresses.of(&view, node.id)?;
-            Some(pb::trust::ManagerAddress { node: node.id.to_wire(), addr: addr.to_wire() })
+            Some(crate::managers::manager_address(
+                labelled.as_ref().filter(|own| own.id == node.id).unwrap_or(node),
+                addr,
+            ))
         });
         Ok(Some(pb::trust::JoinReply {
             identity: Some(identity),

@@ -377,7 +377,7 @@ impl Shell {
         let managers: Vec<_> = members
             .filter_map(|node| {
                 let addr = self.parts.addresses.of(view, node.id)?;
-                Some(pb::trust::ManagerAddress { node: node.id.to_wire(), addr: addr.to_wire() })
+                Some(crate::managers::manager_address(node, addr))
             })
             .collect();
         let (gossip_keys, authorities) = (cluster.gossip_keys.to_wire(), authorities(cluster));

@@ -92,7 +92,12 @@ async fn ask_leader_once(
     Ok(Err(last))
 }
 
-async fn ask(endpoint: &Endpoint, node: NodeId, address: SocketAddr, request: Request) -> Result<Reply, MemberError> {
+pub(super) async fn ask(
+    endpoint: &Endpoint,
+    node: NodeId,
+    address: SocketAddr,
+    request: Request,
+) -> Result<Reply, MemberError> {
     let request = pb::control::Request { request: Some(request) }.encode_to_vec();
     let reply = endpoint.call(address, Expect::Node(node), &CONTROL, request, CALL).await?;
     let reply = pb::control::Reply::decode(reply).map_err(WireError::from)?;
@@ -108,6 +113,7 @@ pub fn unexpected(reply: Reply) -> MemberError {
         | Reply::JoinedRaft(_)
         | Reply::Left(_)
         | Reply::Leader(_)
+        | Reply::DialledBack(_)
         | Reply::ContainerAttached(_)
         | Reply::ContainersKept(_) => MemberError::Refused("the manager sent an unexpected response".to_owned()),
     }

@@ -2,7 +2,7 @@
 
 use super::ask::ask_leader;
 use super::vault::Vault;
-use super::{Member, MemberError, Start};
+use super::{Member, MemberError, Start, reach};
 use crate::disk::{DataDir, ManagerKeys, MemberState, random_key};
 use crate::manager::{StoreMachine, new_node, seal_ca, seal_unlock_key};
 use crate::managers::Managers;
@@ -98,6 +98,8 @@ impl Member {
             managers: vec![(node, SocketAddr::new(request.advertise, listen.port()))],
             gossip_keys,
             links: Default::default(),
+            public: Default::default(),
+            is_observed: false,
         };
         let store = first_store(cluster, own, first_networks()?, now);
         let (machine, _) = StoreMachine::with(store, options.clock.clone());
@@ -149,7 +151,7 @@ impl Member {
             advertise_addr: request.advertise.map(|addr| addr.to_string()).unwrap_or_default(),
             wall: options.clock.wall().0,
             feature_level: swarm_core::feature::LEVEL,
-            expired_certificate_der: Vec::new(),
+            ..Default::default()
         };
         let joined = ask_all(&endpoint, token.digest, &asked, &request.managers).await?;
         let issued = joined.identity.ok_or(WireError::Missing("JoinReply.identity"))?;
@@ -157,6 +159,7 @@ impl Member {
         let identity = NodeIdentity::from_issued(&key, certificate, issued.ca_certificate_der, Some(token.digest))?
             .with_authorities(&joined.authorities);
         let advertise = IpAddr::from_wire(joined.advertise_addr)?;
+        let public = crate::managers::public_addresses(&joined.managers)?;
         let managers = joined
             .managers
             .into_iter()
@@ -172,10 +175,20 @@ impl Member {
             managers: managers.collect::<Result<_, WireError>>()?,
             gossip_keys: Vec::from_wire(joined.gossip_keys)?,
             links: Default::default(),
+            public,
+            is_observed: request.advertise.is_none(),
         };
         endpoint.set_identity(identity.clone())?;
         let managers = Managers::new(state.managers.iter().copied());
-        let error = match Self::enter(options, dir, identity, state, endpoint.clone()).await {
+        endpoint.set_public_addresses(state.public.clone());
+        let control = SocketAddr::new(advertise, state.listen.port());
+        let entered = match identity.peer().role {
+            NodeRole::Manager if reach::check(&endpoint, &managers, node, control).await.is_reached == Some(false) => {
+                Err(MemberError::Refused(swarm_core::location::no_manager(&format!("this host ({control})"))))
+            }
+            NodeRole::Manager | NodeRole::Worker => Self::enter(options, dir, identity, state, endpoint.clone()).await,
+        };
+        let error = match entered {
             Ok(member) => return Ok(member),
             Err(error) => error,
         };
@@ -218,6 +231,8 @@ impl Member {
     async fn settle_in(&mut self, options: &NodeContext, dir: &DataDir) -> Result<(), MemberError> {
         let deadline = Instant::now() + SETTLE;
         self.settle().await?;
+        // So that `doctor` and peers know at once if this node is behind NAT.
+        let _ = timeout(SETTLE, self.reach.wait_for(Option::is_some)).await;
         loop {
             match self.follow_role(options, dir).await {
                 Err(MemberError::NoManager { .. }) if Instant::now() < deadline => sleep(SETTLE_PAUSE).await,
@@ -232,8 +247,11 @@ impl Member {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) | Err(_) => Err(MemberError::NoManager {
                 waited: SETTLE,
-                last: "the node is registered with the managers, but could not open a session with the leader"
-                    .to_owned(),
+                last: format!(
+                    "could not open a session with the leader: {} (if that address is private, give the manager its \
+                     public one with \"swarm node update --public-addr\")",
+                    self.managers.last_failure()
+                ),
             }),
         }
     }
@@ -264,6 +282,7 @@ pub(super) async fn ask_all(
     let mut last = MemberError::NoManager { waited: Duration::ZERO, last: "no manager address was given".to_owned() };
     let mut refused = None;
     for address in managers {
+        let request = pb::trust::JoinRequest { dialled_addr: address.ip().to_string(), ..request.clone() };
         let reply: Result<_, TransportError> =
             endpoint.join_call(*address, digest, request.encode_to_vec(), JOIN_CALL).await;
         let reply = match reply {

@@ -10,6 +10,7 @@ mod expired;
 mod gossip;
 mod leaving;
 mod moving;
+mod reach;
 mod removed;
 mod restart;
 mod restore;
@@ -194,6 +195,7 @@ pub struct Member {
     removals: Option<DropGuard>,
     /// The session lasts as long as this node says who it is.
     introduction: watch::Sender<Introduction>,
+    reach: watch::Receiver<Option<reach::Verdict>>,
     _logs: ServeGuard,
     _carried: ServeGuard,
     _rejoin: ServeGuard,
@@ -246,7 +248,7 @@ impl Member {
         let local = if state.listen.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { state.listen.ip() };
         managers.set_own(node, SocketAddr::new(local, state.listen.port()));
         let role = vault.peer().role;
-        let description = options.description_at(state.data_path_port);
+        let mut description = options.description_at(state.data_path_port);
         let mut gossip = Gossip::start(node, role, &description, &state, dir, &options.clock).await?;
         gossip.handle().set_absence(vault.is_locked().then_some(Absence::Locked)).await;
         let (gossip_view, gossip_seen) = watch::channel(GossipView::default());
@@ -261,6 +263,15 @@ impl Member {
             advertise: state.advertise,
         };
         options.fabric.open(overlay).await?;
+        endpoint.set_public_addresses(state.public.clone());
+        if let Some(socket) = options.fabric.control_socket().await? {
+            gossip.handle().use_tunnel(endpoint.use_tunnel(socket)?).await;
+        }
+        // As before the restart, so that peers keep their paths until the first check.
+        let known = options.fabric.applied().await.and_then(|it| it.peers.get(&node)?.location.clone());
+        managers.set_outbound_only(known.is_some_and(|location| location.is_outbound_only));
+        let local = reach::local_addresses(state.data_path);
+        swarm_core::location::describe(&mut description, managers.is_outbound_only(), &local);
         let keys = vault.manager_keys(dir);
         let mut manager_failed = String::new();
         if let Some(keys) = keys {
@@ -312,6 +323,18 @@ impl Member {
         let (hostname, connected) = (options.description.hostname.clone(), agent.connected());
         let rejoin = Responder { hostname, connected, addresses: addresses.clone(), records }.serve(&endpoint);
         let ports = PortChecker::new(endpoint.clone(), gossip.handle().members()).serve();
+        let (verdict, reach) = watch::channel(None);
+        let checker = reach::Checker {
+            node,
+            endpoint: endpoint.clone(),
+            managers: managers.clone(),
+            own: addresses.own.1.subscribe(),
+            connected: agent.connected(),
+            gossip: gossip.handle().members(),
+            introduction: introduce.clone(),
+            verdict,
+        };
+        options.controllers.tasks.spawn("reachability", &stop, move || checker.clone().run());
         let mut member = Self {
             wanted_role: vault.peer().role,
             vault,
@@ -339,6 +362,7 @@ impl Member {
             manager_began: Instant::now(),
             removals: None,
             introduction: introduce,
+            reach,
             _logs: logs,
             _carried: carried,
             _rejoin: rejoin,
@@ -413,6 +437,10 @@ impl Member {
         tokio::select! {
             info = cluster_changed(&mut self.cluster) => info.map_or(Event::Again, Event::Cluster),
             state = moving::changed(&self.state, &mut self.next_look) => Event::Moved(state),
+            Ok(()) = self.reach.changed() => {
+                let source = self.reach.borrow().and_then(|verdict| verdict.source);
+                source.and_then(|source| moving::observed(&self.state, source)).map_or(Event::Gossip, Event::Moved)
+            }
             () = self.gossip.changed() => Event::Gossip,
             original = self.session.rejected() => {
                 Event::Rejected(Duplicate { node: self.vault.peer().node, original: original.ip().to_canonical() })
@@ -437,6 +465,7 @@ impl Member {
         match event {
             Event::Cluster(info) => {
                 self.managers.replace(info.managers);
+                self.endpoint.set_public_addresses(info.public);
                 self.wanted_role = info.role;
                 if self.manager.is_none() {
                     self.follow_removals();
@@ -506,6 +535,7 @@ impl Member {
         let keys = self.cluster.borrow().as_ref().map(|info| info.gossip_keys.clone());
         let state = MemberState {
             managers: self.managers.all(),
+            public: self.endpoint.public_addresses(),
             gossip_keys: keys.unwrap_or_else(|| self.state.gossip_keys.clone()),
             ..self.state.clone()
         };

@@ -53,6 +53,17 @@ pub(super) async fn changed(state: &MemberState, due: &mut Instant) -> MemberSta
     }
 }
 
+/// `state` at the address that managers now see, if it has the one that they saw before.
+pub(super) fn observed(state: &MemberState, source: IpAddr) -> Option<MemberState> {
+    let is_own = host_addresses().iter().any(|(address, _)| *address == state.advertise);
+    let data_path = if state.data_path == state.advertise { source } else { state.data_path };
+    (state.is_observed && !is_own && source != state.advertise).then(|| MemberState {
+        advertise: source,
+        data_path,
+        ..state.clone()
+    })
+}
+
 impl Member {
     pub(super) async fn follow_address(&mut self, dir: &DataDir, state: MemberState) -> Result<(), MemberError> {
         dir.save_state(&state)?;
@@ -94,6 +105,8 @@ mod tests {
             managers,
             gossip_keys,
             links,
+            public: Default::default(),
+            is_observed: false,
         };
         for (host, wanted) in [
             (&[(2, "eth0"), (1, "eth0")][..], 1),

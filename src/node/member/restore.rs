@@ -74,6 +74,8 @@ impl Member {
             managers: vec![(node, SocketAddr::new(request.advertise, listen.port()))],
             gossip_keys: view.cluster().ok_or(RestoreError::NoCluster)?.gossip_keys.clone(),
             links: Default::default(),
+            public: Default::default(),
+            is_observed: false,
         };
         let lock = Issuer::new(&sealing_key, options.clock.clone()).unlock_key(cluster).map_err(TrustError::from)?;
         let keys = ManagerKeys { data: random_key()?, sealing: sealing_key, since: view.index() };

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use quinn::{Connection, ConnectionError};
 use rustls::pki_types::CertificateDer;
 use swarm_core::model::NodeRole;
@@ -98,6 +99,33 @@ pub(super) async fn dial(
         }),
         Ok(Err(error)) => Err(from_connection(address, &error)),
     }
+}
+
+/// Dials each of `ways` after its delay, and returns the first connection or the node's own refusal. Otherwise the error
+/// is that of the way without a delay.
+pub(super) async fn dial_first(
+    ways: Vec<(Duration, quinn::Endpoint, SocketAddr)>,
+    expect: Expect,
+    conversation: &'static Conversation,
+    trust: &DialTrust<'_>,
+    deadline: Instant,
+) -> Result<Established, TransportError> {
+    let attempt = |(delay, endpoint, address): (Duration, quinn::Endpoint, SocketAddr)| async move {
+        if !delay.is_zero() {
+            tokio::time::sleep_until(deadline.min(Instant::now() + delay)).await;
+        }
+        (delay.is_zero(), dial(&endpoint, address, expect, conversation, trust, deadline).await)
+    };
+    let (mut attempts, mut failure): (FuturesUnordered<_>, _) =
+        (ways.into_iter().map(attempt).collect(), TransportError::Closed);
+    while let Some((is_first, dialled)) = attempts.next().await {
+        match dialled {
+            Ok(_) | Err(TransportError::Refused { .. }) => return dialled,
+            Err(error) if is_first => failure = error,
+            Err(_) => {}
+        }
+    }
+    Err(failure)
 }
 
 fn check_expected(address: SocketAddr, expect: Expect, peer: &PeerIdentity) -> Result<(), TransportError> {

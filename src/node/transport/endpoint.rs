@@ -1,11 +1,13 @@
 //! The endpoint: one UDP socket, our identity, dialling and serving.
 
-use std::collections::BTreeSet;
-use std::net::{SocketAddr, UdpSocket};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::os::unix::net::UnixDatagram;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use swarm_core::path::tunnel_address;
 use swarm_core::trust::{CaDigest, KnownManagers};
 use swarm_core::{ClusterId, NodeId};
 use tokio::sync::{Semaphore, watch};
@@ -15,13 +17,14 @@ use tracing::debug;
 
 use super::accept::{Acceptor, Handler, Peer, Registry, STRANGER_TIME, STRANGERS_MAX, ServeGuard, Standing};
 use super::config::{DialTrust, endpoint_config, server_config};
-use super::conversation::{Conversation, JOIN};
-use super::dial::{Established, Expect, dial};
+use super::conversation::{Conversation, JOIN, PORTS, RAFT, SNAPSHOT};
+use super::dial::{Established, Expect, dial, dial_first};
 use super::error::{Refusal, TransportError};
 use super::pool::{Pool, SWEEP_PERIOD};
 use super::runtime::{Driver, MovableDrivers};
 use super::socket::ClosableSocket;
 use super::stream::Stream;
+use super::tunnel::{self, GossipTunnel};
 use crate::reserved::Thread;
 use crate::trust::{NodeIdentity, PeerIdentity};
 
@@ -31,6 +34,20 @@ pub const QUIC_PORT: u16 = 2377;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long closing waits for the last packets to be acknowledged.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a node's own address is tried alone, before its public ones and then the tunnel are tried too.
+const PUBLIC_DELAY: Duration = Duration::from_millis(100);
+const TUNNEL_DELAY: Duration = Duration::from_millis(300);
+
+/// Addresses that NAT forwards to managers.
+pub type PublicAddresses = BTreeMap<NodeId, Vec<IpAddr>>;
+
+/// The endpoint inside the overlay's tunnel, and the peers that need it.
+#[derive(Clone)]
+struct Tunnelled {
+    quic: quinn::Endpoint,
+    peers: watch::Receiver<BTreeSet<NodeId>>,
+}
 
 /// Our identity and its number: connections made with an older one are not used again.
 #[derive(Clone)]
@@ -45,6 +62,9 @@ struct Inner {
     /// `None` once it has moved to a reserved thread.
     driver: Mutex<Option<Driver>>,
     pool: Pool,
+    acceptor: Acceptor,
+    public: watch::Sender<PublicAddresses>,
+    tunnel: watch::Sender<Option<Tunnelled>>,
     registry: Arc<Registry>,
     current: watch::Sender<Current>,
     own_cluster: watch::Sender<Option<ClusterId>>,
@@ -52,10 +72,17 @@ struct Inner {
     closing: CancellationToken,
 }
 
+impl Inner {
+    fn close(&self) {
+        self.quic.close(Refusal::ShuttingDown.code(), b"");
+        self.tunnel.borrow().iter().for_each(|tunnel| tunnel.quic.close(Refusal::ShuttingDown.code(), b""));
+        self.closing.cancel();
+    }
+}
+
 impl Drop for Inner {
     fn drop(&mut self) {
-        self.closing.cancel();
-        self.quic.close(Refusal::ShuttingDown.code(), b"");
+        self.close();
     }
 }
 
@@ -91,20 +118,28 @@ impl Endpoint {
         let (standing, standing_seen) = watch::channel(Standing::default());
         let (current, _) = watch::channel(Current { number: 0, identity: identity.map(Arc::new) });
         let registry = Arc::new(Registry::default());
+        let strangers = Arc::new(Semaphore::new(STRANGERS_MAX));
+        let acceptor = Acceptor {
+            registry: registry.clone(),
+            own_cluster: own_cluster_seen,
+            standing: standing_seen,
+            strangers,
+            stranger_time,
+        };
         let inner = Arc::new(Inner {
             quic: quic.map_err(bind)?,
             socket,
             driver: Mutex::new(Some(driver)),
             pool: Pool::default(),
-            registry: Arc::clone(&registry),
+            acceptor: acceptor.clone(),
+            public: watch::Sender::default(),
+            tunnel: watch::Sender::new(None),
+            registry,
             current,
             own_cluster,
             standing,
             closing: CancellationToken::new(),
         });
-        let strangers = Arc::new(Semaphore::new(STRANGERS_MAX));
-        let (own_cluster, standing) = (own_cluster_seen, standing_seen);
-        let acceptor = Acceptor { registry, own_cluster, standing, strangers, stranger_time };
         tokio::spawn(acceptor.run(inner.quic.clone()));
         tokio::spawn(sweep(Arc::downgrade(&inner), inner.closing.clone()));
         Ok(Self { inner })
@@ -115,6 +150,67 @@ impl Endpoint {
         let other = Self::bind(SocketAddr::new(self.local_address()?.ip(), 0), None)?;
         other.inner.current.send_replace(self.inner.current.borrow().clone());
         Ok(other)
+    }
+
+    /// Also accepts and dials through the data path's `socket` from now on. Returns gossip's share of it.
+    pub(crate) fn use_tunnel(&self, socket: UnixDatagram) -> Result<GossipTunnel, TransportError> {
+        let address = self.local_address()?;
+        let failed = |source| TransportError::Bind { address, source: Arc::new(source) };
+        let (gossip, socket) = tunnel::open(socket, self.inner.closing.clone()).map_err(failed)?;
+        let identity = self.inner.current.borrow().identity.clone();
+        let (config, server) =
+            (endpoint_config(identity.as_deref())?, identity.as_deref().map(server_config).transpose()?);
+        let runtime = Arc::new(MovableDrivers);
+        let quic =
+            quinn::Endpoint::new_with_abstract_socket(config, server, Arc::new(socket), runtime).map_err(failed)?;
+        tokio::spawn(self.inner.acceptor.clone().run(quic.clone()));
+        if let Some(old) = self.inner.tunnel.send_replace(Some(Tunnelled { quic, peers: gossip.peers.clone() })) {
+            old.quic.close(Refusal::ShuttingDown.code(), b"");
+        }
+        Ok(gossip)
+    }
+
+    /// These are tried too when a manager does not respond at its own address.
+    pub(crate) fn set_public_addresses(&self, public: PublicAddresses) {
+        self.inner.public.send_replace(public);
+    }
+
+    pub(crate) fn public_addresses(&self) -> PublicAddresses {
+        self.inner.public.borrow().clone()
+    }
+
+    /// Whether the data path has said that `node` is reached through the tunnel.
+    pub fn is_tunnelled(&self, node: NodeId) -> bool {
+        self.inner.tunnel.borrow().as_ref().is_some_and(|tunnel| tunnel.peers.borrow().contains(&node))
+    }
+
+    /// Whether `node` responds at exactly `address`, which may be its [`tunnel_address`].
+    pub async fn accepts_connection(&self, node: NodeId, address: SocketAddr, within: Duration) -> bool {
+        let Some(identity) = self.inner.current.borrow().identity.clone() else { return false };
+        let tunnel = self.inner.tunnel.borrow().clone().filter(|_| address == tunnel_address(node));
+        let quic = tunnel.as_ref().map_or(&self.inner.quic, |tunnel| &tunnel.quic);
+        let dialled =
+            dial(quic, address, Expect::Node(node), &PORTS, &DialTrust::Cluster(&identity), Instant::now() + within)
+                .await;
+        matches!(dialled, Ok(_) | Err(TransportError::Refused { .. } | TransportError::CertificateRefused { .. }))
+    }
+
+    /// Where to dial after `address`, and after how long. Consensus does not depend on the overlay, and a test of ports
+    /// is of one address.
+    fn alternatives(
+        &self,
+        address: SocketAddr,
+        expect: Expect,
+        conversation: &Conversation,
+    ) -> Vec<(Duration, quinn::Endpoint, SocketAddr)> {
+        let Expect::Node(node) = expect else { return Vec::new() };
+        let public =
+            self.inner.public.borrow().get(&node).filter(|_| *conversation != PORTS).cloned().unwrap_or_default();
+        let public =
+            public.into_iter().map(|ip| (PUBLIC_DELAY, self.inner.quic.clone(), SocketAddr::new(ip, address.port())));
+        let may_tunnel = ![&RAFT, &SNAPSHOT, &PORTS].contains(&conversation) && self.is_tunnelled(node);
+        let tunnel = self.inner.tunnel.borrow().clone().filter(|_| may_tunnel);
+        public.chain(tunnel.map(|tunnel| (TUNNEL_DELAY, tunnel.quic, tunnel_address(node)))).collect()
     }
 
     /// The address the socket is bound to.
@@ -139,6 +235,7 @@ impl Endpoint {
     pub fn set_identity(&self, identity: NodeIdentity) -> Result<(), TransportError> {
         let server = server_config(&identity)?;
         self.inner.own_cluster.send_replace(Some(identity.peer().cluster));
+        self.inner.tunnel.borrow().iter().for_each(|tunnel| tunnel.quic.set_server_config(Some(server.clone())));
         self.inner.quic.set_server_config(Some(server));
         self.inner.current.send_modify(|current| {
             current.number += 1;
@@ -282,8 +379,7 @@ impl Endpoint {
 
     /// Closes all connections and frees the port, even if clones of this handle remain.
     pub async fn close(&self) {
-        self.inner.closing.cancel();
-        self.inner.quic.close(Refusal::ShuttingDown.code(), b"");
+        self.inner.close();
         if timeout(CLOSE_TIMEOUT, self.inner.quic.wait_idle()).await.is_err() {
             debug!("peers did not acknowledge the closing of their connections");
         }
@@ -305,7 +401,9 @@ impl Endpoint {
             .pool
             .get(address, expect, conversation, current.number, deadline, async || {
                 let trust = DialTrust::Cluster(&identity);
-                dial(quic, address, expect, conversation, &trust, deadline).await
+                let first = (Duration::ZERO, quic.clone(), address);
+                let ways = [first].into_iter().chain(self.alternatives(address, expect, conversation)).collect();
+                dial_first(ways, expect, conversation, &trust, deadline).await
             })
             .await?;
         if self.inner.standing.borrow().removed.contains(&established.peer.node) {

@@ -24,6 +24,7 @@ mod probe;
 mod runtime;
 mod socket;
 mod stream;
+mod tunnel;
 
 pub use accept::{BoxFuture, Handler, Peer, ServeGuard};
 pub use conversation::{
@@ -31,9 +32,10 @@ pub use conversation::{
     REJOIN, SNAPSHOT, TRUST,
 };
 pub use dial::Expect;
-pub use endpoint::{Endpoint, QUIC_PORT};
+pub use endpoint::{Endpoint, PublicAddresses, QUIC_PORT};
 pub use error::{Refusal, TransportError};
 pub use stream::{FrameReceiver, FrameSender, Stream};
+pub use tunnel::GossipTunnel;
 
 #[cfg(test)]
 mod tests;

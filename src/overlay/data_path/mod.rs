@@ -19,7 +19,7 @@ pub(crate) use protocol::{Request, Resource};
 use crate::api::FabricOptions;
 use crate::error::{FabricError, Result};
 use crate::netns::Netns;
-use crate::shard::{SHARDS_MAX, bind};
+use crate::shard::{SHARDS_MAX, bind, enlarge};
 use connection::{Connection, Handover};
 use directory::Directory;
 use protocol::{Setup, decode};
@@ -28,6 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use swarm_core::Sensitive;
@@ -63,8 +64,10 @@ pub(crate) struct DataPath {
     held: BTreeMap<Resource, Held>,
     setup: Setup,
     listen: SocketAddr,
-    /// See [`crate::shard::Shards::narrowest`]; as of the last ping.
-    pub narrowest: Option<u16>,
+    /// The data path's end of [`Self::control_socket`].
+    daemon: Option<OwnedFd>,
+    /// See [`crate::shard::Shards::narrow`]; as of the last ping.
+    pub narrow: BTreeMap<u32, u16>,
 }
 
 impl DataPath {
@@ -89,7 +92,8 @@ impl DataPath {
                 timeout: timeout.unwrap_or_default(),
             },
             listen,
-            narrowest: None,
+            daemon: None,
+            narrow: BTreeMap::new(),
         };
         data_path.adopt();
         if data_path.descriptors(&Resource::Sockets).is_empty() {
@@ -128,7 +132,7 @@ impl DataPath {
             descriptors.retain(|resource, _| matches!(resource, Resource::Resolver(_)));
         } else if process::identify(program).is_ok_and(|own| own == hello.executable) {
             tracing::info!("adopted the data path process of an earlier daemon");
-            self.narrowest = connection.call(&Request::Ping, &[]).and_then(|mtu| decode(&mtu)).unwrap_or_default();
+            self.narrow = connection.call(&Request::Ping, &[]).and_then(|mtu| decode(&mtu)).unwrap_or_default();
             self.connection = Some(connection);
         } else {
             // It carries traffic until `connect`.
@@ -189,11 +193,21 @@ impl DataPath {
         }
         (self.is_connected, self.failure) = (true, None);
         self.send(Request::Shards(self.setup.clone()));
+        self.send(Request::Daemon);
+    }
+
+    /// A socket for [`swarm_core::path::TunnelMessage`]s, in place of the last. It outlasts restarts of the data path.
+    pub fn control_socket(&mut self) -> io::Result<UnixDatagram> {
+        let (ours, theirs) = UnixDatagram::pair()?;
+        [&ours, &theirs].into_iter().try_for_each(|end| end.set_nonblocking(true).and(enlarge(end)))?;
+        self.daemon = Some(theirs.into());
+        self.send(Request::Daemon);
+        Ok(ours)
     }
 
     /// Ends the data path. The descriptors stay open.
     pub fn stop(&mut self) {
-        (self.connection, self.is_connected, self.failure, self.narrowest) = (None, false, None, None);
+        (self.connection, self.is_connected, self.failure, self.narrow) = (None, false, None, BTreeMap::new());
         self.process.iter().for_each(|(_, directory)| directory.remove());
     }
 
@@ -216,6 +230,7 @@ impl DataPath {
             held.is_sent = true;
             &held.descriptors
         });
+        let descriptors = if matches!(request, Request::Daemon) { self.daemon.as_slice() } else { descriptors };
         let response = connection.call(&request, descriptors).and_then(|response| decode(&response));
         response.map_err(|error| self.fail(&error)).ok()
     }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use swarm_core::dns::{Asker, Names};
 use swarm_core::fabric::{FabricPeer, Offloads};
 use swarm_core::model::Subnet;
-use swarm_core::{NetworkId, Sensitive, ServiceId};
+use swarm_core::{NetworkId, NodeId, Sensitive, ServiceId};
 
 /// Must rise when the descriptors of a [`Resource`] change their meaning. None are inherited across versions.
 pub(super) const HANDOVER_VERSION: u32 = 1;
@@ -71,7 +71,9 @@ pub(crate) enum Request {
     },
     Remove(Resource),
     /// By slot; `None` removes.
-    Peers(Vec<(u32, Option<FabricPeer>)>),
+    Peers(Vec<(u32, Option<(NodeId, FabricPeer)>)>),
+    /// Comes with a socket for [`swarm_core::path::TunnelMessage`]s, which is not handed over to the next daemon.
+    Daemon,
     LinkMtu(u16),
     Bypass,
     /// Replaces all of the network's routes too.
@@ -98,7 +100,7 @@ pub(crate) enum Request {
         id: String,
         options: ResolverOptions,
     },
-    /// Waits for every thread. The response is the narrowest path MTU, an `Option<u16>`.
+    /// Waits for every thread. The response is [`crate::shard::Shards::narrow`].
     Ping,
     /// The response is an `Option<Counters>`, which is `None` if a shard is too busy.
     Counters,

@@ -92,11 +92,11 @@ impl Server {
         self.shards.as_ref().map(|(shards, _)| shards).ok_or(FabricError::Stopped)
     }
 
-    fn ping(&self) -> Result<Option<u16>> {
+    fn ping(&self) -> Result<BTreeMap<u32, u16>> {
         self.resolver_thread.ping(TIMEOUT)?;
         let shards = self.shards()?;
         shards.ping(TIMEOUT)?;
-        Ok(*shards.narrowest.borrow())
+        Ok(shards.narrow.borrow().clone())
     }
 
     /// IPv4 first.
@@ -128,6 +128,7 @@ impl Server {
                     self.shards()?.set_peer(slot, peer)?;
                 }
             }
+            Request::Daemon => new.into_iter().try_for_each(|socket| self.shards()?.set_daemon(socket))?,
             Request::LinkMtu(bytes) => self.shards()?.set_link_mtu(bytes)?,
             Request::Bypass => self.shards()?.read_bypass(new)?,
             Request::Network { overlay_id, subnets, ingress, offloads, routes } => {

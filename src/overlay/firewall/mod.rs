@@ -61,6 +61,9 @@ impl Firewalls {
                 source: Box::new(source),
             }));
         }
+        for chain in chains.iter().filter(|chain| chain.is_foreign_output()) {
+            errors.extend(chain.sync(&self.host, &self.prefix, Goal::Output).err());
+        }
         errors.extend(
             Family::BOTH.into_iter().filter_map(|family| legacy::sync(&self.host, family, &self.prefix, true).err()),
         );
@@ -109,6 +112,8 @@ impl Firewalls {
                 firewalld::leave(prefix);
             }
         }
+        let output = chains.iter().filter(|chain| chain.is_foreign_output());
+        steps.extend(output.map(|chain| chain.sync(host, prefix, Goal::Closed)));
         steps.extend(Family::BOTH.map(|family| legacy::sync(host, family, prefix, false)));
         let ours: Vec<_> = chains.iter().filter(|chain| chain.table.starts_with(HOST_TABLE_PREFIX)).collect();
         if let [chain] = ours[..]

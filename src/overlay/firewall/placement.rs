@@ -9,25 +9,38 @@ pub(super) enum Goal {
     Open {
         has_user_chain: bool,
     },
+    /// An output chain: only the rules that accept packets to our interfaces.
+    Output,
     Closed,
 }
 
-/// A rule of ours: it matches our interfaces and nothing else.
+/// Whether an output chain's rules single out link-local addresses, as those of Oracle Cloud's images do. The host's
+/// connections to its published ports go to such addresses. Other output chains are left alone.
+pub(super) fn filters_link_local(rules: &str) -> bool {
+    rules.contains("169.254.0.0")
+}
+
+/// A rule of ours: it matches packets on our interfaces and nothing else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Rule {
     /// Matches the input interface, not the output interface.
     pub input: bool,
     /// Jumps to `DOCKER-USER` instead of accepting.
     pub jumps: bool,
+    /// Matches packets to the uplinks' addresses on any other interface. After DNAT, an output chain still sees the
+    /// interface of the original destination.
+    pub is_translated: bool,
 }
 
 /// Releases that did not know `DOCKER-USER` left the last two, in this order.
 pub(super) const RULES: [Rule; 4] = [
-    Rule { input: false, jumps: true },
-    Rule { input: true, jumps: true },
-    Rule { input: false, jumps: false },
-    Rule { input: true, jumps: false },
+    Rule { input: false, jumps: true, is_translated: false },
+    Rule { input: true, jumps: true, is_translated: false },
+    Rule { input: false, jumps: false, is_translated: false },
+    Rule { input: true, jumps: false, is_translated: false },
 ];
+
+pub(super) const OUTPUT_RULES: [Rule; 2] = [RULES[2], Rule { is_translated: true, ..RULES[2] }];
 
 /// A rule of a chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,6 +68,7 @@ pub(super) fn rewrite(lines: &[Line], goal: Goal) -> Option<Rewrite> {
     let is_behind_jump = jump.is_some_and(|jump| !lines[..jump].iter().any(is_ours));
     let rules: &[Rule] = match goal {
         Goal::Closed => &[],
+        Goal::Output => &OUTPUT_RULES,
         Goal::Open { .. } if is_behind_jump && has(&RULES[2..]) => return None,
         Goal::Open { has_user_chain: true } if after.is_none() => &RULES,
         Goal::Open { .. } => &RULES[2..],

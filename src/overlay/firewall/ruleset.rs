@@ -1,10 +1,11 @@
 //! Reads and edits the chains that other programs have in nftables, those of iptables-nft included.
 
-use super::placement::{self, DOCKER_USER, Goal, Line, RULES, Rule};
+use super::placement::{self, DOCKER_USER, Goal, Line, OUTPUT_RULES, RULES, Rule};
 use crate::error::Result;
 use crate::names::HOST_TABLE_PREFIX;
 use crate::netns::Netns;
 use crate::nft::{self, objects};
+use crate::uplink::LINK_POOL;
 use serde_json::{Value, json};
 use std::fmt::{self, Write};
 
@@ -16,6 +17,7 @@ pub(crate) struct Chain {
     pub table: String,
     pub name: String,
     filters_forward: bool,
+    filters_output: bool,
 }
 
 /// All chains that see IP packets.
@@ -24,7 +26,8 @@ pub(crate) fn chains(host: &Netns) -> Result<Vec<Chain>> {
     let chains = objects(&listing, "chain").map(|chain| {
         let text = |key: &str| chain[key].as_str().unwrap_or_default().to_owned();
         let filters_forward = chain["hook"] == "forward" && chain["type"] == "filter";
-        Chain { family: text("family"), table: text("table"), name: text("name"), filters_forward }
+        let filters_output = chain["hook"] == "output" && chain["type"] == "filter";
+        Chain { family: text("family"), table: text("table"), name: text("name"), filters_forward, filters_output }
     });
     Ok(chains.filter(|chain| ["ip", "ip6", "inet"].contains(&chain.family.as_str())).collect())
 }
@@ -42,6 +45,13 @@ impl Chain {
         self.filters_forward && !self.table.starts_with(HOST_TABLE_PREFIX) && self.table != "firewalld_policy_drop"
     }
 
+    pub fn is_foreign_output(&self) -> bool {
+        self.filters_output
+            && self.family != "ip6"
+            && !self.table.starts_with(HOST_TABLE_PREFIX)
+            && !self.is_firewalld()
+    }
+
     pub fn is_firewalld(&self) -> bool {
         self.table == FIREWALLD && self.family == "inet"
     }
@@ -55,6 +65,8 @@ impl Chain {
         let listing = nft::list(host, &["list", "chain", &self.family, &self.table, &self.name])?;
         let (lines, handles): (Vec<_>, Vec<_>) =
             objects(&listing, "rule").map(|rule| (classify(rule, prefix), &rule["handle"])).unzip();
+        let is_needed = !matches!(goal, Goal::Output) || placement::filters_link_local(&listing.to_string());
+        let goal = if is_needed { goal } else { Goal::Closed };
         let Some(rewrite) = placement::rewrite(&lines, goal) else { return Ok(()) };
         let mut script = String::new();
         for (_, handle) in lines.iter().zip(&handles).filter(|(line, _)| matches!(line, Line::Ours(_))) {
@@ -66,7 +78,8 @@ impl Chain {
         };
         for rule in rewrite.rules.iter().rev() {
             let verdict = if rule.jumps { format!("jump {DOCKER_USER}") } else { "accept".to_owned() };
-            let _ = writeln!(script, "{command} {} \"{prefix}*\" counter {verdict}", side(*rule));
+            let test = if rule.is_translated { &format!("ip daddr {LINK_POOL} oifname !=") } else { side(*rule) };
+            let _ = writeln!(script, "{command} {test} \"{prefix}*\" counter {verdict}");
         }
         nft::apply(host, "that chain", &script)?;
         tracing::info!(chain = %self, "updated the rules for container traffic in a host firewall");
@@ -84,10 +97,17 @@ fn classify(rule: &Value, prefix: &str) -> Line {
     let (jump, accept) = (json!({ "jump": { "target": DOCKER_USER } }), json!({ "accept": null }));
     let is = |rule: &Rule| {
         let left = json!({ "meta": { "key": side(*rule) } });
-        let links = json!({ "match": { "op": "==", "left": left, "right": format!("{prefix}*") } });
-        expressions == [&links, if rule.jumps { &jump } else { &accept }]
+        let op = if rule.is_translated { "!=" } else { "==" };
+        let links = json!({ "match": { "op": op, "left": left, "right": format!("{prefix}*") } });
+        // iptables-restore may put the address before the interface or after it.
+        let is_pool = |it: &&Value| {
+            rule.is_translated && LINK_POOL.strip_suffix("/18") == it["match"]["right"]["prefix"]["addr"].as_str()
+        };
+        let rest: Vec<_> = expressions.iter().copied().filter(|it| !is_pool(it)).collect();
+        rest == [&links, if rule.jumps { &jump } else { &accept }]
     };
-    if expressions == [&jump] { Line::UserJump } else { RULES.into_iter().find(is).map_or(Line::Other, Line::Ours) }
+    let ours = RULES.into_iter().chain(OUTPUT_RULES).find(is);
+    if expressions == [&jump] { Line::UserJump } else { ours.map_or(Line::Other, Line::Ours) }
 }
 
 /// The table of a chain. Read as text, because nft 1.0.6 prints freed memory for a table's flags in JSON.

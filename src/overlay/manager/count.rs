@@ -49,7 +49,11 @@ impl Manager {
         for (overlay_id, (rx_packets, tx_packets)) in counters.networks {
             let Some(network) = self.networks.get(&overlay_id) else { continue };
             let name = network.net.name.clone();
-            let entry = NetworkStatus { name, overlay_id, mtu: network.mtu.tunnel, rx_packets, tx_packets };
+            let is_routed =
+                |node: &_| self.slots.of(*node).zip(network.routed.as_ref()).is_some_and(|(slot, it)| it.reaches(slot));
+            let routed_peers = self.peers.keys().copied().filter(is_routed).collect();
+            let entry =
+                NetworkStatus { name, overlay_id, mtu: network.mtu.tunnel, routed_peers, rx_packets, tx_packets };
             status.networks.insert(network.net.id, entry);
         }
         Ok(status)

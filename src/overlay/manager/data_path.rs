@@ -48,7 +48,8 @@ impl Manager {
         }
         // Prepared first: connecting may end a process that carries traffic.
         let (services, peers) = (self.catalog.services(), self.peers.iter());
-        let peers: Vec<_> = peers.filter_map(|(id, peer)| Some((self.slots.of(*id)?, Some(peer.clone())))).collect();
+        let peers: Vec<_> =
+            peers.filter_map(|(id, peer)| Some((self.slots.of(*id)?, Some((*id, peer.clone()))))).collect();
         let names = [self.service_names(&services), self.other_names()];
         let retain = Request::Retain { resources, slots: peers.iter().map(|(slot, _)| *slot).collect(), services };
         let mut requests = vec![retain, Request::LinkMtu(self.link_mtu), Request::Peers(peers)];
@@ -66,16 +67,22 @@ impl Manager {
 
     /// Checks that the data path responds, restarts it if not, and follows the path MTU that it has found.
     pub fn supervise(&mut self) {
-        if let Some(narrowest) = self.data_path.query(Request::Ping)
-            && std::mem::replace(&mut self.data_path.narrowest, narrowest) != narrowest
+        if let Some(narrow) = self.data_path.query(Request::Ping)
+            && self.data_path.narrow != narrow
         {
-            tracing::info!(bytes = self.mtu().tunnel, "tunnel MTU changed (smallest path MTU of all peers)");
+            self.data_path.narrow = narrow;
+            tracing::info!(narrow = self.data_path.narrow.len(), smallest = self.mtu().tunnel, "path MTUs changed");
             self.unsettled = true;
         }
+        self.probe_direct_paths();
         if self.data_path.check().is_err() {
             // Whatever the outcome, the next pass brings the troubles up to date.
             self.unsettled |= self.sync_data_path().is_ok() != self.troubles.is_empty();
         }
+    }
+
+    pub fn control_socket(&mut self) -> std::io::Result<std::os::unix::net::UnixDatagram> {
+        self.data_path.control_socket()
     }
 
     pub(super) fn stop_unused_data_path(&mut self) {

@@ -33,9 +33,12 @@ impl Manager {
                 links.insert(link);
                 inside.extend(net.subnets.iter().filter(|one| one.family() == family).map(|one| (link, one.net)));
             }
+            let routed = self.networks.values().filter(|network| network.net.is_routed() && family == Family::V4);
+            let routed = routed.flat_map(|network| &network.net.subnets).filter(|one| one.family() == family);
+            let routed = routed.map(|subnet| subnet.net).collect();
             let (own, apart) = (self.own_addr(family), forwarding::apart(&self.names, family));
             let errors = if family == Family::V4 { &mut *errors } else { &mut *minor };
-            errors.extend(self.write_host(family, HostContent { own, ports, links, inside, apart }).err());
+            errors.extend(self.write_host(family, HostContent { own, ports, links, inside, routed, apart }).err());
         }
     }
 

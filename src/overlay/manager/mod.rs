@@ -11,6 +11,7 @@ mod proxy;
 mod purge;
 mod reconcile;
 mod repair;
+mod routed;
 mod tasks;
 
 pub(crate) use purge::purge;
@@ -76,6 +77,8 @@ pub(crate) struct Manager {
     /// As the shards were told.
     peers: BTreeMap<NodeId, FabricPeer>,
     slots: Slots,
+    /// The peers on a link of this host, by slot, while there is a routed network.
+    neighbours: BTreeMap<u32, crate::routed::Neighbour>,
     ports: Ports,
     relays: Relays,
     /// What the host's tables hold, where that is known.
@@ -126,6 +129,7 @@ impl Manager {
             journal: Journal::new(&options.state_dir),
             plan: Arc::default(),
             slots: Slots::default(),
+            neighbours: BTreeMap::new(),
             attachments: BTreeMap::new(),
             networks: BTreeMap::new(),
             peers: BTreeMap::new(),
@@ -190,6 +194,7 @@ impl Manager {
         self.plan = Arc::new(self.load_renumbered());
         self.slots = load_json(&self.names.slots());
         self.catalog = Catalog::of(&self.journal.load());
+        self.catalog.locate(self.options.node);
         self.remove_strays().await?;
         for error in self.reconcile().await {
             tracing::warn!(error = %crate::error::chain(&error), "failed to restore part of the saved network state");
@@ -249,6 +254,7 @@ impl Manager {
     pub async fn apply(&mut self, state: &FabricState, doubts: Doubts) -> Vec<FabricError> {
         let (node, mut touched) = (self.options.node, BTreeSet::new());
         let (old, was_on) = (self.state(), networks_of(&self.catalog, node));
+        self.catalog.locate(node);
         let delta = self.catalog.advance(state, &mut touched);
         self.catalog.doubt(doubts, &mut touched);
         self.touch(&touched);

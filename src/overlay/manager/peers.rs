@@ -26,7 +26,7 @@ impl Manager {
         let mut changes = Vec::new();
         for id in gone.chain(other).copied().collect::<Vec<NodeId>>() {
             let Some(slot) = self.slots.of(id).or(before.of(id)) else { continue };
-            changes.push((slot, wanted.get(&id).cloned()));
+            changes.push((slot, wanted.get(&id).map(|peer| (id, peer.clone()))));
             self.touch_shares(&self.catalog.on_node(id).map(|endpoint| endpoint.service).collect());
             self.mtu_unknown = true;
         }
@@ -39,6 +39,7 @@ impl Manager {
 
     /// What fits one packet to the peer with the narrowest first link.
     pub(super) async fn sync_mtu(&mut self) -> Result<()> {
+        self.find_neighbours().await?;
         let addrs = self.peers.values().map(|peer| peer.endpoint.ip());
         let overhead = if addrs.clone().any(|addr| addr.is_ipv6()) { OVERHEAD_V6 } else { OVERHEAD_V4 };
         let links = self.host_netlink.links_towards(addrs).await?;
@@ -52,7 +53,7 @@ impl Manager {
     }
 
     pub(super) fn mtu(&self) -> Mtu {
-        let narrowest = self.data_path.narrowest.unwrap_or(u16::MAX);
+        let narrowest = self.data_path.narrow.values().copied().min().unwrap_or(u16::MAX);
         Mtu { link: self.link_mtu.into(), tunnel: narrowest.min(self.link_mtu).into(), frame: self.link_gso_max }
     }
 

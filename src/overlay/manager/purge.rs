@@ -51,10 +51,14 @@ pub(crate) async fn purge(
             result = Err(error);
         }
     };
+    let mut networks = Vec::new();
     for entry in fs::read_dir(names.netns_dir()).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         match name.strip_prefix("net-").and_then(|n| n.parse().ok()) {
-            Some(overlay_id) => keep(Network::remove_inside(names, overlay_id).await),
+            Some(overlay_id) => {
+                networks.push(overlay_id);
+                keep(Network::remove_inside(names, overlay_id).await);
+            }
             None => keep(Netns::remove(&entry.path())),
         }
     }
@@ -67,6 +71,7 @@ pub(crate) async fn purge(
             }
             Err(error) => keep(Err(error)),
         }
+        keep(crate::routed::purge(netlink, &networks).await);
         for family in Family::BOTH {
             keep(forwarding::turn_off(place, netlink, names, family, uplinks).await);
             // A kernel without IPv6 has no such table to remove.

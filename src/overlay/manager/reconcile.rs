@@ -96,6 +96,8 @@ impl Manager {
             }
             shares.touched.extend(new.published.keys().filter(|id| old.published.get(id) != new.published.get(id)));
         }
+        let routed = |plan: &Plan| plan.networks.values().any(|network| network.net.is_routed());
+        self.mtu_unknown |= routed(&plan) && !routed(&self.plan);
         self.plan = Arc::new(plan);
     }
 
@@ -164,7 +166,9 @@ impl Manager {
 
     async fn remove_network(&mut self, overlay_id: u32) -> Result<()> {
         self.data_path.remove(Resource::Network(overlay_id));
-        self.networks.remove(&overlay_id);
+        if self.networks.remove(&overlay_id).is_some_and(|network| network.routed.is_some()) {
+            crate::routed::purge(&self.host_netlink, &[overlay_id]).await?;
+        }
         Network::remove(&self.host(), overlay_id).await
     }
 
@@ -181,7 +185,8 @@ impl Manager {
                 }
             }
         }
-        self.sync_shares(plan)
+        self.sync_shares(plan)?;
+        self.sync_routes(plan).await
     }
 
     /// Routes, then the rules that lead there, then an end to the connections that the old rules have misled.
@@ -291,6 +296,7 @@ impl Manager {
         self.recheck_connections();
         (self.mtu_unknown, self.unsettled) = (true, true);
         for network in self.networks.values_mut() {
+            network.routed.iter_mut().for_each(crate::routed::Routed::distrust_routes);
             network.is_followed &= !network.outbound.as_mut().is_some_and(|links| links.release(Instant::now()));
         }
         let mut errors = self.reconcile().await;

@@ -1,7 +1,7 @@
 //! Tasks come and go.
 
 use super::{Attachment, Manager};
-use crate::api::{AttachSpec, Attached};
+use crate::api::{AttachSpec, Attached, Sharing};
 use crate::container;
 use crate::data_path::{Request, Resource};
 use crate::error::{FabricError, Result};
@@ -70,9 +70,9 @@ impl Manager {
         // The old resolver answers until the new one does.
         if let Some(attachment) = self.attachments.get_mut(id) {
             attachment.record = new.clone();
-            attachment.resolver = attachment.resolver.take().filter(|_| !new.spec.attachments.is_empty());
+            attachment.resolver = attachment.resolver.take().filter(|_| new.spec.has_resolver());
         }
-        if new.spec.attachments.is_empty() {
+        if !new.spec.has_resolver() {
             self.data_path.remove(Resource::Resolver(id.into()));
         }
         self.tell_names();
@@ -170,6 +170,10 @@ impl Manager {
         self.attachments.keys().cloned().collect()
     }
 
+    pub fn sharing(&self, id: &str) -> Option<Sharing> {
+        self.attachments.get(id).map(|attachment| attachment.record.spec.sharing)
+    }
+
     /// The namespace of what is attached, or with `None` the host's.
     pub fn place(&self, id: Option<String>) -> Result<Netns> {
         match id {
@@ -189,7 +193,7 @@ impl Manager {
     pub(super) fn start_resolver(&mut self, id: &str) -> Result<()> {
         let Some(attachment) = self.attachments.get_mut(id) else { return Ok(()) };
         let record = &attachment.record;
-        if record.spec.attachments.is_empty() {
+        if !record.spec.has_resolver() {
             return Ok(());
         }
         let host_resolv = fs::read_to_string(&self.options.resolv_conf).unwrap_or_default();
@@ -197,19 +201,24 @@ impl Manager {
         // The data path process has another working directory.
         let place = Netns::At(std::path::absolute(&path).unwrap_or(path));
         let options = ResolverOptions {
-            searches_first: crate::etc_files::searches_first(&record.spec, &host_resolv),
+            searches_first: record.spec.sharing != Sharing::Owner
+                && crate::etc_files::searches_first(&record.spec, &host_resolv),
             asker: record.asker(),
-            servers: record.spec.dns.nameservers.clone(),
-            forwards: record.legs()?.iter().any(|leg| !leg.default.is_empty()),
+            servers: match record.spec.sharing {
+                Sharing::Owner => vec![resolver::GUEST_ADDRESS.into()],
+                Sharing::Alone | Sharing::Guest { .. } => record.spec.dns.nameservers.clone(),
+            },
+            forwards: matches!(record.spec.sharing, Sharing::Owner | Sharing::Guest { has_other_way_out: true })
+                || record.legs()?.iter().any(|leg| !leg.default.is_empty()),
             container: place.clone(),
             host: self.host.clone(),
             host_resolv_conf: self.options.resolv_conf.clone(),
         };
         let resource = Resource::Resolver(id.into());
         if self.data_path.descriptors(&resource).is_empty() {
-            self.data_path.hold(resource.clone(), resolver::open(&place)?);
+            self.data_path.hold(resource.clone(), resolver::open(&place, record.spec.sharing)?);
         }
-        resolver::redirect(&place, self.data_path.descriptors(&resource))?;
+        resolver::redirect(&place, record.spec.sharing, self.data_path.descriptors(&resource))?;
         attachment.resolver = Some(options.clone());
         self.data_path.send(Request::Resolver { id: id.into(), options });
         Ok(())

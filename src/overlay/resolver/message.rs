@@ -215,6 +215,7 @@ mod tests {
             further: Vec::new(),
             parent: None,
             policy: None,
+            wiring: Default::default(),
         };
         state.networks.insert(NetworkId(1), network);
         let service = FabricService {

@@ -10,8 +10,9 @@ mod thread;
 
 pub(crate) use thread::ResolverThread;
 
+use crate::api::Sharing;
 use crate::error::{FabricError, Result};
-use crate::names::CONTAINER_TABLE;
+use crate::names::{CONTAINER_TABLE, GUEST_TABLE};
 use crate::netfilter::Netfilter;
 use crate::netns::Netns;
 use crate::rules;
@@ -32,6 +33,8 @@ use tokio::task::JoinHandle;
 
 /// Where containers ask (the address Docker uses).
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
+/// Where the resolver of a second fabric in the container is asked by the first.
+pub(crate) const GUEST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 12);
 /// Bytes of a question over UDP (the size EDNS clients announce is 4096 at most in practice).
 const UDP_BYTES_MAX: usize = 4096;
 /// Questions of one container that may wait for other servers at once, as in Docker; more are refused.
@@ -85,10 +88,15 @@ fn socket_error(source: io::Error) -> FabricError {
     FabricError::Socket { what: "open the DNS resolver's sockets in a container".into(), source }
 }
 
+/// Where the resolver of a container listens.
+fn address(sharing: Sharing) -> Ipv4Addr {
+    if sharing.is_guest() { GUEST_ADDRESS } else { ADDRESS }
+}
+
 /// Opens a resolver's UDP and TCP socket in `place`, whose loopback is up.
-pub(crate) fn open(place: &Netns) -> Result<Vec<OwnedFd>> {
+pub(crate) fn open(place: &Netns, sharing: Sharing) -> Result<Vec<OwnedFd>> {
     let open = || -> io::Result<_> {
-        let at = SocketAddr::from((ADDRESS, 0));
+        let at = SocketAddr::from((address(sharing), 0));
         let (udp, tcp) = (std::net::UdpSocket::bind(at)?, std::net::TcpListener::bind(at)?);
         udp.set_nonblocking(true)?;
         tcp.set_nonblocking(true)?;
@@ -104,12 +112,13 @@ fn copy(sockets: &[OwnedFd]) -> io::Result<(std::net::UdpSocket, std::net::TcpLi
 }
 
 /// Sends the queries of the container in `place` to those sockets.
-pub(crate) fn redirect(place: &Netns, sockets: &[OwnedFd]) -> Result<()> {
+pub(crate) fn redirect(place: &Netns, sharing: Sharing, sockets: &[OwnedFd]) -> Result<()> {
+    let name = if sharing.is_guest() { GUEST_TABLE } else { CONTAINER_TABLE };
     let ports = copy(sockets).and_then(|(udp, tcp)| Ok((udp.local_addr()?.port(), tcp.local_addr()?.port())));
     let (udp, tcp) = ports.map_err(socket_error)?;
     let (netfilter, ports) = (Netfilter::open(place)?, [(Protocol::Udp, udp), (Protocol::Tcp, tcp)]);
-    let replaces = netfilter.has_table(Family::V4, CONTAINER_TABLE)?;
-    let table = rules::resolver(ADDRESS.into(), ports, place.has_own_user_namespace()?, replaces);
+    let replaces = netfilter.has_table(Family::V4, name)?;
+    let table = rules::resolver(name, address(sharing).into(), ports, place.has_own_user_namespace()?, replaces);
     netfilter.commit("a container's DNS resolver", &table)
 }
 

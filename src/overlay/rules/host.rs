@@ -27,6 +27,8 @@ pub(crate) struct HostContent {
     /// The subnets behind each uplink. A client outside that has such an address is seen as this host too: an answer to
     /// its own would stay in the network.
     pub inside: BTreeSet<(IpAddr, IpNet)>,
+    /// The subnets of routed networks, which other hosts may send to.
+    pub routed: BTreeSet<IpNet>,
     /// Links of the host that nothing passes between.
     pub apart: BTreeSet<String>,
 }
@@ -53,6 +55,7 @@ impl HostContent {
         }
         self.links.iter().for_each(|link| put("links", &[Field::Addr(*link)], Value::None));
         self.inside.iter().for_each(|(link, net)| put("inside", &[Field::Addr(*link), Field::Net(*net)], Value::None));
+        self.routed.iter().for_each(|net| put("routed", &[Field::Net(*net)], Value::None));
         self.apart.iter().for_each(|name| put("apart", &[Field::Interface(name.clone())], Value::None));
         all
     }
@@ -66,6 +69,7 @@ pub(crate) fn base(family: Family, table: &str, link_prefix: &str, own: Option<I
     line!(s, "map ports_at {{ type {addr} . inet_proto . inet_service : {addr} . inet_service; }}");
     line!(s, "set links {{ type {addr}; }}");
     line!(s, "set inside {{ type {addr} . {addr}; flags interval; }}");
+    line!(s, "set routed {{ type {addr}; flags interval; }}");
     line!(s, "set apart {{ type ifname; }}");
     line!(s, "set {STAMP} {{ type mark; }}");
     line!(s, "chain publish {{");
@@ -99,6 +103,8 @@ pub(crate) fn base(family: Family, table: &str, link_prefix: &str, own: Option<I
     // which neighbours and tasks of other networks can send to, would get around where a port is bound.
     line!(s, "chain forward {{\ntype filter hook forward priority filter; policy accept;");
     line!(s, "oifname \"{link_prefix}*\" {}", spare_hop(family));
+    // Containers of other networks stay out of routed ones too.
+    line!(s, "{ip} saddr @links {ip} daddr @routed drop\noifname \"{link_prefix}*\" {ip} daddr @routed accept");
     line!(s, "oifname \"{link_prefix}*\" ct state established,related accept");
     line!(s, "oifname \"{link_prefix}*\" ct status dnat accept");
     line!(s, "oifname \"{link_prefix}*\" drop");

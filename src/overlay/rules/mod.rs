@@ -22,7 +22,7 @@ pub(crate) use batch::Batch;
 pub(crate) use encode::get_table;
 pub(crate) use table::{Elements, Table};
 
-use crate::names::{BYPASS, CONTAINER_TABLE, NETWORK_TABLE, TUN};
+use crate::names::{BYPASS, NETWORK_TABLE, TUN};
 use crate::uplink::End;
 use batch::{Command, Side, Statement};
 use std::net::IpAddr;
@@ -88,7 +88,7 @@ pub(crate) fn bypass_trial() -> String {
 ///
 /// Ports are rewritten as packets pass, without connection tracking, which would cost every packet of the container. Recent
 /// kernels let no rule rewrite a header in a namespace that a user namespace owns; there it is done `by_nat`.
-pub(crate) fn resolver(addr: IpAddr, ports: [(Protocol, u16); 2], by_nat: bool, replaces: bool) -> Batch {
+pub(crate) fn resolver(table: &str, addr: IpAddr, ports: [(Protocol, u16); 2], by_nat: bool, replaces: bool) -> Batch {
     const CHAIN: &str = "output";
     let (kind, priority) = if by_nat { ("nat", libc::NF_IP_PRI_NAT_DST) } else { ("filter", libc::NF_IP_PRI_RAW) };
     let mut commands = Vec::from_iter(replaces.then_some(Command::DeleteTable));
@@ -105,7 +105,7 @@ pub(crate) fn resolver(addr: IpAddr, ports: [(Protocol, u16); 2], by_nat: bool, 
             add(Side::Source, port, Statement::SetPort(protocol, Side::Source, 53));
         }
     }
-    let mut batch = Batch::new(CONTAINER_TABLE);
+    let mut batch = Batch::new(table);
     commands.into_iter().for_each(|command| batch.push(Family::of(addr), command));
     batch
 }

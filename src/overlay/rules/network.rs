@@ -14,6 +14,7 @@ use crate::api::Net;
 use crate::balance::Pick;
 use crate::names::{NETWORK_TABLE, TUN, UPLINK, fnv};
 use crate::proxy;
+use crate::routed::SEQUENCE;
 use crate::share::{Front, Share};
 use crate::slots::DOORS;
 use crate::uplink::End;
@@ -23,6 +24,7 @@ use swarm_core::model::Family;
 /// Mark, and routing table, of replies that go back through the tunnel.
 pub(crate) const REPLY_MARK: u32 = 1;
 pub(crate) const REPLY_TABLE: u32 = 100;
+pub(crate) const TCP_REPLY_TABLE: u32 = 101;
 /// The priority of what leaves by the bypass. Not a mark, which policies overwrite.
 pub(super) const BYPASS_CLASS: &str = "1:1";
 /// Logs the link that a packet has come by, once a second; and the set that it needs.
@@ -52,14 +54,18 @@ pub(crate) fn base(net: &Net, uplink: Option<End>, guarded: bool, bypass: bool) 
             proxy_access(&mut s, family);
         }
         balancing(&mut s, gateway);
-        translation(&mut s, gateway, uplink, net.ingress);
+        let is_routed = net.is_routed() && family == Family::V4;
+        if is_routed {
+            line!(s, "map probe_source {{ type {addr} : {addr}; }}");
+        }
+        translation(&mut s, gateway, uplink, net.ingress, is_routed);
         if net.ingress {
             ways_back(&mut s, family);
         }
         if guarded {
             policy::base(&mut s, family);
         }
-        filter(&mut s, family, net.ingress, guarded, bypass);
+        filter(&mut s, family, net, guarded, bypass);
         line!(s, "}}");
     }
     s
@@ -92,12 +98,18 @@ fn balancing(s: &mut String, gateway: IpAddr) {
     line!(s, "{}\n}}", send("meta l4proto . th dport", "port_tasks"));
 }
 
-fn translation(s: &mut String, gateway: IpAddr, uplink: Option<End>, ingress: bool) {
+fn translation(s: &mut String, gateway: IpAddr, uplink: Option<End>, ingress: bool, is_routed: bool) {
     let family = Family::of(gateway);
     let ((ip, _), host) = (words(family), End::HOST.addr(family));
     line!(s, "chain prerouting {{\ntype nat hook prerouting priority dstnat; policy accept;");
     if let Some(end) = uplink {
         line!(s, "iifname {UPLINK} {ip} daddr {} goto by_port", end.addr(family));
+    }
+    if is_routed {
+        line!(
+            s,
+            "iifname {UPLINK} ip daddr @subnets icmp type echo-request icmp sequence {SEQUENCE} dnat to {gateway}"
+        );
     }
     line!(s, "iifname != {TUN} {ip} daddr vmap @vips\nmeta mark != 0 goto vip");
     if uplink.is_some() && !ingress {
@@ -110,6 +122,10 @@ fn translation(s: &mut String, gateway: IpAddr, uplink: Option<End>, ingress: bo
         line!(s, "oifname {TUN} meta l4proto tcp snat to {ip} saddr map @proxy_source");
         line!(s, "oifname {TUN} udp dport {} snat to {ip} saddr map @proxy_source", proxy::DRAINED_PORT);
         line!(s, "{ip} saddr {} snat to {gateway}", proxy::sources(family));
+    }
+    if is_routed {
+        line!(s, "oifname {UPLINK} ip daddr @subnets icmp type echo-request snat to ip saddr map @probe_source");
+        line!(s, "oifname {UPLINK} ip daddr @subnets accept");
     }
     if let Some(end) = uplink {
         line!(s, "oifname {UPLINK} {ip} saddr @subnets snat to {}", end.addr(family));
@@ -133,7 +149,8 @@ fn ways_back(s: &mut String, family: Family) {
     line!(s, "oifname {TUN} ct mark {REPLY_MARK} {written} set ct original zone map {{ {same} }}\n}}");
 }
 
-fn filter(s: &mut String, family: Family, ingress: bool, guarded: bool, bypass: bool) {
+fn filter(s: &mut String, family: Family, net: &Net, guarded: bool, bypass: bool) {
+    let (ingress, is_routed) = (net.ingress, net.is_routed() && family == Family::V4);
     let ((ip, _), host) = (words(family), End::HOST.addr(family));
     if family == Family::V6 {
         // What `rp_filter` is to IPv4: a container sends from its own address only.
@@ -159,6 +176,13 @@ fn filter(s: &mut String, family: Family, ingress: bool, guarded: bool, bypass: 
         line!(s, "ip protocol {} iifgroup != 0 meta priority set {BYPASS_CLASS}", libc::IPPROTO_TCP);
         // For `outbound`. Those to the host too, which may pass them on.
         line!(s, "oifname {UPLINK} meta length > {} {REPORT}", u16::MAX);
+    }
+    if is_routed {
+        // Only for tasks of this host: nobody outside gets into the tunnel, and nothing loops.
+        line!(s, "iifname {UPLINK} oifname {{ {TUN}, {UPLINK} }} ip daddr @subnets drop");
+        line!(s, "iifname {TUN} oifname {UPLINK} drop");
+        line!(s, "iifname {UPLINK} ct status dnat accept");
+        line!(s, "ip daddr @subnets {}", if guarded { "goto guard" } else { "accept" });
     }
     if guarded {
         line!(s, "iifname != {UPLINK} oifname != {UPLINK} goto guard");
@@ -226,6 +250,11 @@ pub(crate) fn elements(net: &Net, uplink: Option<End>, share: &Share, table: &Ta
         if let Some(source) = share.proxy_source {
             all.put(family, "proxy_source", &gateway, Value::Data(vec![Field::Addr(source.addr(family))]));
         }
+    }
+    if let Some((gateway, task)) = net.gateway(Family::V4).zip(share.local.first().filter(|_| net.is_routed()))
+        && task.is_ipv4()
+    {
+        all.put(Family::V4, "probe_source", &[Field::Addr(gateway)], Value::Data(vec![Field::Addr(*task)]));
     }
     share.proxied.iter().for_each(|addr| all.put(Family::of(*addr), "proxied", &[Field::Addr(*addr)], Value::None));
     share.guards.iter().for_each(|(addr, guard)| policy::put(&mut all, *addr, guard, table));

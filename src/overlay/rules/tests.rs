@@ -30,6 +30,7 @@ fn net(ingress: bool) -> Net {
         ingress,
         mtu_max: None,
         parent: None,
+        wiring: Default::default(),
     }
 }
 
@@ -150,7 +151,15 @@ fn netlink_and_nft_agree_on_the_tables_of_a_host_whether_its_address_is_known_or
             let apart = ["eth0".to_owned(), "eth1.5@x".to_owned()].into();
             let inside =
                 net(true).subnets.iter().filter(|one| one.family() == family).map(|one| (link, one.net)).collect();
-            let all = HostContent { own, ports: ports.into(), links: [link].into(), inside, apart }.elements(family);
+            let all = HostContent {
+                own,
+                ports: ports.into(),
+                links: [link].into(),
+                inside,
+                apart,
+                routed: Default::default(),
+            }
+            .elements(family);
             let (mut table, none) = (Table::default(), Elements::default());
             twins.prepare(&host::base(family, "t", "swt-", own));
             twins.assert_same_after(&table.change("t", &none, &all));
@@ -163,8 +172,14 @@ fn netlink_and_nft_agree_on_the_tables_of_a_host_whether_its_address_is_known_or
 fn netlink_and_nft_agree_on_the_table_of_a_resolver() {
     let (twins, ports) = (Twins::new(), [(Protocol::Udp, 40_001), (Protocol::Tcp, 40_002)]);
     for (by_nat, replaces) in [(false, false), (true, true)] {
-        assert_eq!(twins.netfilter.has_table(Family::V4, CONTAINER_TABLE).expect("looked up"), replaces);
-        twins.assert_same_after(&resolver([127, 0, 0, 11].into(), ports, by_nat, replaces));
+        assert_eq!(twins.netfilter.has_table(Family::V4, crate::names::CONTAINER_TABLE).expect("looked up"), replaces);
+        twins.assert_same_after(&resolver(
+            crate::names::CONTAINER_TABLE,
+            [127, 0, 0, 11].into(),
+            ports,
+            by_nat,
+            replaces,
+        ));
     }
 }
 

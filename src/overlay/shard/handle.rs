@@ -18,9 +18,9 @@ use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use swarm_core::Sensitive;
 use swarm_core::fabric::{FabricPeer, Offloads};
 use swarm_core::model::Subnet;
+use swarm_core::{NodeId, Sensitive};
 use tokio::sync::watch;
 
 /// Each has a session with every peer and two descriptors for every network.
@@ -43,8 +43,8 @@ pub(crate) struct Shards {
     threads: Vec<(Mailbox, JoinHandle<()>)>,
     /// Of all but the first.
     lane_ports: Vec<u16>,
-    /// Bytes of the largest packet that reaches all peers, if a path is narrower than this host's own link.
-    pub narrowest: watch::Receiver<Option<u16>>,
+    /// The MTU of each path that is narrower than this host's own link, by slot.
+    pub narrow: watch::Receiver<BTreeMap<u32, u16>>,
 }
 
 impl Shards {
@@ -65,7 +65,7 @@ impl Shards {
         let (pass, passed) = UnixDatagram::pair()?;
         pass.set_nonblocking(true).and(passed.set_nonblocking(true)).and(socket::enlarge(&pass))?;
         let (mut shards, mut lanes) = (
-            Self { threads: Vec::new(), lane_ports: Vec::new(), narrowest: watch::channel(None).1 },
+            Self { threads: Vec::new(), lane_ports: Vec::new(), narrow: watch::channel(BTreeMap::new()).1 },
             Lanes::new(passed),
         );
         for (lane, socket) in (1..).zip(further) {
@@ -91,7 +91,7 @@ impl Shards {
         let own = Identity::new(*key.expose(), lane);
         let paths = Paths::new(socket, own, role, offloads, wake.clone())?;
         if lane == 0 {
-            self.narrowest = paths.narrowest.subscribe();
+            self.narrow = paths.narrow.subscribe();
         }
         let (commands, inbox) = sync_channel(COMMANDS_MAX);
         let thread = std::thread::Builder::new().name(format!("overlay-{lane}")).spawn(move || run(paths, &inbox))?;
@@ -153,8 +153,16 @@ impl Shards {
     }
 
     /// `None` removes. The first shard tells the others, a tick later: a slot must not be another peer's so soon.
-    pub fn set_peer(&self, slot: u32, peer: Option<FabricPeer>) -> Result<()> {
-        self.threads[0].0.send(peer.map_or(Command::RemovePeer { slot }, |peer| Command::Peer { slot, peer }))
+    pub fn set_peer(&self, slot: u32, peer: Option<(NodeId, FabricPeer)>) -> Result<()> {
+        self.threads[0].0.send(peer.map_or(Command::RemovePeer { slot }, |(node, peer)| Command::Peer {
+            slot,
+            node,
+            peer,
+        }))
+    }
+
+    pub fn set_daemon(&self, socket: OwnedFd) -> Result<()> {
+        self.threads[0].0.send(Command::Daemon(socket.into()))
     }
 
     pub fn set_link_mtu(&self, bytes: u16) -> Result<()> {

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::os::unix::net::UnixDatagram;
 use swarm_core::fabric::FabricPeer;
+use swarm_core::path::Route;
 
 /// What a shard is among the others.
 pub(super) enum Role {
@@ -43,13 +44,16 @@ impl Lanes {
         peers.by_slot.values_mut().for_each(|peer| peer.tell_lanes(&self.ports, outbox));
         for (number, (mailbox, told)) in self.others.iter_mut().enumerate() {
             let lane = |slot: &u32| {
-                let peer = peers.by_slot.get(slot).filter(|peer| peer.has_session())?;
+                let peer = peers
+                    .by_slot
+                    .get(slot)
+                    .filter(|peer| peer.has_session() && matches!(peer.route(), Route::Direct(_)))?;
                 let endpoint = SocketAddr::new(peer.endpoint.ip(), *peer.lanes.get(number)?);
-                Some(FabricPeer { name: String::new(), endpoint, ..peer.known })
+                Some((peer.node, FabricPeer { name: String::new(), endpoint, location: None, ..peer.known }))
             };
             told.retain(|slot, _| lane(slot).is_some() || !mailbox.offer(Command::RemovePeer { slot: *slot }));
-            for (slot, peer) in peers.by_slot.keys().filter_map(|slot| Some((*slot, lane(slot)?))) {
-                if told.get(&slot) != Some(&peer) && mailbox.offer(Command::Peer { slot, peer: peer.clone() }) {
+            for (slot, (node, peer)) in peers.by_slot.keys().filter_map(|slot| Some((*slot, lane(slot)?))) {
+                if told.get(&slot) != Some(&peer) && mailbox.offer(Command::Peer { slot, node, peer: peer.clone() }) {
                     told.insert(slot, peer);
                 }
             }

@@ -5,6 +5,7 @@
 //! It must never do anything that can wait for another thread, a file or the network's other end.
 
 mod arrivals;
+mod daemon;
 mod flow;
 mod handle;
 mod lanes;
@@ -14,6 +15,7 @@ mod packet;
 mod path;
 mod peer;
 mod peers;
+mod relay;
 mod router;
 mod socket;
 
@@ -21,7 +23,7 @@ pub use handle::{SHARDS_MAX, shards_default};
 pub(crate) use handle::{Shards, bind};
 pub(crate) use offload::{BIG_BYTES_MAX, FRAME_SEGMENTS_MAX};
 pub use peer::has_aes;
-pub(crate) use socket::PacketSocket;
+pub(crate) use socket::{PacketSocket, enlarge};
 
 use crate::error::{FabricError, Result};
 use crate::tun::Tun;
@@ -33,9 +35,9 @@ use std::io;
 use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender};
-use swarm_core::Sensitive;
 use swarm_core::fabric::{Drops, FabricPeer, Offloads, PeerStatus};
 use swarm_core::model::Subnet;
+use swarm_core::{NodeId, Sensitive};
 
 /// Bytes WireGuard and our header take from each packet, with the underlay's IP and UDP headers.
 pub(crate) const OVERHEAD_V4: u16 = 80;
@@ -55,6 +57,7 @@ enum Command {
     /// A new peer, or a new endpoint of a known one; another key makes a new session.
     Peer {
         slot: u32,
+        node: NodeId,
         peer: FabricPeer,
     },
     RemovePeer {
@@ -86,6 +89,8 @@ enum Command {
     Bypass(PacketSocket, SyncSender<io::Result<()>>),
     /// To a further shard: its socket from now on. Answered when the last is closed.
     Socket(UdpSocket, SyncSender<io::Result<()>>),
+    /// To the first: its socket to the daemon from now on.
+    Daemon(std::os::unix::net::UnixDatagram),
     /// To the first: the ports of the others.
     LanePorts(Vec<u16>),
     Status(SyncSender<Counters>),

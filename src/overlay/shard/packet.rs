@@ -21,8 +21,9 @@ const DESTINATION_OPTIONS: u8 = 60;
 /// Of those that are looked behind: no sender has more.
 const EXTENSIONS_MAX: usize = 4;
 pub(super) const IPV6_HEADER_BYTES: usize = 40;
-/// One of the two numbers that are free for private use (RFC 3692).
+/// The two numbers that are free for private use (RFC 3692).
 const PROTOCOL_CONTROL: u8 = 253;
+const PROTOCOL_RELAY: u8 = 254;
 
 /// What follows our header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +32,10 @@ pub(crate) enum Header {
     Packet { overlay_id: u32, partial: bool },
     /// A message of one data path to the other.
     Control,
+    /// A datagram of one daemon to the other. Feature level 3.
+    Daemon,
+    /// See [`super::relay`]. Feature level 3.
+    Relay { is_forwarded: bool, is_probe: bool },
 }
 
 impl Header {
@@ -39,6 +44,10 @@ impl Header {
         let (flags, protocol, overlay_id) = match self {
             Header::Packet { overlay_id, partial } => (u8::from(partial), PROTOCOL_IPIP, overlay_id),
             Header::Control => (0, PROTOCOL_CONTROL, 0),
+            Header::Daemon => (1, PROTOCOL_CONTROL, 0),
+            Header::Relay { is_forwarded, is_probe } => {
+                (u8::from(is_forwarded) | u8::from(is_probe) << 1, PROTOCOL_RELAY, 0)
+            }
         };
         let ([high, low], [a, b, c, d]) = ((plain.len() as u16).to_be_bytes(), overlay_id.to_be_bytes());
         let header = [0x45, flags, high, low, 0, 0, 0, 0, 64, protocol, 0, 0, a, b, c, d, 0, 0, 0, 0];
@@ -52,6 +61,10 @@ impl Header {
         match (header[0], header[1], header[9]) {
             (0x45, flags @ (0 | 1), PROTOCOL_IPIP) => Some((Header::Packet { overlay_id, partial: flags == 1 }, rest)),
             (0x45, 0, PROTOCOL_CONTROL) => Some((Header::Control, rest)),
+            (0x45, 1, PROTOCOL_CONTROL) => Some((Header::Daemon, rest)),
+            (0x45, flags @ 0..4, PROTOCOL_RELAY) => {
+                Some((Header::Relay { is_forwarded: flags & 1 != 0, is_probe: flags & 2 != 0 }, rest))
+            }
             _ => None,
         }
     }

@@ -1,5 +1,6 @@
 //! The loop of a shard: waits for packets, commands and time, and hands each to whom it concerns.
 
+use super::daemon::Daemon;
 use super::lanes::Role;
 use super::moderation::Moderation;
 use super::peer::{Identity, Peer};
@@ -9,6 +10,7 @@ use super::socket::{Inbox, Outbox, PacketSocket, Shield};
 use super::{Command, Counters};
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 use nix::sys::eventfd::EventFd;
+use std::collections::BTreeMap;
 use std::io;
 use std::net::UdpSocket;
 use std::sync::Arc;
@@ -26,6 +28,7 @@ const TOKEN_SOCKET: u64 = u64::MAX;
 const TOKEN_WAKE: u64 = u64::MAX - 1;
 const TOKEN_PASSED: u64 = u64::MAX - 2;
 const TOKEN_BYPASS: u64 = u64::MAX - 3;
+const TOKEN_DAEMON: u64 = u64::MAX - 4;
 
 /// All state of a shard.
 pub(super) struct Paths {
@@ -37,8 +40,8 @@ pub(super) struct Paths {
     moderation: Moderation,
     router: Router,
     next_tick: Instant,
-    /// See `Peers::narrowest`.
-    pub narrowest: watch::Sender<Option<u16>>,
+    /// See `Peers::narrow`.
+    pub narrow: watch::Sender<BTreeMap<u32, u16>>,
 }
 
 impl Paths {
@@ -66,7 +69,7 @@ impl Paths {
             moderation: Moderation::default(),
             router,
             next_tick: Instant::now() + TICK,
-            narrowest: watch::Sender::new(None),
+            narrow: watch::Sender::default(),
         })
     }
 
@@ -105,6 +108,10 @@ impl Paths {
                     self.router.read_passed();
                     self.moderation.received();
                 }
+                TOKEN_DAEMON => {
+                    let Router { daemon, peers, outbox, .. } = &mut self.router;
+                    daemon.iter_mut().for_each(|daemon| daemon.read(peers, outbox));
+                }
                 TOKEN_BYPASS => {
                     let packets = self.bypass.as_ref().map_or(0, |socket| self.router.read_bypass(socket));
                     self.moderation.sent(now - before, packets);
@@ -114,7 +121,7 @@ impl Paths {
                     self.moderation.sent(now - before, packets);
                 }
             }
-            self.router.outbox.flush();
+            self.router.flush();
         }
         Ok(commands)
     }
@@ -135,19 +142,18 @@ impl Paths {
         self.next_tick = now + TICK;
         self.router.drops.not_sent += self.bypass.as_ref().map_or(0, |socket| socket.take_drops().into());
         self.router.tick(now);
-        self.router.outbox.flush();
+        self.router.flush();
         self.router.drops.foreign += u64::from(self.router.peers.guard(&mut self.shield, &self.inbox.socket));
-        let narrowest = self.router.peers.narrowest();
-        self.narrowest.send_if_modified(|told| std::mem::replace(told, narrowest) != narrowest);
+        self.narrow.send_replace(self.router.peers.narrow());
     }
 
     pub fn command(&mut self, command: Command) {
-        let Router { role, peers, networks, outbox, drops, .. } = &mut self.router;
+        let Router { role, peers, networks, outbox, drops, daemon, .. } = &mut self.router;
         match command {
-            Command::Peer { slot, peer } => {
+            Command::Peer { slot, node, peer } => {
                 // It is called at once, and its answer must come in.
                 drops.foreign += u64::from(self.shield.lower(&self.inbox.socket));
-                peers.put(slot, peer, outbox);
+                peers.put(slot, node, peer, outbox);
             }
             Command::RemovePeer { slot } => peers.remove(slot),
             Command::Key(private) => peers.set_key(*private.expose(), outbox),
@@ -182,6 +188,13 @@ impl Paths {
                 self.bypass = added.ok().map(|()| socket);
                 drop(answer.try_send(added.map_err(Into::into)));
             }
+            Command::Daemon(socket) => {
+                unpoll(&self.epoll, daemon.take().map(|old| old.socket));
+                match self.epoll.add(&socket, EpollEvent::new(EpollFlags::EPOLLIN, TOKEN_DAEMON)) {
+                    Ok(()) => *daemon = Some(Daemon::new(socket)),
+                    Err(error) => tracing::error!(%error, "failed to poll the daemon's socket"),
+                }
+            }
             Command::Socket(socket, answer) => drop(answer.try_send(self.move_to(socket))),
             Command::LanePorts(ports) => {
                 if let Role::First(lanes) = role {
@@ -194,7 +207,7 @@ impl Paths {
             Command::Ping(answer) => drop(answer.try_send(())),
             Command::Stop => {}
         }
-        self.router.outbox.flush();
+        self.router.flush();
     }
 
     fn move_to(&mut self, socket: UdpSocket) -> io::Result<()> {

@@ -75,8 +75,8 @@ impl Stage {
         let role = Role::First(Lanes::new(UnixDatagram::unbound().expect("a socket")));
         let mut paths = Paths::new(ours, Identity::new(key, 0), role, Offloads::ALL, wake).expect("a shard");
         let wireguard_key = PublicKey::from(&peer_key).to_bytes();
-        let peer = FabricPeer { name: "peer".into(), endpoint, wireguard_key, aes_gcm: false };
-        paths.command(Command::Peer { slot: 0, peer });
+        let peer = FabricPeer { name: "peer".into(), endpoint, wireguard_key, aes_gcm: false, location: None };
+        paths.command(Command::Peer { slot: 0, node: swarm_core::NodeId(0), peer });
         let (device, other_end) = UnixDatagram::pair().expect("sockets");
         device.set_nonblocking(true).and(other_end.set_nonblocking(true)).expect("set");
         let tun = Tun { file: OwnedFd::from(other_end).into(), detached: None, offloads: Offloads::ALL };
@@ -187,7 +187,7 @@ fn a_session_outlives_the_news_of_another_port_only_if_it_was_made_from_there() 
     let known = stage.paths.router.peers.by_slot[&0].known.clone();
     for (socket, stays) in [(&moved, true), (&wire(), false)] {
         let peer = FabricPeer { endpoint: socket.local_addr().expect("address"), ..known.clone() };
-        stage.paths.command(Command::Peer { slot: 0, peer });
+        stage.paths.command(Command::Peer { slot: 0, node: swarm_core::NodeId(0), peer });
         assert_eq!(stage.paths.counters().peers[&0].last_handshake.is_some(), stays);
     }
 }

@@ -2,12 +2,14 @@
 
 use super::MTU_DEFAULT;
 use super::peer::{Identity, Peer, kind, word};
+use super::relay::Source;
 use super::socket::{Outbox, Shield, Strays};
 use boringtun::noise::handshake::parse_handshake_anon;
 use boringtun::noise::{Packet, TunnResult};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, UdpSocket};
 use std::time::Instant;
+use swarm_core::NodeId;
 use swarm_core::fabric::FabricPeer;
 
 /// Paths that are probed at once: less than 1 MB a tick at worst, and 1,000 usual ones in half a minute.
@@ -21,6 +23,7 @@ const INDEXES: u32 = 1 << 24;
 pub(super) struct Peers {
     pub by_slot: BTreeMap<u32, Box<Peer>>,
     slot_by_key: BTreeMap<[u8; 32], u32>,
+    slot_by_node: BTreeMap<NodeId, u32>,
     /// Indexes are drawn at random: who does not see the wire cannot make us try a key on his datagrams.
     slot_by_index: BTreeMap<u32, u32>,
     /// Where peers were at the last tick, and those that have come since.
@@ -38,6 +41,7 @@ impl Peers {
         Self {
             by_slot,
             slot_by_key,
+            slot_by_node: BTreeMap::new(),
             slot_by_index,
             addresses,
             strangers: 0,
@@ -52,7 +56,7 @@ impl Peers {
         self.by_slot.values_mut().for_each(|peer| peer.change_keys(&self.own, outbox));
     }
 
-    pub fn put(&mut self, slot: u32, known: FabricPeer, outbox: &mut Outbox) {
+    pub fn put(&mut self, slot: u32, node: NodeId, known: FabricPeer, outbox: &mut Outbox) {
         let key = known.wireguard_key;
         self.addresses.insert(known.endpoint.ip());
         // Another port is of another daemon, which has none of the sessions; unless it has called from there already.
@@ -71,17 +75,19 @@ impl Peers {
         let drawn = rand::random_range(0..INDEXES);
         let index = (drawn..INDEXES).chain(0..drawn).find(|index| !self.slot_by_index.contains_key(index));
         let index = index.unwrap_or(drawn);
-        let mut peer = Peer::new(known, index, self.ceiling, &self.own);
+        let mut peer = Peer::new(node, known, index, self.ceiling, &self.own);
         // At once: the peer may hold a session of a daemon before this one, which nothing else ends.
         peer.initiate(outbox);
         self.by_slot.insert(slot, Box::new(peer));
         self.slot_by_key.insert(key, slot);
+        self.slot_by_node.insert(node, slot);
         self.slot_by_index.insert(index, slot);
     }
 
     pub fn remove(&mut self, slot: u32) {
         if self.by_slot.remove(&slot).is_some() {
             self.slot_by_key.retain(|_, other| *other != slot);
+            self.slot_by_node.retain(|_, other| *other != slot);
             self.slot_by_index.retain(|_, other| *other != slot);
         }
     }
@@ -92,15 +98,34 @@ impl Peers {
         }
     }
 
-    /// Bytes of the largest packet that reaches all, if a path is narrower than our own link.
-    pub fn narrowest(&self) -> Option<u16> {
-        self.by_slot.values().filter_map(|peer| peer.mtu.found).min().filter(|mtu| *mtu < self.ceiling)
+    /// The MTU of each path that is narrower than our own link, by slot.
+    pub fn narrow(&self) -> BTreeMap<u32, u16> {
+        self.by_slot.iter().filter_map(|(slot, peer)| Some((*slot, peer.mtu.narrow()?))).collect()
+    }
+
+    pub fn of_node(&mut self, node: NodeId) -> Option<&mut Peer> {
+        self.by_slot.get_mut(self.slot_by_node.get(&node)?).map(|peer| &mut **peer)
+    }
+
+    /// Seals what waits in the outbox for a relay, or for the end of a relayed path.
+    pub fn send_relayed(&mut self, outbox: &mut Outbox) {
+        if outbox.relayed.is_empty() {
+            return;
+        }
+        let mut queue = std::mem::take(&mut outbox.relayed);
+        queue.drain(|next, plain, is_probe| {
+            if let Some(peer) = self.of_node(next).filter(|peer| peer.takes_relayed()) {
+                peer.send_own(plain, is_probe, outbox);
+            }
+        });
+        outbox.relayed = queue;
     }
 
     pub fn tick(&mut self, now: Instant, outbox: &mut Outbox) {
         // It knows itself when a second is over.
         self.own.limiter.reset_count();
-        self.by_slot.values_mut().for_each(|peer| peer.tick(now, outbox));
+        let relays: Vec<_> = self.by_slot.values().filter_map(|peer| peer.as_relay(now)).collect();
+        self.by_slot.values_mut().for_each(|peer| peer.tick(now, &relays, outbox));
         self.addresses =
             self.by_slot.values().flat_map(|peer| [peer.known.endpoint.ip(), peer.endpoint.ip()]).collect();
         self.strangers = 0;
@@ -121,7 +146,7 @@ impl Peers {
     }
 
     /// The peer a datagram is from and its slot, by what it claims; authentication comes after.
-    pub fn sender(&mut self, datagram: &[u8], from: SocketAddr, outbox: &mut Outbox) -> Option<(u32, &mut Peer)> {
+    pub fn sender(&mut self, datagram: &[u8], from: Source, outbox: &mut Outbox) -> Option<(u32, &mut Peer)> {
         let named = |number| self.slot_by_index.get(&(word(datagram, number)? >> 8)).copied();
         // WireGuard paper, section 5.4: all but the initiation name the receiver's index, which we chose.
         let slot = match kind::of(datagram) {
@@ -133,27 +158,28 @@ impl Peers {
             _ => None,
         };
         let Some(slot) = slot else {
-            if !self.addresses.contains(&from.ip()) {
+            if !self.addresses.contains(&from.address.ip()) {
                 self.strays.all += 1;
                 self.strays.initiations += u32::from(kind::of(datagram) == kind::INITIATION);
             }
             return None;
         };
-        Some((slot, self.by_slot.get_mut(&slot)?))
+        let peer = self.by_slot.get_mut(&slot)?;
+        from.relayed.is_none_or(|(_, sender)| sender == peer.node).then_some((slot, peer))
     }
 
     /// The key in an initiation. Under load its sender is first asked to show that the address is its own.
-    fn initiator(&mut self, datagram: &[u8], from: SocketAddr, outbox: &mut Outbox) -> Option<[u8; 32]> {
-        if !self.addresses.contains(&from.ip()) {
+    fn initiator(&mut self, datagram: &[u8], from: Source, outbox: &mut Outbox) -> Option<[u8; 32]> {
+        if !self.addresses.contains(&from.address.ip()) {
             self.strangers = Some(self.strangers + 1).filter(|count| *count <= STRANGERS_MAX)?;
         }
-        match self.own.limiter.verify_packet(Some(from.ip()), datagram, outbox.space()) {
+        match self.own.limiter.verify_packet(Some(from.address.ip()), datagram, outbox.space()) {
             Ok(Packet::HandshakeInit(init)) => {
                 Some(parse_handshake_anon(&self.own.private, &self.own.public, &init).ok()?.peer_static_public)
             }
             Err(TunnResult::WriteToNetwork(cookie)) => {
                 let bytes = cookie.len();
-                outbox.queue(bytes, from);
+                from.reply(bytes, outbox);
                 None
             }
             Ok(_) | Err(_) => None,

@@ -2,11 +2,14 @@
 //! source to the device. Nothing here allocates, waits or logs for a packet.
 
 use super::arrivals::{Arrivals, Way};
+use super::daemon::Daemon;
 use super::flow::Flows;
 use super::lanes::Role;
 use super::offload::{Arrived, BIG_BYTES_MAX, Coalescer, FRAME_AT, segment, set_hop_limit, split};
 use super::packet::{HEADER_BYTES, Inner};
+use super::peer::Received;
 use super::peers::Peers;
+use super::relay::Source;
 use super::socket::{DATAGRAM_BYTES_MAX, Outbox, PacketSocket};
 use crate::slots::{DOORS, door};
 use crate::tun::Tun;
@@ -72,7 +75,10 @@ pub(super) struct Router {
     pub outbox: Outbox,
     /// Of packets that cannot be put down to a peer.
     pub drops: Drops,
+    pub daemon: Option<Daemon>,
     searches: usize,
+    /// One datagram that a relay has forwarded.
+    forwarded: Vec<u8>,
     /// One frame on its way out.
     outgoing: Vec<u8>,
     /// One packet on its way in.
@@ -88,7 +94,9 @@ impl Router {
             networks: BTreeMap::new(),
             outbox,
             drops: Drops::default(),
+            daemon: None,
             searches: 0,
+            forwarded: Vec::new(),
             outgoing: vec![0; HEADER_BYTES + BIG_BYTES_MAX],
             incoming: vec![0; DATAGRAM_BYTES_MAX],
             arrivals: Arrivals::new(),
@@ -105,6 +113,12 @@ impl Router {
             Role::Further(_) => self.peers.by_slot.values_mut().for_each(|peer| peer.prove(now, &mut self.outbox)),
         }
         self.peers.tick(now, &mut self.outbox);
+        self.daemon.iter_mut().for_each(|daemon| daemon.tick(now, &self.peers));
+    }
+
+    pub fn flush(&mut self) {
+        self.peers.send_relayed(&mut self.outbox);
+        self.outbox.flush();
     }
 
     /// Sends what other shards have no lane for, for one turn.
@@ -196,17 +210,42 @@ impl Router {
                 }
             }),
         };
+        peers.send_relayed(outbox);
         network.tx_packets += sent.or_else(|| dropped(&mut drops.malformed))? as u64;
         sent
     }
 
     /// Takes a datagram off the wire. `Some` when a packet of it is on its way to a device, by the next `deliver`.
     pub fn receive(&mut self, datagram: &mut [u8], from: SocketAddr) -> Option<()> {
-        let Self { networks, peers, outbox, drops, incoming, arrivals, .. } = self;
+        self.take(datagram, Source { address: from, relayed: None })
+    }
+
+    fn take(&mut self, datagram: &mut [u8], from: Source) -> Option<()> {
+        let Self { networks, peers, outbox, drops, incoming, arrivals, daemon, forwarded, .. } = self;
         // boringtun panics at what does not fit the buffer.
         let sender = peers.sender(datagram, from, outbox).filter(|_| datagram.len() <= incoming.len());
         let (slot, peer) = sender.or_else(|| dropped(&mut drops.foreign))?;
-        let (overlay_id, packet, partial) = peer.receive(datagram, from, incoming, outbox)?;
+        let (overlay_id, packet, partial) = match peer.receive(datagram, from, incoming, outbox)? {
+            Received::Packet { overlay_id, packet, partial } => (overlay_id, packet, partial),
+            Received::Daemon(datagram) => {
+                daemon.as_ref()?.deliver(peer.node, datagram);
+                return None;
+            }
+            Received::Relay { other, datagram, is_forwarded: false, is_probe } => {
+                peer.relayed_bytes += datagram.len() as u64;
+                outbox.relayed.push(other, peer.node, datagram, true, is_probe);
+                peers.send_relayed(outbox);
+                return None;
+            }
+            Received::Relay { other, datagram, is_forwarded: true, .. } => {
+                let (mut inner, from) =
+                    (std::mem::take(forwarded), Source { relayed: Some((peer.node, other)), ..from });
+                datagram.clone_into(&mut inner);
+                let taken = self.take(&mut inner, from);
+                self.forwarded = inner;
+                return taken;
+            }
+        };
         let (way, mut arrived) = (Way { slot, overlay_id }, Arrived::new(packet, partial));
         // What joins a frame has the peer, network, addresses and ports of its first packet, which was checked.
         if arrivals.join(way, arrived, to_devices(networks, drops)) {

@@ -451,6 +451,7 @@ async fn start_engine(
             distribution,
             shipping,
             kept_logs: engine::tasks::KeptLogs::open(data.join("task-logs")),
+            cni: engine::tasks::Cni::new(data.join("cni")),
             containers,
             volumes,
             net,

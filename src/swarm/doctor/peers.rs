@@ -11,7 +11,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use swarm_core::NodeId;
 use swarm_core::fabric::FabricState;
+use swarm_core::location::Location;
 use swarm_core::membership::MemberState;
+use swarm_core::path::tunnel_address;
 use tokio::time::Instant;
 
 const PORTS: Topic = Topic("ports");
@@ -20,6 +22,7 @@ const PORT_NAMES: [&str; 3] = ["control", "gossip", "data path"];
 /// Peers checked at once, and the time after which no further check is started.
 const CONCURRENCY: usize = 64;
 const START_LIMIT: Duration = Duration::from_secs(30);
+const TUNNEL_TIMEOUT: Duration = Duration::from_secs(5);
 const SKEW_WARNS_MS: u64 = 2000;
 /// Half of the hour by which certificates are backdated.
 const SKEW_FAILS_MS: u64 = 30 * 60 * 1000;
@@ -61,6 +64,14 @@ pub async fn check_all(member: &MemberStatus, fabric: Option<&FabricState>) -> V
     // Peers that are down take longest, and must not use up the time.
     peers.sort_by_cached_key(|(_, peer)| (!peer.alive, peer.name.clone()));
     let deadline = Instant::now() + START_LIMIT;
+    let location = |node| fabric.and_then(|state| state.peers.get(&node)?.location.as_ref());
+    let has_nat = |node| {
+        let is_translated = |it: &Location| !it.local.is_empty() || !it.public.is_empty();
+        let is_either = [node, member.node].into_iter().filter_map(location).any(is_translated);
+        let is_closed = location(node).is_some_and(|it| it.is_outbound_only || member.managers.is_outbound_only());
+        is_closed || is_either && member.endpoint.is_tunnelled(node)
+    };
+    let (tunnelled, peers): (Vec<_>, Vec<_>) = peers.into_iter().partition(|(node, _)| has_nat(*node));
     let checks = stream::iter(peers).map(|(node, peer)| {
         let checker = member.ports.clone();
         async move {
@@ -71,7 +82,32 @@ pub async fn check_all(member: &MemberStatus, fabric: Option<&FabricState>) -> V
     });
     let mut results: Vec<_> = checks.buffer_unordered(CONCURRENCY).collect().await;
     results.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));
-    judge(&results)
+    [judge(&results), check_tunnelled(member, tunnelled).await].concat()
+}
+
+/// Behind NAT, ports are closed on purpose. What counts is that a connection gets through the tunnel.
+async fn check_tunnelled(member: &MemberStatus, peers: Vec<(NodeId, Peer)>) -> Vec<Check> {
+    let count = peers.len();
+    let checks =
+        stream::iter(peers).map(|(node, peer)| {
+            let endpoint = member.endpoint.clone();
+            async move {
+                (!endpoint.accepts_connection(node, tunnel_address(node), TUNNEL_TIMEOUT).await).then_some(peer.name)
+            }
+        });
+    let silent: Vec<Option<String>> = checks.buffered(CONCURRENCY).collect().await;
+    let remedy = "allow outgoing UDP from both hosts to the managers' ports; \"swarm network paths\" shows the paths";
+    let failed = silent
+        .into_iter()
+        .flatten()
+        .map(|name| PORTS.failed(format!("{name} does not respond through the tunnel"), remedy));
+    let mut checks: Vec<Check> = failed.collect();
+    if checks.len() < count {
+        let reached = count - checks.len();
+        checks
+            .push(PORTS.ok(format!("{reached} of {count} peers across NAT or a firewall respond through the tunnel")));
+    }
+    checks
 }
 
 pub fn judge(results: &[(Peer, Result<Reachability, CheckError>)]) -> Vec<Check> {

@@ -385,6 +385,20 @@ pub struct FabricPeer {
     pub wireguard_key: ::prost::alloc::vec::Vec<u8>,
     #[prost(bool, tag = "5")]
     pub aes_gcm: bool,
+    /// Feature level 3.
+    #[prost(message, optional, tag = "6")]
+    pub location: ::core::option::Option<Location>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Location {
+    #[prost(bool, tag = "1")]
+    pub is_outbound_only: bool,
+    #[prost(string, repeated, tag = "2")]
+    pub local: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "3")]
+    pub public: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "4")]
+    pub zone: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FabricNetwork {
@@ -410,6 +424,9 @@ pub struct FabricNetwork {
     pub parent: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "11")]
     pub policy: ::core::option::Option<super::objects::Policy>,
+    /// Feature level 3.
+    #[prost(enumeration = "super::objects::Wiring", optional, tag = "12")]
+    pub wiring: ::core::option::Option<i32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Aliases {

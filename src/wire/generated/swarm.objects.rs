@@ -927,6 +927,9 @@ pub struct TaskSpec {
     /// Feature level 3.
     #[prost(message, optional, tag = "140")]
     pub one_off: ::core::option::Option<OneOff>,
+    /// Feature level 3.
+    #[prost(bool, tag = "141")]
+    pub autonomous: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateConfig {
@@ -1476,6 +1479,9 @@ pub struct TaskStatus {
     /// Feature level 3.
     #[prost(string, repeated, tag = "141")]
     pub conflicts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Feature level 3.
+    #[prost(message, repeated, tag = "142")]
+    pub addresses: ::prost::alloc::vec::Vec<TaskAttachment>,
 }
 /// Feature level 2: the node of a running task pulls the image of its replacement. `error` is empty on success.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2465,6 +2471,10 @@ pub enum NetworkDriver {
     Bridge = 4,
     Macvlan = 5,
     LocalMacvlan = 6,
+    /// Feature level 3.
+    Ipvlan = 7,
+    LocalIpvlan = 8,
+    Cni = 9,
 }
 impl NetworkDriver {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -2480,6 +2490,9 @@ impl NetworkDriver {
             Self::Bridge => "NETWORK_DRIVER_BRIDGE",
             Self::Macvlan => "NETWORK_DRIVER_MACVLAN",
             Self::LocalMacvlan => "NETWORK_DRIVER_LOCAL_MACVLAN",
+            Self::Ipvlan => "NETWORK_DRIVER_IPVLAN",
+            Self::LocalIpvlan => "NETWORK_DRIVER_LOCAL_IPVLAN",
+            Self::Cni => "NETWORK_DRIVER_CNI",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -2492,6 +2505,47 @@ impl NetworkDriver {
             "NETWORK_DRIVER_BRIDGE" => Some(Self::Bridge),
             "NETWORK_DRIVER_MACVLAN" => Some(Self::Macvlan),
             "NETWORK_DRIVER_LOCAL_MACVLAN" => Some(Self::LocalMacvlan),
+            "NETWORK_DRIVER_IPVLAN" => Some(Self::Ipvlan),
+            "NETWORK_DRIVER_LOCAL_IPVLAN" => Some(Self::LocalIpvlan),
+            "NETWORK_DRIVER_CNI" => Some(Self::Cni),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Wiring {
+    Unspecified = 0,
+    Plain = 1,
+    Routed = 2,
+    IpvlanL2 = 3,
+    IpvlanL3 = 4,
+    Cni = 5,
+}
+impl Wiring {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "WIRING_UNSPECIFIED",
+            Self::Plain => "WIRING_PLAIN",
+            Self::Routed => "WIRING_ROUTED",
+            Self::IpvlanL2 => "WIRING_IPVLAN_L2",
+            Self::IpvlanL3 => "WIRING_IPVLAN_L3",
+            Self::Cni => "WIRING_CNI",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "WIRING_UNSPECIFIED" => Some(Self::Unspecified),
+            "WIRING_PLAIN" => Some(Self::Plain),
+            "WIRING_ROUTED" => Some(Self::Routed),
+            "WIRING_IPVLAN_L2" => Some(Self::IpvlanL2),
+            "WIRING_IPVLAN_L3" => Some(Self::IpvlanL3),
+            "WIRING_CNI" => Some(Self::Cni),
             _ => None,
         }
     }
@@ -2840,6 +2894,8 @@ pub enum Balance {
     RoundRobin = 1,
     SourceHash = 2,
     LeastConnections = 3,
+    /// Feature level 3.
+    Nearest = 4,
 }
 impl Balance {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -2852,6 +2908,7 @@ impl Balance {
             Self::RoundRobin => "BALANCE_ROUND_ROBIN",
             Self::SourceHash => "BALANCE_SOURCE_HASH",
             Self::LeastConnections => "BALANCE_LEAST_CONNECTIONS",
+            Self::Nearest => "BALANCE_NEAREST",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -2861,6 +2918,7 @@ impl Balance {
             "BALANCE_ROUND_ROBIN" => Some(Self::RoundRobin),
             "BALANCE_SOURCE_HASH" => Some(Self::SourceHash),
             "BALANCE_LEAST_CONNECTIONS" => Some(Self::LeastConnections),
+            "BALANCE_NEAREST" => Some(Self::Nearest),
             _ => None,
         }
     }

@@ -202,6 +202,7 @@ fn service(text: &str, number: u64) -> Service {
             at_most_one: Some(Duration::from_secs(13)),
             network_of: text.into(),
             one_off: Some(OneOff { service: "web".into(), beside: Some(TaskId(9)) }),
+            autonomous: false,
         },
         mode: ServiceMode::ReplicatedJob { max_concurrent: 1, total_completions: number },
         update: Some(update.clone()),
@@ -380,6 +381,7 @@ fn changes(text: &str, number: u64) -> Vec<Change> {
         host_ports: service.endpoint.ports.clone(),
         image_volumes: vec![text.into()],
         conflicts: vec!["/app/a".into()],
+        addresses: Vec::new(),
     };
     let access = TargetAccess { address: text.into(), secret_key: Sensitive::new(text.into()), ..Default::default() };
     let attempts = Attempts { requested: number, last: Some(WallTime(0)), error: text.into(), ..Attempts::default() };

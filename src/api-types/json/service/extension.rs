@@ -33,6 +33,7 @@ pub(super) fn read_extension(mut object: Object, view: &View, spec: &mut Service
     spec.task.placement.priority = object.number("Priority", "a priority, -2147483648 to 2147483647")?;
     spec.task.placement.replace_after = read_replace_after(&mut object)?;
     spec.task.at_most_one = object.duration("AtMostOne")?.filter(|lease| !lease.is_zero());
+    spec.task.autonomous = object.bool("Autonomous")?;
     spec.task.network_of = object.string("NetworkOf")?;
     spec.task.restart.backoff_max = object.duration("RestartBackoffMax")?.unwrap_or_default();
     spec.task.container.readiness =
@@ -162,6 +163,7 @@ pub(super) fn write_extension(spec: &ServiceSpec) -> Option<Value> {
         .filled("Priority", spec.task.placement.priority)
         .opt("ReplaceAfter", spec.task.placement.replace_after.map(write_replace_after))
         .opt("AtMostOne", spec.task.at_most_one.map(nanos))
+        .filled("Autonomous", spec.task.autonomous)
         .filled("NetworkOf", spec.task.network_of.as_str())
         .filled("RestartBackoffMax", nanos(spec.task.restart.backoff_max))
         .opt("Readiness", container.readiness.as_ref().map(write_probe))
@@ -247,6 +249,7 @@ pub fn keep_extension(old: &ServiceSpec, new: &mut ServiceSpec) {
     new.task.placement.priority = old.task.placement.priority;
     new.task.placement.replace_after = old.task.placement.replace_after;
     new.task.at_most_one = old.task.at_most_one;
+    new.task.autonomous = old.task.autonomous;
     new.task.network_of.clone_from(&old.task.network_of);
     new.task.restart.backoff_max = old.task.restart.backoff_max;
     new.task.container.readiness.clone_from(&old.task.container.readiness);

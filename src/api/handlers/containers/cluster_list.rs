@@ -221,7 +221,7 @@ fn record(view: &View, node: NodeId, task: &Task) -> ContainerRecord {
         ("com.docker.swarm.service.name".to_owned(), task.service_name.clone()),
         (NODE_ID_LABEL.to_owned(), node.to_string()),
     ]);
-    let networks = task.attachments.iter().filter_map(|attachment| {
+    let networks = view.addresses(task).filter_map(|attachment| {
         let network = view.network(attachment.network)?;
         Some(ContainerNetwork {
             name: network.spec.name.clone(),

@@ -20,6 +20,14 @@ pub async fn serve(call: Call, question: &str) -> Outcome {
     ok(answer(&call, question, &call.query).await?)
 }
 
+/// `GET /nodes/{id}/paths`, an extension.
+pub async fn paths(call: Call, name: &str) -> Outcome {
+    let view = call.view().await?;
+    let node = crate::server::lookup::node(&view, name)?;
+    let status = ask(&call, &view, node.id, "status", "").await.map_err(ApiError::unavailable)?;
+    ok(json!({ "NodeID": node.id.to_string(), "Name": node.display_name(), "Peers": status["Peers"] }))
+}
+
 /// What `node`, which may be this one, answers. The error names it.
 pub(super) async fn ask(call: &Call, view: &View, node: NodeId, question: &str, query: &str) -> Result<Value, String> {
     let there = Elsewhere::overlay(node, view.node_name(node));

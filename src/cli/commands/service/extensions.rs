@@ -21,6 +21,10 @@ pub struct BeyondOptions {
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "30s",
         value_parser = parse_duration_ns)]
     at_most_one: Option<i64>,
+    /// Keep tasks on a node that is cut off, and let the node restart them, also after a reboot; it stores their secrets
+    /// on its disk for that
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    autonomous: Option<bool>,
     /// Double the restart delay after each consecutive restart, up to this limit (0s turns backoff off)
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_ns)]
     restart_backoff_max: Option<i64>,
@@ -45,6 +49,7 @@ impl BeyondOptions {
     /// Sets what was given, and leaves the rest as it is.
     pub fn apply(&self, spec: &mut Value) -> Result<()> {
         set_some(spec, "/Swarm/AtMostOne", self.at_most_one);
+        set_some(spec, "/Swarm/Autonomous", self.autonomous);
         set_some(spec, "/Swarm/RestartBackoffMax", self.restart_backoff_max);
         set_some(spec, "/Swarm/NetworkOf", self.network_of.clone());
         set_some(spec, "/Swarm/Balance", self.balance.clone());

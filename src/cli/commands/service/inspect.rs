@@ -194,6 +194,9 @@ impl Page<'_> {
             0 => {}
             lease => self.line("At Most One:\t", &format!("lease {}", go_duration(lease))),
         }
+        if self.service["Spec"]["Swarm"]["Autonomous"] == true {
+            self.line("Autonomous:\t", "true");
+        }
         match self.int("Swarm/ReplaceAfter") {
             0 => {}
             ..0 => self.line("Replace After:\t", "never"),

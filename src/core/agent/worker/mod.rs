@@ -6,6 +6,7 @@
 //! at once, started when its desired state is `Running`, and stopped when that goes beyond. Before a
 //! running container is signalled its task is taken out of load balancing (`drain.rs`).
 
+mod autonomy;
 pub mod connections;
 mod drain;
 mod lease;
@@ -34,6 +35,8 @@ pub enum Input {
     Leased { sent: Mono },
     /// The leader's answer to [`Worker::draining`]. `confirmed`: every node has stopped sending to these tasks.
     Removed { tasks: Vec<TaskId>, confirmed: bool },
+    /// Whether the node has a session with the leader.
+    Connected(bool),
     /// Time has passed.
     Tick,
 }
@@ -47,6 +50,8 @@ pub enum Observation {
     Conflicts(Vec<String>),
     /// See [`TaskStatus::image_volumes`]. It comes before `Prepared`.
     ImageVolumes(Vec<String>),
+    /// See [`TaskStatus::addresses`]. It comes before `Prepared`.
+    Addresses(Vec<crate::model::TaskAttachment>),
     /// Image, volumes, network and container are there. `health_checked`: it is running only when healthy.
     Prepared { container_id: String, health_checked: bool },
     /// It can't be made ready: the task is rejected.
@@ -150,6 +155,8 @@ struct Managed {
     /// The newest pull request that this process has started.
     pull_request: Option<u64>,
     freezing: pause::Freezing,
+    /// When the node restarts it, if there is still no leader then.
+    restart_at: Option<Mono>,
 }
 
 impl Managed {
@@ -171,6 +178,7 @@ impl Managed {
             lapsed: false,
             pull_request: None,
             freezing: pause::Freezing::Idle,
+            restart_at: None,
         }
     }
 }
@@ -179,6 +187,8 @@ impl Managed {
 #[derive(Debug, Default)]
 pub struct Worker {
     tasks: BTreeMap<TaskId, Managed>,
+    /// Since when it is known to have no session.
+    alone_since: Option<Mono>,
 }
 
 impl Worker {
@@ -214,12 +224,16 @@ impl Worker {
             Input::Observed { task, what } => self.observed(now, wall, task, what, out),
             Input::Leased { sent } => self.leased(now, wall, sent, out),
             Input::Removed { tasks, confirmed } => self.removed(now, &tasks, confirmed),
+            Input::Connected(is_connected) => {
+                self.alone_since = self.alone_since.or(Some(now)).filter(|_| !is_connected)
+            }
             Input::Tick => {}
         }
         self.lapse(now, wall, out);
         self.start_with_mounts(now, wall, out);
         self.follow_pauses(now, out);
         self.drained(now, out);
+        self.restart_alone(now, wall, out);
     }
 
     fn assigned(
@@ -246,7 +260,10 @@ impl Worker {
         let id = task.id;
         if let Some(managed) = self.tasks.get_mut(&id) {
             managed.dropped = false;
-            managed.task = task;
+            // The node has restarted it, not knowing that the leader had recorded its end.
+            let is_over = task.spec.autonomous && task.status.state.is_terminal() && task.desired <= TaskState::Running;
+            managed.task =
+                if is_over { Arc::new(Task { desired: TaskState::Shutdown, ..Task::clone(&task) }) } else { task };
             self.advance(now, wall, id, out);
             self.begin_pull(id, out);
             return;
@@ -317,6 +334,7 @@ impl Worker {
                 }
             }
             Observation::Conflicts(paths) => managed.status.conflicts = paths,
+            Observation::Addresses(addresses) => managed.status.addresses = addresses,
             Observation::ImageVolumes(paths) => managed.status.image_volumes = paths,
             Observation::Prepared { container_id, health_checked } => {
                 managed.phase = Phase::Prepared;

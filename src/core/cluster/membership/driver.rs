@@ -1,6 +1,5 @@
 //! What the machine needs around foca: the queue's entries, and a collector of its wishes.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -51,7 +50,7 @@ impl Ord for Timed {
 /// What foca wants done during one call.
 #[derive(Default)]
 pub(super) struct Collected {
-    pub sends: Vec<(SocketAddr, Bytes)>,
+    pub sends: Vec<(MemberIdentity, Bytes)>,
     pub timers: Vec<(foca::Timer<MemberIdentity>, Duration)>,
     pub notifications: Vec<foca::OwnedNotification<MemberIdentity>>,
 }
@@ -62,7 +61,7 @@ impl foca::Runtime<MemberIdentity> for Collected {
     }
 
     fn send_to(&mut self, to: MemberIdentity, data: &[u8]) {
-        self.sends.push((to.info.gossip, seal_foca(data)));
+        self.sends.push((to, seal_foca(data)));
     }
 
     fn submit_after(&mut self, event: foca::Timer<MemberIdentity>, after: Duration) {

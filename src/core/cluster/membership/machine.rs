@@ -25,6 +25,7 @@ use super::timing::{
 };
 use super::view::{Absence, Member, MemberState, Members, Notice};
 use crate::model::NodeRole;
+use crate::path::tunnel_address;
 use crate::{Mono, NodeId, TaskId, WallTime};
 
 /// Addresses asked at once by a member without active peers.
@@ -72,6 +73,8 @@ pub enum Input {
     Forget(NodeId),
     /// Tell the managers, repeatedly, why this node has no session; `None` withdraws it.
     Absent(Option<Absence>),
+    /// Packets for these nodes go to their [`tunnel_address`] from now on.
+    Tunnelled(BTreeSet<NodeId>),
     /// Say goodbye. Nothing is done afterwards.
     Leave,
 }
@@ -115,6 +118,7 @@ pub struct Membership {
     /// Members whose suspicion this node itself raised.
     suspected: BTreeSet<NodeId>,
     seeds: Vec<SocketAddr>,
+    tunnelled: BTreeSet<NodeId>,
     random: Sequence,
     health: LocalHealth,
     latency: Latency,
@@ -168,6 +172,7 @@ impl Membership {
             timer_count: 0,
             suspected: BTreeSet::new(),
             seeds: Vec::new(),
+            tunnelled: BTreeSet::new(),
             random,
             health: LocalHealth::default(),
             latency: Latency::default(),
@@ -241,6 +246,7 @@ impl Membership {
             Input::Hint { task, reachable } => self.hint(now, task, reachable, out),
             Input::Forget(node) => self.forget(now, node, out),
             Input::Absent(absence) => self.set_absence(now, absence, out),
+            Input::Tunnelled(nodes) => self.tunnelled = nodes,
             Input::Leave => {
                 self.drive(now, out, |foca, runtime| foca.leave_cluster(runtime));
                 self.left = true;
@@ -302,7 +308,7 @@ impl Membership {
         let suspects = self.foca.iter_members().filter(|member| member.state() == foca::State::Suspect);
         for suspect in suspects.filter(|member| self.suspected.contains(&member.id().node)) {
             let packets = encode_members(std::iter::once(suspect));
-            out.sends.extend(packets.into_iter().map(|packet| (suspect.id().info.gossip, packet)));
+            out.sends.extend(packets.into_iter().map(|packet| (self.address(suspect.id()), packet)));
         }
     }
 
@@ -346,8 +352,13 @@ impl Membership {
 
     fn announce_absence(&self, out: &mut Effects) {
         let Some(packet) = self.absence.and_then(|absence| encode_absent(self.identity(), absence)) else { return };
-        let infos = self.members.values().map(|member| &member.identity.info);
-        out.sends.extend(infos.filter(|info| info.role == NodeRole::Manager).map(|info| (info.gossip, packet.clone())));
+        let managers =
+            self.members.values().map(|member| &member.identity).filter(|it| it.info.role == NodeRole::Manager);
+        out.sends.extend(managers.map(|manager| (self.address(manager), packet.clone())));
+    }
+
+    fn address(&self, member: &MemberIdentity) -> SocketAddr {
+        if self.tunnelled.contains(&member.node) { tunnel_address(member.node) } else { member.info.gossip }
     }
 
     fn packet(&mut self, now: Mono, from: SocketAddr, data: Bytes, out: &mut Effects) {
@@ -416,7 +427,7 @@ impl Membership {
             return;
         }
         let Some(peer) = active().nth(self.random.next() as usize % count) else { return };
-        let peer = peer.identity.info.gossip;
+        let peer = self.address(&peer.identity);
         let packet = match self.digest.wants_filter(self.members.len()) {
             true => encode_filter(&Filter::of(self.foca.identity(), &self.members, self.random.next())),
             false => encode_digest(self.digest.value(self.identity())),
@@ -517,7 +528,8 @@ impl Membership {
     fn seek(&mut self, out: &mut Effects) {
         let own = self.identity().info.gossip;
         let mut targets: BTreeSet<SocketAddr> = self.seeds.iter().copied().collect();
-        targets.extend(self.members.values().map(|member| member.identity.info.gossip));
+        targets.extend(self.members.values().map(|member| self.address(&member.identity)));
+        targets.extend(self.tunnelled.iter().copied().map(tunnel_address));
         targets.remove(&own);
         let Some(hello) = encode_hello(self.identity()) else { return };
         let mut targets: Vec<SocketAddr> = targets.into_iter().collect();
@@ -531,7 +543,9 @@ impl Membership {
     fn greet_unknown_seeds(&self, out: &mut Effects) {
         let known = || self.members.values().map(|member| &member.identity).chain([self.identity()]);
         let unknown = self.seeds.iter().filter(|seed| self.connected && known().all(|one| one.info.gossip != **seed));
-        out.sends.extend(unknown.filter_map(|seed| Some((*seed, encode_hello(self.identity())?))));
+        let strangers = self.tunnelled.iter().filter(|node| self.connected && !self.members.contains_key(*node));
+        let unknown = unknown.copied().chain(strangers.take(SEEK_TARGETS_MAX).copied().map(tunnel_address));
+        out.sends.extend(unknown.filter_map(|seed| Some((seed, encode_hello(self.identity())?))));
     }
 
     /// Runs foca and takes in everything it wants.
@@ -547,7 +561,7 @@ impl Membership {
             debug!(%error, "gossip input rejected");
         }
         let round_trip = self.note_probe(now, &collected);
-        out.sends.append(&mut collected.sends);
+        out.sends.extend(collected.sends.into_iter().map(|(to, packet)| (self.address(&to), packet)));
         for (event, after) in collected.timers {
             self.schedule_foca(now, event, after, round_trip);
         }

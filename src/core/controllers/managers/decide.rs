@@ -114,7 +114,8 @@ impl Facts<'_> {
 
     fn is_candidate(&self) -> bool {
         let is_worker = !self.is_manager() && self.member.is_none();
-        is_worker && self.is_eligible() && self.is_available() && self.is_stable
+        let is_reachable = !crate::location::is_outbound_only(self.node);
+        is_worker && is_reachable && self.is_eligible() && self.is_available() && self.is_stable
     }
 
     fn zone(&self) -> Option<&String> {

@@ -19,8 +19,7 @@ use crate::model::{Cluster, ManagerPolicy, Node, NodeRole, NodeSpec};
 use crate::spec::Refusal;
 use crate::store::{Change, ObjectRef, Precondition, View};
 
-/// The node label that names a failure domain. Engine labels do not count, because a node sets its own.
-pub const ZONE_LABEL: &str = "zone";
+pub use crate::location::ZONE_LABEL;
 
 /// The cluster's policy; off while the store is empty.
 pub fn policy(view: &View) -> ManagerPolicy {

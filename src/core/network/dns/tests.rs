@@ -26,6 +26,7 @@ fn network(name: &str, subnet: &str, ingress: bool) -> FabricNetwork {
         further: Vec::new(),
         parent: None,
         policy: None,
+        wiring: Default::default(),
     }
 }
 

@@ -5,6 +5,7 @@
 
 use super::delta::changes;
 use super::{FabricDelta, FabricEndpoint, FabricState};
+use crate::model::Balance;
 use crate::{NodeId, ServiceId, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,6 +33,8 @@ pub struct Member<'a> {
     pub endpoint: &'a FabricEndpoint,
     /// Why others stand in for it.
     pub avoided: Option<Doubt>,
+    /// For [`Balance::Nearest`]: 0 on this node, 1 in its zone, 2 elsewhere. Otherwise 0.
+    pub distance: u8,
 }
 
 impl Member<'_> {
@@ -48,6 +51,8 @@ pub struct Catalog {
     by_service: BTreeSet<(ServiceId, TaskId)>,
     by_node: BTreeSet<(NodeId, TaskId)>,
     doubts: Doubts,
+    /// The node whose state it is, once [`Catalog::locate`] has said.
+    node: Option<NodeId>,
 }
 
 impl Catalog {
@@ -55,6 +60,18 @@ impl Catalog {
         let mut catalog = Self::default();
         catalog.advance(state, &mut BTreeSet::new());
         catalog
+    }
+
+    /// Names the node that [`Member::distance`] is measured from.
+    pub fn locate(&mut self, node: NodeId) {
+        self.node = Some(node);
+    }
+
+    fn distance(&self, service: ServiceId, node: NodeId) -> u8 {
+        let is_nearest = self.state.services.get(&service).is_some_and(|it| it.balance == Balance::Nearest);
+        let Some(own) = self.node.filter(|own| is_nearest && *own != node) else { return 0 };
+        let zone = |node| Some(&self.state.peers.get(&node)?.location.as_ref()?.zone).filter(|zone| !zone.is_empty());
+        if zone(own).is_some() && zone(own) == zone(node) { 1 } else { 2 }
     }
 
     pub fn state(&self) -> &FabricState {
@@ -66,6 +83,9 @@ impl Catalog {
     pub fn advance(&mut self, state: &FabricState, touched: &mut BTreeSet<ServiceId>) -> FabricDelta {
         let delta = changes(&self.state, state);
         touched.extend(delta.services.keys().chain(&delta.removed_services));
+        if !delta.peers.is_empty() {
+            touched.extend(state.services.iter().filter(|(_, it)| it.balance == Balance::Nearest).map(|(id, _)| *id));
+        }
         for id in delta.endpoints.keys().chain(&delta.removed_endpoints) {
             if let Some(old) = self.state.endpoints.get(id) {
                 self.by_service.remove(&(old.service, *id));
@@ -110,7 +130,10 @@ impl Catalog {
         // Containers without a service do not stand in for each other.
         let least = all().filter(|(_, endpoint)| endpoint.receives && service != ServiceId(0)).map(doubt).min();
         let avoided = |one| doubt(one).filter(|own| least.is_some_and(|least| least < Some(*own)));
-        all().map(|one| Member { task: *one.0, endpoint: one.1, avoided: avoided(one) }).collect()
+        let distance = |endpoint: &FabricEndpoint| self.distance(service, endpoint.node);
+        all()
+            .map(|one| Member { task: *one.0, endpoint: one.1, avoided: avoided(one), distance: distance(one.1) })
+            .collect()
     }
 
     fn under<'a, K: Ord + Copy>(

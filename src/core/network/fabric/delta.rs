@@ -141,7 +141,7 @@ mod tests {
             let endpoint = std::net::SocketAddr::new("192.0.2.1".parse().expect("address"), *port);
             (
                 NodeId(u128::from(*id)),
-                FabricPeer { name: String::new(), endpoint, wireguard_key: [0; 32], aes_gcm: false },
+                FabricPeer { name: String::new(), endpoint, wireguard_key: [0; 32], aes_gcm: false, location: None },
             )
         };
         FabricState { index, peers: peers.iter().map(peer).collect(), ..FabricState::default() }

@@ -1,13 +1,14 @@
 //! From committed state to what one node's network must look like.
 
 use super::{FabricEndpoint, FabricNetwork, FabricPeer, FabricService, FabricState, NodeProxy, Routing};
+use crate::location::Location;
 use crate::model::{
     Attachment, NamedEndpoint, Node, NodeState, PauseState, PublishMode, Service, ServiceSpec, Task, TaskState,
     stack_of,
 };
 use crate::store::View;
 use crate::template::task::fill_hostname;
-use crate::{NetworkId, NodeId, ServiceId};
+use crate::{NetworkId, NodeId, ServiceId, feature};
 use imbl::OrdMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -65,7 +66,8 @@ pub(super) fn peers(view: &View, me: Option<NodeId>) -> OrdMap<NodeId, FabricPee
         .filter_map(|(wireguard_key, node)| {
             let port = node.description.as_ref()?.wireguard_port;
             let endpoint = SocketAddr::new(node.status.addr?, port);
-            Some((node.id, FabricPeer { name: node.display_name(), endpoint, wireguard_key, aes_gcm }))
+            let location = (feature::level(view).min(feature::supported_by(node)) >= 3).then(|| Location::of(node));
+            Some((node.id, FabricPeer { name: node.display_name(), endpoint, wireguard_key, aes_gcm, location }))
         })
         .collect()
 }
@@ -156,8 +158,7 @@ pub(super) fn visible_endpoint(
     // On the network of published ports other nodes reach what publishes; the rest is there for its way out.
     let ingress = ingress_of(view);
     let reached = |network: NetworkId| node == me || ingress != Some(network) || is_published(view, task.service);
-    let attachments: Vec<_> =
-        task.attachments.iter().filter(|a| on(a.network) && reached(a.network)).cloned().collect();
+    let attachments: Vec<_> = view.addresses(task).filter(|a| on(a.network) && reached(a.network)).collect();
     if attachments.is_empty() && (node != me || task.host_ports.is_empty()) {
         return None;
     }

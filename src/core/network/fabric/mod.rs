@@ -27,8 +27,8 @@ pub use routing::{NodeProxy, Routing};
 pub use status::{Denial, Denials, Drops, FabricStatus, NetworkStatus, Offloads, PeerStatus};
 
 use crate::model::{
-    Balance, EndpointMode, NetworkAllocation, NetworkSpec, PARENT_OPTION, Policy, PortConfig, Subnet, TaskAttachment,
-    VirtualIp,
+    Balance, EndpointMode, NetworkAllocation, NetworkSpec, Policy, PortConfig, Subnet, TaskAttachment, VirtualIp,
+    Wiring,
 };
 use crate::{NetworkId, NodeId, ServiceId, TaskId};
 use imbl::OrdMap;
@@ -50,6 +50,9 @@ pub struct FabricPeer {
     /// Data goes sealed with AES-256-GCM, if both processors have it.
     #[serde(default)]
     pub aes_gcm: bool,
+    /// Feature level 3. Without it the peer neither answers path probes nor relays.
+    #[serde(default)]
+    pub location: Option<crate::location::Location>,
 }
 
 /// A network, as allocated.
@@ -69,9 +72,12 @@ pub struct FabricNetwork {
     /// Its subnets beside the first.
     #[serde(default)]
     pub further: Vec<Subnet>,
-    /// Of a macvlan: the link of the host that it is on.
+    /// Of a macvlan or ipvlan: the link of the host that it is on. Of a CNI network: the name of its configuration.
     #[serde(default)]
     pub parent: Option<String>,
+    /// Feature level 3.
+    #[serde(default)]
+    pub wiring: Wiring,
     #[serde(default)]
     pub policy: Option<Policy>,
 }
@@ -88,7 +94,8 @@ impl FabricNetwork {
             ingress: spec.ingress,
             mtu_max: spec.mtu_max(),
             further: given.further.clone(),
-            parent: spec.driver_options.get(PARENT_OPTION).cloned(),
+            parent: spec.parent().cloned(),
+            wiring: spec.wiring(),
             policy: spec.policy.clone(),
         }
     }

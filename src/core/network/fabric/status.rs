@@ -117,6 +117,12 @@ pub struct PeerStatus {
     pub name: String,
     /// Where it was last heard from.
     pub endpoint: SocketAddr,
+    /// The node that forwards what is sent to it, unless the path is direct.
+    pub relay: Option<NodeId>,
+    /// `None` while the path does not reply, and for a peer of an earlier release.
+    pub round_trip: Option<Duration>,
+    /// Bytes of its datagrams that this node has forwarded to others.
+    pub relayed_bytes: u64,
     /// Since the session in use was agreed on; `None` without a session.
     pub last_handshake: Option<Duration>,
     /// Since anything authentic arrived from it. A peer that has been silent for long is probed.
@@ -134,6 +140,15 @@ pub struct PeerStatus {
     pub drops: Drops,
 }
 
+impl PeerStatus {
+    /// The data path probes a peer after 11 s of silence, so several probes have had no response by this time.
+    pub const SILENCE_MAX: Duration = Duration::from_secs(14);
+
+    pub fn is_silent(&self) -> bool {
+        self.last_handshake.is_none() || self.silence > Self::SILENCE_MAX
+    }
+}
+
 /// One network that is built here.
 #[derive(Clone, Debug)]
 pub struct NetworkStatus {
@@ -141,6 +156,8 @@ pub struct NetworkStatus {
     pub overlay_id: u32,
     /// Bytes of the largest packet.
     pub mtu: u32,
+    /// The peers that are reached without the tunnel.
+    pub routed_peers: Vec<NodeId>,
     pub rx_packets: u64,
     pub tx_packets: u64,
 }

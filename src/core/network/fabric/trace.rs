@@ -286,7 +286,7 @@ impl<'a> Steps<'a> {
                 }
             }
             let port = settings.ports()[usize::from(route.tls != RouteTls::Off)];
-            for (node, addr) in nodes.iter().filter_map(|node| Some((node, node.status.addr?))) {
+            for (node, addr) in nodes.iter().filter_map(|node| Some((node, crate::location::own_address(node)?))) {
                 if settings.runs_on(node) {
                     self.probe("proxy", &node.display_name(), (node.id, None), addr, Some(port));
                 }
@@ -319,7 +319,7 @@ impl<'a> Steps<'a> {
             PublishMode::Host => tasks.iter().map(bound).collect(),
         };
         for (node, number) in entrances.into_iter().filter(|(_, number)| *number != 0) {
-            let own = self.view.node(node).and_then(|node| node.status.addr);
+            let own = self.view.node(node).and_then(|node| crate::location::own_address(node));
             if let Some(addr) = host_ip.filter(|addr| !addr.is_unspecified()).or(own) {
                 self.probe("port", &self.view.node_name(node), (node, None), addr, Some(number));
             }

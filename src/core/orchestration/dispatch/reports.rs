@@ -44,7 +44,13 @@ pub(super) fn report_bytes(status: &TaskStatus) -> usize {
     let pull_error = status.pulled.as_ref().map_or(0, |pulled| pulled.error.len());
     let ports: usize = status.host_ports.iter().map(|port| 64 + port.name.len()).sum();
     let paths: usize = status.image_volumes.iter().chain(&status.conflicts).map(String::len).sum();
-    200 + status.message.len() + status.err.len() + container + pull_error + ports + paths
+    200 + status.message.len()
+        + status.err.len()
+        + container
+        + pull_error
+        + ports
+        + paths
+        + 128 * status.addresses.len()
 }
 
 /// Requests or the next step of a rolling update are waiting for this report, so it does not wait for others.

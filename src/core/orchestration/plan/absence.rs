@@ -50,6 +50,9 @@ pub fn stay(view: &View, service: &Service, task: &Task) -> Option<Stay> {
 }
 
 fn replace_after(view: &View, service: &Service, task: &Task) -> Option<ReplaceAfter> {
+    if task.spec.autonomous {
+        return Some(ReplaceAfter::Never);
+    }
     let writes_shared = volume::is_singleton(&service.spec) && task.spec.container.mounts.iter().any(is_shared_storage);
     let least = writes_shared.then_some(ReplaceAfter::Delay(SHARED_STORAGE_DELAY));
     let default = view.cluster().and_then(|cluster| cluster.spec.replace_after);

@@ -52,6 +52,7 @@ pub(super) fn same_container(new: &TaskSpec, old: &TaskSpec) -> bool {
         log_driver,
         force_update,
         at_most_one,
+        autonomous,
         network_of,
         one_off: _,
     } = new;
@@ -59,6 +60,7 @@ pub(super) fn same_container(new: &TaskSpec, old: &TaskSpec) -> bool {
         && container.image == old.container.image
         && *resources == old.resources
         && *at_most_one == old.at_most_one
+        && *autonomous == old.autonomous
         && *networks == old.networks
         && *network_of == old.network_of
         && *log_driver == old.log_driver

@@ -24,6 +24,7 @@ pub(super) fn check(view: &View, scope: &Scope, task: &TaskSpec, before: Option<
         log_driver,
         force_update: _,
         at_most_one: _,
+        autonomous: _,
         // Of its own stack or of none: see `dependency::network`.
         network_of: _,
         // Made from a service that the caller can see.

@@ -191,6 +191,9 @@ fn new(view: &View, scope: &Scope, object: &Object) -> Result<(), Denied> {
         Object::Network(network) if network.spec.ingress || network.spec.driver.is_exposed() => {
             Err(scope.outside("an ingress, host or macvlan network"))
         }
+        Object::Network(network) if network.spec.wiring() == crate::model::Wiring::Routed => {
+            Err(scope.outside("a routed network"))
+        }
         Object::Image(_) | Object::Network(_) | Object::Secret(_) | Object::Config(_) | Object::Stack(_) => Ok(()),
         Object::Cluster(_)
         | Object::Node(_)

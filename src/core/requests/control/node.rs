@@ -4,7 +4,7 @@ use super::{Refusal, check_version, txn};
 use crate::model::*;
 use crate::store::{Change, Object, ObjectRef, Precondition, Txn, View, fits};
 use crate::trust::begin_gossip_rotation;
-use crate::{NodeId, Sensitive, WallTime, copies, spec};
+use crate::{NodeId, Sensitive, WallTime, copies, location, spec};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -19,6 +19,13 @@ pub fn update_node(view: &View, id: NodeId, version: u64, spec: NodeSpec, now: W
     let spec = crate::managers::on_update(view, old, spec)?;
     spec::node(&spec)?;
     fits::node(view, &spec, id)?;
+    let public = spec.labels.get(location::PUBLIC_LABEL);
+    public
+        .filter(|_| public != old.spec.labels.get(location::PUBLIC_LABEL))
+        .map_or(Ok(()), |it| location::check_public(it))?;
+    if old.spec.role == NodeRole::Worker && spec.role == NodeRole::Manager && location::is_outbound_only(old) {
+        return Err(Refusal::NotNow(location::no_manager(&format!("node {}", old.display_name()))));
+    }
     if spec.availability != old.spec.availability && crate::maintenance::has_drained(view, id) {
         return Err(Refusal::NotNow(format!(
             "node {} is drained for maintenance, which restores its availability; to end that early, run \"swarm node \

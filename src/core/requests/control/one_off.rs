@@ -103,7 +103,7 @@ fn run_task(view: &View, service: &Service) -> TaskSpec {
     let mut tasks = view.tasks_of_service(service.id).filter(|task| task.is_wanted());
     let serving = release::awaited(view, service).and_then(|_| tasks.find(|task| !is_current(view, service, task)));
     let mut task = serving.map_or_else(|| service.task_spec(), |task| TaskSpec::clone(&task.spec));
-    (task.at_most_one, task.force_update) = (None, 0);
+    (task.at_most_one, task.autonomous, task.force_update) = (None, false, 0);
     task.placement.max_replicas_per_node = 0;
     (task.resources.reservations.nano_cpus, task.resources.reservations.memory_bytes) = (0, 0);
     for network in &mut task.networks {

@@ -11,8 +11,7 @@ pub(super) fn buildable(view: &View, spec: &ServiceSpec) -> Result<(), Refusal> 
     beside_overlay(view, spec)?;
     let (targets, ports) = (&spec.task.networks, &spec.endpoint.ports);
     apart(view, targets).or_else(|why| invalid(format!("TaskTemplate.Networks: {why}")))?;
-    let is_macvlan =
-        |to: &NetworkTarget| view.network(to.target).is_some_and(|one| one.spec.driver == NetworkDriver::Macvlan);
+    let is_macvlan = |to: &NetworkTarget| view.network(to.target).is_some_and(|one| one.spec.parent().is_some());
     let is_in_host_mode = !ports.is_empty() && ports.iter().all(|port| port.mode == PublishMode::Host);
     if is_in_host_mode && !targets.is_empty() && targets.iter().all(is_macvlan) {
         return invalid(

@@ -55,6 +55,11 @@ pub(super) fn examine(view: &View, confirmed: bool, measured: &Measurements, now
         let is_expected = maintenance::is_away(view, node.id);
         if is_expected { &mut found.progress } else { &mut found.problems }
             .extend(lagging.into_iter().chain(state(node)));
+        if node.spec.role == crate::model::NodeRole::Manager && crate::location::is_outbound_only(node) {
+            let message = "other nodes cannot open a connection to this manager".to_owned();
+            let remedy = "allow or forward the cluster's UDP ports to it, or demote it";
+            found.problems.push(new(Kind::Manager, &name, "unreachable-port", message, remedy));
+        }
         for (kind, message) in node.description.iter().flat_map(conditions::of) {
             let problem =
                 new(Kind::Node, &name, kind, format!("{kind}: {message}"), "run \"swarm doctor\" on that node");

@@ -55,13 +55,16 @@ pub enum Balance {
     SourceHash,
     /// That with the fewest open ones through the same node.
     LeastConnections,
+    /// In turn among those on the same node, or else in the same zone, or else anywhere. Feature level 3.
+    Nearest,
 }
 
 impl Balance {
-    pub const NAMES: [(&'static str, Self); 3] = [
+    pub const NAMES: [(&'static str, Self); 4] = [
         ("round-robin", Self::RoundRobin),
         ("source-hash", Self::SourceHash),
         ("least-connections", Self::LeastConnections),
+        ("nearest", Self::Nearest),
     ];
 
     pub fn name(self) -> &'static str {

@@ -23,6 +23,23 @@ pub enum NetworkDriver {
     Macvlan,
     /// The same, kept by one host as a bridge is.
     LocalMacvlan,
+    /// As the two macvlans, but containers have the MAC address of the host's link. Feature level 3.
+    Ipvlan,
+    LocalIpvlan,
+    /// Each node runs the plugins of a CNI configuration ([`CNI_OPTION`]), which choose the addresses. Feature level 3.
+    Cni,
+}
+
+/// How a network differs from a plain overlay, bridge or macvlan.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Wiring {
+    #[default]
+    Plain,
+    /// An overlay that leaves out the tunnel where the hosts' own network carries its packets.
+    Routed,
+    IpvlanL2,
+    IpvlanL3,
+    Cni,
 }
 
 impl NetworkDriver {
@@ -34,27 +51,35 @@ impl NetworkDriver {
             Self::None => "null",
             Self::Bridge => "bridge",
             Self::Macvlan | Self::LocalMacvlan => "macvlan",
+            Self::Ipvlan | Self::LocalIpvlan => "ipvlan",
+            Self::Cni => "cni",
         }
     }
 
     /// The cluster gives out its addresses.
     pub fn is_of_cluster(self) -> bool {
-        matches!(self, Self::Overlay | Self::Macvlan)
+        matches!(self, Self::Overlay | Self::Macvlan | Self::Ipvlan | Self::Cni)
     }
 
     /// One host keeps it and gives out its addresses.
     pub fn is_of_host(self) -> bool {
-        matches!(self, Self::Bridge | Self::LocalMacvlan)
+        matches!(self, Self::Bridge | Self::LocalMacvlan | Self::LocalIpvlan)
     }
 
     /// Whoever is on it is on a link of the host itself.
     pub fn is_exposed(self) -> bool {
-        matches!(self, Self::Host | Self::Macvlan | Self::LocalMacvlan)
+        !matches!(self, Self::Overlay | Self::None | Self::Bridge)
     }
 }
 
 /// Driver option of a macvlan: the link of the host that it is on (as Docker's).
 pub const PARENT_OPTION: &str = "parent";
+/// Driver option of an ipvlan: `l2` or `l3` (as Docker's).
+pub const IPVLAN_MODE_OPTION: &str = "ipvlan_mode";
+/// Driver option of a CNI network: the `name` in a configuration of the node.
+pub const CNI_OPTION: &str = "config";
+/// Driver option of an overlay: `true` for [`Wiring::Routed`].
+pub const ROUTED_OPTION: &str = "routed";
 
 /// Driver option of a network: bytes of the largest packet on it, where that is to be less than what the way between
 /// the hosts takes (as Docker's).
@@ -98,7 +123,24 @@ impl NetworkSpec {
     /// Whether both may have the same addresses. Overlays are apart whatever their addresses are; but any task may come
     /// to be on the network of published ports, and macvlans may be on one wire.
     pub fn may_overlap(&self, other: &Self) -> bool {
-        [self, other].iter().all(|spec| spec.driver == NetworkDriver::Overlay && !spec.ingress)
+        let is_apart = |spec: &&Self| spec.driver == NetworkDriver::Overlay && spec.wiring() == Wiring::Plain;
+        [self, other].iter().all(|spec| is_apart(spec) && !spec.ingress)
+    }
+
+    pub fn wiring(&self) -> Wiring {
+        let has = |option, value| self.driver_options.get(option).is_some_and(|given| given == value);
+        match self.driver {
+            NetworkDriver::Overlay if has(ROUTED_OPTION, "true") => Wiring::Routed,
+            NetworkDriver::Ipvlan | NetworkDriver::LocalIpvlan if has(IPVLAN_MODE_OPTION, "l3") => Wiring::IpvlanL3,
+            NetworkDriver::Ipvlan | NetworkDriver::LocalIpvlan => Wiring::IpvlanL2,
+            NetworkDriver::Cni => Wiring::Cni,
+            _ => Wiring::Plain,
+        }
+    }
+
+    /// The host's link or CNI configuration that containers are attached to, if they are not on a network of our own.
+    pub fn parent(&self) -> Option<&String> {
+        self.driver_options.get(if self.driver == NetworkDriver::Cni { CNI_OPTION } else { PARENT_OPTION })
     }
 
     /// What was asked for the subnet that `addr` is in.

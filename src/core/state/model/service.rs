@@ -172,6 +172,9 @@ pub struct TaskSpec {
     /// Beyond the API: never two at once, not even while hosts do not reach each other. A task stops itself when
     /// its node has not heard from a manager for this long, and it is replaced only after that.
     pub at_most_one: Option<Duration>,
+    /// Beyond the API: while its node is cut off, the task is not replaced, and the node restarts it. Feature level 3.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub autonomous: bool,
     /// Beyond the API: name of the service whose network the tasks are in, each in that of the task of its slot and on
     /// its node; empty: in their own.
     pub network_of: String,

@@ -144,6 +144,9 @@ pub struct TaskStatus {
     /// Feature level 3.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<String>,
+    /// The addresses that CNI plugins have given it. Feature level 3.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<TaskAttachment>,
 }
 
 /// A request to the node of a running task: pull the image of the task that is to replace it.
@@ -180,6 +183,7 @@ impl Default for TaskStatus {
             pause: PauseState::Unpaused,
             image_volumes: Vec::new(),
             conflicts: Vec::new(),
+            addresses: Vec::new(),
         }
     }
 }
@@ -191,6 +195,7 @@ impl TaskStatus {
     /// A task has no more ports than its service; a status with more was not made by an agent of ours.
     pub const HOST_PORTS_MAX: usize = 1024;
     const IMAGE_VOLUMES_MAX: usize = 8;
+    const ADDRESSES_MAX: usize = 32;
     const PATH_BYTES_MAX: usize = 256;
 
     /// Cut to those sizes, whole characters: its agent does so before it reports, the leader before it writes.
@@ -207,6 +212,8 @@ impl TaskStatus {
         }
         self.image_volumes.retain(|path| path.len() <= Self::PATH_BYTES_MAX);
         self.image_volumes.truncate(Self::IMAGE_VOLUMES_MAX);
+        self.addresses.truncate(Self::ADDRESSES_MAX);
+        self.addresses.iter_mut().for_each(|place| place.aliases.clear());
         self.conflicts.truncate(Self::IMAGE_VOLUMES_MAX);
         self.conflicts.iter_mut().for_each(|path| path.truncate(path.floor_char_boundary(Self::PATH_BYTES_MAX)));
     }
@@ -382,6 +389,18 @@ impl Task {
         };
         let ready = container.and_then(|container| container.ready).unwrap_or(true);
         self.status.state == TaskState::Running && healthy && ready
+    }
+
+    /// Its attachments, with the addresses that its node has reported for CNI networks. A node's word counts for no
+    /// other network.
+    pub fn addresses(&self, is_cni: impl Fn(NetworkId) -> bool) -> impl Iterator<Item = TaskAttachment> {
+        self.attachments.iter().filter_map(move |place| {
+            if !is_cni(place.network) {
+                return Some(place.clone());
+            }
+            let given = self.status.addresses.iter().find(|given| given.network == place.network)?;
+            Some(TaskAttachment { aliases: place.aliases.clone(), ..given.clone() })
+        })
     }
 
     /// The named endpoints whose probe it passes.

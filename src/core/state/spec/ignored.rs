@@ -44,10 +44,10 @@ pub(super) fn is_bridge_option(option: &str) -> bool {
 /// One warning for each driver option of a network that has no effect.
 pub fn ignored_in_network(spec: &NetworkSpec) -> Vec<String> {
     let warning = |option: &String| match (spec.driver, option.as_str()) {
-        (NetworkDriver::Overlay, "encrypted" | MTU_OPTION) => None,
-        (NetworkDriver::Overlay, _) => {
-            Some(format!("Options.{option}: ignored; overlay networks support {MTU_OPTION}, and are always encrypted"))
-        }
+        (NetworkDriver::Overlay, "encrypted" | MTU_OPTION | crate::model::ROUTED_OPTION) => None,
+        (NetworkDriver::Overlay, _) => Some(format!(
+            "Options.{option}: ignored; overlay networks support {MTU_OPTION} and routed, and are otherwise always encrypted"
+        )),
         (NetworkDriver::Bridge, BRIDGE_NAME_OPTION) => super::unheeded_bridge_name(spec),
         (NetworkDriver::Bridge, _) if !is_bridge_option(option) => {
             Some(format!("Options.{option}: ignored; bridge networks support {MTU_OPTION} and {HOST_BINDING_OPTION}"))

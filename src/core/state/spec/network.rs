@@ -19,9 +19,10 @@ pub fn network(spec: &NetworkSpec) -> Result<(), Refusal> {
     named(spec)?;
     match spec.driver {
         NetworkDriver::Overlay => options(spec)?,
-        NetworkDriver::Macvlan => macvlan(spec)?,
+        NetworkDriver::Macvlan | NetworkDriver::Ipvlan => macvlan(spec)?,
+        NetworkDriver::Cni => cni(spec)?,
         NetworkDriver::Host | NetworkDriver::None => return Err(only_one()),
-        NetworkDriver::Bridge | NetworkDriver::LocalMacvlan => {
+        NetworkDriver::Bridge | NetworkDriver::LocalMacvlan | NetworkDriver::LocalIpvlan => {
             return invalid("Driver: a cluster network must span hosts, use overlay");
         }
     }
@@ -44,9 +45,11 @@ pub fn local_network(spec: &NetworkSpec) -> Result<(), Refusal> {
     named(spec)?;
     match spec.driver {
         NetworkDriver::Bridge => bridge_options(spec)?,
-        NetworkDriver::LocalMacvlan => macvlan(spec)?,
+        NetworkDriver::LocalMacvlan | NetworkDriver::LocalIpvlan => macvlan(spec)?,
         NetworkDriver::Host | NetworkDriver::None => return Err(only_one()),
-        NetworkDriver::Overlay | NetworkDriver::Macvlan => return invalid("Driver: this driver requires swarm scope"),
+        NetworkDriver::Overlay | NetworkDriver::Macvlan | NetworkDriver::Ipvlan | NetworkDriver::Cni => {
+            return invalid("Driver: this driver requires swarm scope");
+        }
     }
     policy(spec)?;
     if spec.ingress {
@@ -69,8 +72,21 @@ fn named(spec: &NetworkSpec) -> Result<(), Refusal> {
     labels("Labels", &spec.labels)
 }
 
-/// Of an overlay network only the MTU has an effect: see [`super::ignored_in_network`].
+/// Other options of an overlay network have no effect: see [`super::ignored_in_network`].
 fn options(spec: &NetworkSpec) -> Result<(), Refusal> {
+    match spec.driver_options.get(ROUTED_OPTION).map(String::as_str) {
+        None | Some("false") => {}
+        Some("true") if spec.driver_options.contains_key("encrypted") => {
+            return invalid("Options.routed: a routed network is not encrypted: remove one of the two options");
+        }
+        Some("true") if spec.ingress || spec.internal || spec.ipv6_only => {
+            return invalid(
+                "Options.routed: a routed network needs IPv4, and cannot be internal or the ingress network",
+            );
+        }
+        Some("true") => {}
+        Some(value) => return invalid(format!("Options.routed: must be true or false, got \"{value}\"")),
+    }
     spec.driver_options.get(MTU_OPTION).map_or(Ok(()), |value| mtu(spec, value))
 }
 
@@ -124,23 +140,46 @@ fn policy(spec: &NetworkSpec) -> Result<(), Refusal> {
 /// The link and its subnet are there before the network: neither can be chosen for the user.
 fn macvlan(spec: &NetworkSpec) -> Result<(), Refusal> {
     let is_link = |name: &String| (1..=LINK_NAME_BYTES_MAX).contains(&name.len());
+    let driver = spec.driver.name();
     if !spec.driver_options.get(PARENT_OPTION).is_some_and(is_link) {
-        return invalid("Options.parent: is required for macvlan: name a host interface, such as eth0");
+        return invalid(format!("Options.parent: is required for {driver}: name a host interface, such as eth0"));
     }
+    let (article, modes, named) = match spec.wiring() {
+        Wiring::Plain => ("a", &["bridge"][..], "bridge mode"),
+        _ => ("an", &["l2", "l3"][..], "ipvlan_mode l2 or l3"),
+    };
+    let is_mode = |option: &str, value: &str| option == format!("{driver}_mode") && modes.contains(&value);
     let mut others = spec.driver_options.iter().filter(|(option, _)| *option != PARENT_OPTION);
-    if let Some((option, value)) = others.find(|(option, value)| *option != "macvlan_mode" || *value != "bridge") {
+    if let Some((option, value)) = others.find(|(option, value)| !is_mode(option, value)) {
         return invalid(format!(
-            "Options.{option}: \"{value}\" is not supported; macvlan networks support only parent and bridge mode"
+            "Options.{option}: \"{value}\" is not supported; {driver} networks support only parent and {named}"
         ));
     }
     if let Some(family) = Family::BOTH.into_iter().find(|family| spec.draws(*family)) {
         return invalid(format!(
-            "IPAM.Config: a macvlan network requires the {} subnet of its parent interface, with an IP range that is \
-             unused there",
+            "IPAM.Config: {article} {driver} network requires the {} subnet of its parent interface, with an IP range \
+             that is unused there",
             family.name()
         ));
     }
     if spec.ingress { invalid("Ingress: the ingress network must use the overlay driver") } else { Ok(()) }
+}
+
+fn cni(spec: &NetworkSpec) -> Result<(), Refusal> {
+    if spec.parent().is_none_or(String::is_empty) || spec.driver_options.len() > 1 {
+        return invalid(
+            "Options.config: a cni network takes this one option: the name in a CNI configuration of the nodes",
+        );
+    }
+    if !spec.ipam.is_empty() || spec.ipv6 || spec.internal {
+        return invalid(
+            "IPAM.Config: the CNI configuration decides on a cni network's addresses and routes: set them there",
+        );
+    }
+    if spec.attachable || spec.ingress {
+        return invalid("Attachable: a cni network is for services only, and cannot be the ingress network");
+    }
+    Ok(())
 }
 
 fn ipam(spec: &NetworkSpec) -> Result<(), Refusal> {

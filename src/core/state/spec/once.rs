@@ -6,6 +6,16 @@ use crate::model::{ServiceMode, ServiceSpec};
 use std::time::Duration;
 
 pub(super) fn at_most_one(spec: &ServiceSpec) -> Result<(), Refusal> {
+    let task = &spec.task;
+    let conflicts = [
+        (task.at_most_one.is_some(), "Swarm.AtMostOne, which stops a task that is cut off"),
+        (task.placement.replace_after.is_some(), "Swarm.ReplaceAfter, since such a task is never replaced"),
+        (spec.mode.is_job(), "a job, whose runs the leader counts"),
+        (!task.network_of.is_empty(), "the network of another service"),
+    ];
+    if let Some((_, other)) = conflicts.iter().find(|(is_set, _)| task.autonomous && *is_set) {
+        return invalid(format!("Swarm.Autonomous: cannot be combined with {other}"));
+    }
     let Some(lease) = spec.task.at_most_one else { return Ok(()) };
     match spec.mode {
         ServiceMode::Replicated { replicas: 0 | 1 } => {}

@@ -144,6 +144,9 @@ pub fn service(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result<(), Ref
     if spec.mode.is_job() && spec.task.restart.condition == RestartCondition::Any {
         feature::require(view, "a job with the restart condition \"any\"")?;
     }
+    if spec.task.autonomous || spec.endpoint.balance == crate::model::Balance::Nearest {
+        feature::require_level(view, 3, "Swarm.Autonomous or the balance \"nearest\"")?;
+    }
     if spec.min_available.is_some() {
         feature::require_level(view, 3, "Swarm.MinAvailable")?;
     }
@@ -242,6 +245,9 @@ const SHARED_SUBNETS_SINCE: u32 = 4;
 /// Of a network, by the `rules` of this number: see [`NetworkSpec::may_overlap`].
 pub fn network(view: &View, spec: &NetworkSpec, id: NetworkId, rules: u32) -> Result<(), Refusal> {
     admit_ignored(view, &spec::ignored_in_network(spec))?;
+    if spec.wiring() != crate::model::Wiring::Plain {
+        feature::require_level(view, 3, "a routed, ipvlan or cni network")?;
+    }
     let present = view.ingress_network().filter(|present| spec.ingress && present.id != id);
     if let Some(present) = present {
         let until = if present.removing { " until its last tasks have stopped; try again then" } else { "" };

@@ -80,6 +80,11 @@ macro_rules! table {
 }
 
 impl View {
+    /// See [`Task::addresses`].
+    pub fn addresses(&self, task: &Task) -> impl Iterator<Item = crate::model::TaskAttachment> {
+        task.addresses(|id| self.network(id).is_some_and(|it| it.spec.driver == crate::model::NetworkDriver::Cni))
+    }
+
     /// All indexes, to compare.
     #[cfg(test)]
     pub(crate) fn indexes(&self) -> impl PartialEq + std::fmt::Debug {

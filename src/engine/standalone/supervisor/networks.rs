@@ -113,13 +113,13 @@ impl Keeper {
         }
     }
 
-    /// Whether managers have to keep places for it.
-    pub(super) fn is_on_cluster(&self, record: &Record) -> bool {
+    /// Those of `wishes` that managers have to keep places for.
+    pub(super) fn of_cluster(&self, wishes: &[NetworkWish]) -> Vec<NetworkWish> {
         let networks = self.networks.borrow();
-        record.places.is_empty() && record.spec.networks.iter().any(|wish| find(&networks, &wish.network).is_none())
+        wishes.iter().filter(|wish| find(&networks, &wish.network).is_none()).cloned().collect()
     }
 
-    /// The places of a container on networks of this host; none for one that is on networks of the cluster.
+    /// The places of a container on networks of this host.
     pub(super) fn find_places(&self, record: &Record) -> Result<Vec<TaskAttachment>, Refused> {
         let networks = self.networks.borrow();
         let wishes = &record.spec.networks;
@@ -127,15 +127,8 @@ impl Keeper {
             .iter()
             .map(|wish| (wish, find(&networks, &wish.network)))
             .partition(|(_, network)| network.is_some());
-        if let (Some((own, _)), Some((other, _))) = (own.first(), others.first()) {
-            if !self.maker.places.are_there() {
-                return Err(Refused::NotFound(format!("network {} not found", other.network)));
-            }
-            let words = "a container cannot be on both a local network and a swarm network";
-            return Err(Refused::Invalid(format!(
-                "cannot combine networks {} and {}: {words}",
-                own.network, other.network
-            )));
+        if let Some((other, _)) = others.first().filter(|_| !own.is_empty() && !self.maker.places.are_there()) {
+            return Err(Refused::NotFound(format!("network {} not found", other.network)));
         }
         let mut places: Vec<TaskAttachment> = Vec::new();
         for (wish, network) in own.into_iter().filter_map(|(wish, network)| Some((wish, network?))) {
@@ -212,7 +205,6 @@ impl Keeper {
             let words = "cannot be disconnected from it or connected to another";
             return Err(Refused::Invalid(format!("container on the network {mode} {words}")));
         }
-        let on_cluster = self.is_on_cluster(&record);
         let wishes = &mut record.spec.networks;
         match change {
             Rewire::Connect(wish) => match wishes.iter_mut().find(|known| is_for(known, &wish.network, &networks)) {
@@ -236,11 +228,6 @@ impl Keeper {
         let places = self.find_places(&record)?;
         if runs {
             record.places = places;
-            if on_cluster != self.is_on_cluster(&record) {
-                let words = "cannot connect to its first swarm network or disconnect from its last while running: \
-                             stop it first";
-                return Err(Refused::Invalid(format!("container {} {words}", record.name)));
-            }
         }
         Ok(record)
     }
@@ -272,6 +259,7 @@ impl Keeper {
                 Ok(())
             }
         };
+        self.tell_used();
         self.publish();
         answered(answer, told);
         self.work(id);

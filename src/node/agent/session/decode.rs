@@ -105,6 +105,7 @@ fn join(
 fn cluster_info(info: pb::dispatch::ClusterInfo) -> Result<ClusterInfo, WireError> {
     let address = |m: pb::trust::ManagerAddress| Ok((NodeId::from_wire(m.node)?, SocketAddr::from_wire(m.addr)?));
     Ok(ClusterInfo {
+        public: crate::managers::public_addresses(&info.managers)?,
         managers: info.managers.into_iter().map(address).collect::<Result<_, WireError>>()?,
         gossip_keys: Vec::from_wire(info.gossip_keys)?,
         role: NodeRole::from_wire(info.role)?,

@@ -29,7 +29,13 @@ pub async fn measure(lab: &mut Lab) -> Vec<Figure> {
         let socket = inside(&lab.outside, || std::net::UdpSocket::bind("192.0.2.100:0")).expect("bound");
         socket.set_nonblocking(true).expect("set");
         let (key, endpoint) = (keys::generate(), socket.local_addr().expect("an address"));
-        let peer = FabricPeer { name: id.to_string(), endpoint, wireguard_key: keys::public_key(&key), aes_gcm: false };
+        let peer = FabricPeer {
+            name: id.to_string(),
+            endpoint,
+            wireguard_key: keys::public_key(&key),
+            aes_gcm: false,
+            location: None,
+        };
         lab.state.peers.insert(NodeId(id), peer);
         let tunn = Tunn::new((*key.expose()).into(), host_key.into(), None, Some(10), 1, None);
         servers.spawn(serve(UdpSocket::from_std(socket).expect("registered"), tunn));

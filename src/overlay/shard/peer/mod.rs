@@ -3,6 +3,7 @@
 mod control;
 mod gcm;
 mod mtu;
+mod route;
 mod window;
 mod wireguard;
 
@@ -10,13 +11,16 @@ pub use gcm::has_aes;
 pub(super) use wireguard::Identity;
 
 use super::packet::{HEADER_BYTES, Header};
+use super::relay::{self, Relay, Source};
 use super::socket::{DATAGRAM_BYTES_MAX, Outbox};
 use control::Control;
 use gcm::Gcm;
 use mtu::PathMtu;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
+use swarm_core::NodeId;
 use swarm_core::fabric::{Drops, FabricPeer, PeerStatus};
+use swarm_core::path::{Path, Route};
 use wireguard::WireGuard;
 
 /// Bytes that sealing adds, with either cipher.
@@ -69,20 +73,49 @@ enum Refusal {
     Undecryptable,
 }
 
+/// What a peer has sent for others than its own state.
+pub(super) enum Received<'a> {
+    /// `partial`: its checksum is.
+    Packet {
+        overlay_id: u32,
+        packet: &'a [u8],
+        partial: bool,
+    },
+    Daemon(&'a [u8]),
+    /// See [`relay::Queue::push`].
+    Relay {
+        other: NodeId,
+        datagram: &'a [u8],
+        is_forwarded: bool,
+        is_probe: bool,
+    },
+}
+
 pub(super) struct Peer {
+    pub node: NodeId,
     /// What the managers say of it.
     pub known: FabricPeer,
     pub drops: Drops,
     pub mtu: PathMtu,
-    /// Where it was last heard from.
+    /// Its last direct address.
     pub endpoint: SocketAddr,
+    pub relayed_bytes: u64,
+    /// `None` for a peer of an earlier release, and in a further shard.
+    path: Option<Path>,
+    /// The route that `mtu` is of.
+    measured: Route,
+    /// The address at which it sees this node.
+    sees: Option<SocketAddr>,
+    /// The last one, until it has been answered or sent on the other routes too.
+    initiation: Vec<u8>,
+    created: Instant,
     /// The ports of its shards after the first.
     pub lanes: Vec<u16>,
     lanes_to_tell: u8,
     /// When it has last answered a probe, if that is less than `PROOF` ago.
     answered: Option<Instant>,
-    /// Something authentic has arrived since the last tick. The data path reads no clock for each packet.
-    is_heard: bool,
+    /// How something authentic has arrived since the last tick. The data path reads no clock for each packet.
+    heard_on: Option<Route>,
     heard: Instant,
     probe_at: Instant,
     wireguard: WireGuard,
@@ -93,14 +126,21 @@ pub(super) struct Peer {
 
 impl Peer {
     /// `index`: the 24 bits that its datagrams will name. `mtu`: see `set_ceiling`.
-    pub fn new(known: FabricPeer, index: u32, mtu: u16, own: &Identity) -> Self {
+    pub fn new(node: NodeId, known: FabricPeer, index: u32, mtu: u16, own: &Identity) -> Self {
         let mut peer = Self {
+            node,
             endpoint: known.endpoint,
+            relayed_bytes: 0,
+            path: None,
+            measured: Route::Direct(known.endpoint),
+            sees: None,
+            initiation: Vec::new(),
+            created: Instant::now(),
             wireguard: WireGuard::new(own, known.wireguard_key, index),
             lanes: Vec::new(),
             lanes_to_tell: 0,
             answered: None,
-            is_heard: false,
+            heard_on: None,
             heard: Instant::now(),
             probe_at: Instant::now(),
             gcm: Gcm::new(index),
@@ -119,6 +159,12 @@ impl Peer {
         if known.endpoint != self.known.endpoint {
             self.endpoint = known.endpoint;
         }
+        self.path = known.location.clone().map(|location| {
+            let mut path =
+                self.path.take().unwrap_or_else(|| Path::new(self.endpoint, location.clone(), rand::random()));
+            path.update(known.endpoint, location);
+            path
+        });
         self.gcm.want(known.aes_gcm && has_aes());
         self.known = known;
     }
@@ -156,7 +202,7 @@ impl Peer {
 
     /// Probes the path anew, up to packets of `mtu` bytes.
     pub fn set_ceiling(&mut self, mtu: u16) {
-        self.mtu = PathMtu::new(mtu, Instant::now());
+        self.mtu = self.mtu.below(mtu);
     }
 
     pub fn has_session(&self) -> bool {
@@ -165,32 +211,38 @@ impl Peer {
 
     pub fn initiate(&mut self, outbox: &mut Outbox) {
         if let Some(bytes) = self.wireguard.initiate(outbox.space()) {
-            outbox.queue(bytes, self.endpoint);
+            self.emit(bytes, outbox);
         }
     }
 
     /// Sends a packet that has our header before it.
     pub fn send(&mut self, plain: &[u8], outbox: &mut Outbox) {
+        self.tx_bytes += (plain.len() - HEADER_BYTES) as u64;
+        self.send_own(plain, false, outbox);
+    }
+
+    /// The same for what is no container's. A probe is not fragmented.
+    pub fn send_own(&mut self, plain: &[u8], is_probe: bool, outbox: &mut Outbox) {
         if plain.len() + SEAL_BYTES > DATAGRAM_BYTES_MAX {
             self.drops.malformed += 1;
             return;
         }
-        self.tx_bytes += (plain.len() - HEADER_BYTES) as u64;
         let cipher: &mut dyn Seal = if self.gcm.seals() { &mut self.gcm } else { &mut self.wireguard };
-        if let Some(bytes) = cipher.seal(plain, outbox.space()) {
-            outbox.queue(bytes, self.endpoint);
+        match cipher.seal(plain, outbox.space()) {
+            Some(bytes) if is_probe => self.emit_on(self.route(), bytes, true, outbox),
+            Some(bytes) => self.emit(bytes, outbox),
+            None => {}
         }
     }
 
-    /// Takes a datagram that claims to be this peer's, no longer than `out`. If a packet is in it: its network, the
-    /// packet, and whether its checksum is partial.
+    /// Takes a datagram that claims to be this peer's, no longer than `out`.
     pub fn receive<'a>(
         &mut self,
         datagram: &'a mut [u8],
-        from: SocketAddr,
+        from: Source,
         out: &'a mut [u8],
         outbox: &mut Outbox,
-    ) -> Option<(u32, &'a [u8], bool)> {
+    ) -> Option<Received<'a>> {
         let kind = kind::of(datagram);
         let opened = match kind {
             kind::DATA => self.wireguard.open(datagram, out),
@@ -201,19 +253,25 @@ impl Peer {
             }
         };
         let plain = opened.map_err(|refusal| self.count(refusal)).ok()?;
-        (self.endpoint, self.is_heard) = (from, true);
+        self.heard_from(from);
         if kind == kind::DATA {
             self.send_backlog(outbox);
         }
         match Header::split(plain) {
             Some((Header::Packet { overlay_id, partial }, packet)) => {
                 self.rx_bytes += packet.len() as u64;
-                return Some((overlay_id, packet, partial));
+                return Some(Received::Packet { overlay_id, packet, partial });
+            }
+            Some((Header::Daemon, datagram)) => return Some(Received::Daemon(datagram)),
+            // One hop only.
+            Some((Header::Relay { is_forwarded, is_probe }, body)) if from.relayed.is_none() => {
+                let (other, datagram) = relay::split(body)?;
+                return Some(Received::Relay { other, datagram, is_forwarded, is_probe });
             }
             // Whoever has one key of AES-GCM must not get to choose the next.
-            Some((Header::Control, message)) if kind == kind::DATA => self.told(message, outbox),
+            Some((Header::Control, message)) if kind == kind::DATA => self.told(message, from, outbox),
             None if plain.is_empty() => {}
-            Some((Header::Control, _)) | None => self.drops.malformed += 1,
+            Some((Header::Control | Header::Relay { .. }, _)) | None => self.drops.malformed += 1,
         }
         None
     }
@@ -225,23 +283,25 @@ impl Peer {
         }
     }
 
-    fn handshake(&mut self, datagram: &[u8], from: SocketAddr, outbox: &mut Outbox) {
+    fn handshake(&mut self, datagram: &[u8], from: Source, outbox: &mut Outbox) {
         let space = outbox.space();
-        let bytes = match self.wireguard.handshake(datagram, from.ip(), space) {
+        let bytes = match self.wireguard.handshake(datagram, from.address.ip(), space) {
             Ok(Some(bytes)) => bytes,
             Ok(None) => return,
             Err(refusal) => return self.count(refusal),
         };
         let answer = kind::of(space);
-        outbox.queue(bytes, from);
+        from.reply(bytes, outbox);
         if answer != kind::COOKIE {
             // A new session has new keys; and the peer may be a new daemon that knows none of the old.
             self.gcm.retire();
             self.tell_lanes_again();
+            self.check_path(Instant::now());
         }
         // Only a response proves where the peer is now: to a daemon that has just started, any old initiation looks new.
         if answer == kind::DATA {
-            self.endpoint = from;
+            self.heard_from(from);
+            self.initiation.clear();
             self.send_backlog(outbox);
         }
     }
@@ -250,11 +310,11 @@ impl Peer {
         while self.wireguard.has_backlog()
             && let Some(bytes) = self.wireguard.backlog(outbox.space())
         {
-            outbox.queue(bytes, self.endpoint);
+            self.emit(bytes, outbox);
         }
     }
 
-    fn told(&mut self, message: &[u8], outbox: &mut Outbox) {
+    fn told(&mut self, message: &[u8], from: Source, outbox: &mut Outbox) {
         match Control::decode(message) {
             Some(Control::Probe { bytes }) => self.tell(&Control::Arrived { bytes: self.mtu.answer(bytes) }, outbox),
             Some(Control::Arrived { bytes }) => {
@@ -268,23 +328,25 @@ impl Peer {
                 }
             }
             Some(Control::Accept { id, index }) => self.gcm.accepted(id, index),
+            Some(Control::Ping { id, public }) => self.pinged(id, public, from, outbox),
+            Some(Control::Pong { id, seen }) => self.ponged(id, seen),
             None => self.drops.malformed += 1,
         }
     }
 
     fn tell(&mut self, message: &Control, outbox: &mut Outbox) {
+        self.tell_on(self.route(), message, outbox);
+    }
+
+    fn tell_on(&mut self, route: Route, message: &Control, outbox: &mut Outbox) {
         let mut plain = [&[0; HEADER_BYTES][..], &message.encode()].concat();
         Header::Control.write(&mut plain);
         let Some(bytes) = self.wireguard.seal(&plain, outbox.space()) else { return };
-        if matches!(message, Control::Probe { .. }) {
-            outbox.probe(bytes, self.endpoint);
-        } else {
-            outbox.queue(bytes, self.endpoint);
-        }
+        self.emit_on(route, bytes, matches!(message, Control::Probe { .. } | Control::Ping { .. }), outbox);
     }
 
     /// Does what is due. To be called four times a second.
-    pub fn tick(&mut self, now: Instant, outbox: &mut Outbox) {
+    pub fn tick(&mut self, now: Instant, relays: &[Relay], outbox: &mut Outbox) {
         let timed = self.wireguard.tick(now, outbox.space());
         let has_session = self.has_session();
         if !has_session {
@@ -293,14 +355,17 @@ impl Peer {
             self.mtu.forget();
         }
         if let Some(bytes) = timed {
-            outbox.queue(bytes, self.endpoint);
+            self.emit(bytes, outbox);
         }
         self.gcm.expire(now);
-        if std::mem::take(&mut self.is_heard) {
+        self.tick_path(now, relays, outbox);
+        if self.heard_on.take().is_some() {
             self.heard = now;
         } else if has_session && now >= self.probe_at.max(self.heard + SILENCE) {
             self.probe_at = now + SILENCE_PROBE_INTERVAL;
-            self.tell(&Control::Probe { bytes: 1 }, outbox);
+            if !self.check_path(now) {
+                self.tell(&Control::Probe { bytes: 1 }, outbox);
+            }
         }
         if has_session {
             let probes = self.mtu.round(now).into_iter().map(|bytes| Control::Probe { bytes });
@@ -311,7 +376,14 @@ impl Peer {
     }
 
     pub fn status(&self) -> PeerStatus {
+        let relay = match self.route() {
+            Route::Relay(relay) => Some(relay),
+            Route::Direct(_) => None,
+        };
         PeerStatus {
+            relay,
+            round_trip: self.path.as_ref().and_then(|path| path.round_trip(self.mono(Instant::now()))),
+            relayed_bytes: self.relayed_bytes,
             name: self.known.name.clone(),
             endpoint: self.endpoint,
             last_handshake: self.wireguard.age(),

@@ -43,6 +43,8 @@ impl Search {
 /// What is known of the path to one peer. Sizes are bytes of a packet inside the tunnel.
 pub(in crate::shard) struct PathMtu {
     ceiling: u16,
+    /// Bytes that the route takes from each packet.
+    overhead: u16,
     search: Option<Search>,
     next_search: Instant,
     /// By the last search that came to its end.
@@ -52,7 +54,26 @@ pub(in crate::shard) struct PathMtu {
 impl PathMtu {
     /// `ceiling`: what this host's own link takes.
     pub fn new(ceiling: u16, now: Instant) -> Self {
-        Self { ceiling, search: None, next_search: now, found: None }
+        Self { ceiling, overhead: 0, search: None, next_search: now, found: None }
+    }
+
+    /// For another route.
+    pub fn anew(&self, overhead: u16) -> Self {
+        Self { overhead, ..Self::new(self.ceiling, Instant::now()) }
+    }
+
+    /// For another link.
+    pub fn below(&self, ceiling: u16) -> Self {
+        Self { ceiling, ..self.anew(self.overhead) }
+    }
+
+    fn top(&self) -> u16 {
+        self.ceiling.saturating_sub(self.overhead).max(MTU_MIN)
+    }
+
+    /// What is known or expected of the path, if it is narrower than this host's own link.
+    pub fn narrow(&self) -> Option<u16> {
+        Some(self.found.unwrap_or(self.top())).filter(|mtu| *mtu < self.ceiling)
     }
 
     pub fn searches(&self) -> bool {
@@ -65,10 +86,10 @@ impl PathMtu {
     }
 
     pub fn begin(&mut self) {
-        self.search = Some(Search::new(MTU_MIN, self.ceiling, 1));
+        self.search = Some(Search::new(MTU_MIN, self.top(), 1));
     }
 
-    /// The peer is gone, and narrows nobody's way any more.
+    /// The peer is gone.
     pub fn forget(&mut self) {
         (self.search, self.found) = (None, None);
     }

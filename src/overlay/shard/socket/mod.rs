@@ -35,7 +35,7 @@ pub(super) fn bind(listen: SocketAddr) -> io::Result<UdpSocket> {
     Ok(socket)
 }
 
-pub(super) fn enlarge(socket: &impl AsRawFd) -> io::Result<()> {
+pub(crate) fn enlarge(socket: &impl AsRawFd) -> io::Result<()> {
     let set = |option| raw::set(socket, libc::SOL_SOCKET, option, SOCKET_BUFFER_BYTES);
     for (forced, plain) in [(libc::SO_RCVBUFFORCE, libc::SO_RCVBUF), (libc::SO_SNDBUFFORCE, libc::SO_SNDBUF)] {
         // The forced form passes the host's limit and needs CAP_NET_ADMIN in the first user namespace.

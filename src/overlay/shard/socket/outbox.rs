@@ -2,10 +2,12 @@
 
 use super::raw::{self, Ancillary, Parts};
 use super::{DATAGRAM_BYTES_MAX, SEGMENTS_MAX};
+use crate::shard::relay;
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::ops::Range;
 use std::os::fd::AsRawFd;
+use swarm_core::NodeId;
 
 /// Messages per system call.
 const MESSAGES: usize = 32;
@@ -43,6 +45,8 @@ pub(in crate::shard) struct Outbox {
     pub gso: bool,
     /// Datagrams that the kernel did not take.
     pub refused: u64,
+    /// What goes inside the session with another peer.
+    pub relayed: relay::Queue,
 }
 
 impl Outbox {
@@ -50,7 +54,15 @@ impl Outbox {
     pub fn new(socket: UdpSocket, gso: bool) -> io::Result<Self> {
         let v6 = socket.local_addr()?.is_ipv6();
         let gso = gso && raw::set(&socket, libc::SOL_UDP, libc::UDP_SEGMENT, 0).is_ok();
-        Ok(Self { socket, v6, arena: vec![0; ARENA_BYTES], messages: Vec::with_capacity(MESSAGES), gso, refused: 0 })
+        Ok(Self {
+            socket,
+            v6,
+            arena: vec![0; ARENA_BYTES],
+            messages: Vec::with_capacity(MESSAGES),
+            gso,
+            refused: 0,
+            relayed: relay::Queue::default(),
+        })
     }
 
     fn used(&self) -> usize {
@@ -78,6 +90,17 @@ impl Outbox {
         }
     }
 
+    /// The first `bytes` of `space`.
+    pub fn written(&self, bytes: usize) -> &[u8] {
+        &self.arena[self.used()..][..bytes]
+    }
+
+    /// Queues them for `to`, by way of `relay`.
+    pub fn relay(&mut self, bytes: usize, relay: NodeId, to: NodeId, is_probe: bool) {
+        let used = self.used();
+        self.relayed.push(relay, to, &self.arena[used..][..bytes], false, is_probe);
+    }
+
     /// Sends the first `bytes` of `space` at once, in one piece or not at all, whatever the kernel believes of the path.
     pub fn probe(&mut self, bytes: usize, to: SocketAddr) {
         let discover = |v4, v6| {
@@ -86,7 +109,7 @@ impl Outbox {
         };
         // One that cannot be sent gets no answer, which is all that anybody wants to know of it.
         let _ = discover(libc::IP_PMTUDISC_PROBE, libc::IPV6_PMTUDISC_PROBE)
-            .and_then(|()| self.socket.send_to(&self.arena[self.used()..][..bytes], to));
+            .and_then(|()| self.socket.send_to(self.written(bytes), to));
         let _ = discover(libc::IP_PMTUDISC_WANT, libc::IPV6_PMTUDISC_WANT);
     }
 

@@ -294,3 +294,16 @@ async fn an_internal_network_without_rules_refuses_tasks_but_is_no_fault_of_the_
     assert!(matches!(refused, Err(FabricError::NoRules(_))), "{refused:?}");
     assert_eq!(rig.fault(), None);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_that_rejects_link_local_destinations_reaches_its_own_ports() {
+    for program in ["iptables-nft", "iptables-legacy"] {
+        let rig = Rig::new(&[&format!("{program} -A OUTPUT -d 169.254.0.0/16 -j REJECT")]).await;
+        serve(&rig.host, 81, "host");
+        wait("the host reaches its port", || (!is_shut(&rig.host, (Ipv4Addr::LOCALHOST, 8080))).then_some(()));
+        assert_eq!(call(&rig.task, (HOST, 81)).1, "host");
+        rig.run("nft add table ip unrelated");
+        assert_eq!(rig.fault(), None);
+        assert_eq!(rig.run(&format!("{program} -S OUTPUT")).matches("-j ACCEPT").count(), 2);
+    }
+}

@@ -9,6 +9,7 @@ mod firewalls;
 mod lab;
 mod names;
 mod one_host;
+mod paths;
 mod published;
 mod services;
 mod three_hosts;

@@ -3,7 +3,7 @@
 use api::backend::{Failure, InitRequest};
 use nix::ifaddrs::getifaddrs;
 use node::transport::QUIC_PORT;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
 /// Where to listen: all IPv4 addresses unless said otherwise.
 pub fn listen(text: &str, default_port: u16) -> Result<SocketAddr, Failure> {
@@ -11,6 +11,12 @@ pub fn listen(text: &str, default_port: u16) -> Result<SocketAddr, Failure> {
         return Ok(SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), default_port));
     }
     one(text, default_port, "listen address")
+}
+
+/// `listen`, widened to both families if it is every IPv4 address and the cluster uses one of IPv6.
+pub fn listen_for(listen: SocketAddr, mut used: impl Iterator<Item = IpAddr>) -> SocketAddr {
+    let widens = listen.ip() == Ipv4Addr::UNSPECIFIED && used.any(|address| address.is_ipv6());
+    if widens { SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), listen.port()) } else { listen }
 }
 
 /// The address others reach this node at; `None` when nothing was said.
@@ -51,7 +57,8 @@ pub fn of_first_manager(
         None if !listen.ip().is_unspecified() => listen.ip(),
         None => only_own()?,
     };
-    Ok((listen, advertised, advertise(data_path_addr)?.unwrap_or(advertised)))
+    let data_path = advertise(data_path_addr)?.unwrap_or(advertised);
+    Ok((listen_for(listen, [advertised, data_path].into_iter()), advertised, data_path))
 }
 
 /// A manager to join through: `host[:port]`.
@@ -74,20 +81,28 @@ pub fn remote(text: &str, default_port: u16) -> Result<Vec<SocketAddr>, Failure>
 
 /// The only address of this host that others could reach, or words on why there is no such choice.
 pub fn only_own() -> Result<IpAddr, Failure> {
-    let mut found: Vec<(String, Ipv4Addr)> = Vec::new();
+    let mut found: Vec<(String, IpAddr)> = Vec::new();
     let interfaces = getifaddrs().map_err(|error| Failure::Internal(format!("cannot list interfaces: {error}")))?;
     for interface in interfaces {
         let up = interface.flags.contains(nix::net::if_::InterfaceFlags::IFF_UP);
         let loopback = interface.flags.contains(nix::net::if_::InterfaceFlags::IFF_LOOPBACK);
         let virtual_link = ["docker", "br-", "veth", "swarm", "virbr"];
         let ours = virtual_link.iter().any(|prefix| interface.interface_name.starts_with(prefix));
-        let addr = interface.address.and_then(|address| address.as_sockaddr_in().map(|v4| v4.ip()));
-        if let Some(addr) = addr.filter(|addr| up && !loopback && !ours && !addr.is_link_local()) {
+        let v4 =
+            interface.address.and_then(|at| at.as_sockaddr_in().map(|v4| v4.ip())).filter(|ip| !ip.is_link_local());
+        let v6 = interface
+            .address
+            .and_then(|at| at.as_sockaddr_in6().map(|v6| v6.ip()))
+            .filter(|ip| !ip.is_unicast_link_local());
+        if let Some(addr) = v4.map(IpAddr::V4).or(v6.map(IpAddr::V6)).filter(|_| up && !loopback && !ours) {
             found.push((interface.interface_name, addr));
         }
     }
+    if found.iter().any(|(_, addr)| addr.is_ipv4()) {
+        found.retain(|(_, addr)| addr.is_ipv4());
+    }
     match &found[..] {
-        [(_, only)] => Ok(IpAddr::V4(*only)),
+        [(_, only)] => Ok(*only),
         [] => Err(Failure::Invalid(
             "this host has no address that other nodes could reach - specify one with --advertise-addr".to_owned(),
         )),

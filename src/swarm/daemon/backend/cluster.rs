@@ -255,10 +255,14 @@ impl Cluster for BoundCluster {
             let listen = addresses::listen(&request.listen_addr, QUIC_PORT)?;
             addresses::warn_of_ignored_port(&request.advertise_addr, listen);
             let own = (!listen.ip().is_unspecified()).then_some(listen.ip());
+            let advertise = addresses::advertise(&request.advertise_addr)?.or(own);
+            let data_path = addresses::advertise(&request.data_path_addr)?;
+            // IPv4 sorts first, and is preferred where a name has both.
+            let manager = managers.iter().map(|address| address.ip()).min();
             let request = node::node::JoinRequest {
-                listen,
-                advertise: addresses::advertise(&request.advertise_addr)?.or(own),
-                data_path: addresses::advertise(&request.data_path_addr)?,
+                listen: addresses::listen_for(listen, [advertise, data_path, manager].into_iter().flatten()),
+                advertise,
+                data_path,
                 availability: request.availability,
                 managers,
                 token: request.token,

@@ -331,3 +331,14 @@ export interface Session {
   Context?: string;
   Managers?: { Name: string; Address: string; Self: boolean }[];
 }
+
+/** A node as another's data path reaches it. */
+export interface Peer {
+  NodeID: string;
+  Name: string;
+  Relay?: string;
+  RoundTrip?: number;
+  PathMTU?: number;
+  Routed?: boolean;
+  Silent?: boolean;
+}

@@ -1,6 +1,6 @@
 // Every node as a card with its load and its tasks.
 import { Clock, Server } from "lucide-preact";
-import type { Node, NodeUsage, Task } from "../api/types";
+import type { Node, NodeUsage, Peer, Task } from "../api/types";
 import {
   Button,
   Card,
@@ -14,8 +14,10 @@ import {
 } from "../components";
 import { count, plural } from "../lib/format";
 import { distinct, groupBy, matches, sortBy } from "../lib/list";
+import { describePath } from "../lib/paths";
 import { hasEnded, severity, taskReason, taskStatus } from "../lib/status";
 import { href } from "../lib/url";
+import { useResource } from "../state/resource";
 import { param, setParams } from "../state/router";
 import { session } from "../state/session";
 import { nodes, services, stacks, taskName, tasks } from "../state/store";
@@ -23,10 +25,19 @@ import { Load, nodeMatches, RoleBadge, useNodeUsage } from "./nodes";
 
 const NODES_PER_PAGE = 60;
 const TASKS_PER_CARD = 30;
+const PATHS_POLL_MS = 5000;
 
 export function MapPage() {
   const usage = useNodeUsage();
   const [query, stack, label] = [param("q"), param("stack"), param("group")];
+  const origin = nodes.all.find(({ Name }) => Name === param("paths"));
+  const paths = useResource<{ Peers: Peer[] }>(origin && `/nodes/${origin.ID}/paths`, { poll: PATHS_POLL_MS });
+  const pathTo = ({ ID }: Node) => {
+    if (ID === origin?.ID) return paths.error?.message;
+    const peers = paths.error ? [] : (paths.data?.Peers ?? []);
+    const peer = peers.find(({ NodeID }) => NodeID === ID);
+    return peer && describePath(peer, peers);
+  };
   const limit = Math.max(Number(param("limit")) || 0, NODES_PER_PAGE);
   const current = tasks.all.filter(
     (task) => !hasEnded(task) && (!stack || services.get(task.ServiceID)?.Stack === stack),
@@ -57,6 +68,14 @@ export function MapPage() {
         {(label || labels.length > 0) && (
           <SelectFilter label="Group by label" name="group" all="No grouping" options={labels} />
         )}
+        {!session.value?.Stacks && (
+          <SelectFilter
+            label="Show paths from a node"
+            name="paths"
+            all="No paths"
+            options={distinct(nodes.all, ({ Name }) => Name)}
+          />
+        )}
         <span class="total row muted">
           <span class="key tone-ok">running</span>
           <span class="key tone-info">starting</span>
@@ -79,7 +98,13 @@ export function MapPage() {
           {label && <h2>{group || `Without the label ${label}`}</h2>}
           <div class="node-grid">
             {members.map((node) => (
-              <NodeCard key={node.ID} node={node} tasks={tasksOf(node)} usage={usage.get(node.ID)} />
+              <NodeCard
+                key={node.ID}
+                node={node}
+                tasks={tasksOf(node)}
+                usage={usage.get(node.ID)}
+                path={pathTo(node)}
+              />
             ))}
           </div>
         </div>
@@ -98,7 +123,15 @@ export function MapPage() {
   );
 }
 
-function NodeCard({ node, tasks, usage }: { node: Node; tasks: Task[]; usage: NodeUsage | undefined }) {
+interface NodeCardProps {
+  node: Node;
+  tasks: Task[];
+  usage: NodeUsage | undefined;
+  /** From the node that the toolbar names. */
+  path: string | undefined;
+}
+
+function NodeCard({ node, tasks, usage, path }: NodeCardProps) {
   const lost = node.State !== "ready" || node.Suspected;
   return (
     <section class={`card node-card${lost ? " lost" : ""}`} aria-label={node.Name}>
@@ -123,6 +156,7 @@ function NodeCard({ node, tasks, usage }: { node: Node; tasks: Task[]; usage: No
           ))}
         </dl>
       )}
+      {path && <p class="muted">{path}</p>}
       <Chips tasks={tasks} more={href(["nodes", node.ID])} lost={lost} />
     </section>
   );

@@ -252,6 +252,7 @@ impl Wild {
             at_most_one: self.seldom(Self::time),
             network_of: self.seldom(|w| w.text(&["web", "db"])).unwrap_or_default(),
             one_off: None,
+            autonomous: false,
         }
     }
 

@@ -33,13 +33,23 @@ pub(super) fn networks(view: &View, spec: &ServiceSpec, id: ServiceId) -> Result
         crate::spec::userns_excludes("Swarm.Host", &spec.task.container, is_host, "the host's network")?;
         driver_options(view, spec, network, at)?;
         match network.spec.driver {
-            NetworkDriver::Overlay | NetworkDriver::Macvlan => {
+            NetworkDriver::Cni if attachment.asked().next().is_some() => {
+                return invalid(format!(
+                    "{place}: the plugins of network {name} choose the addresses: remove the static one"
+                ));
+            }
+            NetworkDriver::Cni => {}
+            NetworkDriver::Overlay | NetworkDriver::Macvlan | NetworkDriver::Ipvlan => {
                 for address in attachment.asked() {
                     let place = format!("TaskTemplate.Networks[{at}].IPAMConfig.{}Address", Family::of(address).name());
                     own_address(view, network, address, id).or_else(|why| invalid(format!("{place}: {why}")))?;
                 }
             }
-            NetworkDriver::Host | NetworkDriver::None | NetworkDriver::Bridge | NetworkDriver::LocalMacvlan => {
+            NetworkDriver::Host
+            | NetworkDriver::None
+            | NetworkDriver::Bridge
+            | NetworkDriver::LocalMacvlan
+            | NetworkDriver::LocalIpvlan => {
                 if spec.task.networks.len() > 1 {
                     return invalid(format!(
                         "{place}: network {name} cannot be combined with other networks: remove it, or the others"

@@ -143,6 +143,7 @@ impl Lab {
                 endpoint: SocketAddr::from((host.addr(), 4789)),
                 wireguard_key: keys::public_key(&host.options.wireguard_private_key),
                 aes_gcm: false,
+                location: None,
             };
             lab.state.peers.insert(host.node(), peer);
         }
@@ -252,6 +253,19 @@ impl Lab {
         random.into_iter().chain([initiation]).collect()
     }
 
+    /// Lets all hosts probe paths and relay, as at feature level 3.
+    pub fn locate(&mut self) {
+        self.hosts.iter().for_each(|host| self.state.peers[&host.node()].location = Some(Default::default()));
+    }
+
+    /// Drops what two hosts send each other, by the table `apart` of the first.
+    pub fn separate(&self, host: u8, other: u8) {
+        let rule = format!("type filter hook input priority 0; ip saddr {} drop;", self.host(other).addr());
+        run_in(&self.host(host).netns, &format!("nft add table ip apart ; add chain ip apart input {{ {rule} }}"));
+        let rule = format!("type filter hook output priority 0; ip daddr {} drop;", self.host(other).addr());
+        run_in(&self.host(host).netns, &format!("nft add chain ip apart output {{ {rule} }}"));
+    }
+
     /// Hands the state to every host; nothing may be left undone.
     pub async fn apply(&mut self) {
         self.state.index += 1;
@@ -279,6 +293,7 @@ impl Lab {
             further: Vec::new(),
             parent: None,
             policy: None,
+            wiring: Default::default(),
         };
         self.state.networks.insert(network_id(id), network);
     }
