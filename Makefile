@@ -324,7 +324,7 @@ test-wan: ## four hosts for ten minutes at 250 ms round trip with 2% loss: no no
 	$(CARGO) build --locked --workspace --bin swarm
 	$(AS_ROOT) scripts/test-wan.sh target/debug/swarm
 
-bench-network: ## compare the overlay with wireguard-go and boringtun-cli; ONLY="tcp udp flood dns updates mesh" selects parts, "awake" keeps cores from idling
+bench-network: ## compare the overlay with wireguard-go and boringtun-cli; ONLY="tcp udp flood dns updates mesh paths" selects parts, "awake" keeps cores from idling
 	scripts/setup.sh bench-network
 	$(CARGO) bench --locked -p overlay --bench network -- $(ONLY)
 

@@ -8,6 +8,7 @@
 #        scripts/demo-images.sh shop DIR                   python.tar and postgres.tar for compose/shop; needs `setup.sh test`
 #        scripts/demo-images.sh restic OUT.tar             restic:test, for backups; needs `setup.sh test`
 #        scripts/demo-images.sh patroni OUT.tar            postgres-ha:17 for compose/postgres-ha; needs `setup.sh test`
+#        scripts/demo-images.sh mosquitto OUT.tar          eclipse-mosquitto:2 for compose/edge; needs `setup.sh test`
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 PATH=$PATH:/usr/sbin:/sbin
@@ -189,6 +190,22 @@ patroni_image() {
     rm -rf "$root"
 }
 
+mosquitto_image() {
+    local root program
+    root=$(mktemp -d)
+    base "$root"
+    for program in mosquitto mosquitto_sub; do
+        with_libs "$root" "$(PATH=$here/../target/tools:$PATH command -v $program)" /usr/bin/$program
+    done
+    # The C library loads it for asynchronous name lookups.
+    with_libs "$root" "$(cc -print-file-name=libgcc_s.so.1)" /usr/lib/libgcc_s.so.1
+    mkdir -p "$root/mosquitto/data"
+    chmod -R a+rX "$root"
+    "$here/oci-image.sh" "$root" eclipse-mosquitto:2 "$1" \
+        --cmd '["sh","-c","chown nobody /mosquitto/data && exec mosquitto -c /mosquitto/config/mosquitto.conf"]'
+    rm -rf "$root"
+}
+
 load_images() {
     local dir=$1 swarm=$2 socket archive; shift 2
     for socket in "$@"; do
@@ -206,6 +223,7 @@ case ${1-} in
     shop) mkdir -p "${2:?directory}"; shop_postgres_image "$2/postgres.tar"; shop_python_image "$2/python.tar" ;;
     restic) restic_image "${2:?archive}" ;;
     patroni) patroni_image "${2:?archive}" ;;
+    mosquitto) mosquitto_image "${2:?archive}" ;;
     base) base "${2:?directory}" ;;
-    *) sed -n '4,10p' "$0" >&2; exit 2 ;;
+    *) sed -n '4,11p' "$0" >&2; exit 2 ;;
 esac

@@ -72,6 +72,23 @@ take_out() {
     }
 }
 
+# take_files PACKAGE NAME...: these files of a package into target/tools, with the libraries that it needs installed.
+take_files() {
+    local tools=$top/target/tools package=$1 work name libraries; shift
+    [ -e "$tools/${*: -1}" ] && return
+    say "fetching $package (not its service) into target/tools"
+    apt_update || return
+    mapfile -t libraries < <(apt-cache depends "$package" | awk '$1 == "Depends:" && $2 ~ /^lib/ { print $2 }')
+    apt_install --no-upgrade "${libraries[@]}" || return
+    work=$(mktemp -d); mkdir -p "$tools"
+    (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download "$package") && dpkg-deb -x "$work"/*.deb "$work/root"
+    for name in "$@"; do
+        find "$work/root/usr" -type f -name "$name" -not -path '*/doc/*' -not -path '*/bash-completion/*' -exec cp {} "$tools" ';'
+    done
+    rm -rf "$work"
+    [ -e "$tools/${*: -1}" ]
+}
+
 # docker-py, of the version the tests were written with, into target/tools/python.
 take_docker_py() {
     local into=$top/target/tools/python
@@ -323,6 +340,11 @@ for part in "$@"; do
             take_sshd || say "cannot get sshd: the tests of swarm machine will be skipped"
             take_postgres || say "cannot get PostgreSQL: the chaos test will be skipped"
             take_out nginx nginx; take_out setcap libcap2-bin
+            packages ping=iputils-ping /usr/lib/cni/bridge=containernetworking-plugins
+            take_files bird2 bird && take_files mosquitto mosquitto && take_files mosquitto-clients mosquitto_pub mosquitto_sub \
+                && take_files openvswitch-common ovsdb-tool ovsdb-server \
+                && take_files openvswitch-switch ovs-vswitchd ovs-vsctl vswitch.ovsschema \
+                || say "cannot get BIRD, mosquitto or Open vSwitch: their tests will be skipped"
             for package in traefik=3 docker-compose=5 restic=0.18; do
                 take_conda "${package%=*}" $package || say "cannot get ${package%=*} without micromamba: its test will be skipped"
             done
@@ -357,7 +379,7 @@ for part in "$@"; do
             } ;;
         # A machine to boot, what makes its disks, and what goes onto them.
         vm) packages cc=gcc qemu-system-x86_64=qemu-system-x86 mke2fs=e2fsprogs cpio=cpio depmod=kmod zstd=zstd strip=binutils \
-            busybox=busybox-static ip=iproute2 nft=nftables ethtool=ethtool pgrep=procps ;;
+            busybox=busybox-static ip=iproute2 nft=nftables ethtool=ethtool pgrep=procps ping=iputils-ping ;;
         vm-systemd) packages qemu-system-x86_64=qemu-system-x86 mmdebstrap=mmdebstrap mke2fs=e2fsprogs busybox=busybox-static
             take_postgres || die "cannot get PostgreSQL" ;;
         vm-arm64) packages qemu-system-aarch64=qemu-system-arm mmdebstrap=mmdebstrap mke2fs=e2fsprogs cpio=cpio depmod=kmod xz=xz-utils ;;

@@ -85,7 +85,7 @@ make_root() {
     [ ! -x "$top/target/tools/docker-registry" ] || put "$top/target/tools/docker-registry" /usr/bin/docker-registry
     echo 'root:x:0:0:root:/root:/bin/sh' > "$root/etc/passwd"; echo 'root:x:0:' > "$root/etc/group"
     echo '127.0.0.1 localhost' > "$root/etc/hosts"; install -D /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/ca-certificates.crt"
-    modules_into "$root" net lib crypto arch/x86/crypto fs/{overlayfs,fuse} drivers/net/{tun,veth,dummy,macvlan}
+    modules_into "$root" net lib crypto arch/x86/crypto fs/{overlayfs,fuse} drivers/net/{tun,veth,dummy,macvlan,ipvlan}
     install -m 755 "$top"/scripts/vm/*.sh "$root/tests/"
 }
 
@@ -105,7 +105,7 @@ put_tests() {
 put_overlay() {
     local program
     put_tests overlay overlay-holder --test kernel
-    for program in ethtool nstat ss pgrep; do put "$(found $program)" "/usr/bin/$program"; done
+    for program in ethtool nstat ss pgrep ping; do put "$(found $program)" "/usr/bin/$program"; done
     ln -s ../run "$root/var/run"
 }
 

@@ -62,6 +62,7 @@ mod stack;
 mod stalled;
 mod stateful;
 mod traefik;
+mod underlay;
 mod upgrade;
 mod userns;
 mod volume_backup;

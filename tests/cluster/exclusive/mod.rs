@@ -9,6 +9,7 @@ mod dashboard;
 mod leader_kill;
 mod lease;
 mod machine;
+mod nat;
 mod partition;
 mod postgres_ha;
 mod ready;

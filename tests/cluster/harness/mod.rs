@@ -11,6 +11,7 @@ pub mod daemon;
 pub mod http;
 pub mod images;
 mod isolation;
+pub mod nat;
 pub mod pebble;
 mod poll;
 pub mod power;

@@ -2,7 +2,7 @@
 //!
 //! Every figure is the median of several runs, in each of which all take their turn. docs/internals/benchmarks.md says
 //! how each is taken.
-//! usage: cargo bench -p overlay --bench network -- [RUNS] [awake] [tcp] [udp] [flood] [dns] [updates] [mesh]
+//! usage: cargo bench -p overlay --bench network -- [RUNS] [awake] [tcp] [udp] [flood] [dns] [updates] [mesh] [paths]
 
 mod cores;
 mod dns;
@@ -10,6 +10,7 @@ mod flood;
 #[path = "../../tests/kernel/lab/mod.rs"]
 mod lab;
 mod mesh;
+mod paths;
 mod peers;
 mod traffic;
 mod updates;
@@ -19,7 +20,8 @@ use traffic::Way;
 
 /// Odd, so that the median is a run.
 const RUNS: usize = 3;
-const PARTS: [&str; 6] = ["tcp", "udp", "flood", "dns", "updates", "mesh"];
+const PATH_RUNS: usize = 5;
+const PARTS: [&str; 7] = ["tcp", "udp", "flood", "dns", "updates", "mesh", "paths"];
 /// Where the container is that sends to the outside, too.
 const OUTBOUND: (u8, [u8; 4]) = (2, [10, 0, 2, 5]);
 
@@ -39,6 +41,12 @@ async fn main() {
     }
     let wanted = |part| parts.is_empty() || parts.contains(&part);
     let _awake = wanted_awake.then(traffic::keep_cores_awake);
+    if wanted("paths") {
+        paths::measure(runs.max(PATH_RUNS)).await;
+        if parts.len() == 1 {
+            return;
+        }
+    }
     let mut lab = Lab::new(2).await;
     // The bridge plays a switch, which costs the hosts no firewall.
     lab::run_in(&lab.bridge, "sysctl -e net.bridge.bridge-nf-call-iptables=0");
