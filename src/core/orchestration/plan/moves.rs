@@ -95,8 +95,9 @@ fn finish(view: &View, service: &Service, slot: &Slot, plan: &mut Plan) {
     }
     // An update that was overtaken left two, and the one that goes on may not get to this slot for long.
     let is_leaving = |task: &Task| ground(view, service, task) == Ground::Leaving;
+    let goes_on = |task: &Task| task.is_up() && (!is_leaving(task) || stays_until_moved(view, service, task));
     let newer_serves =
-        |old: &Task| slot.wanted().skip_while(|task| task.id != old.id).any(|task| task.is_up() && !is_leaving(task));
+        |old: &Task| slot.wanted().skip_while(|task| task.id != old.id).skip(1).any(|task| goes_on(task));
     for old in slot.wanted().filter(|old| is_leaving(old) && newer_serves(old)) {
         if stays_until_moved(view, service, old) {
             plan.add(vec![desire(old, TaskState::Shutdown)]);
